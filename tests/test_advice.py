@@ -18,7 +18,7 @@ import pytest
 from tests.advised import COMMANDS
 from tests.commands import totemviz
 from totemviz.cli import cli
-from totemviz.recipes import names, recipe
+from totemviz.diagnosis.runbooks import names, recipe
 
 ROOT = Path(__file__).parent.parent
 README = ROOT / "README.md"

@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 
 from tests.commands import totemviz
 from tests.pmxcfs.bus import open_database
-from totemviz.diagnosis.database import look
+from totemviz.diagnosis.config_db import look
 from totemviz.errors import UserError
 from totemviz.pmxcfs.memdb import Memdb
 

@@ -11,16 +11,16 @@ import pytest
 
 import totemviz
 from tests import commands
-from totemviz.plain import PlainStream, shown, shown_lines
+from totemviz.sanitize import PlainStream, shown, shown_lines
 
 PACKAGE = Path(totemviz.__file__).parent
 
 HOSTILE = "\x1b]52;c;Y3VybA==\x07\r\x9b2J\x7f\u202e\u2066\u200b\u2028\ufeff\U000e0041\ud800"
 """One of every kind: clipboard, return, C1, DEL, text turned round, invisible, a line separator, half a character."""
 
-WRITERS = {"plain.py", "cli/common.py", "tui/plain_lines.py", "tui/pace.py"}
-WRITERS |= {"page/terminal.py", "page/build.py", "page/paper.py"}
-"""Who may write to the terminal. Textual has the other way; what it is given goes through ``tui/plain_lines.py``.
+WRITERS = {"plain.py", "cli/output.py", "tui/terminal/line_filters.py", "tui/terminal/frame_throttle.py"}
+WRITERS |= {"web/driver.py", "web/build.py", "web/paper_differences.py"}
+"""Who may write to the terminal. Textual has the other way; what it is given goes through ``tui/terminal/line_filters.py``.
 
 Of the page: Textual's driver there, and what runs while a page is built, whose output is caught.
 """

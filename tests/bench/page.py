@@ -18,7 +18,7 @@ from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
 from tests.bench.terminal import Terminal
-from tests.page.visitor import Visitor, visiting
+from tests.web.visitor import Visitor, visiting
 
 SIZE = (140, 42)
 LESSON, FIRST = "rebooted", "A holds the token"

@@ -8,7 +8,7 @@ import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from tests.hostile import terminal
+from tests.untrusted_input import terminal
 
 QUIET_S = 0.04
 LIMIT_S = 60.0

@@ -14,10 +14,10 @@ from typing import Any
 
 import pytest
 
-from tests.recorded.traces import DATA
-from totemviz.recorded.recording import load_recording
+from tests.replay.traces import DATA
+from totemviz.replay.loader import load_recording
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, Scenario, StartSpec, cluster_conf
-from totemviz.sim.threads import HostModel
 from totemviz.sim.world import World
 from totemviz.trace.timeline import NoTimeline, Timeline
 from totemviz.units import Duration

@@ -21,7 +21,7 @@ from totemviz.corosync.effects import (
     QueueLevelChanged,
     SyncCompleted,
 )
-from totemviz.corosync.ipc import RECHECK_TIMER, REQUESTS_PER_EVENT
+from totemviz.corosync.flow_control import RECHECK_TIMER, REQUESTS_PER_EVENT
 from totemviz.corosync.wire import decode_message
 from totemviz.totem.effects import Log, SetTimer
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from tests.corosync.bus import Bus
 from totemviz.corosync.conf import load
-from totemviz.corosync.watches import FORMATION_WATCH, NO_RING
+from totemviz.corosync.monitors import FORMATION_WATCH, NO_RING
 from totemviz.totem.effects import Level, Log, Output, RingId, SetTimer, StateEntered
 from totemviz.totem.states import Gather, State
 

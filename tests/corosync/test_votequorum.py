@@ -12,8 +12,8 @@ from totemviz.corosync.conf import CorosyncConf, load, parse
 from totemviz.corosync.effects import CpgError, QuorumChanged
 from totemviz.corosync.qdevice import TIMER as QDEVICE
 from totemviz.corosync.quorum import view_lines
+from totemviz.corosync.vote_table import majority
 from totemviz.corosync.votequorum import LAST_MAN_STANDING, Votequorum
-from totemviz.corosync.votes import majority
 from totemviz.corosync.wire import NodeInfo, QdeviceRegister, decode_message
 from totemviz.totem.effects import SetTimer
 

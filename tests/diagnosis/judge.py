@@ -22,7 +22,7 @@ from typing import Any
 
 from totemviz.diagnosis.report import Report, as_text
 from totemviz.errors import UserError
-from totemviz.session.opening import Opener
+from totemviz.session.inputs import Opener
 
 CASES = Path(__file__).with_name("cases")
 

@@ -18,13 +18,13 @@ from tests.diagnosis import explained
 from totemviz.diagnosis.incident import Account
 from totemviz.diagnosis.incident.report import report
 from totemviz.diagnosis.report import as_text
-from totemviz.recorded.logs.guests import Outage, outages
+from totemviz.export.logfiles import LogLine, log_lines, text
+from totemviz.fileio.streams import Source
+from totemviz.replay.logs.guest_outages import Outage, outages
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, cluster_conf
 from totemviz.sim.world import World
 from totemviz.trace import events as ev
-from totemviz.trace.logs import LogLine, log_lines, text
-from totemviz.trace.source import Source
 from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND, Duration
 

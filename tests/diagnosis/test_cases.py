@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from tests.diagnosis.judge import CASES, explained, faults
-from totemviz.diagnosis.incident import words
-from totemviz.session.opening import Opener
+from totemviz.diagnosis.incident import templates
+from totemviz.session.inputs import Opener
 
 FOLDERS = sorted(path.parent for path in CASES.glob("*/case.toml"))
 BROUGHT = sorted(CASES.glob("*/journal.txt")) + sorted(Path("tests/session/posts").glob("*.txt"))
@@ -40,8 +40,8 @@ def _decided(file: Path) -> tuple[Any, ...]:
 def test_no_word_decides_anything(monkeypatch: pytest.MonkeyPatch) -> None:
     files = [file for file in BROUGHT if explained_as_account(file)]
     before = {file: _decided(file) for file in files}
-    pages = {key: words.Page(*map(_nonsense, page)) for key, page in words.pages().items()}
-    monkeypatch.setattr(words, "pages", lambda: pages)
+    pages = {key: templates.Page(*map(_nonsense, page)) for key, page in templates.pages().items()}
+    monkeypatch.setattr(templates, "pages", lambda: pages)
     assert {file: _decided(file) for file in files} == before
     assert len(before) > 60
 

@@ -10,9 +10,9 @@ from random import Random
 import pytest
 
 from totemviz.corosync.conf import ConfError, CorosyncConf, parse, parse_as_meant, read_text
-from totemviz.diagnosis.conf.quorum import quorum_arithmetic
-from totemviz.diagnosis.conf.report import all_advice, report, timeouts_of
-from totemviz.diagnosis.conf.verdict import verdicts
+from totemviz.diagnosis.lint.fault_tolerance import verdicts
+from totemviz.diagnosis.lint.quorum_rules import quorum_arithmetic
+from totemviz.diagnosis.lint.report import all_advice, report, timeouts_of
 from totemviz.diagnosis.report import as_text
 from totemviz.sim.interventions import PowerCut
 from totemviz.sim.scenario import Scenario, StartSpec

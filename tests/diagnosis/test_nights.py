@@ -8,7 +8,7 @@ from tests.diagnosis import explained
 from tests.diagnosis.nights import draw, judge
 from tests.ha.recorded import FOLDER, read
 from totemviz.diagnosis.incident.report import report
-from totemviz.recorded.logs.guests import outages
+from totemviz.replay.logs.guest_outages import outages
 from totemviz.units import SECOND
 
 

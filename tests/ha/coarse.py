@@ -14,19 +14,19 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from totemviz.ha import calls, records
-from totemviz.ha.calls import CallError, Cluster, Guest, Program
+from totemviz.ha import formats, syscalls
 from totemviz.ha.crm import ClusterManager
 from totemviz.ha.daemon import Daemon
 from totemviz.ha.lrm import LocalManager
-from totemviz.trace.loglines import read
+from totemviz.ha.syscalls import CallError, Cluster, Guest, Program
+from totemviz.logcatalog.matcher import read
 
 LOOP_S, LOOPS_PER_ROUND, AFTER_LAST_COMMAND_S, LONGEST_S = 20, 5, 500, 10_000
 LOCK_S, WATCHDOG_S = 120, 60
 NOT_MOUNTED = "cfs connection refused - not mounted?"
 DEFAULT_SERVICES = {f"vm:{100 + n}": {"node": f"node{(n - 1) % 3 + 1}"} for n in range(1, 7)}
 
-records.FOLDERS["fa"] = "fa"  # guests that fail on purpose
+formats.FOLDERS["fa"] = "fa"  # guests that fail on purpose
 
 
 class StoryError(Exception):
@@ -92,9 +92,9 @@ class World:
         rules = folder / "rules_config"
         settings = load("datacenter.cfg", {}).get("ha", {})
         self.files = {
-            records.MANAGER_STATUS: json.dumps(load("manager_status", {})).encode(),
-            records.RULES: rules.read_bytes() if rules.exists() else b"",
-            records.DATACENTER: f"ha: {','.join(f'{key}={value}' for key, value in settings.items())}\n".encode(),
+            formats.MANAGER_STATUS: json.dumps(load("manager_status", {})).encode(),
+            formats.RULES: rules.read_bytes() if rules.exists() else b"",
+            formats.DATACENTER: f"ha: {','.join(f'{key}={value}' for key, value in settings.items())}\n".encode(),
         }
         self._rounds: list[list[str]] = load("cmdlist", [])
         self._locks: dict[str, tuple[str, int]] = {}
@@ -277,7 +277,7 @@ class World:
             self.run(node.lrm, node.lrm.daemon.shut_down(job))
 
     def _queue(self, command: str) -> None:
-        self.files[records.COMMANDS] = self.files.get(records.COMMANDS, b"") + f"{command}\n".encode()
+        self.files[formats.COMMANDS] = self.files.get(formats.COMMANDS, b"") + f"{command}\n".encode()
 
     def _service(self, sid: str, action: str, *values: str) -> None:
         if action == "add":
@@ -330,24 +330,24 @@ class World:
         online = {name: node.power and node.network for name, node in self.nodes.items()}
         return online if sum(online.values()) > len(online) // 2 else dict.fromkeys(online, False)
 
-    def _refresh(self, node: Node, _: Process, __: calls.Refresh) -> Cluster:
+    def _refresh(self, node: Node, _: Process, __: syscalls.Refresh) -> Cluster:
         guests = {sid: Guest(service["node"], False) for sid, service in self.services.items()}
         return Cluster(self._online, guests, "" if node.works["update"] else NOT_MOUNTED)
 
-    def _quorate(self, node: Node, _: Process, __: calls.Quorate) -> bool:
+    def _quorate(self, node: Node, _: Process, __: syscalls.Quorate) -> bool:
         return self._online[node.name]
 
     def _guest_at(self, path: str) -> dict[str, Any] | None:
         """The guest whose configuration has this path."""
-        found = [sid for sid, service in self.services.items() if records.config_path(sid, service["node"]) == path]
+        found = [sid for sid, service in self.services.items() if formats.config_path(sid, service["node"]) == path]
         return self.services[found[0]] if found else None
 
-    def _read(self, node: Node, _: Process, call: calls.Read) -> bytes | None:
+    def _read(self, node: Node, _: Process, call: syscalls.Read) -> bytes | None:
         if (guest := self._guest_at(call.path)) is not None:
             return f"lock: {guest['lock']}\n".encode() if "lock" in guest else b""
-        if call.path != records.DATACENTER and not node.works["rw"]:
+        if call.path != formats.DATACENTER and not node.works["rw"]:
             raise CallError(NOT_MOUNTED)
-        if call.path == records.RESOURCES:
+        if call.path == formats.RESOURCES:
             return b"".join(map(self._section, self.services))
         return self.files.get(call.path, b"{}" if call.path.endswith("lrm_status") else None)
 
@@ -356,18 +356,18 @@ class World:
         lines = [f"{sid.replace(':', ': ')}", *(f"\t{key} {value}" for key, value in options.items()), "", ""]
         return "\n".join(lines).encode()
 
-    def _write(self, node: Node, _: Process, call: calls.Write) -> None:
+    def _write(self, node: Node, _: Process, call: syscalls.Write) -> None:
         if (guest := self._guest_at(call.path)) is not None:
             guest.pop("lock", None)
             return
         if not node.works["rw"]:
             raise CallError(NOT_MOUNTED)
-        if call.path == records.RESOURCES:
-            for sid, resource in records.resources_of(call.content).items():
+        if call.path == formats.RESOURCES:
+            for sid, resource in formats.resources_of(call.content).items():
                 self.services[sid]["state"] = resource.state
         self.files[call.path] = call.content
 
-    def _change(self, node: Node, process: Process, call: calls.Change) -> None:
+    def _change(self, node: Node, process: Process, call: syscalls.Change) -> None:
         name = call.path.rpartition("/")[2]
         if call.operation in ("lock", "unlock"):
             return
@@ -397,23 +397,23 @@ class World:
             raise CallError("File exists")
         self._locks[name] = process.name, process.now_s
 
-    def _watchdog(self, _: Node, process: Process, call: calls.Watchdog) -> None:
+    def _watchdog(self, _: Node, process: Process, call: syscalls.Watchdog) -> None:
         if call.action == "close":
             del self._watched[process]
         else:
             self._watched[process] = self.now_s
 
-    def _nothing(self, _: Node, __: Process, ___: calls.Call) -> None: ...
+    def _nothing(self, _: Node, __: Process, ___: syscalls.Call) -> None: ...
 
     # --------------------------------------------------------------------------------------------------- virtual guests
 
-    def _agent(self, node: Node, process: Process, call: calls.Agent) -> bool:
+    def _agent(self, node: Node, process: Process, call: syscalls.Agent) -> bool:
         if call.action != "running" and not self._obeys(node, call):
             return False
         done = {"running": self._running, "start": self._start_guest, "stop": self._stop_guest, "move": self._move}
         return done[call.action](node, process, call)
 
-    def _obeys(self, node: Node, call: calls.Agent) -> bool:
+    def _obeys(self, node: Node, call: syscalls.Agent) -> bool:
         """Guests of the kind ``fa`` fail as their digits say: how often to start, to move, whether never to stop."""
         kind, _, digits = call.service.partition(":")
         if kind != "fa":
@@ -430,26 +430,26 @@ class World:
         self._tries[key] = 0
         return True
 
-    def _is_locked(self, process: Process, call: calls.Agent, what: str) -> bool:
+    def _is_locked(self, process: Process, call: syscalls.Agent, what: str) -> bool:
         lock = self.services[call.service].get("lock")
         if lock is not None:
             process.log("err", f"service '{call.service}' locked ({lock}), unable to {what}!")
         return lock is not None
 
-    def _running(self, node: Node, _: Process, call: calls.Agent) -> bool:
+    def _running(self, node: Node, _: Process, call: syscalls.Agent) -> bool:
         return bool(node.running.get(call.service))
 
-    def _start_guest(self, node: Node, process: Process, call: calls.Agent) -> bool:
+    def _start_guest(self, node: Node, process: Process, call: syscalls.Agent) -> bool:
         if not self._is_locked(process, call, "start"):
             node.running[call.service] = True
         return True
 
-    def _stop_guest(self, node: Node, process: Process, call: calls.Agent) -> bool:
+    def _stop_guest(self, node: Node, process: Process, call: syscalls.Agent) -> bool:
         if not self._is_locked(process, call, "shutdown"):
             node.running[call.service] = False
         return True
 
-    def _move(self, node: Node, process: Process, call: calls.Agent) -> bool:
+    def _move(self, node: Node, process: Process, call: syscalls.Agent) -> bool:
         sid, live, runs = call.service, call.live, node.running.get(call.service)
         if live and runs and sid.startswith("ct:"):
             process.log("warning", "unable to live migrate running container, fallback to relocate")
@@ -470,13 +470,13 @@ class World:
 
 
 ANSWERS: dict[type, Callable[..., Any]] = {
-    calls.Refresh: World._refresh,
-    calls.Quorate: World._quorate,
-    calls.Read: World._read,
-    calls.Write: World._write,
-    calls.Change: World._change,
-    calls.Sleep: World._nothing,
-    calls.SleepUntil: World._nothing,
-    calls.Watchdog: World._watchdog,
-    calls.Agent: World._agent,
+    syscalls.Refresh: World._refresh,
+    syscalls.Quorate: World._quorate,
+    syscalls.Read: World._read,
+    syscalls.Write: World._write,
+    syscalls.Change: World._change,
+    syscalls.Sleep: World._nothing,
+    syscalls.SleepUntil: World._nothing,
+    syscalls.Watchdog: World._watchdog,
+    syscalls.Agent: World._agent,
 }

@@ -6,12 +6,12 @@ from collections.abc import Iterable
 
 from totemviz.ha.crm import ClusterManager
 from totemviz.ha.lrm import LocalManager
-from totemviz.ha.services import SERVICE_STATES
+from totemviz.ha.service_transitions import SERVICE_STATES
 from totemviz.ha.states import NODE_STATES
 
 INTRODUCTION = """# The states of Proxmox VE's high availability
 
-Written from the tables that totemviz' HA manager runs on (`python -m tests.renew ha`)."""
+Written from the tables that totemviz' HA manager runs on (`python -m tests.update_golden ha`)."""
 
 FENCING = """A guest that must be recovered brings its node into **fence**, from any state. The master waits for the
 node's lock, which is free two minutes after its last renewal; then the node is **unknown** again."""

@@ -10,10 +10,10 @@ from itertools import count
 import pytest
 
 from tests.ha.coarse import ANSWERS, Process, World
-from totemviz.ha import calls
+from totemviz.ha import syscalls
 from totemviz.ha.crm import ClusterManager
 from totemviz.ha.lrm import LocalManager
-from totemviz.ha.watchdog import DEVICE_TIMEOUT_S, WatchdogMux
+from totemviz.ha.watchdog_mux import DEVICE_TIMEOUT_S, WatchdogMux
 
 BOOT_S = 1_000
 
@@ -61,28 +61,28 @@ class Fine(World):
                     self.at(DEVICE_TIMEOUT_S, host, lambda: self.reset(node), None)
                 return None
             match call:
-                case calls.Sleep(seconds):
+                case syscalls.Sleep(seconds):
                     return self.at(seconds, host, program, None)
-                case calls.SleepUntil(time_s):
+                case syscalls.SleepUntil(time_s):
                     return self.at(max(time_s - self.now_s, 0), host, program, None)
-                case calls.Listen() if self.inbox[host.name]:
+                case syscalls.Listen() if self.inbox[host.name]:
                     answer = self.inbox[host.name].pop(0)
-                case calls.Listen():
+                case syscalls.Listen():
                     self.listening[host.name] = waits = host, program, next(self.order)
                     return self.at(1, host, partial(self.hear, host.name, None, waits), None)
-                case calls.Fork(work):
+                case syscalls.Fork(work):
                     answer = self.spawn(node, "lrm", work).pid
-                case calls.Reap(pid):
+                case syscalls.Reap(pid):
                     answer = self.returned.get(pid)
-                case calls.Watchdog(action):
+                case syscalls.Watchdog(action):
                     what = {"open": "connect", "feed": "alive", "close": "goodbye"}[action]
-                    answer = self.hear(host.name, calls.Heard(host.pid, what))
-                case calls.Ping():
+                    answer = self.hear(host.name, syscalls.Heard(host.pid, what))
+                case syscalls.Ping():
                     answer = None
                 case _:
                     try:
                         answer = ANSWERS[type(call)](self, node, host, call)
-                    except calls.CallError as error:
+                    except syscalls.CallError as error:
                         answer = error
 
     def hear(self, name, heard, waits=None) -> None:
@@ -128,6 +128,6 @@ def test_a_node_that_is_cut_off_is_reset_before_its_guests_start_elsewhere(clust
 def test_a_killed_lrm_takes_its_node_with_it(cluster):
     lrm = cluster.nodes["node3"].lrm
     cluster.returned[lrm.pid] = "killed"
-    cluster.hear("node3", calls.Heard(lrm.pid, "hangup"))
+    cluster.hear("node3", syscalls.Heard(lrm.pid, "hangup"))
     cluster.until(90)
     assert cluster.reset_s == {"node3": 60 + 1 + DEVICE_TIMEOUT_S}

@@ -30,4 +30,4 @@ def test_a_difference_is_told(tmp_path, capsys):
 
 def test_the_published_states_are_the_present_ones():
     published = Path(__file__).parents[2] / "assets" / "ha-states.md"
-    assert published.read_text(encoding="utf-8") == document(), "run: python -m tests.renew ha"
+    assert published.read_text(encoding="utf-8") == document(), "run: python -m tests.update_golden ha"

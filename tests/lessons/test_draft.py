@@ -2,18 +2,18 @@
 
 from pathlib import Path
 
-from totemviz.lessons.draft import draft
-from totemviz.lessons.format import parse_lesson
-from totemviz.lessons.learner import take
-from totemviz.lessons.run import LessonRun
-from totemviz.lessons.ways import check_ways
-from totemviz.session.instalments import finish
+from totemviz.debugger.conditions import compile_condition
+from totemviz.lessons.runner import LessonRun
+from totemviz.lessons.scaffold import draft
+from totemviz.lessons.schema import parse_lesson
+from totemviz.lessons.solver import take
+from totemviz.lessons.validate import check_ways
+from totemviz.session.jobs import finish
+from totemviz.session.serialize import saved_session
 from totemviz.session.session import Simulation
-from totemviz.session.sharing import saved_session
 from totemviz.sim.interventions import Cut, DropDatagram, PowerCut, Write
 from totemviz.sim.scenario import Scenario, cluster_conf, new_scenario
 from totemviz.sim.world import node_infos
-from totemviz.trace.conditions import compile_condition
 from totemviz.trace.events import kind_of
 from totemviz.units import SECOND, Duration
 

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from totemviz.lessons.figures import PLACEHOLDER
-from totemviz.lessons.folder import lessons_folder
-from totemviz.lessons.format import LessonError, parse_lesson
-from totemviz.lessons.library import all_lessons, find_lesson
+from totemviz.lessons.catalog import all_lessons, find_lesson
+from totemviz.lessons.placeholders import PLACEHOLDER
+from totemviz.lessons.resources import lessons_folder
+from totemviz.lessons.schema import LessonError, parse_lesson
 
 GOOD = Path(__file__).with_name("two.toml").read_text(encoding="utf-8")
 REFUSED = tomllib.loads(Path(__file__).with_name("refused.toml").read_text(encoding="utf-8"))["refused"]

@@ -14,18 +14,18 @@ import pytest
 
 from tests.commands import totemviz
 from tests.diagnosis import explained
-from totemviz.lessons.learner import take
-from totemviz.lessons.library import find_lesson
-from totemviz.lessons.match import Matcher
-from totemviz.lessons.night import HA_MASTER, night
-from totemviz.lessons.run import LessonRun, Part
+from totemviz.debugger.cursor import Cursor
+from totemviz.export.logfiles import write_logs
+from totemviz.fileio.streams import Source
+from totemviz.lessons.catalog import find_lesson
+from totemviz.lessons.challenges import HA_MASTER, night
+from totemviz.lessons.event_patterns import Matcher
+from totemviz.lessons.runner import LessonRun, Part
+from totemviz.lessons.solver import take
 from totemviz.lessons.variants import UP_NS, of_day
+from totemviz.narration.headline import headline
 from totemviz.sim.interventions import HaManager, Rename, Restart
-from totemviz.trace.cursor import Cursor
 from totemviz.trace.events import GuestStopped
-from totemviz.trace.headline import headline
-from totemviz.trace.logs import write_logs
-from totemviz.trace.source import Source
 from totemviz.units import SECOND
 
 THREE_AM = find_lesson("three-am")

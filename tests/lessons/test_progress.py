@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from totemviz.lessons.learner import take
-from totemviz.lessons.library import find_lesson
+from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.progress import FORMER_FILE, Progress
-from totemviz.lessons.run import LessonRun, Part
+from totemviz.lessons.runner import LessonRun, Part
+from totemviz.lessons.solver import take
 from totemviz.sim.interventions import Kill
 from totemviz.units import SECOND
 

@@ -12,11 +12,11 @@ from hypothesis import strategies as st
 
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.lessons.actions import Undo
-from totemviz.lessons.format import Check, Lesson, Near, Step, parse_lesson
-from totemviz.lessons.library import all_lessons
-from totemviz.lessons.match import Matcher, Pattern
-from totemviz.lessons.questions import Choice, Question, time_of
-from totemviz.lessons.run import LessonRun
+from totemviz.lessons.catalog import all_lessons
+from totemviz.lessons.event_patterns import Matcher, Pattern
+from totemviz.lessons.quiz import Choice, Question, time_of
+from totemviz.lessons.runner import LessonRun
+from totemviz.lessons.schema import Check, Lesson, Near, Step, parse_lesson
 from totemviz.session.session import Session
 from totemviz.sim.interventions import Cut
 from totemviz.totem.effects import MembershipInstalled

@@ -9,17 +9,17 @@ from pathlib import Path
 
 import pytest
 
+from totemviz.debugger.cursor import Step
 from totemviz.lessons.actions import StepBack, StepOn, Undo, Wait
-from totemviz.lessons.format import parse_lesson
-from totemviz.lessons.learner import acting, replies, take
-from totemviz.lessons.library import all_lessons, find_lesson
-from totemviz.lessons.run import LessonRun, Part
-from totemviz.lessons.ways import check_ways
-from totemviz.session.instalments import finish
+from totemviz.lessons.catalog import all_lessons, find_lesson
+from totemviz.lessons.runner import LessonRun, Part
+from totemviz.lessons.schema import parse_lesson
+from totemviz.lessons.solver import acting, replies, take
+from totemviz.lessons.validate import check_ways
+from totemviz.session.jobs import finish
 from totemviz.sim.interventions import DropToken, Heal, StallDisk, Write
-from totemviz.trace.cursor import Step
 from totemviz.trace.events import WatchdogExpired
-from totemviz.tui.lesson_words import check_words
+from totemviz.tui.lesson_placeholders import check_words
 from totemviz.units import SECOND, Duration
 
 LESSONS = all_lessons()

@@ -16,13 +16,13 @@ from pathlib import Path
 import apsw
 
 from totemviz.corosync.effects import ConfchgReason, CpgConfchg, CpgDelivered, CpgError, CpgMember
+from totemviz.pmxcfs.context import Quirks
 from totemviz.pmxcfs.corosync_conf import HostConf, config_version
+from totemviz.pmxcfs.daemon import Pmxcfs
 from totemviz.pmxcfs.database import Database
 from totemviz.pmxcfs.effects import CpgCall, DiskIo, FuseReply, PmxcfsExited
-from totemviz.pmxcfs.machine import Pmxcfs
-from totemviz.pmxcfs.messages import DCDB_GROUP, Epoch, StateMessage, encode_message
-from totemviz.pmxcfs.process import Quirks
 from totemviz.pmxcfs.status import ClusterInfo, ClusterNode
+from totemviz.pmxcfs.wire import DCDB_GROUP, Epoch, StateMessage, encode_message
 from totemviz.totem.effects import CancelTimer, Log, SetTimer
 
 S = 10**9

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.export.test_export import replayed
-from tests.recorded.traces import DATA
+from tests.replay.traces import DATA
+from tests.replica_export.test_export import replayed
 from tests.sim.runs import run, seconds
 from totemviz.sim.interventions import Write
-from totemviz.sim.seed import CONFIG_DB
+from totemviz.sim.storage.initial_database import CONFIG_DB
 
 REAL = DATA / "partition-pmxcfs-pve3.db"
 PRAGMAS = ("page_size", "encoding", "user_version", "application_id", "auto_vacuum", "journal_mode", "foreign_keys")

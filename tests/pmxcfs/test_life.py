@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from tests.pmxcfs.bus import mark, open_database, started
+from totemviz.pmxcfs.daemon import Pmxcfs
 from totemviz.pmxcfs.effects import CorosyncConfWritten, CorosyncReload, CpgCall, PmxcfsExited
-from totemviz.pmxcfs.machine import Pmxcfs
 from totemviz.pmxcfs.status import ClusterInfo
 from totemviz.totem.effects import Log
 

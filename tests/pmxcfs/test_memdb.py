@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from totemviz.pmxcfs.errors import Errno
-from totemviz.pmxcfs.guests import GuestPath, parse_guest_path
+from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.pmxcfs.memdb import Memdb, split_path
+from totemviz.pmxcfs.vmlist import GuestPath, parse_guest_path
 
 T = 1_700_000_000
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.pmxcfs.bus import started
-from totemviz.pmxcfs.errors import Errno
+from totemviz.pmxcfs.linux_errno import Errno
 
 
 @pytest.fixture

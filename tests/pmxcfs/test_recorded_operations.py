@@ -15,13 +15,13 @@ from collections import Counter
 from pathlib import Path
 from random import Random
 
-from totemviz.pmxcfs.ascii import to_ascii
 from totemviz.pmxcfs.database import Database, DatabaseError, LoadError
-from totemviz.pmxcfs.guests import DuplicateVmidError
 from totemviz.pmxcfs.index import tree_checksum
+from totemviz.pmxcfs.log_escape import to_ascii
 from totemviz.pmxcfs.memdb import Memdb, Outcome
-from totemviz.sim.disk import Disk
-from totemviz.sim.profiles import PROFILES
+from totemviz.pmxcfs.vmlist import DuplicateVmidError
+from totemviz.sim.storage.disk import Disk
+from totemviz.sim.storage.disk_profiles import PROFILES
 
 DATA = Path(__file__).parent / "data"
 T = 1_700_000_000

@@ -6,6 +6,7 @@ import apsw
 
 from tests.pmxcfs.bus import Bus, S, deliver, mark, started, state_message
 from totemviz.corosync.effects import CpgMember
+from totemviz.pmxcfs.daemon import DCDB_CLIENT, Pmxcfs
 from totemviz.pmxcfs.database import Database
 from totemviz.pmxcfs.effects import (
     ChangeApplied,
@@ -16,10 +17,9 @@ from totemviz.pmxcfs.effects import (
     FuseCalled,
     FuseReply,
 )
-from totemviz.pmxcfs.machine import DCDB_CLIENT, Pmxcfs
-from totemviz.pmxcfs.messages import DCDB_GROUP, NormalMessage, encode_message
 from totemviz.pmxcfs.modes import Mode
 from totemviz.pmxcfs.status import ClusterInfo
+from totemviz.pmxcfs.wire import DCDB_GROUP, NormalMessage, encode_message
 from totemviz.totem.effects import Log
 
 CONF = b"totem {\n  cluster_name: t\n  config_version: 3\n}\n"

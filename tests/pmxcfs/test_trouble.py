@@ -6,17 +6,17 @@ import pytest
 
 from tests.pmxcfs.bus import Bus, deliver, mark, open_database, started, state_message
 from totemviz.corosync.effects import CpgError
-from totemviz.pmxcfs.application import SyncMember
+from totemviz.pmxcfs.context import ProcessId, Quirks
+from totemviz.pmxcfs.daemon import DCDB_CLIENT, Pmxcfs
 from totemviz.pmxcfs.database import DatabaseError
 from totemviz.pmxcfs.dcdb import select_leader
+from totemviz.pmxcfs.dfsm_callbacks import SyncMember
 from totemviz.pmxcfs.effects import FuseReply
 from totemviz.pmxcfs.index import Index, decode_index, new_root
-from totemviz.pmxcfs.machine import DCDB_CLIENT, Pmxcfs
 from totemviz.pmxcfs.memdb import Memdb
-from totemviz.pmxcfs.messages import DCDB_GROUP, MessageType, NormalMessage, encode_message
 from totemviz.pmxcfs.modes import Mode
-from totemviz.pmxcfs.process import ProcessId, Quirks
 from totemviz.pmxcfs.status import ClusterInfo
+from totemviz.pmxcfs.wire import DCDB_GROUP, MessageType, NormalMessage, encode_message
 from totemviz.totem.effects import Log
 
 # -------------------------------------------------------------------------------------------------------- verification

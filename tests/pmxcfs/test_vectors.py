@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 
 from tests.pmxcfs.bus import Bus, S, mcasts
-from totemviz.pmxcfs.ascii import to_ascii
 from totemviz.pmxcfs.clusterlog import (
     ClusterLog,
     LogEntry,
@@ -27,8 +26,9 @@ from totemviz.pmxcfs.index import (
     entry_checksum,
     new_root,
 )
+from totemviz.pmxcfs.log_escape import to_ascii
 from totemviz.pmxcfs.memdb import Memdb
-from totemviz.pmxcfs.messages import (
+from totemviz.pmxcfs.wire import (
     DcdbType,
     Epoch,
     MalformedMessageError,

@@ -6,10 +6,10 @@ import os
 
 import pytest
 
-from totemviz.session.folders import kept_sessions
-from totemviz.session.keeping import KEPT_MAX, Keeper, sittings
+from totemviz.session.autosave import KEPT_MAX, Keeper, sittings
+from totemviz.session.paths import kept_sessions
+from totemviz.session.serialize import restore
 from totemviz.session.session import Simulation
-from totemviz.session.sharing import restore
 from totemviz.sim.interventions import Write
 from totemviz.sim.scenario import Scenario, cluster_conf, load_scenario
 from totemviz.units import SECOND

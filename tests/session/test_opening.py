@@ -16,10 +16,10 @@ import lz4.frame
 import zstandard
 
 from tests.commands import totemviz
-from totemviz.kinds import READ, Kind, what_is
-from totemviz.page.reports import explained
-from totemviz.session.opening import Opener
+from totemviz.fileio.filetypes import READ, Kind, what_is
+from totemviz.session.inputs import Opener
 from totemviz.sim.scenario import Scenario
+from totemviz.web.report import explained
 
 NAMES = {1: "alpha", 2: "beta", 3: "gamma"}
 VOTES = "provider: corosync_votequorum"
@@ -123,7 +123,7 @@ def test_a_pipe_is_read_once_and_an_archive_is_bounded(tmp_path, monkeypatch):
     writer.join()
     with zipfile.ZipFile(tmp_path / "bomb", "w", zipfile.ZIP_DEFLATED) as archive:
         archive.writestr("zeros", bytes(3 << 20))
-    monkeypatch.setattr("totemviz.session.opening.UNPACKED_MAX", 2 << 20)
+    monkeypatch.setattr("totemviz.session.inputs.UNPACKED_MAX", 2 << 20)
     assert "there is too much in it" in totemviz("bomb", cwd=tmp_path).stderr
 
 

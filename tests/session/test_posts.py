@@ -11,13 +11,13 @@ from unittest.mock import patch
 import pytest
 
 from tests.commands import totemviz
-from totemviz.cli.files import has_input
+from totemviz.cli.dispatch import has_input
 from totemviz.session.session import Simulation
 from totemviz.sim.interventions import Cut
 from totemviz.sim.scenario import HaSpec, Scenario, cluster_conf
-from totemviz.trace.trees import Trees
-from totemviz.tui.moment import Moment
-from totemviz.tui.pages.inspector import console
+from totemviz.state.file_trees import Trees
+from totemviz.tui.render.context import Moment
+from totemviz.tui.tabs.node import console
 from totemviz.units import SECOND, Duration
 
 POSTS = Path(__file__).parent / "posts"

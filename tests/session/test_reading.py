@@ -5,9 +5,9 @@ from threading import enumerate as threads
 
 import pytest
 
-from tests.recorded.pcaps import frames_of, write_frames
-from tests.recorded.traces import DATA
-from totemviz.session.opening import Opener
+from tests.replay.pcaps import frames_of, write_frames
+from tests.replay.traces import DATA
+from totemviz.session.inputs import Opener
 from totemviz.session.session import Session
 from totemviz.trace.events import NodeSilent
 from totemviz.units import SECOND
@@ -27,10 +27,10 @@ def test_it_opens_at_the_trouble_and_is_whole_there(
     noise = [(began_s - 1 + place / 1000, first[:42] + bytes(len(first) - 42)) for place in range(others)]
     path = write_frames(tmp_path / "kill.pcap", [*noise, *frames])
     whole = _opened(path)
-    monkeypatch.setattr("totemviz.session.reading.BIG_BYTES", 0)
-    monkeypatch.setattr("totemviz.session.reading.SETTLED_NS", 0)
-    monkeypatch.setattr("totemviz.recorded.recording._READ_AT_ONCE", 50)
-    monkeypatch.setattr("totemviz.recorded.capture._TELL_EVERY", 10)
+    monkeypatch.setattr("totemviz.session.partial_capture.BIG_BYTES", 0)
+    monkeypatch.setattr("totemviz.session.partial_capture.SETTLED_NS", 0)
+    monkeypatch.setattr("totemviz.replay.loader._READ_AT_ONCE", 50)
+    monkeypatch.setattr("totemviz.replay.capture.pcap._TELL_EVERY", 10)
     assert _opened(path, waits=True).timeline.digest() == whole.timeline.digest()
     session = _opened(path)
     assert session.cursor.event is not None and isinstance(session.cursor.event.body, NodeSilent)

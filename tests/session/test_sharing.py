@@ -8,15 +8,15 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from tests.trace.test_cursor import state
-from totemviz.session.instalments import finish
+from tests.debugger.test_cursor import state
+from totemviz.debugger.cursor import Step
+from totemviz.session.jobs import finish
+from totemviz.session.serialize import current_run, load_share_string, restore, saved_session, share_string
 from totemviz.session.session import Simulation
-from totemviz.session.sharing import current_run, load_share_string, restore, saved_session, share_string
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import Cut, Kill, Write
 from totemviz.sim.scenario import Scenario, ScenarioError, cluster_conf, dump_scenario, load_scenario
-from totemviz.sim.threads import HostModel
 from totemviz.sim.world import World
-from totemviz.trace.cursor import Step
 from totemviz.units import SECOND
 
 

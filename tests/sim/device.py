@@ -1,4 +1,4 @@
-"""What becomes of quorum when a quorum device, a node or a line fails: the stories of ``tests.live.device``, simulated.
+"""What becomes of quorum when a quorum device, a node or a line fails: the stories of ``tests.interop.device``, simulated.
 
 ``python -m tests.sim.device`` prints both as a table. A real node's heartbeat is somewhere between two when something
 fails, so ours are played at several such moments.
@@ -11,11 +11,11 @@ from collections.abc import Iterator
 from functools import cache
 from itertools import combinations
 
-from tests.live.device import PATIENCE_S, SAID, Verdict, conf_text, groups, recorded
+from tests.interop.device import PATIENCE_S, SAID, Verdict, conf_text, groups, recorded
 from tests.sim.runs import found, seconds
 from totemviz.corosync.conf import parse
 from totemviz.sim.interventions import CutOneWay, ExpectedVotes, Intervention, Pause, PowerCut, QuorumDevice
-from totemviz.sim.interventions.links import change_links
+from totemviz.sim.interventions.network import change_links
 from totemviz.sim.scenario import Scenario, StartSpec
 from totemviz.sim.world import World
 from totemviz.totem.effects import Log
@@ -78,7 +78,7 @@ INTRODUCTION = """
 ## The quorum device
 
 Who has quorum after something failed, and how many seconds later the node was told, at the default timeouts. Real:
-corosync 3.1.7, corosync-qdevice and corosync-qnetd 3.0.3 (`python -m tests.live.device`). `1 device ╳ 2`: all lines
+corosync 3.1.7, corosync-qdevice and corosync-qnetd 3.0.3 (`python -m tests.interop.device`). `1 device ╳ 2`: all lines
 between these two sides are cut; `expect 1`: `pvecm expected 1` on node 1, which gives it nothing beside a device.
 Where in its heartbeat a node was is chance, so the simulated ones are given from … to (`python -m tests.sim.device`).
 

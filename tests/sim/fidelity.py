@@ -21,8 +21,8 @@ from tests.sim.runs import found, lab, lab_run, run, seconds
 from tests.sim.test_recorded_logs import compared, recorded
 from totemviz.pmxcfs.effects import ChangeQueued
 from totemviz.sim import interventions as do
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import HaSpec, NetworkSpec, Scenario, cluster_conf
-from totemviz.sim.threads import HostModel
 from totemviz.sim.world import World
 from totemviz.totem.effects import (
     MembershipInstalled,

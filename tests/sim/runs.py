@@ -6,9 +6,9 @@ from functools import cache
 from pathlib import Path
 from typing import TypeVar
 
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.sim.scenario import ClusterSpec, Scenario, cluster_conf, load_scenario
-from totemviz.sim.threads import HostModel
 from totemviz.sim.world import World
 from totemviz.totem.config import COEFFICIENTS_MS
 from totemviz.trace.events import Event

@@ -9,8 +9,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from totemviz.pmxcfs.effects import DiskIo
-from totemviz.sim.disk import WRITE_NS, Disk
-from totemviz.sim.profiles import PROFILES
+from totemviz.sim.storage.disk import WRITE_NS, Disk
+from totemviz.sim.storage.disk_profiles import PROFILES
 
 SCHEMA = "CREATE TABLE IF NOT EXISTS tree (inode INTEGER PRIMARY KEY, parent, version, writer, mtime, type, name, data)"
 DB = "config.db"

@@ -12,8 +12,8 @@ from tests.sim.test_export import tree_rows
 from totemviz.corosync.effects import DaemonExited
 from totemviz.pmxcfs.effects import DfsmModeChanged
 from totemviz.sim import interventions as do
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import Scenario, cluster_conf
-from totemviz.sim.threads import HostModel
 from totemviz.sim.world import World
 from totemviz.totem.effects import Log, MembershipInstalled
 from totemviz.trace import events as ev

@@ -11,7 +11,7 @@ from tests.sim.runs import run, seconds
 from totemviz.pmxcfs.index import ROOT_INODE, Entry
 from totemviz.sim.interventions import Write
 from totemviz.sim.scenario import load_scenario
-from totemviz.sim.seed import CONFIG_DB
+from totemviz.sim.storage.initial_database import CONFIG_DB
 from totemviz.sim.world import World
 
 Row = tuple[int, int, int, int, int, int, str, bytes | None]

@@ -20,16 +20,16 @@ from random import Random
 import pytest
 
 from tests.sim.runs import found, run, seconds
+from totemviz.pmxcfs.context import EPOCH_S
 from totemviz.pmxcfs.database import Database
 from totemviz.pmxcfs.effects import ChangeCommitted, DiskIo
 from totemviz.pmxcfs.memdb import Memdb
-from totemviz.pmxcfs.process import EPOCH_S
-from totemviz.sim.disk import Disk
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import Write
-from totemviz.sim.profiles import PROFILES
 from totemviz.sim.scenario import NetworkSpec
-from totemviz.sim.seed import CONFIG_DB
-from totemviz.sim.threads import HostModel
+from totemviz.sim.storage.disk import Disk
+from totemviz.sim.storage.disk_profiles import PROFILES
+from totemviz.sim.storage.initial_database import CONFIG_DB
 from totemviz.sim.world import World
 from totemviz.trace.events import FsyncStarted, WriteFinished
 

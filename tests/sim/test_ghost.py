@@ -11,12 +11,12 @@ from functools import cache
 
 import pytest
 
-from tests.check import check, unexpected
+from tests.invariants import check, unexpected
 from tests.sim.runs import found, run, seconds
 from totemviz.corosync.effects import CpgConfchg
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import Cut, DropToken, Heal, Kill, Write
 from totemviz.sim.scenario import ClusterSpec
-from totemviz.sim.threads import HostModel
 from totemviz.sim.world import World
 from totemviz.totem.config import Quirks
 from totemviz.trace.events import WriteFinished

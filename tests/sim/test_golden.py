@@ -10,9 +10,9 @@ import tomllib
 import pytest
 
 from tests.sim.runs import GOLDEN, SCENARIOS, run_file
+from totemviz.export.transcript import Only, transcript
+from totemviz.logcatalog.matcher import meaning_of
 from totemviz.totem.effects import Level, Log
-from totemviz.trace.loglines import meaning_of
-from totemviz.trace.transcript import Only, transcript
 
 SHOWN = tomllib.loads((GOLDEN / "kinds.toml").read_text(encoding="utf-8"))
 

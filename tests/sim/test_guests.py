@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 
 from tests.sim.runs import run
+from totemviz.debugger.cursor import Cursor
+from totemviz.narration.event_text import sentence
 from totemviz.sim import interventions as do
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ScenarioError, load_scenario
-from totemviz.sim.threads import HostModel
 from totemviz.sim.world import World
-from totemviz.trace.cursor import Cursor
 from totemviz.trace.events import SystemCalled, WriteFinished, WriteStarted
-from totemviz.trace.sentences import sentence
 from totemviz.units import SECOND, Duration
 
 

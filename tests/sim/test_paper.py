@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from totemviz.page import paper
-from totemviz.session.sharing import unopened
+from totemviz.session.serialize import unopened
 from totemviz.sim.scenario import cluster_conf, without
 from totemviz.totem.config import Quirks
+from totemviz.web import paper_differences
 
-RUNS = paper.runs()
+RUNS = paper_differences.runs()
 
 
 @pytest.mark.parametrize("name", RUNS)
@@ -22,7 +22,7 @@ def test_the_run_of_a_quirk_stops_with_it_and_never_without(name: str) -> None:
         session, _ = unopened(scenario, conf, name)
         session.advance(int(scenario.stop_after))
         halts.append(session.halt and session.halt.why)
-    assert halts == [paper.stop_of(RUNS[name]), None]
+    assert halts == [paper_differences.stop_of(RUNS[name]), None]
 
 
 def test_all_is_on_as_in_the_real_program() -> None:
@@ -30,6 +30,6 @@ def test_all_is_on_as_in_the_real_program() -> None:
 
 
 def test_the_page_is_that_of_these_runs() -> None:
-    """``python -m tests.renew paper`` writes it anew."""
+    """``python -m tests.update_golden paper`` writes it anew."""
     page = (Path(__file__).parents[2] / "assets" / "paper.md").read_text(encoding="utf-8")
-    assert page == paper.told(paper.command)
+    assert page == paper_differences.told(paper_differences.command)

@@ -10,10 +10,10 @@ import pytest
 from tests.sim.runs import found, seconds
 from tests.sim.test_export import rows, tree_rows
 from totemviz.pmxcfs.effects import ChangeCommitted
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import Pause, PowerCut, Restart, Write
 from totemviz.sim.scenario import ClusterSpec, NetworkSpec, Scenario, cluster_conf
-from totemviz.sim.seed import CONFIG_DB
-from totemviz.sim.threads import HostModel
+from totemviz.sim.storage.initial_database import CONFIG_DB
 from totemviz.sim.world import World
 from totemviz.trace.events import DatagramSent, ProcessKilled, ProcessStarted, RingIdStored
 

@@ -6,7 +6,7 @@ from random import Random
 import msgspec
 import pytest
 
-from totemviz.sim.profiles import PROFILES, DiskProfile
+from totemviz.sim.storage.disk_profiles import PROFILES, DiskProfile
 
 SAMPLES = 8_000
 

@@ -8,12 +8,12 @@ from totemviz.corosync.conf import CorosyncConf, parse
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.session.session import Simulation
 from totemviz.sim import interventions as do
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import Scenario, new_scenario
-from totemviz.sim.threads import HostModel
 from totemviz.sim.world import World
 from totemviz.trace.events import NodeFenced, ToolAnswered
 
-from tests.live.device import conf_text, recorded  # isort: skip
+from tests.interop.device import conf_text, recorded  # isort: skip
 from tests.sim.device import PHASES_S, play
 from tests.sim.runs import found, seconds
 

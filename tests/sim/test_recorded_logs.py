@@ -16,14 +16,14 @@ from pathlib import Path
 import pytest
 
 from totemviz.corosync.conf import load
-from totemviz.pmxcfs.process import EPOCH_S
+from totemviz.export.logfiles import log_lines, text
+from totemviz.logcatalog.matcher import COROSYNC
+from totemviz.pmxcfs.context import EPOCH_S
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import Cut, Delay, Heal, Kill, Leave, Restart
 from totemviz.sim.scenario import NetworkSpec, Scenario, StartSpec
-from totemviz.sim.threads import HostModel
 from totemviz.sim.world import World
 from totemviz.totem.effects import Level
-from totemviz.trace.loglines import COROSYNC
-from totemviz.trace.logs import log_lines, text
 from totemviz.units import Duration
 
 DATA = Path(__file__).parent / "data"

@@ -15,13 +15,13 @@ from pathlib import Path
 import pytest
 
 from tests.sim.runs import run, seconds
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import Cut, Heal, Leave, MakeDirectory
 from totemviz.sim.scenario import ClusterSpec
-from totemviz.sim.threads import HostModel
 from totemviz.sim.world import World
 from totemviz.totem.effects import Log
 
-CONF = Path(__file__).parents[1] / "recorded" / "data" / "partition-pmxcfs.conf"
+CONF = Path(__file__).parents[1] / "replay" / "data" / "partition-pmxcfs.conf"
 DOMAINS = ("main", "dcdb", "status", "confdb", "quorum")
 QUORUM = "quorum flag"
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import msgspec
 
 from totemviz.sim.interventions import KINDS, Intervention
-from totemviz.sim.reference import EXAMPLE, WIDTH, reference
 from totemviz.sim.scenario import Scenario, load_scenario
+from totemviz.sim.scenario_docs import EXAMPLE, WIDTH, reference
 from totemviz.sim.world import World
 from totemviz.trace.events import Intervened
 

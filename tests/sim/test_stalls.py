@@ -11,13 +11,13 @@ from functools import cache
 import pytest
 
 from tests.sim.runs import found, lab_run, seconds
-from totemviz.pmxcfs.process import EPOCH_S
+from totemviz.export.logfiles import log_lines
+from totemviz.logcatalog.matcher import COROSYNC
+from totemviz.pmxcfs.context import EPOCH_S
 from totemviz.sim.interventions import Kill, Pause
 from totemviz.sim.world import World
 from totemviz.totem.effects import MembershipInstalled, StateEntered, TokenReceived
 from totemviz.trace import events as ev
-from totemviz.trace.loglines import COROSYNC
-from totemviz.trace.logs import log_lines
 
 NOT_SCHEDULED = re.compile(
     r"Corosync main process was not scheduled \(@(\d+)\) for (\d+\.\d{4}) ms \(threshold is 2920\.0000 ms\)\. "

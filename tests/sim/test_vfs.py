@@ -6,7 +6,7 @@ import apsw
 import pytest
 
 from totemviz.pmxcfs.effects import DiskIo
-from totemviz.sim.vfs import DiskVfs, Operation
+from totemviz.sim.storage.sqlite_vfs import DiskVfs, Operation
 
 
 @pytest.fixture

@@ -7,13 +7,13 @@ import itertools
 import pytest
 
 from tests.sim.runs import found, run, seconds
-from totemviz.pmxcfs.process import EPOCH_S
+from totemviz.export.logfiles import log_lines, text
+from totemviz.pmxcfs.context import EPOCH_S
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention, Cut, Heal, Kill, Pause, Restart
 from totemviz.sim.scenario import HaSpec
-from totemviz.sim.threads import HostModel
 from totemviz.sim.world import World
 from totemviz.trace import events as ev
-from totemviz.trace.logs import log_lines, text
 
 
 def ha_run(until_s: float, *script: AnyIntervention, boot: float = 0, nodes: tuple[int, ...] = (3,)) -> World:

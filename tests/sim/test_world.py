@@ -13,8 +13,10 @@ import pytest
 
 from tests.sim.runs import SCENARIOS, found, run, run_file, seconds
 from totemviz.corosync.conf import parse
+from totemviz.debugger.cursor import Step
 from totemviz.session.session import Simulation
 from totemviz.sim import interventions as do
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import (
     Scenario,
     ScenarioError,
@@ -25,10 +27,8 @@ from totemviz.sim.scenario import (
     parse_scenario,
     proxmox_conf,
 )
-from totemviz.sim.threads import HostModel
 from totemviz.sim.world import World
 from totemviz.trace import events as ev
-from totemviz.trace.cursor import Step
 from totemviz.trace.timeline import Timeline
 
 DATA = Path(__file__).parent / "data"

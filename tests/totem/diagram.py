@@ -14,7 +14,7 @@ from html import escape
 from pathlib import Path
 
 from totemviz.totem.states import State
-from totemviz.totem.table import TABLE
+from totemviz.totem.transitions import TABLE
 
 WIDTH, HEIGHT = 1080, 720
 BOX_WIDTH, BOX_HEIGHT = 230, 66

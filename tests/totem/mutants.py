@@ -14,9 +14,9 @@ from contextlib import contextmanager
 from typing import Any, NamedTuple
 
 from tests.totem import stories
-from totemviz.totem import membership, ordering, pg, recovery, table, token
+from totemviz.totem import membership, ordering, recovery, token, totempg, transitions
 from totemviz.totem.instance import Instance
-from totemviz.totem.queues import SortQueue
+from totemviz.totem.sort_queue import SortQueue
 
 
 class Mutant(NamedTuple):
@@ -107,12 +107,12 @@ MUTANTS = (
     Mutant("a leave is not announced", membership.send_leave, "node.multicast(", "id(", stories.life),
     Mutant("other rings are not looked for", membership.merge_detect_timer, "node.multicast(", "id(", stories.quiet_halves),
     Mutant("token loss is shrugged off", membership.token_lost_operational, "enter_gather(", "id or (", stories.strange_commit_token),
-    Mutant("the first token is never sent", table._recovery_commit_token, "token.send_initial(node)", "pass", stories.a_new_life),
+    Mutant("the first token is never sent", transitions._recovery_commit_token, "token.send_initial(node)", "pass", stories.a_new_life),
     Mutant("the wrong node is expelled", token._update_aru, "give_up_on(node, [token.aru_addr])", "give_up_on(node, [node.new_members[0]])", stories.unreachable_message),
     Mutant("a commit token of an older ring is accepted", membership.commit_token_in_gather, "token.ring_id.seq > node.ring_id.seq and ", "", stories.strange_commit_token),
     Mutant("stale joins of ring mates count", membership.join_operational, "and not stale", "", stories.joins_without_effect),
     Mutant("those given up on are listened to", membership.process_join, "or sender in my_failed", "", stories.joins_without_effect),
     # totempg
-    Mutant("fragments do not continue", pg.Packer._emit, "self._continuation = fragmented", "self._continuation = 0", stories.large_messages),
-    Mutant("the beginning of a fragmented message is lost", pg.Reassembler.receive, "assembly.data + complete[0]", "complete[0]", stories.large_messages),
+    Mutant("fragments do not continue", totempg.Packer._emit, "self._continuation = fragmented", "self._continuation = 0", stories.large_messages),
+    Mutant("the beginning of a fragmented message is lost", totempg.Reassembler.receive, "assembly.data + complete[0]", "complete[0]", stories.large_messages),
 )  # fmt: skip

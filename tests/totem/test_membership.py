@@ -8,8 +8,8 @@ from tests.totem.cluster import MS, Cluster, config
 from tests.totem.stories import operational_hops
 from totemviz.totem.config import Quirks
 from totemviz.totem.effects import RingId, Send, TokenReceived
-from totemviz.totem.queues import Slot
 from totemviz.totem.recovery import _unwrap_recovered
+from totemviz.totem.sort_queue import Slot
 from totemviz.totem.states import State
 from totemviz.totem.wire import ENCAPSULATED, Join, Mcast, Token, decode
 from totemviz.trace.events import DatagramSent

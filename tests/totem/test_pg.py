@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from totemviz.totem.config import TotemConfig, Transport
-from totemviz.totem.pg import Packed, Packer, Packet, PacketError, Reassembler, decode_packet
+from totemviz.totem.totempg import Packed, Packer, Packet, PacketError, Reassembler, decode_packet
 
 KNET = TotemConfig.derive(3).net_mtu
 UDP = TotemConfig.derive(3, transport=Transport.UDPU).net_mtu

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from totemviz.totem.queues import SortQueue
 from totemviz.totem.seq import U32, lt, lte
+from totemviz.totem.sort_queue import SortQueue
 from totemviz.totem.wire import Mcast
 
 U32S = st.integers(0, U32)
@@ -48,7 +48,7 @@ def test_what_a_ring_compares_is_in_order(start: int, ahead: int) -> None:
 
 def slot(seq: int):
     from totemviz.totem.effects import RingId
-    from totemviz.totem.queues import Slot
+    from totemviz.totem.sort_queue import Slot
 
     return Slot(Mcast(1, 0, 1, seq, 0, RingId(1, 5), b""), b"")
 

@@ -10,7 +10,7 @@ from tests.totem.cluster import MS, Cluster
 from totemviz.totem import effects as totem
 from totemviz.totem import wire
 from totemviz.totem.states import Gather, State
-from totemviz.totem.table import TABLE, Input
+from totemviz.totem.transitions import TABLE, Input
 
 OP, G, C, R = State.OPERATIONAL, State.GATHER, State.COMMIT, State.RECOVERY
 

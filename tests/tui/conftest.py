@@ -9,13 +9,13 @@ from tests.tui.picture import pictures
 from tests.tui.pictures import stalled_disk, started
 from tests.tui.synthetic import Playable, Session, Story, domino, recording
 from totemviz.session.session import Simulation
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import Pause, Write
 from totemviz.sim.scenario import Scenario
-from totemviz.sim.threads import HostModel
 from totemviz.tui.app import Cockpit
-from totemviz.tui.dialogs import ask as progress
-from totemviz.tui.pages import code
+from totemviz.tui.screens import dialogs as progress
 from totemviz.tui.settings import Settings
+from totemviz.tui.tabs import source
 from totemviz.units import MS, SECOND, Duration
 
 
@@ -143,8 +143,8 @@ def still_code(request, monkeypatch, tmp_path):
         return
     (tmp_path / "totem").mkdir()
     (tmp_path / "totem" / "token.py").write_text(STILL)
-    code._lines.cache_clear()
-    monkeypatch.setattr(code, "ROOT", tmp_path)
-    function = code.Function("totem/token.py", "visit", 1, STILL.count("\n"), (5,))
-    monkeypatch.setattr(code, "functions_of", lambda event: (function,))
-    request.addfinalizer(code._lines.cache_clear)
+    source._lines.cache_clear()
+    monkeypatch.setattr(source, "ROOT", tmp_path)
+    function = source.Function("totem/token.py", "visit", 1, STILL.count("\n"), (5,))
+    monkeypatch.setattr(source, "functions_of", lambda event: (function,))
+    request.addfinalizer(source._lines.cache_clear)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from totemviz.corosync import effects as corosync
 from totemviz.pmxcfs import effects as pmxcfs
-from totemviz.session.instalments import Instalments
+from totemviz.session.jobs import Instalments
 from totemviz.session.session import Session
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.totem import effects as totem

@@ -9,16 +9,16 @@ import pytest
 from tests.tui.conftest import cockpit_at
 from tests.tui.picture import screen_text
 from tests.tui.pictures import started
-from totemviz.lessons.library import find_lesson
-from totemviz.session.folders import kept_sessions
-from totemviz.session.keeping import sittings
-from totemviz.session.sharing import restore
+from totemviz.debugger.cursor import Step
+from totemviz.lessons.catalog import find_lesson
+from totemviz.session.autosave import sittings
+from totemviz.session.paths import kept_sessions
+from totemviz.session.serialize import restore
 from totemviz.sim.interventions import PowerCut, Write
 from totemviz.sim.scenario import Scenario, load_scenario
-from totemviz.trace.cursor import Step
 from totemviz.tui.app import Cockpit, run_cockpit
-from totemviz.tui.arrangement import ALONE, ONE
-from totemviz.tui.doors import built_in
+from totemviz.tui.controllers.layout import ALONE, ONE
+from totemviz.tui.controllers.main_menu import built_in
 from totemviz.tui.settings import Settings
 
 

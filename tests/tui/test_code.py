@@ -10,9 +10,9 @@ from totemviz.corosync import effects as corosync
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.totem import effects as totem
 from totemviz.trace.events import kind_of
-from totemviz.tui.moment import Moment
-from totemviz.tui.pages.code import CodePanel, counterpart_of, functions_of, makers_of
-from totemviz.tui.paint import ON_CURSOR
+from totemviz.tui.render.context import Moment
+from totemviz.tui.render.spans import ON_CURSOR
+from totemviz.tui.tabs.source import CodePanel, counterpart_of, functions_of, makers_of
 
 PROTOCOL = [module.__name__ for module in (totem, corosync, pmxcfs)]
 

@@ -8,20 +8,20 @@ from pathlib import Path
 
 from tests.tui.conftest import cockpit_at
 from tests.tui.picture import screen_text
-from totemviz.lessons.learner import replies
-from totemviz.lessons.library import course, find_lesson
-from totemviz.lessons.night import night
+from totemviz.lessons.catalog import course, find_lesson
+from totemviz.lessons.challenges import night
 from totemviz.lessons.progress import Progress, Record
-from totemviz.lessons.run import Part
-from totemviz.tui import daily, doors
-from totemviz.tui.doors import run_night, today
-from totemviz.tui.learning import lesson_cockpit
-from totemviz.tui.panels.lesson import LessonPanel
+from totemviz.lessons.runner import Part
+from totemviz.lessons.solver import replies
+from totemviz.tui.controllers import challenges, main_menu
+from totemviz.tui.controllers.lesson import lesson_cockpit
+from totemviz.tui.controllers.main_menu import run_night, today
+from totemviz.tui.widgets.lesson import LessonPanel
 
 
 async def test_the_questions_that_are_due(tmp_path, monkeypatch) -> None:
     """The wrong one first; remembered it comes back in a week, forgotten tomorrow."""
-    monkeypatch.setattr(daily, "LASTS_S", 0.1)
+    monkeypatch.setattr(challenges, "LASTS_S", 0.1)
     Progress(tmp_path).ask_again("one-token", {2: True}, today() - 1)
     Progress(tmp_path).ask_again("four-things", {0: False, 2: False}, today() - 1)
     app = cockpit_at("held")
@@ -64,7 +64,7 @@ async def test_the_end_speaks_of_ones_own_cluster(tmp_path) -> None:
 
 async def test_a_night_from_the_doors_to_its_film(monkeypatch):
     """Nothing but logs and statuses can be seen before the cause is found; at the end there are three lines."""
-    monkeypatch.setattr(doors, "utc_day", lambda: date(2026, 12, 7))
+    monkeypatch.setattr(main_menu, "utc_day", lambda: date(2026, 12, 7))
     app = cockpit_at("held")
     async with app.run_test(size=(120, 40)) as pilot:
         await pilot.press("L", "t")
@@ -114,7 +114,7 @@ async def test_a_night_that_is_being_prepared_says_so(monkeypatch):
     async def keep(app):
         opened.append(app)
 
-    monkeypatch.setattr("totemviz.tui.endings.run", keep)
+    monkeypatch.setattr("totemviz.tui.terminal.shutdown.run", keep)
     await run_night(night(date(2026, 12, 7)))
     (app,) = opened
     app.begins = None

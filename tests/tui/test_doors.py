@@ -8,23 +8,23 @@ import pytest
 from textual import events
 from textual.widgets import Input
 
-from tests.live.device import conf_text
-from tests.recorded.traces import DATA
+from tests.interop.device import conf_text
+from tests.replay.traces import DATA
 from tests.tui.conftest import branched, cockpit_at, cockpit_on
 from tests.tui.picture import screen_text
-from totemviz.lessons.library import stories
+from totemviz.lessons.catalog import stories
 from totemviz.lessons.progress import Progress
-from totemviz.lessons.run import LessonRun
+from totemviz.lessons.runner import LessonRun
+from totemviz.logcatalog.matcher import row
 from totemviz.session.session import Session, Simulation
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import PowerCut, QuorumDevice
 from totemviz.sim.scenario import load_scenario, new_scenario
-from totemviz.sim.threads import HostModel
-from totemviz.trace.loglines import row
 from totemviz.trace.timeline import Timeline, recorded_as
-from totemviz.tui.dialogs.ask import Ask, Menu
-from totemviz.tui.panels.lesson import LessonPanel
+from totemviz.tui.controllers.first_run import greet
+from totemviz.tui.screens.dialogs import Ask, Menu
 from totemviz.tui.settings import Settings
-from totemviz.tui.welcome import greet
+from totemviz.tui.widgets.lesson import LessonPanel
 from totemviz.units import SECOND
 
 SIZES = [(80, 24), (120, 40)]

@@ -10,18 +10,18 @@ from tests.tui.conftest import branched, cockpit_at, cockpit_on
 from tests.tui.picture import screen_text
 from tests.tui.synthetic import C
 from totemviz.sim import interventions as do
+from totemviz.state.node import NodeView
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
-from totemviz.trace.follower import Follower
-from totemviz.trace.node_view import NodeView
-from totemviz.tui.dialogs.help import help_lines
-from totemviz.tui.faults import MENU, FaultMenu
-from totemviz.tui.keys import FOOTER, FOOTER_ALWAYS, KEYS, LESSON
-from totemviz.tui.pages import PAGES
-from totemviz.tui.pages.eventlist import EventIndex
-from totemviz.tui.panels.footer import KeyFooter
-from totemviz.tui.panels.panel import Panel
-from totemviz.tui.panels.scrubber import Scrubber
+from totemviz.trace.incremental_index import Follower
+from totemviz.tui.keymap import FOOTER, FOOTER_ALWAYS, KEYS, LESSON
+from totemviz.tui.screens.fault_menu import MENU, FaultMenu
+from totemviz.tui.screens.help import help_lines
+from totemviz.tui.tabs import PAGES
+from totemviz.tui.tabs.events import EventIndex
+from totemviz.tui.widgets.base import Panel
+from totemviz.tui.widgets.footer import KeyFooter
+from totemviz.tui.widgets.scrubber import Scrubber
 
 SIZE = (120, 40)
 

@@ -8,19 +8,19 @@ import pytest
 
 from tests.tui.picture import screen_text
 from totemviz.lessons.actions import StepBack, StepOn, Undo, Wait, WhatIf
-from totemviz.lessons.figures import PLACEHOLDER
-from totemviz.lessons.learner import replies, take
-from totemviz.lessons.library import all_lessons
+from totemviz.lessons.catalog import all_lessons
+from totemviz.lessons.placeholders import PLACEHOLDER
 from totemviz.lessons.progress import Progress
-from totemviz.lessons.run import Part
+from totemviz.lessons.runner import Part
+from totemviz.lessons.solver import replies, take
 from totemviz.sim.interventions import Cut, Intervention
 from totemviz.trace.events import NodeFenced
 from totemviz.tui.app import Cockpit
-from totemviz.tui.arrangement import FEW
-from totemviz.tui.faults import FaultMenu
-from totemviz.tui.learning import lesson_cockpit
-from totemviz.tui.panels.lesson import LessonPanel, TimeField
-from totemviz.tui.player import Player
+from totemviz.tui.controllers.layout import FEW
+from totemviz.tui.controllers.lesson import lesson_cockpit
+from totemviz.tui.controllers.playback_clock import Player
+from totemviz.tui.screens.fault_menu import FaultMenu
+from totemviz.tui.widgets.lesson import LessonPanel, TimeField
 from totemviz.units import SECOND
 
 LESSONS = all_lessons()

@@ -2,22 +2,22 @@
 
 from __future__ import annotations
 
-from tests.live.device import conf_text
-from tests.recorded.traces import KNET
+from tests.interop.device import conf_text
+from tests.replay.traces import KNET
 from tests.tui.conftest import warm
 from tests.tui.pictures import started
 from tests.tui.test_keys import SIZE, words
 from tests.tui.test_travel import click, opens, press
 from totemviz.corosync.conf import parse
-from totemviz.recorded.recording import load_recording
+from totemviz.replay.loader import load_recording
 from totemviz.session.session import Session, Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, NetworkSpec, Scenario, cluster_conf
-from totemviz.tui.faults import FaultMenu
-from totemviz.tui.moment import Moment
-from totemviz.tui.paint import LINK_BASE
-from totemviz.tui.panels.links import host_link_table, link_words
-from totemviz.tui.panels.ring import RingPanel
+from totemviz.tui.render.context import Moment
+from totemviz.tui.render.spans import LINK_BASE
+from totemviz.tui.screens.fault_menu import FaultMenu
+from totemviz.tui.widgets.ring.diagram import RingPanel
+from totemviz.tui.widgets.ring.links import host_link_table, link_words
 
 MS = 1_000_000
 MINUTE = do.Duration(60_000 * MS)

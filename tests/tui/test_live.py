@@ -13,18 +13,18 @@ from threading import Thread
 
 import pytest
 
-from tests.recorded.pcaps import later_part
+from tests.replay.pcaps import later_part
 from tests.tui.conftest import cockpit_on
 from tests.tui.test_travel import until
-from totemviz.recorded.capture import CaptureError
-from totemviz.recorded.recording import Recorder, load_recording
+from totemviz.replay.capture.pcap import CaptureError
+from totemviz.replay.loader import Recorder, load_recording
 from totemviz.session import live
 from totemviz.session.live import Live
 from totemviz.trace.events import NodeSilent
 from totemviz.trace.timeline import Timeline
 from totemviz.units import MS, SECOND
 
-DATA = Path(__file__).parents[1] / "recorded" / "data"
+DATA = Path(__file__).parents[1] / "replay" / "data"
 KILL = DATA / "delay-kill-pve1.pcap.gz"
 
 

@@ -29,8 +29,9 @@ from tests.tui.synthetic import domino
 from tests.tui.test_snapshots import DIALOGS, PAGES, SIMULATED, SIZES, STATES, STORIES, STRING
 from tests.tui.test_theme import contrast
 from totemviz.session.session import Simulation
-from totemviz.tui import branches, paint
 from totemviz.tui.app import Cockpit
+from totemviz.tui.controllers import branches
+from totemviz.tui.render import spans
 from totemviz.tui.settings import Settings
 from totemviz.tui.theme import DARK, LIGHT, look
 
@@ -155,7 +156,7 @@ def unreadable(screen: Screen, faint: str) -> set[tuple[str, str, float]]:
 
 def faint_of(theme: str) -> str:
     """The colour of what stands back."""
-    style = look(paint.FAINT, LIGHT if theme == "light" else DARK)
+    style = look(spans.FAINT, LIGHT if theme == "light" else DARK)
     style = style if theme == "light" else monochrome_style(style)
     return style.color.get_truecolor().hex
 

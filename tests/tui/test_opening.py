@@ -8,11 +8,11 @@ import msgspec
 import pytest
 
 from totemviz.errors import UserError
-from totemviz.session.sharing import saved_session, unopened
+from totemviz.session.serialize import saved_session, unopened
 from totemviz.sim.scenario import SavedBranch, SavedSession, Scenario, cluster_conf
 from totemviz.tui.app import Cockpit
-from totemviz.tui.dialogs import ask
-from totemviz.tui.dialogs.ask import Ask, Progress
+from totemviz.tui.screens import dialogs
+from totemviz.tui.screens.dialogs import Ask, Progress
 from totemviz.units import SECOND, Duration
 
 
@@ -25,7 +25,7 @@ def opened(kept: SavedSession) -> Cockpit:
 
 
 async def test_a_run_without_end_can_be_stopped(monkeypatch):
-    monkeypatch.setattr(ask, "AT_ONCE_S", 0.01)
+    monkeypatch.setattr(dialogs, "AT_ONCE_S", 0.01)
     app = opened(SavedSession(branches=(SavedBranch(until=Duration(8000 * 3600 * SECOND)),)))
     async with app.run_test(size=(80, 24)) as pilot:
         await pilot.pause()

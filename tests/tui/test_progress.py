@@ -8,12 +8,12 @@ from textual.widgets import Label
 from tests.tui.conftest import warm
 from tests.tui.test_keys import SIZE
 from tests.tui.test_travel import press, until
-from totemviz.session import instalments
+from totemviz.debugger.conditions import compile_condition
+from totemviz.debugger.cursor import Step
+from totemviz.session import jobs
 from totemviz.sim.interventions import Kill
-from totemviz.trace.conditions import compile_condition
-from totemviz.trace.cursor import Step
-from totemviz.tui.dialogs import ask as progress
-from totemviz.tui.dialogs.ask import Progress
+from totemviz.tui.screens import dialogs as progress
+from totemviz.tui.screens.dialogs import Progress
 
 S = 1_000_000_000
 
@@ -23,7 +23,7 @@ def slow(patience, monkeypatch):
     """Every instalment is one event, and a frame does none until a test lets it."""
     monkeypatch.setattr(progress, "AT_ONCE_S", 0.0)
     monkeypatch.setattr(progress, "INSTALMENT_S", 0.0)
-    monkeypatch.setattr(instalments, "INSTALMENT_EVENTS", 1)
+    monkeypatch.setattr(jobs, "INSTALMENT_EVENTS", 1)
 
 
 async def begun(pilot, app):

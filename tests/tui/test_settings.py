@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from totemviz.tui.keys import KEYS
+from totemviz.tui.keymap import KEYS
 from totemviz.tui.settings import Settings, as_toml, load_settings, remapped
 
 

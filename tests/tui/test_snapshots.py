@@ -10,7 +10,7 @@ import pytest
 from tests.tui.conftest import cockpit_after, cockpit_at, cockpit_on
 from tests.tui.pictures import last_words
 from tests.tui.test_parts import divided, lossy, several_writes
-from totemviz.tui import branches
+from totemviz.tui.controllers import branches
 
 SIZES = [(80, 24), (120, 40), (200, 60)]
 each_size = pytest.mark.parametrize("size", SIZES, ids=lambda size: f"{size[0]}x{size[1]}")

@@ -9,9 +9,9 @@ from textual import events
 
 from tests.tui.conftest import cockpit_at
 from totemviz.tui.app import Cockpit
-from totemviz.tui.pace import ASK
-from totemviz.tui.panels.header import HeaderLine
-from totemviz.tui.plain_lines import SIGNS
+from totemviz.tui.terminal.frame_throttle import ASK
+from totemviz.tui.terminal.line_filters import SIGNS
+from totemviz.tui.widgets.header import HeaderLine
 
 IN_FONTS = "•…–—‘’“”‼←↑→↓−≤≥≠①②③④⑤⑥⑦⑧⑨■▲▶▸▼▾◀◂●♦█░▒╳" + "".join(map(chr, range(0x2500, 0x2574)))
 """Of what lies beyond Latin letters: signs that all of Debian's console fonts (Lat15, Uni2) have."""

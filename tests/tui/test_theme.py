@@ -6,16 +6,16 @@ import pytest
 from rich.color import Color
 from textual.theme import BUILTIN_THEMES
 
-from totemviz.tui import paint
+from totemviz.tui.render import spans
 from totemviz.tui.theme import THEMES, look
 
 ROLES = [
     value
-    for name, value in vars(paint).items()
+    for name, value in vars(spans).items()
     if name.isupper() and isinstance(value, str) and len(value) > 2 and value[0] != "@"
 ]
-GROUNDS = [value for name, value in vars(paint).items() if name.startswith("ON_")]
-MARKS = {paint.FAINT}
+GROUNDS = [value for name, value in vars(spans).items() if name.startswith("ON_")]
+MARKS = {spans.FAINT}
 """Marks and what has not happened yet: it stands back, but it can be seen."""
 
 
@@ -49,6 +49,6 @@ def test_every_role_has_a_look_and_in_our_themes_can_be_read_on_every_ground(the
 
 @pytest.mark.parametrize("theme", THEMES, ids=lambda theme: theme.name)
 def test_token_trouble_and_yours_differ_in_more_than_hue(theme):
-    token, trouble, you = (look(role, theme) for role in (paint.TOKEN, paint.TROUBLE, paint.YOU))
+    token, trouble, you = (look(role, theme) for role in (spans.TOKEN, spans.TROUBLE, spans.YOU))
     assert token.color != trouble.color != you.color
     assert (token.bold, trouble.bold, you.bold) == (True, True, None)

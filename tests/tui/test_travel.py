@@ -12,15 +12,15 @@ from textual.widgets import Input
 from tests.tui.conftest import branched, cockpit_at, cockpit_on, warm
 from tests.tui.picture import screen_text
 from tests.tui.test_keys import SIZE, words
+from totemviz.session.serialize import load_share_string, restore
 from totemviz.session.session import Simulation
-from totemviz.session.sharing import load_share_string, restore
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import Cut, Kill, Pause, Restart
 from totemviz.sim.scenario import Scenario, cluster_conf, load_scenario
-from totemviz.sim.threads import HostModel
 from totemviz.trace import events as ev
-from totemviz.tui import travel
-from totemviz.tui.dialogs.ask import Ask, Menu, Table
-from totemviz.tui.faults import MENU, FaultMenu
+from totemviz.tui.controllers import playback
+from totemviz.tui.screens.dialogs import Ask, Menu, Table
+from totemviz.tui.screens.fault_menu import MENU, FaultMenu
 from totemviz.units import SECOND as S
 from totemviz.units import Duration
 
@@ -257,7 +257,7 @@ def test_every_fault_has_a_letter_of_its_own():
 @pytest.fixture
 def slow_boot(monkeypatch):
     """A cockpit whose cluster comes up a millisecond a frame."""
-    monkeypatch.setattr(travel, "BOOT_BUDGET_S", 0.0)
+    monkeypatch.setattr(playback, "BOOT_BUDGET_S", 0.0)
     app = cockpit_on(Simulation(Scenario(), cluster_conf(Scenario())))
     app.travel.booting = app.session.warming()
     return app
@@ -267,11 +267,11 @@ async def test_the_cluster_comes_up_on_screen_as_it_does_without_one(slow_boot, 
     app, ready = slow_boot, warm().session
     async with app.run_test(size=SIZE) as pilot:
         await pilot.pause()
-        assert travel.BOOTING in words(app, "#headline")
+        assert playback.BOOTING in words(app, "#headline")
         assert app.session.cursor_time_ns < ready.cursor_time_ns
-        monkeypatch.setattr(travel, "BOOT_BUDGET_S", 10.0)
+        monkeypatch.setattr(playback, "BOOT_BUDGET_S", 10.0)
         await until(pilot, lambda: app.travel.booting is None)
-        assert travel.BOOTING not in words(app, "#headline")
+        assert playback.BOOTING not in words(app, "#headline")
         assert app.session.timeline.digest() == ready.timeline.digest()
         assert (app.session.cursor.position, app.session.cursor_time_ns) == (
             ready.cursor.position,

@@ -9,10 +9,10 @@ import pytest
 
 from totemviz.sim import interventions as do
 from totemviz.sim.interventions import Intervention
-from totemviz.sim.interventions.confs import HOST_PATH
+from totemviz.sim.interventions.config import HOST_PATH
+from totemviz.state.node import NodeView
 from totemviz.trace.events import NodeInfo
-from totemviz.trace.node_view import NodeView
-from totemviz.tui.faults import MENU, EntryError
+from totemviz.tui.screens.fault_menu import MENU, EntryError
 from totemviz.units import SECOND, Duration, Offset
 
 NODES = [NodeView(NodeInfo(nodeid, f"pve{nodeid}", 1, letter="ABC"[nodeid - 1]), token_ms=1000) for nodeid in (1, 2, 3)]

@@ -15,17 +15,17 @@ from textual.command import CommandPalette
 from textual.geometry import Offset
 from textual.widgets import Input
 
-from tests.trace.test_cursor import folded, state
+from tests.debugger.test_cursor import folded, state
 from tests.tui.conftest import warm
 from tests.tui.picture import drawn, screen_rows
 from tests.tui.test_keys import SIZE, words
 from totemviz.sim.interventions import DropToken
-from totemviz.tui import travel
-from totemviz.tui.keys import KEYS
-from totemviz.tui.paint import Drawing
-from totemviz.tui.panels.panel import Panel
-from totemviz.tui.panels.scrubber import Scrubber
-from totemviz.tui.player import Player
+from totemviz.tui.controllers import playback
+from totemviz.tui.controllers.playback_clock import Player
+from totemviz.tui.keymap import KEYS
+from totemviz.tui.render.spans import Drawing
+from totemviz.tui.widgets.base import Panel
+from totemviz.tui.widgets.scrubber import Scrubber
 
 DEEP = os.environ.get("TOTEMVIZ_SEARCH") == "deep"
 STEPS = 4000 if DEEP else 100
@@ -142,7 +142,7 @@ class Walker:
 @pytest.fixture
 def walked(monkeypatch, tmp_path):
     """A cockpit whose frames are drawn by the walk, which nobody can leave, and whose files go to a folder."""
-    monkeypatch.setattr(travel, "FRAMES_PER_SECOND", 1e-9)
+    monkeypatch.setattr(playback, "FRAMES_PER_SECOND", 1e-9)
     monkeypatch.setattr(Input, "_toggle_cursor", lambda _: None)
     monkeypatch.setenv("HOME", str(tmp_path))
     app = warm()

@@ -8,10 +8,10 @@ from typing import Any
 
 import click
 
-from totemviz.cli.common import is_dumb, is_terminal, report_options, say_report
-from totemviz.cli.files import files_of
+from totemviz.cli.dispatch import files_of
+from totemviz.cli.output import is_dumb, is_terminal, report_options, say_report
 from totemviz.errors import UserError
-from totemviz.files import is_text
+from totemviz.fileio.atomic import is_text
 
 
 @click.command()

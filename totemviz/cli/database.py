@@ -10,14 +10,14 @@ from urllib.parse import quote
 
 import click
 
-from totemviz.cli.common import BAD_INPUT, may_write_into, report_options, say, say_report
-from totemviz.cli.files import files_of
+from totemviz.cli.dispatch import files_of
+from totemviz.cli.output import BAD_INPUT, may_write_into, report_options, say, say_report
 from totemviz.errors import UserError
-from totemviz.kinds import Kind
+from totemviz.fileio.filetypes import Kind
 
 if TYPE_CHECKING:
+    from totemviz.fileio.streams import Source
     from totemviz.pmxcfs.memdb import Memdb
-    from totemviz.trace.source import Source
 
 BYTES_MAX = 64 * 1024 * 1024
 """The largest database that is read."""
@@ -39,7 +39,7 @@ def database(file: str, out: str | None, form: str | None, anonymous: bool) -> N
 
     The exit code is 2 if it is damaged.
     """
-    from totemviz.diagnosis.database import look, report
+    from totemviz.diagnosis.config_db import look, report
 
     content, log = _read(file)
     found = look(content, log, file)
@@ -55,7 +55,7 @@ def database(file: str, out: str | None, form: str | None, anonymous: bool) -> N
 
 def _read(file: str) -> tuple[bytes, bytes]:
     """The database and its write-ahead log, from wherever they are. Raises UserError, OSError."""
-    from totemviz.trace.source import Source
+    from totemviz.fileio.streams import Source
 
     databases, logs = [Source(file)], {}
     with suppress(UserError):  # it is known by its first page, which may be gone
@@ -70,7 +70,7 @@ def _read(file: str) -> tuple[bytes, bytes]:
 
 def _content(source: Source) -> bytes:
     """All of it; of packed data that is damaged, what comes before that. Raises UserError, OSError."""
-    from totemviz.trace.source import PackedError
+    from totemviz.fileio.streams import PackedError
 
     content = bytearray()
     with source, suppress(PackedError):

@@ -8,12 +8,12 @@ from contextlib import contextmanager, nullcontext
 
 import click
 
-from totemviz.cli.common import authkey_option, conf_option, refusal, report_options, say, say_report
-from totemviz.cli.conf import say_conf
-from totemviz.cli.files import files_of, reading
+from totemviz.cli.dispatch import files_of, reading
+from totemviz.cli.lint import say_conf
+from totemviz.cli.output import authkey_option, conf_option, refusal, report_options, say, say_report
 from totemviz.errors import UserError
-from totemviz.kinds import Kind
-from totemviz.recorded.logs import JOURNAL
+from totemviz.fileio.filetypes import Kind
+from totemviz.replay.logs import JOURNAL
 
 MONITORING = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
 """By exit code; a | would begin figures there."""

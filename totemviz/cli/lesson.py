@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING
 
 import click
 
-from totemviz.cli.common import VIOLATED, need_terminal, on_screen, say
+from totemviz.cli.output import VIOLATED, need_terminal, on_screen, say
 from totemviz.errors import UserError
 
 if TYPE_CHECKING:
-    from totemviz.lessons.format import Lesson
+    from totemviz.lessons.schema import Lesson
 
 
 @click.command()
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 @click.option("--new", is_flag=True, help="Draft FILE from what was last done in the cockpit; the words are yours.")
 def lesson(name: str | None, check: bool, new: bool) -> Coroutine[None, None, int] | int:
     """List the lessons, or start one."""
-    from totemviz.lessons.library import all_lessons, course, find_lesson
+    from totemviz.lessons.catalog import all_lessons, course, find_lesson
 
     if new:
         return _draft(name)
@@ -29,7 +29,7 @@ def lesson(name: str | None, check: bool, new: bool) -> Coroutine[None, None, in
         if check:
             return _check(found)
         need_terminal()
-        from totemviz.tui.learning import run_lesson
+        from totemviz.tui.controllers.lesson import run_lesson
 
         return on_screen(run_lesson(found))
     if check:
@@ -43,8 +43,8 @@ def lesson(name: str | None, check: bool, new: bool) -> Coroutine[None, None, in
 
 def _check(found: Lesson) -> int:
     """Say what is wrong with a lesson, a line each; exit code 1 if anything is."""
-    from totemviz.lessons.ways import check_ways
-    from totemviz.tui.lesson_words import check_words
+    from totemviz.lessons.validate import check_ways
+    from totemviz.tui.lesson_placeholders import check_words
 
     check_words(found)
     count = 0
@@ -62,8 +62,8 @@ def _draft(name: str | None) -> int:
     """Write a lesson that leads through the session that was kept last."""
     from pathlib import Path
 
-    from totemviz.lessons.draft import draft
-    from totemviz.session.folders import kept_sessions
+    from totemviz.lessons.scaffold import draft
+    from totemviz.session.paths import kept_sessions
     from totemviz.sim.scenario import load_scenario
 
     path = Path(name or "")

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from totemviz.cli.common import need_terminal, on_screen, say
+from totemviz.cli.output import need_terminal, on_screen, say
 from totemviz.errors import UserError
 
 
@@ -21,8 +21,8 @@ def night(day: str | None, logs: str | None) -> Coroutine[None, None, int] | Non
     The telephone rings at three in the morning. You have the logs and what the nodes say. What was it, what now? With a
     date: the night of that day.
     """
-    from totemviz.lessons.night import night as night_of
-    from totemviz.tui.daily import utc_day
+    from totemviz.lessons.challenges import night as night_of
+    from totemviz.tui.controllers.challenges import utc_day
 
     try:
         wanted = date.fromisoformat(day) if day is not None else utc_day()
@@ -33,12 +33,12 @@ def night(day: str | None, logs: str | None) -> Coroutine[None, None, int] | Non
     lesson = night_of(wanted)
     if logs is None:
         need_terminal()
-        from totemviz.tui.doors import run_night
+        from totemviz.tui.controllers.main_menu import run_night
 
         return on_screen(run_night(lesson))
-    from totemviz.lessons.run import LessonRun
+    from totemviz.export.logfiles import write_logs
+    from totemviz.lessons.runner import LessonRun
     from totemviz.lessons.variants import UP_NS
-    from totemviz.trace.logs import write_logs
 
     session = LessonRun.open(lesson).session
     paths = write_logs(session.timeline, Path(logs), lesson.scenario.start.epoch_s, since_ns=UP_NS)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from totemviz.cli.common import say, warn
+from totemviz.cli.output import say, warn
 
 
 @click.command()
@@ -23,7 +23,7 @@ def page(folder: str, url: str, source: str, serve: bool, port: int) -> None:
     It runs in the browser of whoever opens it; nothing is installed there, and no file leaves it. Each question that
     the lessons answer has a page of its own, with a film. Building needs Node.js and pip, and fetches packages once.
     """
-    from totemviz.page.build import build_page, serving
+    from totemviz.web.build import build_page, serving
 
     build_page(Path(folder), url, source, warn)
     if not serve:

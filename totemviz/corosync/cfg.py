@@ -16,12 +16,12 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from totemviz.corosync import lines
+from totemviz.corosync import log_messages
 from totemviz.corosync.cmap import REASON_NEW_VERSION
 from totemviz.corosync.conf import ConfError, CorosyncConf
+from totemviz.corosync.conf_parser import Section
+from totemviz.corosync.conf_schema import FIXED_KEYS
 from totemviz.corosync.effects import ConfigReloaded
-from totemviz.corosync.grammar import Section
-from totemviz.corosync.keys import FIXED_KEYS
 from totemviz.corosync.service import Service
 from totemviz.corosync.wire import CFG, ReloadConfig, ServiceMessage, Shutdown
 from totemviz.totem.effects import Level
@@ -74,7 +74,7 @@ class Cfg(Service):
             return
         for key in changed_fixed_keys(old, new):
             self._log(f"Modified entry '{key}' in corosync.conf cannot be changed at run-time", Level.NOTICE)
-        for line in lines.conf_reloaded(old, new, self._core.nodeid):
+        for line in log_messages.conf_reloaded(old, new, self._core.nodeid):
             self._core.log(line.level, line.subsystem, line.text)
         self.force(in_force_after(old, new))
         if new.config_version != old.config_version:

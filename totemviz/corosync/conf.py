@@ -19,10 +19,19 @@ from pathlib import Path
 
 import msgspec
 
-from totemviz.corosync.grammar import Complaints, ConfError, Entry, Section, parse_tree, trap, without_trap, write_tree
-from totemviz.corosync.keys import FREE_SECTIONS, KEYS, LINKS_MAX, ONLY, REQUIRED, complaint, with_allowed_word
-from totemviz.corosync.options import QuorumOptions, read_options
-from totemviz.files import check_conf, read_small_text
+from totemviz.corosync.conf_parser import (
+    Complaints,
+    ConfError,
+    Entry,
+    Section,
+    parse_tree,
+    trap,
+    without_trap,
+    write_tree,
+)
+from totemviz.corosync.conf_schema import FREE_SECTIONS, KEYS, LINKS_MAX, ONLY, REQUIRED, complaint, with_allowed_word
+from totemviz.corosync.votequorum_options import QuorumOptions, read_options
+from totemviz.fileio.atomic import check_conf, read_small_text
 from totemviz.totem.config import KEYS as TOTEM_KEYS
 from totemviz.totem.config import PROCESSOR_COUNT_MAX, TotemConfig, Transport
 

@@ -9,22 +9,22 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 
-from totemviz.corosync import lines, wire
+from totemviz.corosync import log_messages, wire
 from totemviz.corosync.cfg import Cfg
 from totemviz.corosync.cmap import Cmap
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.corosync.cpg import Cpg
 from totemviz.corosync.effects import CpgError, DaemonExited, SyncCompleted
-from totemviz.corosync.ipc import RECHECK_TIMER, FlowControl, QueueLevel
+from totemviz.corosync.flow_control import RECHECK_TIMER, FlowControl, QueueLevel
+from totemviz.corosync.monitors import FORMATION_WATCH, SCHEDULER_WATCH, FormationWatch, SchedulerWatch
 from totemviz.corosync.qdevice import TIMER as QDEVICE
 from totemviz.corosync.quorum import Quorum
 from totemviz.corosync.service import Service
 from totemviz.corosync.sync import Sync
 from totemviz.corosync.votequorum import LAST_MAN_STANDING, Votequorum
-from totemviz.corosync.watches import FORMATION_WATCH, SCHEDULER_WATCH, FormationWatch, SchedulerWatch
 from totemviz.totem import effects as totem
-from totemviz.totem.pg import PacketError, Reassembler
 from totemviz.totem.ring import Ring
+from totemviz.totem.totempg import PacketError, Reassembler
 from totemviz.units import MS
 
 # the gather list of totempg: group count and lengths, then the names; where parts end decides how packets are cut
@@ -101,9 +101,9 @@ class Daemon:
         """Begin; the service engines are loaded when the ring's start-up delay is over."""
         self._now_ns = now_ns
         self.packets.waiting_trans_ack = True
-        self._out.extend(lines.STARTING)
+        self._out.extend(log_messages.STARTING)
         self._log_trans_ack()
-        self._out.extend(lines.ring_initialised(self.conf))
+        self._out.extend(log_messages.ring_initialised(self.conf))
         self._walk(self.ring.start(now_ns))
         return self._finish()
 
@@ -139,7 +139,7 @@ class Daemon:
         if self.exited or self._leaving:
             return []
         self._now_ns = now_ns
-        self._out.append(lines.SHUT_DOWN_BY_SIGNAL)
+        self._out.append(log_messages.SHUT_DOWN_BY_SIGNAL)
         self._leaving = self._loaded and self.conf.has_quorum and self.votequorum.leave()
         if not self._leaving:
             self._ending = DaemonExited("signal")
@@ -293,9 +293,9 @@ class Daemon:
 
     def _exit(self, ending: DaemonExited) -> None:
         """Leave the ring for good (``util.c: _corosync_exit_error``)."""
-        self._out.extend(lines.services_unloaded(self.conf))
+        self._out.extend(log_messages.services_unloaded(self.conf))
         self._walk(self.ring.leave(self._now_ns))
-        self._out.append(lines.EXITING)
+        self._out.append(log_messages.EXITING)
         self.emit(ending)
         self.exited = True
 
@@ -303,19 +303,19 @@ class Daemon:
         """The ring is ready: load the services right behind the line that says so (``main_service_ready``)."""
         said = (isinstance(output, totem.Log) and output.text.startswith(RING_ID_LOADED) for output in outputs)
         place = next((place for place, is_it in enumerate(said, 1) if is_it), 0)
-        self._out.extend(lines.interface_up(self.conf, self.nodeid))
+        self._out.extend(log_messages.interface_up(self.conf, self.nodeid))
         self._scheduler_watch.start(self._now_ns)
         self._formation_watch.start(self._now_ns)
         self._walk(outputs[:place])
-        for name in lines.LOADED_BEFORE_QUORUM:
-            self._out.extend(lines.service_loaded(name))
+        for name in log_messages.LOADED_BEFORE_QUORUM:
+            self._out.extend(log_messages.service_loaded(name))
         if self.conf.has_quorum:
-            self._out.append(lines.USING_VOTEQUORUM)
+            self._out.append(log_messages.USING_VOTEQUORUM)
             self.votequorum.start()
-            self._out.extend(lines.service_loaded("votequorum"))
-        self._out.extend(lines.service_loaded("quorum"))
+            self._out.extend(log_messages.service_loaded("votequorum"))
+        self._out.extend(log_messages.service_loaded("quorum"))
         self._loaded = True
-        self._out.extend(lines.links_configured(self.conf, self.nodeid))
+        self._out.extend(log_messages.links_configured(self.conf, self.nodeid))
         self._walk(outputs[place:])
 
     def _deliver(self, delivery: totem.Deliver) -> None:
@@ -364,7 +364,7 @@ class Daemon:
 
     def _sync_completed(self) -> None:
         """Every service is active (``main.c: corosync_sync_completed``)."""
-        self._out.append(lines.SYNC_COMPLETED)
+        self._out.append(log_messages.SYNC_COMPLETED)
         self.connections_allowed = True
         self.flow.in_sync = False
         # The ring has run ahead of what is handled here: if these deliveries end the old ring, it is already in a new

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from totemviz.corosync.conf import QuorumOptions
 from totemviz.corosync.effects import CpgError
-from totemviz.corosync.votes import NodeFlag, VoteNode, VoteTable
+from totemviz.corosync.vote_table import NodeFlag, VoteNode, VoteTable
 from totemviz.corosync.wire import QdeviceRegister
 from totemviz.totem.effects import Level
 

@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
-from totemviz.corosync.lines import SERVICES
+from totemviz.corosync.log_messages import SERVICES
 from totemviz.corosync.service import Service
 from totemviz.corosync.wire import Barrier, ServiceBuild, ServiceMessage
 from totemviz.totem.config import Quirks

@@ -20,11 +20,11 @@ import msgspec
 from totemviz.corosync import wire
 from totemviz.corosync.conf import QuorumOptions
 from totemviz.corosync.effects import CpgError, DeviceAsked, QuorumChanged
-from totemviz.corosync.lines import FLAG_NAMES
+from totemviz.corosync.log_messages import FLAG_NAMES
 from totemviz.corosync.qdevice import QuorumDevice
 from totemviz.corosync.quorum import Quorum
 from totemviz.corosync.service import Service
-from totemviz.corosync.votes import QDEVICE_NODEID, NodeFlag, NodeState, VoteNode, VoteTable, majority
+from totemviz.corosync.vote_table import QDEVICE_NODEID, NodeFlag, NodeState, VoteNode, VoteTable, majority
 from totemviz.totem.effects import Level, RingId
 
 if TYPE_CHECKING:

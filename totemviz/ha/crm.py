@@ -9,11 +9,11 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import ClassVar, TypeVar
 
-from totemviz.ha import records
-from totemviz.ha.calls import CallError, Host, Program, Read, Sleep, SleepUntil
+from totemviz.ha import formats
 from totemviz.ha.daemon import IDLE_ROUND_S, ROUND_S, Daemon, Row
 from totemviz.ha.manager import Manager
 from totemviz.ha.states import NodeState, ServiceState
+from totemviz.ha.syscalls import CallError, Host, Program, Read, Sleep, SleepUntil
 
 WAITING, SLAVE, MASTER, LOST = "wait_for_quorum", "slave", "master", "lost_manager_lock"
 IDLE_ROUNDS = 90
@@ -63,7 +63,7 @@ class ClusterManager(Daemon):
             self.host.log("err", f"could not read {what}: {error}")
             return None
 
-    def _healthy_status(self) -> Program[records.ManagerStatus | None]:
+    def _healthy_status(self) -> Program[formats.ManagerStatus | None]:
         """The manager's status, if a master may work: with quorum, a pmxcfs that answers, and no fencing here."""
         status = yield from self._guarded("manager status", self.files.manager_status())
         if status is None or not self.saw_cluster or not (yield from self.files.quorate()):
@@ -83,10 +83,10 @@ class ClusterManager(Daemon):
         if master and master != self.host.name and status.node_status.get(master) is NodeState.ONLINE:
             return False
         leaves_maintenance = any(
-            state is NodeState.MAINTENANCE and not status.node_request.get(node, records.NodeRequest()).maintenance
+            state is NodeState.MAINTENANCE and not status.node_request.get(node, formats.NodeRequest()).maintenance
             for node, state in status.node_status.items()
         )
-        waiting = leaves_maintenance or (yield Read(records.COMMANDS))
+        waiting = leaves_maintenance or (yield Read(formats.COMMANDS))
         return bool(waiting or status.service_status or status.disarm)
 
     def _may_idle(self) -> Program[bool]:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any, ClassVar, NamedTuple
 
-from totemviz.ha.calls import CallError, Host, Program, Sleep, Watchdog
-from totemviz.ha.files import Files
+from totemviz.ha.cluster_fs import Files
+from totemviz.ha.syscalls import CallError, Host, Program, Sleep, Watchdog
 
 STARTUP = "startup"
 WATCHDOG_CLOSED = "watchdog closed (disabled)"

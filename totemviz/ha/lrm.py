@@ -12,12 +12,12 @@ from typing import ClassVar
 
 import msgspec
 
-from totemviz.ha.agent import Order, execute
-from totemviz.ha.calls import CallError, Fork, Host, Program, Reap, Sleep, SleepUntil, Write
 from totemviz.ha.daemon import IDLE_ROUND_S, ROUND_S, Daemon, Row
-from totemviz.ha.records import LrmStatus, Resource, Result, Service
-from totemviz.ha.services import SERVICE_STATES
+from totemviz.ha.formats import LrmStatus, Resource, Result, Service
+from totemviz.ha.resource_agent import Order, execute
+from totemviz.ha.service_transitions import SERVICE_STATES
 from totemviz.ha.states import Exit, NodeState, ServiceState
+from totemviz.ha.syscalls import CallError, Fork, Host, Program, Reap, Sleep, SleepUntil, Write
 
 WAITING, ACTIVE, LOST, MAINTENANCE = "wait_for_agent_lock", "active", "lost_agent_lock", "maintenance"
 IDLE_ROUNDS = 60

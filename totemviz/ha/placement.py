@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from enum import Enum
 
-from totemviz.ha.records import Resource, Rule, Service
+from totemviz.ha.formats import Resource, Rule, Service
 
 
 class Prefer(Enum):

@@ -66,5 +66,5 @@ class NodeRow(msgspec.Struct, frozen=True):
 
 
 NODE_STATES = msgspec.convert(
-    tomllib.loads(Path(__file__).with_name("nodes.toml").read_text(encoding="utf-8")), dict[NodeState, NodeRow]
+    tomllib.loads(Path(__file__).with_name("node_status.toml").read_text(encoding="utf-8")), dict[NodeState, NodeRow]
 )

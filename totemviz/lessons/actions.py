@@ -10,14 +10,14 @@ from typing import TypeAlias
 
 import msgspec
 
-from totemviz.session.instalments import finish
+from totemviz.analysis.causal_chain import story
+from totemviz.analysis.causal_graph import Causes
+from totemviz.analysis.focus_event import subject
+from totemviz.debugger.conditions import compile_condition
+from totemviz.debugger.cursor import Step
+from totemviz.session.jobs import finish
 from totemviz.session.session import Simulation
 from totemviz.sim.interventions import AnyIntervention
-from totemviz.trace.causes import Causes
-from totemviz.trace.conditions import compile_condition
-from totemviz.trace.cursor import Step
-from totemviz.trace.subject import subject
-from totemviz.trace.why import story
 from totemviz.units import Duration
 
 

@@ -6,12 +6,12 @@ are *there*. So nothing has to be done a second time because something else was 
 
 from __future__ import annotations
 
-from totemviz.lessons.format import IT, Check, Near, Step
-from totemviz.lessons.match import Matcher
+from totemviz.debugger.conditions import Condition, compile_condition
+from totemviz.lessons.event_patterns import Matcher
+from totemviz.lessons.schema import IT, Check, Near, Step
 from totemviz.session.session import Session
-from totemviz.trace.conditions import Condition, compile_condition
+from totemviz.state.cluster import ClusterView
 from totemviz.trace.events import Event, RunStarted
-from totemviz.trace.view import ClusterView
 
 FORMING = ("COMMIT", "RECOVERY")
 

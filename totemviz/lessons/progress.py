@@ -17,11 +17,11 @@ from typing import TypeVar
 import msgspec
 
 from totemviz.corosync.conf import ConfError
-from totemviz.lessons.format import Lesson
-from totemviz.lessons.questions import Answer
+from totemviz.lessons.quiz import Answer
 from totemviz.lessons.recall import can_recall
-from totemviz.lessons.run import LessonRun
-from totemviz.session.folders import state_folder, write_whole
+from totemviz.lessons.runner import LessonRun
+from totemviz.lessons.schema import Lesson
+from totemviz.session.paths import state_folder, write_whole
 from totemviz.sim.scenario import ScenarioError, check, dump_scenario, parse_scenario
 from totemviz.trace.events import Event
 

@@ -11,10 +11,10 @@ from collections.abc import Iterator
 import msgspec
 
 from totemviz.lessons.actions import StepOn, Wait
-from totemviz.lessons.format import Lesson, Step
-from totemviz.lessons.learner import taking
-from totemviz.lessons.run import LessonRun, Part
-from totemviz.session.instalments import Instalments
+from totemviz.lessons.runner import LessonRun, Part
+from totemviz.lessons.schema import Lesson, Step
+from totemviz.lessons.solver import taking
+from totemviz.session.jobs import Instalments
 from totemviz.sim.interventions import AnyIntervention, Intervention
 from totemviz.units import Duration
 

@@ -15,16 +15,16 @@ from typing import Any, Literal, TypeAlias
 
 import msgspec
 
+from totemviz.analysis.causal_chain import story, told
+from totemviz.analysis.causal_graph import Causes
+from totemviz.debugger.cursor import Cursor
 from totemviz.errors import UserError
-from totemviz.lessons.match import Matcher, Pattern
+from totemviz.lessons.event_patterns import Matcher, Pattern
+from totemviz.narration.event_text import deed_words, is_turning_point
+from totemviz.narration.formatting import wall_time
 from totemviz.sim.interventions import AnyIntervention
-from totemviz.trace.causes import Causes
-from totemviz.trace.cursor import Cursor
 from totemviz.trace.events import Event, Intervened
-from totemviz.trace.sentences import deed_words, is_turning_point
 from totemviz.trace.timeline import Timeline
-from totemviz.trace.why import story, told
-from totemviz.trace.words import wall_time
 from totemviz.units import SECOND, Duration
 
 Of: TypeAlias = Literal["", "cause", "mend"]

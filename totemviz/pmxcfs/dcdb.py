@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from totemviz.corosync.effects import CpgError
-from totemviz.pmxcfs.application import Application, LeaveGroupError, SendState, SeriousError, SyncInfo, SyncMember
+from totemviz.pmxcfs.context import Process, ProcessId
 from totemviz.pmxcfs.corosync_conf import COROSYNC_CONF, HostConf, copy_to_host, propagate
+from totemviz.pmxcfs.coroutines import Blocking
 from totemviz.pmxcfs.database import Database, DatabaseError, LoadError
+from totemviz.pmxcfs.dfsm_callbacks import Application, LeaveGroupError, SendState, SeriousError, SyncInfo, SyncMember
 from totemviz.pmxcfs.effects import ChangeApplied, ChangeCommitted, LockExpired
-from totemviz.pmxcfs.errors import Errno
-from totemviz.pmxcfs.guests import DuplicateVmidError
 from totemviz.pmxcfs.index import (
     Entry,
     Index,
@@ -22,9 +22,11 @@ from totemviz.pmxcfs.index import (
     decode_index,
     entry_checksum,
 )
+from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.pmxcfs.locks import LockTimers, is_lock_path
 from totemviz.pmxcfs.memdb import Memdb, Outcome, is_lockdir
-from totemviz.pmxcfs.messages import (
+from totemviz.pmxcfs.vmlist import DuplicateVmidError
+from totemviz.pmxcfs.wire import (
     DcdbType,
     FuseMessage,
     MalformedMessageError,
@@ -37,8 +39,6 @@ from totemviz.pmxcfs.messages import (
     encode_unlock,
     encode_update,
 )
-from totemviz.pmxcfs.process import Process, ProcessId
-from totemviz.pmxcfs.threads import Blocking
 
 DOMAIN = "dcdb"
 

@@ -19,11 +19,14 @@ from collections import deque
 import msgspec
 
 from totemviz.corosync.effects import CpgConfchg, CpgDelivered, CpgError
-from totemviz.pmxcfs.application import Application, LeaveGroupError, SeriousError, SyncInfo
-from totemviz.pmxcfs.connection import Connection, error_name
+from totemviz.pmxcfs.context import Process, ProcessId
+from totemviz.pmxcfs.coroutines import Blocking
+from totemviz.pmxcfs.cpg_client import Connection, error_name
+from totemviz.pmxcfs.dfsm_callbacks import Application, LeaveGroupError, SeriousError, SyncInfo
 from totemviz.pmxcfs.effects import ChangeQueued, DfsmModeChanged, FuseReply
-from totemviz.pmxcfs.errors import Errno
-from totemviz.pmxcfs.messages import (
+from totemviz.pmxcfs.linux_errno import Errno
+from totemviz.pmxcfs.modes import Mode
+from totemviz.pmxcfs.wire import (
     NO_EPOCH,
     Epoch,
     MalformedMessageError,
@@ -38,9 +41,6 @@ from totemviz.pmxcfs.messages import (
     encode_verify_request,
     protocol_version,
 )
-from totemviz.pmxcfs.modes import Mode
-from totemviz.pmxcfs.process import Process, ProcessId
-from totemviz.pmxcfs.threads import Blocking
 
 
 class Call(msgspec.Struct, frozen=True, gc=False):

@@ -17,8 +17,7 @@ from typing import Any, ParamSpec
 import msgspec
 from msgspec.structs import replace
 
-from totemviz.pmxcfs.errors import Errno
-from totemviz.pmxcfs.guests import GuestList, GuestPath, parse_guest_path
+from totemviz.pmxcfs.context import Quirks
 from totemviz.pmxcfs.index import (
     ROOT_INODE,
     Entry,
@@ -27,7 +26,8 @@ from totemviz.pmxcfs.index import (
     new_root,
     tree_checksum,
 )
-from totemviz.pmxcfs.process import Quirks
+from totemviz.pmxcfs.linux_errno import Errno
+from totemviz.pmxcfs.vmlist import GuestList, GuestPath, parse_guest_path
 
 FILE_SIZE_MAX_BYTES = 1024 * 1024
 PATH_MAX = 4096

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from totemviz.corosync.effects import CpgConfchg, CpgDelivered, CpgError
-from totemviz.pmxcfs.connection import error_name
+from totemviz.pmxcfs.context import Process
+from totemviz.pmxcfs.coroutines import Blocking
+from totemviz.pmxcfs.cpg_client import error_name
 from totemviz.pmxcfs.dfsm import Dfsm
 from totemviz.pmxcfs.modes import Mode
-from totemviz.pmxcfs.process import Process
-from totemviz.pmxcfs.threads import Blocking
 from totemviz.totem.effects import SetTimer
 from totemviz.units import SECOND
 

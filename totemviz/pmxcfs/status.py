@@ -14,12 +14,12 @@ from collections.abc import Callable
 import msgspec
 
 from totemviz.pmxcfs import clusterlog
-from totemviz.pmxcfs.application import Application, SendState, SyncInfo
-from totemviz.pmxcfs.ascii import to_ascii
-from totemviz.pmxcfs.errors import Errno
-from totemviz.pmxcfs.messages import MalformedMessageError, NormalMessage, StatusType
-from totemviz.pmxcfs.process import Process, ProcessId
-from totemviz.pmxcfs.threads import Blocking
+from totemviz.pmxcfs.context import Process, ProcessId
+from totemviz.pmxcfs.coroutines import Blocking
+from totemviz.pmxcfs.dfsm_callbacks import Application, SendState, SyncInfo
+from totemviz.pmxcfs.linux_errno import Errno
+from totemviz.pmxcfs.log_escape import to_ascii
+from totemviz.pmxcfs.wire import MalformedMessageError, NormalMessage, StatusType
 
 DOMAIN = "status"
 ADDRESS_KEY = "nodeip"

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from totemviz.session.instalments import Instalments, making_again
-from totemviz.trace.cursor import Cursor
+from totemviz.debugger.cursor import Cursor
+from totemviz.session.jobs import Instalments, making_again
 from totemviz.trace.timeline import Timeline
 
 if TYPE_CHECKING:

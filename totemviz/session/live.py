@@ -15,13 +15,13 @@ from threading import Thread
 import msgspec
 
 from totemviz.errors import UserError
-from totemviz.files import named
-from totemviz.recorded.capture import Datagram
-from totemviz.recorded.recording import Recorder, Recording
-from totemviz.session.instalments import INSTALMENT_EVENTS, Instalments
+from totemviz.fileio.atomic import named
+from totemviz.narration.formatting import names, span
+from totemviz.replay.capture.pcap import Datagram
+from totemviz.replay.loader import Recorder, Recording
+from totemviz.session.jobs import INSTALMENT_EVENTS, Instalments
 from totemviz.session.session import Session
 from totemviz.trace.events import UNKNOWN
-from totemviz.trace.words import names, span
 from totemviz.units import MS, SECOND
 
 SETTLED_NS = 3 * SECOND

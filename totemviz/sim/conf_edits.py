@@ -8,7 +8,7 @@ from collections.abc import Callable
 import msgspec
 
 from totemviz.corosync.conf import ConfError, CorosyncConf, parse
-from totemviz.corosync.grammar import Entry, Section, parse_tree, write_tree
+from totemviz.corosync.conf_parser import Entry, Section, parse_tree, write_tree
 
 KEY = re.compile(r"(totem|quorum|quorum\.device|logging|system|nodelist)\.[a-z_]+")
 """What ``edited`` takes: a key of a section that stands once in the file."""

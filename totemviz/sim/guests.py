@@ -10,12 +10,12 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any, TypeAlias
 
-from totemviz.ha import calls
-from totemviz.ha.records import RESOURCES, resources_of
-from totemviz.pmxcfs.guests import parse_guest_path
-from totemviz.pmxcfs.machine import Pmxcfs
-from totemviz.sim import tools
-from totemviz.sim.file_clients import FileClients
+from totemviz.ha import syscalls
+from totemviz.ha.formats import RESOURCES, resources_of
+from totemviz.pmxcfs.daemon import Pmxcfs
+from totemviz.pmxcfs.vmlist import parse_guest_path
+from totemviz.sim.host import pve_commands
+from totemviz.sim.host.fuse_clients import FileClients
 from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
 
@@ -48,7 +48,7 @@ class Guests:
         return [guest for guest in sorted(self._on) if self.runs(guest, node) and (not vmid or guest[3:] == str(vmid))]
 
     @staticmethod
-    def name(guest: tools.Guest) -> str:
+    def name(guest: pve_commands.Guest) -> str:
         """What HA calls it."""
         return f"{_KINDS[guest.kind]}:{guest.vmid}"
 
@@ -59,11 +59,11 @@ class Guests:
     def runs(self, guest: str, node: int) -> bool:
         return node in self._on.get(guest, ())
 
-    def known_to(self, pmxcfs: Pmxcfs) -> Mapping[str, calls.Guest]:
+    def known_to(self, pmxcfs: Pmxcfs) -> Mapping[str, syscalls.Guest]:
         """The guests that have a configuration in a node's tree."""
         known = {f"{_KINDS[guest.type]}:{vmid}": guest.node for vmid, guest in pmxcfs.memdb.guests.guests.items()}
         ids = {host.info.name: nodeid for nodeid, host in self._clients.hosts.items()}
-        return {sid: calls.Guest(name, self.runs(sid, ids.get(name, 0))) for sid, name in known.items()}
+        return {sid: syscalls.Guest(name, self.runs(sid, ids.get(name, 0))) for sid, name in known.items()}
 
     def placed(self, guest: str, node: int, cause: int) -> int:
         """Its configuration is on this node now."""
@@ -95,7 +95,7 @@ class Guests:
         for guest in self._on:
             self.stopped(guest, node, "host", cause)
 
-    def do(self, node: int, call: calls.Agent, cause: int, then: Then) -> None:
+    def do(self, node: int, call: syscalls.Agent, cause: int, then: Then) -> None:
         """Start, stop or move a guest of a node as its tools do; what came of it when their task has ended."""
         host, guest = self._clients.hosts[node], call.service
         boot = host.boots
@@ -145,7 +145,7 @@ class Guests:
         clients = self._clients
         target = next(nodeid for nodeid, host in clients.hosts.items() if host.info.name == target_name)
         kind, vmid = guest.split(":")
-        here = tools.Guest(int(vmid), _TYPES[kind], clients.hosts[node].info.name)
+        here = pve_commands.Guest(int(vmid), _TYPES[kind], clients.hosts[node].info.name)
         there = here._replace(node_name=target_name)
 
         def moved(result: int, event: int) -> None:
@@ -157,8 +157,8 @@ class Guests:
             then(result >= 0, event)
 
         def unlock(event: int) -> None:
-            unlocking = tools.unlock_guest(clients.hosts[target].tool(), there)
+            unlocking = pve_commands.unlock_guest(clients.hosts[target].tool(), there)
             clients.run(target, there.path, unlocking, event, service=service)
 
-        moving = tools.migrate_guest(clients.hosts[node].tool(), here, target_name, takes_ns)
+        moving = pve_commands.migrate_guest(clients.hosts[node].tool(), here, target_name, takes_ns)
         clients.run(node, here.path, moving, cause, then=moved, service=service)

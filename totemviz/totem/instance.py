@@ -12,10 +12,10 @@ from collections.abc import Iterable
 from totemviz.totem import effects as totem
 from totemviz.totem.config import TotemConfig, pause_check_ns
 from totemviz.totem.effects import CancelTimer, Level, Log, Output, RingId, Send, SetTimer, TotemTimer
-from totemviz.totem.pg import Packed, Packer
-from totemviz.totem.queues import SortQueue
 from totemviz.totem.seq import U32
+from totemviz.totem.sort_queue import SortQueue
 from totemviz.totem.states import OPERATIONAL, RECOVERY, State
+from totemviz.totem.totempg import Packed, Packer
 from totemviz.totem.wire import CommitToken, Message, Token
 from totemviz.units import MS
 

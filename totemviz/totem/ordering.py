@@ -6,8 +6,8 @@ from zlib import crc32
 
 from totemviz.totem.effects import Deliver, PacketDelivered, TotemTimer
 from totemviz.totem.instance import Instance
-from totemviz.totem.queues import Slot
 from totemviz.totem.seq import U32, lt
+from totemviz.totem.sort_queue import Slot
 from totemviz.totem.states import OPERATIONAL
 from totemviz.totem.wire import ENCAPSULATED, Mcast
 

@@ -11,10 +11,10 @@ from totemviz.totem import ordering
 from totemviz.totem.effects import ConfigurationChange, Level, MembershipInstalled, TotemTimer
 from totemviz.totem.instance import Instance
 from totemviz.totem.membership import send_commit_token
-from totemviz.totem.pg import Packed
-from totemviz.totem.queues import Slot
 from totemviz.totem.seq import U32, lt, lte
+from totemviz.totem.sort_queue import Slot
 from totemviz.totem.states import OPERATIONAL, RECOVERY
+from totemviz.totem.totempg import Packed
 from totemviz.totem.wire import ENCAPSULATED, CommitToken, Mcast, Token, WireError, decode
 
 

@@ -14,7 +14,7 @@ from totemviz.totem.config import STARTUP_DELAY_MS, TotemConfig
 from totemviz.totem.effects import Level, Log, MessageSubmitted, Output, RingId, SetTimer, TotemTimer
 from totemviz.totem.instance import Instance
 from totemviz.totem.states import Gather
-from totemviz.totem.table import Input, react
+from totemviz.totem.transitions import Input, react
 from totemviz.totem.wire import CommitToken, Join, Mcast, MergeDetect, Message, Token, WireError, decode
 from totemviz.units import MS
 

@@ -1,6 +1,6 @@
 """Names of the membership protocol: states and the reasons to gather (``totemsrp.c: memb_state, gather_state_from``).
 
-What each input does in each state is a table too: ``totemviz.totem.table``.
+What each input does in each state is a table too: ``totemviz.totem.transitions``.
 """
 
 from __future__ import annotations

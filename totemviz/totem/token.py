@@ -11,8 +11,8 @@ from totemviz.totem import membership, ordering, recovery
 from totemviz.totem.config import RETRANSMIT_ENTRIES_MAX, SORT_QUEUE_SLOTS
 from totemviz.totem.effects import Level, Send, TokenSent, TotemTimer
 from totemviz.totem.instance import Instance
-from totemviz.totem.queues import Slot
 from totemviz.totem.seq import U32, lt, lte
+from totemviz.totem.sort_queue import Slot
 from totemviz.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY, Gather
 from totemviz.totem.wire import HoldCancel, Mcast, Token
 

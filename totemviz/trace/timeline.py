@@ -18,12 +18,12 @@ from tempfile import SpooledTemporaryFile
 import msgspec
 
 from totemviz.errors import UserError
-from totemviz.files import write_whole
-from totemviz.plain import shown
+from totemviz.fileio.atomic import write_whole
+from totemviz.fileio.streams import Source
+from totemviz.sanitize import shown
 from totemviz.totem.effects import Log
 from totemviz.trace.events import Body, Event
-from totemviz.trace.source import Source
-from totemviz.trace.turns import Turns
+from totemviz.trace.token_runs import Turns
 
 _ENCODER = msgspec.json.Encoder()
 _PACKER = msgspec.msgpack.Encoder()

@@ -13,7 +13,7 @@ from textual.widgets import Input, OptionList, Static
 from textual.widgets.option_list import Option
 
 from totemviz.diagnosis.answers import Answer, answers, may_be_told, nearest
-from totemviz.tui import paint
+from totemviz.tui.render import spans
 from totemviz.tui.settings import Settings
 from totemviz.tui.theme import THEMES, look
 
@@ -96,14 +96,14 @@ class Questions(App[None]):
         """The chosen question with its answer and who says so."""
         place, told = self.query_one(OptionList).highlighted, Text()
         if place is None or place >= len(self._found):
-            told.append("No question that has an answer here is near to that.", self._look(paint.DIM))
+            told.append("No question that has an answer here is near to that.", self._look(spans.DIM))
         else:
             one = self._found[place]
-            told.append(f"{one.asked}\n\n", self._look(paint.HEAD))
+            told.append(f"{one.asked}\n\n", self._look(spans.HEAD))
             if self.screen.has_class("-open") or may_be_told(one, self.query_one(Input).value):
                 self._add(told, one)
             else:
-                told.append(DESTROYS, self._look(paint.DIM))
+                told.append(DESTROYS, self._look(spans.DIM))
         self.query_one("#told", Static).update(told)
         self.query_one("#answer").scroll_home(animate=False)
 
@@ -113,15 +113,15 @@ class Questions(App[None]):
             for text in paragraph:
                 told.append("- " if paragraph[1:] else "")
                 for place, part in enumerate(text.split("`")):
-                    told.append(part, self._look(paint.KEY if place % 2 else paint.PLAIN))
+                    told.append(part, self._look(spans.KEY if place % 2 else spans.PLAIN))
                 told.append("\n")
             told.append("\n")
-        told.append(one.source, self._look(paint.DIM))
+        told.append(one.source, self._look(spans.DIM))
 
     def _show_keys(self) -> None:
         told = Text()
         for key, what in KEYS:
-            told.append(f" {key} ", self._look(paint.KEY)).append(f"{what}  ", self._look(paint.DIM))
+            told.append(f" {key} ", self._look(spans.KEY)).append(f"{what}  ", self._look(spans.DIM))
         self.query_one("#keys", Static).update(told)
 
     def _look(self, role: str) -> Style:

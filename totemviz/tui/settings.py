@@ -17,10 +17,10 @@ from typing import Annotated, Any
 import msgspec
 
 from totemviz.errors import UserError, use_one_of
-from totemviz.files import read_small_text
-from totemviz.session.folders import settings_file
-from totemviz.sim.toml_text import TomlError, read, split_place
-from totemviz.tui.keys import KEYS, Key
+from totemviz.fileio.atomic import read_small_text
+from totemviz.session.paths import settings_file
+from totemviz.sim.strict_toml import TomlError, read, split_place
+from totemviz.tui.keymap import KEYS, Key
 
 SPEED_MIN, SPEED_MAX = 0.0001, 1000.0
 IGNORED_MAX = 20

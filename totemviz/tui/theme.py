@@ -17,7 +17,7 @@ from rich.style import Style
 from textual.color import Color
 from textual.theme import Theme
 
-from totemviz.tui import paint
+from totemviz.tui.render import spans
 
 _COLOURS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
 
@@ -55,8 +55,8 @@ def look(role: str, theme: Theme) -> Style:
     if style is None:
         styles = _styles(theme)
         name, sign, ground = role.partition("@")
-        if sign and name == paint.FAINT:
-            name = paint.DIM  # fainter could not be seen there
+        if sign and name == spans.FAINT:
+            name = spans.DIM  # fainter could not be seen there
         style = _looks[theme.name, role] = styles[name] + styles[sign + ground] if sign else styles[name]
     return style
 
@@ -81,28 +81,28 @@ def _styles(theme: Theme) -> dict[str, Style]:
     fainter = Style(dim=theme.ansi or None)
     strong = 0.15 if theme.dark else 0.13  # more, and dim words could not be read on it
     grounds = {
-        paint.ON_CURSOR: grey("lit-ground", 0.2).blend(ground, 0.3),
-        paint.ON_TROUBLE: ground.blend(trouble, strong),
-        paint.ON_FORMING: ground.blend(you, strong),
-        paint.ON_BLOCKED: ground.blend(token, strong),
+        spans.ON_CURSOR: grey("lit-ground", 0.2).blend(ground, 0.3),
+        spans.ON_TROUBLE: ground.blend(trouble, strong),
+        spans.ON_FORMING: ground.blend(you, strong),
+        spans.ON_BLOCKED: ground.blend(token, strong),
     }
     bold, underline, reverse = Style(bold=True), Style(underline=True), Style(reverse=True)
     return {
-        paint.PLAIN: _style(text),
-        paint.DIM: _style(grey("dim", 0.6)) + fainter,
-        paint.FAINT: _style(grey("faint", 0.3)) + fainter,
-        paint.HEAD: _style(grey("head", 1.0)) + bold,
-        paint.TOKEN: _style(token) + bold,
-        paint.TROUBLE: _style(trouble) + bold,
-        paint.ALARM: (_style(trouble) + reverse if theme.ansi else _style(ground, trouble)) + bold,
-        paint.YOU: _style(you),
-        paint.GOOD: _style(good),
-        paint.CHANGED: marked + bold + underline,
-        paint.NOW: (_style(token) + reverse if theme.ansi else _style(ground, token)) + bold,
-        paint.KEY: _style(you) + bold,
-        paint.CURSOR: marked + bold,
-        paint.CURSOR_DIM: _style(text, None if theme.ansi else panel),
-        paint.CHOSEN: _style(text) + bold + reverse,
+        spans.PLAIN: _style(text),
+        spans.DIM: _style(grey("dim", 0.6)) + fainter,
+        spans.FAINT: _style(grey("faint", 0.3)) + fainter,
+        spans.HEAD: _style(grey("head", 1.0)) + bold,
+        spans.TOKEN: _style(token) + bold,
+        spans.TROUBLE: _style(trouble) + bold,
+        spans.ALARM: (_style(trouble) + reverse if theme.ansi else _style(ground, trouble)) + bold,
+        spans.YOU: _style(you),
+        spans.GOOD: _style(good),
+        spans.CHANGED: marked + bold + underline,
+        spans.NOW: (_style(token) + reverse if theme.ansi else _style(ground, token)) + bold,
+        spans.KEY: _style(you) + bold,
+        spans.CURSOR: marked + bold,
+        spans.CURSOR_DIM: _style(text, None if theme.ansi else panel),
+        spans.CHOSEN: _style(text) + bold + reverse,
         **{name: Style() if theme.ansi else Style(bgcolor=mixed.rich_color) for name, mixed in grounds.items()},
     }
 

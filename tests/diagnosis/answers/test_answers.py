@@ -13,7 +13,7 @@ from pathlib import Path
 
 from tests.commands import totemviz
 from totemviz.diagnosis.answers import answers, report, search
-from totemviz.recipes import recipe
+from totemviz.diagnosis.runbooks import recipe
 
 ASKED, HARMLESS = (
     Path(__file__).with_name(name).read_text(encoding="utf-8") for name in ("questions.txt", "harmless.txt")

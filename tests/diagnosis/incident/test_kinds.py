@@ -11,17 +11,17 @@ import pytest
 
 from tests.diagnosis import explained
 from tests.sim.runs import run, seconds
+from totemviz.diagnosis.incident.correlate import CANNOT_TELL, EVENTS, NOTHING_BROKE, OUTSIDE
 from totemviz.diagnosis.incident.finding import KINDS, also
 from totemviz.diagnosis.incident.report import report
-from totemviz.diagnosis.incident.settle import CANNOT_TELL, EVENTS, NOTHING_BROKE, OUTSIDE
-from totemviz.diagnosis.incident.words import pages
+from totemviz.diagnosis.incident.templates import pages
 from totemviz.diagnosis.report import Mask
-from totemviz.pmxcfs.process import EPOCH_S
-from totemviz.recipes import filled
+from totemviz.diagnosis.runbooks import filled
+from totemviz.export.logfiles import write_logs
+from totemviz.logcatalog.command_errors import REFUSALS
+from totemviz.logcatalog.matcher import COROSYNC, TABLES
+from totemviz.pmxcfs.context import EPOCH_S
 from totemviz.sim.interventions import Kill
-from totemviz.trace.loglines import COROSYNC, TABLES
-from totemviz.trace.logs import write_logs
-from totemviz.trace.refusals import REFUSALS
 
 OF_OUTPUTS = {name.partition(".")[0] for name in REFUSALS}
 OF_OUTPUTS |= {

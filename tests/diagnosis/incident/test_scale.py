@@ -6,9 +6,9 @@ import sys
 from datetime import datetime, timedelta
 from pathlib import Path
 
-from totemviz.diagnosis.incident import settle
-from totemviz.recorded.evidence import evidence
-from totemviz.recorded.logs import read_logs
+from totemviz.diagnosis.incident import correlate
+from totemviz.replay.logs import read_logs
+from totemviz.replay.logs.combine import evidence
 
 INCIDENT = """\
 corosync[9]:   [KNET  ] link: host: 3 link: 0 is down
@@ -51,7 +51,7 @@ def calls(file: Path, incidents: int) -> int:
 
     sys.setprofile(counted)
     try:
-        settle(evidence(logs))
+        correlate(evidence(logs))
     finally:
         sys.setprofile(None)
     return count

@@ -7,7 +7,7 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
-from totemviz.recipes import parts
+from totemviz.diagnosis.runbooks import parts
 
 
 class Answer(NamedTuple):

@@ -8,8 +8,8 @@ from totemviz.diagnosis.answers.entries import Answer
 from totemviz.diagnosis.answers.search import search
 from totemviz.diagnosis.answers.words import vocabulary
 from totemviz.diagnosis.report import Item, Report, ReportSection, plain
-from totemviz.recorded.logs import JOURNAL
-from totemviz.trace.glossary import GLOSSARY
+from totemviz.narration.glossary import GLOSSARY
+from totemviz.replay.logs import JOURNAL
 
 NOTHING = "No question that has an answer here is near to yours."
 WHICH = "Do you mean one of these questions? Then ask it in its words."

@@ -10,7 +10,7 @@ headline   the first sentences; report: all of it; night: who was away, and when
 To change words edit ``kinds/``. To find something new write its page there, and a rule if no line alone says it.
 """
 
+from totemviz.diagnosis.incident.correlate import Account, settle
 from totemviz.diagnosis.incident.finding import Finding, Weight
-from totemviz.diagnosis.incident.settle import Account, settle
 
 __all__ = ["Account", "Finding", "Weight", "settle"]

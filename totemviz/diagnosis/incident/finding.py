@@ -17,10 +17,10 @@ from typing import Any, NamedTuple, TypeAlias
 
 import msgspec
 
-from totemviz.recorded.logs import NO_TIME, LogEntry
-from totemviz.recorded.logs.history import Before, History
-from totemviz.recorded.status import SHOWN
-from totemviz.trace.loglines import row
+from totemviz.logcatalog.matcher import row
+from totemviz.replay.logs import NO_TIME, LogEntry
+from totemviz.replay.logs.command_output import SHOWN
+from totemviz.replay.logs.history import Before, History
 from totemviz.units import MS
 
 

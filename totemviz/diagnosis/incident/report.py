@@ -11,21 +11,21 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from totemviz.diagnosis.conf.advice import Severity
-from totemviz.diagnosis.conf.report import all_advice
+from totemviz.diagnosis.incident.correlate import CANNOT_TELL, EVENTS, NOTHING_BROKE, OUTSIDE, TOGETHER_NS, Account
 from totemviz.diagnosis.incident.finding import KINDS, Finding, Weight
-from totemviz.diagnosis.incident.headline import LATER_NS, headline, merged, over_days, sentence
-from totemviz.diagnosis.incident.rules.machines import storages
-from totemviz.diagnosis.incident.settle import CANNOT_TELL, EVENTS, NOTHING_BROKE, OUTSIDE, TOGETHER_NS, Account
-from totemviz.diagnosis.incident.words import clock, day, fill, page, seconds, who
+from totemviz.diagnosis.incident.rules.hosts import storages
+from totemviz.diagnosis.incident.summary import LATER_NS, headline, merged, over_days, sentence
+from totemviz.diagnosis.incident.templates import clock, day, fill, page, seconds, who
+from totemviz.diagnosis.lint.report import all_advice
+from totemviz.diagnosis.lint.rules import Severity
 from totemviz.diagnosis.report import Item, Report, ReportSection, as_found, plain, private
-from totemviz.recipes import named
-from totemviz.recorded.logs import NO_TIME, SECOND, LogEntry
-from totemviz.recorded.logs.history import History, candidates
-from totemviz.recorded.logs.stamps import iso, zone_h
-from totemviz.recorded.status import CAPTURED, RECORDED, SHOWN, Refused
-from totemviz.trace.loglines import COROSYNC, PMXCFS, read, row
-from totemviz.trace.words import as_sentence, plural
+from totemviz.diagnosis.runbooks import named
+from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, read, row
+from totemviz.narration.formatting import as_sentence, plural
+from totemviz.replay.logs import NO_TIME, SECOND, LogEntry
+from totemviz.replay.logs.command_output import CAPTURED, RECORDED, SHOWN, Refused
+from totemviz.replay.logs.history import History, candidates
+from totemviz.replay.logs.timestamps import iso, zone_h
 
 STATEMENTS = 10
 """So many are told one by one."""

@@ -2,7 +2,7 @@
 
 One class says all about one of them: its fields, what makes it impossible (``problem``) and what it does to the world
 (``do``); ``texts.toml`` has its words. Writing both, the class in one of these files, one per subject, is all it takes
-to have it in scenarios; a row in ``tui/faults.toml`` puts it into the menu.
+to have it in scenarios; a row in ``tui/screens/fault_menu.toml`` puts it into the menu.
 
 Scenario + interventions is the whole save file. In a scenario's TOML each is a table ``[[interventions]]`` whose
 ``action`` names the struct; ``at`` is the virtual time; ``after_event`` and ``after_step``, written when a run is
@@ -18,13 +18,13 @@ from operator import or_
 from typing import TYPE_CHECKING, TypeAlias
 
 from totemviz.sim.interventions.base import Intervention as Intervention
-from totemviz.sim.interventions.confs import *
+from totemviz.sim.interventions.config import *
 from totemviz.sim.interventions.disks import *
 from totemviz.sim.interventions.files import *
 from totemviz.sim.interventions.guests import *
 from totemviz.sim.interventions.ha import *
 from totemviz.sim.interventions.hosts import *
-from totemviz.sim.interventions.links import *
+from totemviz.sim.interventions.network import *
 
 
 def _kinds(base: type[Intervention]) -> Iterator[type[Intervention]]:

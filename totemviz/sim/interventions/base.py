@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, ClassVar, Self, TypeAlias
 import msgspec
 
 from totemviz.corosync.conf import CorosyncConf
+from totemviz.narration.templates import told
 from totemviz.sim.limits import beyond
-from totemviz.trace.telling import told
-from totemviz.trace.view import ClusterView
+from totemviz.state.cluster import ClusterView
 from totemviz.units import Duration
 
 if TYPE_CHECKING:

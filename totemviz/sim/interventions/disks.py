@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Literal
 
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.sim.interventions.base import Intervention, Problem
-from totemviz.sim.profiles import PROFILES, unknown_disk
+from totemviz.sim.storage.disk_profiles import PROFILES, unknown_disk
 from totemviz.units import SECOND, Duration
 
 if TYPE_CHECKING:

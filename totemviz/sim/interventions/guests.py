@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Literal
 
 from totemviz.corosync.conf import CorosyncConf
-from totemviz.sim import tools
+from totemviz.sim.host import pve_commands
 from totemviz.sim.interventions.base import Intervention, Problem
 from totemviz.sim.interventions.ha import HaManager
 from totemviz.units import MS, Duration
@@ -29,11 +29,11 @@ class OfGuest(Intervention, frozen=True, kw_only=True):
             return "vmid", f"{self.vmid} is no VMID; use {VMID_MIN} to {VMID_MAX}"
         return None
 
-    def guest(self, world: World) -> tools.Guest:
+    def guest(self, world: World) -> pve_commands.Guest:
         """The guest as a tool on this node would name it: on this very node, of the kind the guest list has."""
         host = world.hosts[self.node]
         known = None if host.pmxcfs is None else host.pmxcfs.memdb.guests.guests.get(self.vmid)
-        return tools.Guest(self.vmid, "qemu" if known is None else known.type, host.info.name)
+        return pve_commands.Guest(self.vmid, "qemu" if known is None else known.type, host.info.name)
 
 
 class CreateGuest(OfGuest, frozen=True, kw_only=True, tag="create_guest"):
@@ -51,8 +51,8 @@ class CreateGuest(OfGuest, frozen=True, kw_only=True, tag="create_guest"):
     def do(self, world: World, event: int) -> None:
         clients, config = world.clients, self.config.encode()
         process = clients.hosts[self.node].tool()
-        guest = tools.Guest(self.vmid, self.kind, world.hosts[self.node].info.name)
-        program = tools.create_guest(process, guest, config, self.storage, int(self.takes))
+        guest = pve_commands.Guest(self.vmid, self.kind, world.hosts[self.node].info.name)
+        program = pve_commands.create_guest(process, guest, config, self.storage, int(self.takes))
         clients.run(self.node, guest.path, program, event, size=len(self.config))
 
 

@@ -7,10 +7,10 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Literal
 
 from totemviz.corosync.conf import CorosyncConf
-from totemviz.ha import records
-from totemviz.sim import tools
+from totemviz.ha import formats
+from totemviz.sim.host import pve_commands
+from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, PMXCFS
 from totemviz.sim.interventions.base import Intervention, Problem
-from totemviz.sim.threads import COROSYNC, HA_DAEMONS, PMXCFS
 from totemviz.units import MS, Duration
 
 if TYPE_CHECKING:
@@ -52,13 +52,13 @@ class HaManager(Intervention, frozen=True, kw_only=True, tag="ha_manager"):
     def do(self, world: World, event: int) -> None:
         assert self._found is not None
         given = self._found.groupdict()
-        path, changed = records.COMMANDS, _appended(given.get("queued") or "")
+        path, changed = formats.COMMANDS, _appended(given.get("queued") or "")
         if given.get("switch"):
             changed = _appended(f"{given['switch']}-node-maintenance {given['node']}")
         elif verb := given.get("verb"):
             sid = given["sid"] if ":" in given["sid"] else f"vm:{given['sid']}"
-            path, changed = records.RESOURCES, _configured(verb, sid, given.get("state") or "started")
-        program = tools.edit_file(world.hosts[self.node].processes.tool(), path, changed)
+            path, changed = formats.RESOURCES, _configured(verb, sid, given.get("state") or "started")
+        program = pve_commands.edit_file(world.hosts[self.node].processes.tool(), path, changed)
         world.clients.run(self.node, path, program, event)
         world.start_ha(event)
 
@@ -69,9 +69,9 @@ def _appended(line: str) -> Callable[[bytes], bytes]:
 
 def _configured(verb: str, sid: str, state: str) -> Callable[[bytes], bytes]:
     def changed(content: bytes) -> bytes:
-        if verb == "add" and sid not in records.resources_of(content):
+        if verb == "add" and sid not in formats.resources_of(content):
             content += f"{sid.replace(':', ': ')}\n\n".encode()
-        return records.with_state(content, sid, "" if verb == "remove" else state)
+        return formats.with_state(content, sid, "" if verb == "remove" else state)
 
     return changed
 
@@ -124,11 +124,11 @@ class ShutDown(Intervention, frozen=True, kw_only=True, tag="shut_down"):
             go_down(0, event)
             return
         process = host.processes.tool()
-        content = process.look(records.DATACENTER) or b""
+        content = process.look(formats.DATACENTER) or b""
         option = f"shutdown_policy={self.policy}"
-        changed = tools.with_option(content, "ha", option)
-        program = tools.file_set_contents(process, records.DATACENTER, changed)
-        clients.run(self.node, records.DATACENTER, program, event, then=go_down)
+        changed = pve_commands.with_option(content, "ha", option)
+        program = pve_commands.file_set_contents(process, formats.DATACENTER, changed)
+        clients.run(self.node, formats.DATACENTER, program, event, then=go_down)
 
 
 class RestartService(Intervention, frozen=True, kw_only=True, tag="restart_service"):

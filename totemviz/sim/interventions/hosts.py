@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING
 
 from totemviz.corosync.conf import ConfError, CorosyncConf
 from totemviz.sim.conf_edits import with_node
+from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, HOST, PMXCFS
 from totemviz.sim.interventions.base import Intervention, Problem
 from totemviz.sim.limits import NODES_MAX
-from totemviz.sim.threads import COROSYNC, HA_DAEMONS, HOST, PMXCFS
 from totemviz.units import Duration, Offset
 
 if TYPE_CHECKING:

@@ -8,12 +8,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 
 from totemviz.diagnosis.incident.finding import Finding, also, found, rule
-from totemviz.diagnosis.incident.rules.members import quorum_twice
-from totemviz.recorded.logs import NO_TIME, LogEntry
-from totemviz.recorded.logs.guests import ROUND_NS, Outage, Why, outages
-from totemviz.recorded.logs.history import NEW_MASTER_S, History
-from totemviz.recorded.status import Guests
-from totemviz.trace.loglines import row
+from totemviz.diagnosis.incident.rules.membership import quorum_twice
+from totemviz.logcatalog.matcher import row
+from totemviz.replay.logs import NO_TIME, LogEntry
+from totemviz.replay.logs.command_output import Guests
+from totemviz.replay.logs.guest_outages import ROUND_NS, Outage, Why, outages
+from totemviz.replay.logs.history import NEW_MASTER_S, History
 from totemviz.units import SECOND
 
 _GUEST_OF_DISK = re.compile(r"\b(?:vm|subvol|base)-([0-9]+)-")

@@ -6,13 +6,13 @@ import re
 from collections.abc import Iterator
 
 from totemviz.diagnosis.incident.finding import Finding, also, found, rule
-from totemviz.diagnosis.incident.rules.cards import card_failures
-from totemviz.recorded.logs import BOOTS, NO_TIME, LogEntry
-from totemviz.recorded.logs.guests import silent_since
-from totemviz.recorded.logs.history import WATCHDOG_MS, Before, History, HostLog
-from totemviz.recorded.logs.moments import Moments
-from totemviz.recorded.status import Guests, Unit, Votes
-from totemviz.trace.loglines import row
+from totemviz.diagnosis.incident.rules.nics import card_failures
+from totemviz.logcatalog.matcher import row
+from totemviz.replay.logs import BOOTS, NO_TIME, LogEntry
+from totemviz.replay.logs.command_output import Guests, Unit, Votes
+from totemviz.replay.logs.guest_outages import silent_since
+from totemviz.replay.logs.history import WATCHDOG_MS, Before, History, HostLog
+from totemviz.replay.logs.time_index import Moments
 from totemviz.units import SECOND
 
 RESET_S = 25

@@ -7,14 +7,14 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
 from totemviz.diagnosis.incident.finding import Finding, found, rule
-from totemviz.diagnosis.incident.rules.cards import card_failures, elsewhere, own_addresses
-from totemviz.diagnosis.incident.rules.members import announced, silently_gone
+from totemviz.diagnosis.incident.rules.membership import announced, silently_gone
+from totemviz.diagnosis.incident.rules.nics import card_failures, elsewhere, own_addresses
 from totemviz.diagnosis.incident.rules.ring import NO_TOKEN
-from totemviz.recorded.logs import NO_TIME, LogEntry
-from totemviz.recorded.logs.history import History, HostLog, amount
-from totemviz.recorded.logs.moments import Moments, T
-from totemviz.recorded.status import Links, Ping
-from totemviz.trace.loglines import row
+from totemviz.logcatalog.matcher import row
+from totemviz.replay.logs import NO_TIME, LogEntry
+from totemviz.replay.logs.command_output import Links, Ping
+from totemviz.replay.logs.history import History, HostLog, amount
+from totemviz.replay.logs.time_index import Moments, T
 from totemviz.units import SECOND
 
 SETTING_UP = (*row.LINK_SET_UP, *row.WATCHDOG_OFF)

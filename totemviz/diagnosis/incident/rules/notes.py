@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from totemviz.corosync.conf import CorosyncConf
-from totemviz.diagnosis.conf.advice import WATCHDOG_MS
-from totemviz.diagnosis.conf.quorum import quorum_arithmetic
 from totemviz.diagnosis.incident.finding import Finding, found, rule
 from totemviz.diagnosis.incident.rules.links import node_unreachable
 from totemviz.diagnosis.incident.rules.ring import STOOD_STILL
-from totemviz.recorded.logs.history import EXPIRED, History, amount
-from totemviz.recorded.logs.ring_changes import SEQ_STEP
-from totemviz.recorded.status import Votes
-from totemviz.trace.loglines import row
+from totemviz.diagnosis.lint.quorum_rules import quorum_arithmetic
+from totemviz.diagnosis.lint.rules import WATCHDOG_MS
+from totemviz.logcatalog.matcher import row
+from totemviz.replay.logs.command_output import Votes
+from totemviz.replay.logs.history import EXPIRED, History, amount
+from totemviz.replay.logs.ring_changes import SEQ_STEP
 
 MANY_RINGS = 100_000
 LONG_MS = 25_000

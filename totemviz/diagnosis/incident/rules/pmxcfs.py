@@ -6,13 +6,13 @@ from collections.abc import Iterator, Sequence
 from itertools import zip_longest
 
 from totemviz.diagnosis.incident.finding import Finding, also, found, rule
-from totemviz.diagnosis.incident.rules.start import KILLED
-from totemviz.recorded.logs import NO_TIME, LogEntry
-from totemviz.recorded.logs.history import History, HostLog, amount
-from totemviz.recorded.logs.moments import Moments
-from totemviz.recorded.logs.ring_changes import SEQ_STEP
-from totemviz.recorded.status import FileSystem, Votes
-from totemviz.trace.loglines import PMXCFS, row
+from totemviz.diagnosis.incident.rules.startup import KILLED
+from totemviz.logcatalog.matcher import PMXCFS, row
+from totemviz.replay.logs import NO_TIME, LogEntry
+from totemviz.replay.logs.command_output import FileSystem, Votes
+from totemviz.replay.logs.history import History, HostLog, amount
+from totemviz.replay.logs.ring_changes import SEQ_STEP
+from totemviz.replay.logs.time_index import Moments
 from totemviz.units import SECOND
 
 BLOCKED_FROM = 20

@@ -5,13 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from totemviz.corosync.votes import majority
+from totemviz.corosync.vote_table import majority
 from totemviz.diagnosis.incident.finding import Finding, Value, also, found, rule
-from totemviz.diagnosis.incident.rules.members import announced, silently_gone
-from totemviz.recorded.logs import LogEntry
-from totemviz.recorded.logs.history import EXPIRED, History, HostLog, amount
-from totemviz.recorded.status import Device, FileSystem, Guests, Links, Votes
-from totemviz.trace.loglines import row
+from totemviz.diagnosis.incident.rules.membership import announced, silently_gone
+from totemviz.logcatalog.matcher import row
+from totemviz.replay.logs import LogEntry
+from totemviz.replay.logs.command_output import Device, FileSystem, Guests, Links, Votes
+from totemviz.replay.logs.history import EXPIRED, History, HostLog, amount
 from totemviz.units import SECOND
 
 DAY_S = 86_400.0

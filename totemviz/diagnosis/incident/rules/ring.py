@@ -6,11 +6,11 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
 from totemviz.diagnosis.incident.finding import Finding, Value, also, found, rule
-from totemviz.recorded.logs import NO_TIME, TOKEN_KEPT, LogEntry
-from totemviz.recorded.logs.history import Before, History, HostLog, amount
-from totemviz.recorded.logs.moments import Moments
-from totemviz.recorded.logs.ring_changes import SEQ_STEP, RingChange
-from totemviz.trace.loglines import row
+from totemviz.logcatalog.matcher import row
+from totemviz.replay.logs import NO_TIME, TOKEN_KEPT, LogEntry
+from totemviz.replay.logs.history import Before, History, HostLog, amount
+from totemviz.replay.logs.ring_changes import SEQ_STEP, RingChange
+from totemviz.replay.logs.time_index import Moments
 from totemviz.units import SECOND
 
 NO_TOKEN = (*row.TOKEN_LOST, *row.TOKEN_LOST_BEFORE_31, *row.TOKEN_LOST_WORKING)

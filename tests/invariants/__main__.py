@@ -1,0 +1,34 @@
+"""``python -m tests.invariants SCENARIO``: run it to its end and say which invariants of the protocol it breaks."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+import click
+
+from tests.commands import serve
+from tests.invariants import check
+from totemviz.cli.output import VIOLATED, duration, say
+from totemviz.session.serialize import current_run
+from totemviz.sim.scenario import load_scenario
+from totemviz.sim.world import World
+
+
+@click.command()
+@click.argument("scenario")
+@click.option("--for", "for_ns", callback=duration, metavar="30s", help="Run so long; to its end if not given.")
+def checking(scenario: str, for_ns: int | None) -> None:
+    """Check the protocol's invariants on a run of SCENARIO; exit code 1 if one is false."""
+    loaded, conf = load_scenario(Path(scenario))
+    world = World(current_run(loaded), conf)
+    world.run_until(int(loaded.stop_after) if for_ns is None else for_ns)
+    violations = check(world.timeline, end_ns=world.now_ns)
+    for violation in violations:
+        say(str(violation))
+    say(f"{len(violations)} of the invariants' sentences are false" if violations else "all invariants hold")
+    sys.exit(VIOLATED if violations else 0)
+
+
+if __name__ == "__main__":
+    serve(checking)

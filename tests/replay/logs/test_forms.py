@@ -1,0 +1,159 @@
+"""One line, in every form that logs come in, is read as the same thing said at the same time."""
+
+from __future__ import annotations
+
+import gzip
+import json
+import tomllib
+from pathlib import Path
+
+import pytest
+
+from totemviz.replay.logs import NO_TIME, LogEntry, LogError, read_logs
+from totemviz.units import SECOND
+
+TEXT = "[QUORUM] Members[3]: 1 2 3"
+SAYS = ("Members[{}]: {}", ("3", "1 2 3"))
+TIME_NS = 1_793_953_998 * SECOND  # 6 November 2026, 08:33:18
+
+FORMS = tomllib.loads(Path(__file__).with_name("forms.toml").read_text(encoding="utf-8"))
+
+
+def entries(tmp_path: Path, *texts: str) -> list[LogEntry]:
+    paths = []
+    for number, text in enumerate(texts):
+        paths.append(tmp_path / f"{number}.log")
+        paths[-1].write_text(text + "\n", encoding="utf-8")
+    return read_logs(paths).entries
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_every_form_says_the_same(tmp_path, form):
+    [entry] = entries(tmp_path, FORMS[form])
+    assert (entry.template, entry.values) == SAYS
+    assert (entry.node, entry.process, entry.pid) == ("pve1", "corosync", 2815)
+    seconds_of_year = 366 * 86400
+    assert (entry.time_ns - TIME_NS) % SECOND == 0
+    assert abs(entry.time_ns - TIME_NS) < seconds_of_year * SECOND  # the year is the file's
+
+
+@pytest.mark.parametrize("line", [TEXT, f"corosync[2815]: {TEXT}", f"[2815] pve1 corosyncnotice  {TEXT}"])
+def test_fragments_have_no_time(tmp_path, line):
+    [entry] = entries(tmp_path, line)
+    assert (entry.template, entry.values) == SAYS
+    assert entry.time_ns == NO_TIME
+
+
+@pytest.mark.parametrize(
+    ("line", "node"),
+    [
+        (f"Nov 06 08:33:18 corosync {TEXT}", ""),
+        (f"08:33:18 corosync: {TEXT}", ""),
+        (f"Nov 06 08:33:18 [node  1] corosync[2815]: {TEXT}", "[node  1]"),
+        (f"corosync-1  | Nov 06 08:33:18 notice  {TEXT}", "corosync-1"),
+        (f"[pod/cs-0/corosync] 2026-11-06T08:33:18.000Z Nov 06 08:33:18 notice  {TEXT}", "cs-0"),
+        (f"2026-11-06T08:33:18.000Z stderr F Nov 06 08:33:18 notice  {TEXT}", ""),
+        (f"agent-corosync[139963514406656] INFO run: Nov 06 08:33:18 notice  {TEXT}", ""),
+        (json.dumps({"log": f"Nov 06 08:33:18 notice  {TEXT}\n", "stream": "stderr"}), ""),
+    ],
+)
+def test_lines_of_nodes_that_are_not_named(tmp_path, line, node):
+    [entry] = entries(tmp_path, line)
+    assert (entry.template, entry.values, entry.node) == (*SAYS, node)
+    assert entry.time_ns % (86400 * SECOND) == TIME_NS % (86400 * SECOND)
+
+
+def test_half_a_packed_file_is_used_and_told(tmp_path):
+    path = tmp_path / "syslog.2.gz"
+    whole = gzip.compress("".join(f"{FORMS['journal']}{n}\n" for n in range(5000)).encode())
+    path.write_bytes(whole[: len(whole) // 2])
+    logs = read_logs([path])
+    assert len(logs.entries) > 100
+    assert "damaged" in logs.tallies[0].warnings[0]
+
+
+def test_what_was_folded_doubled_cut_or_wrapped(tmp_path):
+    found = entries(
+        tmp_path,
+        "\n".join(
+            (
+                "Nov 06 08:33:10 pve1 corosync[2815]: message repeated 3 times: [   [TOTEM ] Retransmit List: 1f2]",
+                "Nov 06 08:33:12 pve1 corosync[2815]: Nov 06 08:33:12 notice  [TOTEM ] Retransmit List: 1f3",
+                "Nov 06 08:33:12 pve1 corosync[2815]:   [TOTEM ] Retransmit List: 1f3",
+                "Nov 06 08:33:14 pve1 corosync[2815]:   [QUORUM] This node is within the non-primary component and >",
+                "Nov 06 08:33:15 pve1 corosync[2815]:   [TOTEM ] A new membership (1.2ca) was formed.",
+                "Members left: 2",
+                "Nov 06 08:33:15 pve1 corosync[2815]:   [TOTEM ] A processor failed,",
+                "forming new configuration.",
+                "Nov 06 08:33:16 pve1 corosync[2815]:   [TOTEM ] A processor failed, ...",
+            )
+        ),
+    )
+    assert [(entry.template[:18], entry.values, entry.times, entry.cut) for entry in found] == [
+        ("Retransmit List: {", ("1f2",), 3, False),
+        ("Retransmit List: {", ("1f3",), 1, False),
+        ("This node is withi", (), 1, True),
+        ("A new membership (", ("1.2ca", " left: 2"), 1, False),
+        ("A processor failed", (), 1, False),
+        ("A processor failed", (), 1, True),
+    ]
+
+
+def test_clocks_are_set_right_by_the_rings_that_both_saw(tmp_path):
+    ring = "corosync[9]:   [TOTEM ] A new membership (1.{:x}) was formed. Members joined: 2"
+    one = "\n".join(f"Nov 06 08:33:{s:02} pve1 {ring.format(s)}" for s in range(10, 14))
+    other = "\n".join(f"2026-11-06T07:33:{s + 7:02}Z pve2 {ring.format(s)}" for s in range(10, 14))
+    paths = [tmp_path / "one", tmp_path / "other"]
+    for path, text in zip(paths, (one, other), strict=True):
+        path.write_text(text)
+    logs = read_logs(paths)
+    assert logs.ahead_ns["pve2"] % (3600 * SECOND) == 7 * SECOND
+    assert [entry.node for entry in logs.entries] == ["pve1", "pve2"] * 4
+
+
+def test_lines_with_and_without_a_date_in_one_file_are_one_night(tmp_path):
+    path = tmp_path / "both"
+    path.write_text(
+        "Dec 23 23:59:58.716 [9] pve1 corosync notice  [QUORUM] Members[2]: 1 2\n"
+        "Dec 24 00:00:10.956 [9] pve1 corosync notice  [QUORUM] Members[1]: 1\n"
+        "23:59:59.333605 pve1 watchdog-mux: Watchdog driver 'Software Watchdog', version 0\n"
+        "00:00:11.333605 pve1 pve-ha-crm[7]: master seems offline\n"
+    )
+    entries = read_logs([path]).entries
+    assert [entry.process for entry in entries] == ["corosync", "watchdog-mux", "corosync", "pve-ha-crm"]
+    assert entries[-1].time_ns - entries[0].time_ns < 13 * SECOND
+
+
+def test_a_log_with_the_newest_line_first_is_turned_round(tmp_path):
+    lines = [f"Nov 06 08:33:{second} pve1 corosync[9]:   [TOTEM ] Retransmit List: {second}" for second in (10, 10, 12)]
+    lines[1] = lines[1].replace(": 10", ": 11")
+    assert [entry.values for entry in entries(tmp_path, "\n".join(lines[::-1]))] == [("10",), ("11",), ("12",)]
+
+
+def test_summer_time_ends(tmp_path):
+    lines = [f"Oct 25 {clock} pve1 corosync[9]:   [TOTEM ] Retransmit List: 1" for clock in ("02:59:50", "02:00:10")]
+    path = tmp_path / "autumn"
+    path.write_text("\n".join(lines))
+    import os
+
+    os.utime(path, (TIME_NS / SECOND,) * 2)
+    first, second = read_logs([path]).entries
+    assert second.time_ns - first.time_ns == 20 * SECOND
+
+
+@pytest.mark.parametrize(
+    ("content", "mend"),
+    [
+        (b"", "empty"),
+        (b"hello\nworld\n", "journalctl --since yesterday"),
+        (
+            b"".join(b"Nov 06 08:33:18 pve%d corosync[1]: [QUORUM] Members[1]: 2\n" % node for node in range(200)),
+            "from 200 nodes.*the logs of one cluster",
+        ),
+    ],
+)
+def test_what_is_no_log_is_refused_with_a_mend(tmp_path, content, mend):
+    path = tmp_path / "file"
+    path.write_bytes(content)
+    with pytest.raises(LogError, match=mend):
+        read_logs([path])

@@ -1,0 +1,213 @@
+"""Encrypted captures: datagrams of real nodes, every cipher and hash, keys that do not fit."""
+
+from __future__ import annotations
+
+import bz2
+import lzma
+import struct
+import zlib
+from pathlib import Path
+
+import lz4.block
+import lzallright
+import pytest
+import zstandard
+
+from tests.replay.pcaps import frames_of, seal, write_frames
+from tests.replay.traces import COLDBOOT, DATA, KNET, TRACES
+from totemviz.errors import UserError
+from totemviz.export.pcapng import write_capture
+from totemviz.replay.capture import knet
+from totemviz.replay.capture.crypto import CIPHERS, Keys
+from totemviz.replay.capture.decrypted_export import plain_packets
+from totemviz.replay.loader import Recording, load_recording
+from totemviz.totem import wire
+
+KEY = bytes(range(128))
+
+# Sent by real nodes (corosync 3.1.7, libknet 1.25) with KEY: datagram, and the knet packet in it.
+VECTORS = {
+    "ping": (
+        "58ef0fc91523f343fa22232c1363c9a4b5c62d0420a6676ae5264c1e505e8b2ee3d2b3d6b964bff7a30b5e64a74c644b0475"
+        "0ef1024b2b7e35193b5134b79e9000a21631244852672f0878e8695f79b1",
+        "018100020000005d020000000000004723501e00000000000001",
+    ),
+    "token": (
+        "a778107105eb27daa12398b16f9d13321aa5582b7cfbd1bbac324dccd63b06e421998ecb595a280ae8a202ed7eb0358efc3f"
+        "9554ae1597f92c35977b7e922961b5404f0635df461f67a303fbfbe3e959dbab4f7bc76263cb5413804728c1c6706a68e6e4"
+        "87044331b37c097aa5b4645b19f2e8b695783420677dac8770d1b927",
+        "010000010000000400000001000070c003000001000000020000000000000000000000ffffffff0100000001000000090000"
+        "000000000000000000000000000000000000000000",
+    ),
+    "openssl": (
+        "0cd19fd3e5f99b4bb1dc35ba55c734f090180815e6b8b70eb5ea51bf0b179b7cac279c42cfdfb6130dce274eed564332a096"
+        "4ed808977b9176561d423e67ec89cd36982afd43a30912911c64d51bdb808383e1546da13a9cca460a03ddde4827db41c935"
+        "b318f1b6073f55e0e7b9b87ee5cf075c",
+        "010000010000000600000001000070c003000001000000020000000000000000000000ffffffff0100000001000000090000"
+        "000000000000000000000000000000000000000000",
+    ),
+    "zlib": (
+        "e6f002ed176b8b29b99f4a90a18cb821fc99b0c5bf1ce9f7c755e355a86823f15bda6e1128e0df30423a40239a5a69e160b0"
+        "4729f03d93b57c49cd2610ae097fb16adc120d69a2acf6974f7508865a3da31195d403af6cd803c75cc226493186ddabc6bb"
+        "c89630871b2c1b02bf1ef0e76db598aafd31b4ea8ab0fcd6d3490252",
+        "010000020000000a010001010000789c2b38c0ccc8c4c40001209a1188d9a034270336c0c860c0c4c8c0c2505c9997cc0815"
+        "d36082c9a1ea62416283943003312b565347c1700600e62d0384",
+    ),
+}
+
+
+@pytest.mark.parametrize("name", VECTORS)
+def test_datagrams_of_real_nodes(name: str) -> None:
+    datagram, packet = map(bytes.fromhex, VECTORS[name])
+    keys = Keys([b"another key" * 20, KEY])
+    assert keys.open(datagram) == packet
+    assert keys.open(datagram[:-1] + b"x") is None
+
+
+def test_a_compressed_message_of_a_real_node() -> None:
+    message = wire.decode(knet.unpack(bytes.fromhex(VECTORS["zlib"][1])).data)
+    assert isinstance(message, wire.Mcast)
+    assert message.system_from == 2
+
+
+@pytest.mark.parametrize("model", range(1, 8))
+def test_every_compression(model: int) -> None:
+    data = b"the same, and the same again; " * 100
+    made = {
+        1: zlib.compress,
+        2: lambda data: lz4.block.compress(data, store_size=False),
+        3: lambda data: lz4.block.compress(data, "high_compression", store_size=False),
+        4: lambda data: lzallright.LZOCompressor().compress(data),
+        5: lambda data: lzma.compress(data, check=lzma.CHECK_NONE),
+        6: bz2.compress,
+        7: zstandard.ZstdCompressor(write_content_size=False).compress,
+    }[model](data)
+    assert len(made) < len(data)
+    assert knet.inflate(made, model) == data
+    with pytest.raises(knet.KnetError, match=r"compressed by knet \(model \d\), and damaged"):
+        knet.inflate(b"\xff" * 40, model)
+
+
+def test_what_unpacks_without_end_is_cut() -> None:
+    assert len(knet.inflate(zlib.compress(bytes(10**7)), 1)) == knet.MESSAGE_MAX
+    with pytest.raises(knet.KnetError, match="unknown model"):
+        knet.inflate(b"", 9)
+
+
+def encrypted(
+    path: Path,
+    cipher: str = "aes256",
+    digest: str = "sha256",
+    keys: tuple[bytes, ...] = (KEY,) * 4,
+    begins: bytes = b"",
+    source: Path = KNET,
+) -> Path:
+    """A recording of a cluster in the clear as it looks if it is encrypted; ``keys``: by node."""
+    frames = []
+    for time_s, frame in frames_of(source):
+        data = seal(frame[42:], keys[frame[29]], cipher, digest, begins)
+        lengths = struct.pack(">H", 28 + len(data)), struct.pack(">H", 8 + len(data))
+        frames.append((time_s, frame[:16] + lengths[0] + frame[18:38] + lengths[1] + frame[40:42] + data))
+    return write_frames(path, frames)
+
+
+def told(recording: Recording) -> list[bytes]:
+    """All events but the first, which names the file."""
+    return list(recording.timeline.lines())[1:]
+
+
+def test_every_model_cipher_and_hash_of_real_nodes() -> None:
+    lines = (DATA / "knet-pings.txt").read_text().splitlines()[1:]
+    assert len(lines) == 2 * len(CIPHERS) * len(knet.HASH_SIZES)
+    for line in lines:
+        *way, datagram = line.split()
+        packet = Keys([b"another key" * 20, KEY]).open(bytes.fromhex(datagram))
+        assert packet is not None, way
+        assert (len(packet), packet[:6].hex()) == (26, "018100010000"), way
+
+
+def test_an_encrypted_recording_says_what_it_says_in_the_clear(tmp_path: Path) -> None:
+    """Even where datagrams begin as messages in the clear do, which happens by chance."""
+    recording = load_recording([encrypted(tmp_path / "a", begins=b"\x70\xc0")], keys=Keys([KEY]))
+    assert told(recording) == told(load_recording([KNET]))
+    assert recording.summary.undecoded == []
+
+
+def test_a_copy_in_the_clear(tmp_path: Path) -> None:
+    """It says all that the recording says, and needs no key."""
+    copy = tmp_path / "copy.pcap"
+    write_capture(copy, plain_packets([encrypted(tmp_path / "a")], Keys([KEY])))
+    recording, copied = load_recording([tmp_path / "a"], keys=Keys([KEY])), load_recording([copy])
+    assert told(copied) == told(recording)
+    assert copied.summary == recording.summary
+    assert b"orf_token: nodeid " in copy.read_bytes()
+
+
+def test_without_a_cipher_the_signature_is_cut_off(tmp_path: Path) -> None:
+    assert told(load_recording([encrypted(tmp_path / "a", "none", "sha1")])) == told(load_recording([KNET]))
+
+
+def test_keys_that_do_not_fit(tmp_path: Path) -> None:
+    path = encrypted(tmp_path / "a")
+    with pytest.raises(UserError, match="encrypted; give a copy of the cluster's key"):
+        load_recording([path])
+    with pytest.raises(UserError, match="the key does not fit: it opens no datagram"):
+        load_recording([path], keys=Keys([b"x" * 128]))
+    other = bytes(reversed(KEY))
+    path = encrypted(tmp_path / "b", keys=(KEY, KEY, KEY, other))
+    (warning,) = load_recording([path], keys=Keys([KEY])).summary.warnings
+    assert "encrypted with another key; give each key with --authkey" in warning
+    assert told(load_recording([path], keys=Keys([KEY, other]))) == told(load_recording([KNET]))
+
+
+def test_files_that_are_no_key(tmp_path: Path) -> None:
+    path = tmp_path / "authkey.pub"
+    for content in (b"-----BEGIN PUBLIC KEY-----" * 20, b"", KEY[:-1]):
+        path.write_bytes(content)
+        with pytest.raises(UserError, match="not corosync's key; copy /etc/corosync/authkey"):
+            Keys.load([path])
+
+
+def test_an_address_that_only_answers_pings_belongs_to_its_node(tmp_path: Path) -> None:
+    """Node 1 comes to use another link to node 2, which goes on using the old one; pings go over both."""
+    frames = []
+    known = frames_of(KNET)
+    for number, (time_s, frame) in enumerate(known):
+        moved = frame[:28] + b"\x01" + frame[29:32] + b"\x01" + frame[33:]
+        is_ping = frame[43] in (0x81, 0x82)
+        to_second = is_ping or (number > len(known) // 2 and (frame[29], frame[33]) == (1, 2))
+        if is_ping or not to_second:
+            frames.append((time_s, frame))
+        if to_second:
+            frames.append((time_s, moved))
+    summary = load_recording([write_frames(tmp_path / "a", frames)]).summary
+    assert summary.memberships == load_recording([KNET]).summary.memberships
+
+
+def test_many_files_are_one_recording(tmp_path: Path) -> None:
+    """Ring buffers of three nodes, in any order; and a link of its own file, that only stands by."""
+    parts = []
+    for node, path in enumerate(COLDBOOT, start=1):
+        frames = frames_of(path)
+        third = len(frames) // 3
+        for part in range(4):
+            name = tmp_path / f"pve{node}.pcap{part:02}"
+            parts.append(write_frames(name, frames[part * third : (part + 1) * third]))
+    assert told(load_recording(parts[::-1])) == told(load_recording(COLDBOOT))
+
+    pings, others = tmp_path / "pings", tmp_path / "others"
+    write_frames(pings, [frame for frame in frames_of(KNET) if frame[1][43] in (0x81, 0x82)])
+    write_frames(others, [frame for frame in frames_of(KNET) if frame[1][43] not in (0x81, 0x82)])
+    assert told(load_recording([pings, others])) == told(load_recording([KNET]))
+
+
+@pytest.mark.skipif(not TRACES.is_dir(), reason="no recordings beside the repository")
+@pytest.mark.parametrize("name", ["k-secauth", "k-two-links"])
+def test_recordings_of_encrypted_clusters(name: str) -> None:
+    folder = TRACES / name
+    captures = [folder / f"pve{node}.pcap.gz" for node in (1, 2, 3)]
+    summary = load_recording(captures, keys=Keys.load([folder / "authkey"])).summary
+    assert (summary.undecoded, summary.warnings) == ([], [])
+    assert summary.memberships[-1].members == (1, 2, 3)
+    with pytest.raises(UserError, match="encrypted; give a copy of the cluster's key"):
+        load_recording(captures)

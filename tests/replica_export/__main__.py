@@ -1,0 +1,40 @@
+"""``python -m tests.replica_export CAPTURE NODE DATABASE``: the config.db that a recorded node must have had at the end."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import click
+
+from tests.commands import serve
+from tests.replica_export.replica import export_database
+from totemviz.cli.output import authkey_option, force_option, new_file, say
+from totemviz.fileio.atomic import write_whole
+from totemviz.replay.capture.crypto import Keys
+from totemviz.replay.loader import load_recording
+
+
+@click.command()
+@click.argument("capture")
+@click.argument("node", type=int)
+@click.argument("database")
+@click.option(
+    "--conf", metavar="FILE", help="The corosync.conf /etc/pve began with, if it does not lie beside CAPTURE."
+)
+@authkey_option
+@force_option
+def export(capture: str, node: int, database: str, conf: str | None, authkeys: tuple[str, ...], force: bool) -> None:
+    """Lead the recorded CPG messages of a node through our pmxcfs, and write the database it ends with."""
+    new_file(database, force)
+    text = Path(conf or Path(capture).parent / "corosync.conf").read_bytes()
+    timeline = load_recording([capture], keys=Keys.load(authkeys) if authkeys else None).timeline
+    with TemporaryDirectory() as folder:
+        file = Path(folder) / "config.db"
+        states = export_database(timeline, node, file, text)
+        write_whole(Path(database), file.read_bytes(), private=True)
+    say(f"{database}: /etc/pve of node {node}; {states} recorded states agree")
+
+
+if __name__ == "__main__":
+    serve(export)

@@ -1,0 +1,64 @@
+"""What people do to a screen: tiny windows, names that are too long, a megabyte pasted, a folder that is missing."""
+
+from __future__ import annotations
+
+import pytest
+from textual import events
+from textual.widgets import Input, Label
+
+from totemviz.session.session import Simulation
+from totemviz.sim.scenario import Scenario, cluster_conf
+from totemviz.tui.app import Cockpit
+from totemviz.tui.base_app import PASTE_MAX
+from totemviz.tui.settings import Settings
+
+
+@pytest.fixture
+def app(tmp_path, monkeypatch):
+    monkeypatch.setenv("TOTEMVIZ_STATE_DIR", str(tmp_path / "state"))
+    monkeypatch.setenv("HOME", str(tmp_path / "home"))
+    monkeypatch.setenv("XDG_DOWNLOAD_DIR", str(tmp_path / "missing"))
+    monkeypatch.chdir(tmp_path)
+    scenario = Scenario(seed=3, title="[/b] [@click=app.quit]x[/]")
+    cockpit = Cockpit(Simulation(scenario, cluster_conf(scenario)), settings=Settings())
+    cockpit.session.warm_up()
+    cockpit.animation_level = "none"
+    return cockpit
+
+
+async def test_saving_says_what_is_wrong_with_a_name_and_asks_again(app, tmp_path):
+    (tmp_path / "mine.txt").write_text("mine")
+    async with app.run_test() as pilot:
+        await pilot.press("s")
+        for name in ("n" * 5000, "missing/x.toml", "/proc/x.toml", "a\0b", "mine.txt", str(tmp_path), " "):
+            app.screen.query_one(Input).value = name
+            await pilot.press("enter")
+            assert str(app.screen.query_one("#mistake", Label).render()), name[:20]
+        app.screen.query_one(Input).value = "n" * 250
+        await pilot.press("enter")
+        await pilot.pause()
+        assert app.notice.startswith("Saved")
+    assert {path.name for path in tmp_path.glob("*") if path.is_file()} == {"mine.txt", "n" * 250}
+
+
+@pytest.mark.parametrize("key", ["g", "slash"])
+async def test_a_megabyte_pasted_is_cut_and_plain(app, key):
+    async with app.run_test() as pilot:
+        await pilot.press(key)
+        app.post_message(events.Paste("a\x1b[2Jb\nc" * 131_072))
+        await pilot.pause()
+        value = app.screen.query_one(Input).value
+        assert (value[:8], value.isprintable()) == ("a[2Jb ca", True)
+        assert PASTE_MAX / 2 < len(value) <= PASTE_MAX
+        await pilot.press("enter", "escape", "escape")
+
+
+@pytest.mark.parametrize("key", ["ctrl+p", "x", "s"])
+async def test_a_window_of_hardly_any_cells(app, key):
+    async with app.run_test(size=(12, 4)) as pilot:
+        await pilot.press(key, "a")
+        for size in ((1, 1), (300, 1), *((width, 4) for width in range(2, 13))):
+            await pilot.resize_terminal(*size)
+            await pilot.pause()
+        await pilot.press("down", "escape", "escape")
+        assert app.is_running

@@ -1,0 +1,36 @@
+"""``totemviz conf``: a corosync.conf explained to its admin."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import click
+
+from totemviz.cli.dispatch import files_of
+from totemviz.cli.output import BAD_INPUT, report_options, say_report
+from totemviz.fileio.filetypes import Kind
+
+if TYPE_CHECKING:
+    from totemviz.diagnosis.report import Report
+
+
+@click.command()
+@click.argument("file", metavar="FILE")
+@report_options
+def conf(file: str, form: str | None, anonymous: bool) -> None:
+    """Explain a corosync.conf: does it start, who may fail, how long it takes, and what to mend.
+
+    Its cluster is started in a simulation and its nodes are cut off, one after the other.
+    """
+    from totemviz.fileio.streams import Source
+    from totemviz.session.inputs import conf_report
+
+    files = files_of([file])
+    confs = files.found[Kind.CONF] or [Source(file)]
+    say_conf(files.report() if files.kind is Kind.CONF else conf_report(confs[0]), form, anonymous)
+
+
+def say_conf(found: Report, form: str | None, anonymous: bool) -> None:
+    """Print what is to be said of it, and end with an exit code that tells whether corosync takes it."""
+    say_report(found, form, anonymous)
+    raise SystemExit(BAD_INPUT if any(one["kind"] == "refused" for one in found.data["findings"]) else 0)

@@ -1,0 +1,1 @@
+"""Stepping and seeking in a timeline, with conditions and breakpoints."""

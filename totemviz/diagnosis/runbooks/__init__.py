@@ -1,0 +1,98 @@
+"""What an admin is told to do to a cluster stands here, once, and has been done on real daemons.
+
+Each file has the recipes of one subject. To correct one no Python is needed:
+
+    [forget-node]                            its name: with a hyphen
+    title = "Take out a node that is dead for good"
+    steps = '''
+    Switch it off for good. Then, on a node that stays: `one# pvecm delnode NODE`.
+    Never start it again in this network
+      with its old installation.             (a step goes on where a line is indented)
+    '''
+
+Between backticks stands what is typed, behind the place where: ``one#`` any node that has quorum, ``all#`` every node
+of the cluster, one after the other, ``NODE#`` the one that it is about. A word in capitals is the admin's own.
+Readers do not see the places, so the sentence says them, too.
+
+Any text can have a recipe in it by its name, in braces: ``Disarm HA before: {disarm-ha}``. A recipe may have others.
+
+``tests/interop`` plays what stands between the backticks, on real corosync, pmxcfs and HA daemons, and keeps what came of
+it. The ordinary tests fail if a recipe was changed and not played again.
+"""
+
+from __future__ import annotations
+
+import re
+import tomllib
+from collections.abc import Mapping
+from functools import cache
+from pathlib import Path
+from typing import NamedTuple
+
+_COMMAND = re.compile(r"`(\S+)# ([^`]+)`")
+_NAMED = re.compile(r"\{([a-z]+(?:-[a-z]+)+)\}")
+_ALONE = re.compile(rf"^{_NAMED.pattern}$", re.MULTILINE)
+"""On a line of its own: its steps are steps here, too."""
+
+
+class Recipe(NamedTuple):
+    """``steps``: as in the file, but with the recipes that are named in them."""
+
+    title: str
+    steps: tuple[str, ...]
+
+    def commands(self) -> list[tuple[str, str]]:
+        """Where, and what is typed there, in order."""
+        return [(where, command) for step in self.steps for where, command in _COMMAND.findall(step)]
+
+
+@cache
+def recipe(name: str) -> Recipe:
+    """Raises KeyError if there is none of that name."""
+    found = _files()[name]
+    text = _ALONE.sub(lambda other: "\n".join(recipe(other[1]).steps), found["steps"].strip())
+    steps = re.split(r"\n(?! )", _NAMED.sub(lambda other: " ".join(recipe(other[1]).steps), text))
+    return Recipe(found["title"], tuple(" ".join(step.split()) for step in steps))
+
+
+def names() -> list[str]:
+    """Of all recipes, by subject."""
+    return list(_files())
+
+
+def told(name: str, **own: str) -> str:
+    """A recipe as one paragraph. ``own``: the admin's words, as ``NODE="pve3"``. Raises KeyError as ``recipe`` does."""
+    return with_own(_COMMAND.sub(r"`\2`", " ".join(recipe(name).steps)), own)
+
+
+def with_own(text: str, own: Mapping[str, str]) -> str:
+    """A text or a command with the admin's own words in the place of those in capitals."""
+    return re.sub("|".join(rf"\b{word}\b" for word in own), lambda word: own[word[0]], text) if own else text
+
+
+def named(text: str) -> list[str]:
+    """The recipes that a text names in braces."""
+    return _NAMED.findall(text)
+
+
+def filled(text: str) -> str:
+    """A text with the recipes that it names in braces. Raises KeyError as ``recipe`` does."""
+    return _NAMED.sub(lambda name: told(name[1]), text)
+
+
+def parts(text: str) -> list[tuple[str, ...]]:
+    """A text for readers in parts: what stands between recipes alone, each recipe of several steps as these."""
+    found: list[tuple[str, ...]] = []
+    for place, one in enumerate(_NAMED.split(text)):
+        steps = tuple(_COMMAND.sub(r"`\2`", step) for step in recipe(one).steps) if place % 2 else (one.strip(),)
+        if found and len(steps) == len(found[-1]) == 1:  # one step is a sentence among others
+            found[-1] = (f"{found[-1][0]} {steps[0]}".strip(),)
+        elif any(steps):
+            found.append(steps)
+    return found
+
+
+@cache
+def _files() -> dict[str, dict[str, str]]:
+    files = sorted(Path(__file__).parent.glob("*.toml"))
+    return {name: found for file in files for name, found in tomllib.loads(file.read_text(encoding="utf-8")).items()}

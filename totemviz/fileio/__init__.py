@@ -1,0 +1,1 @@
+"""File access: atomic writes, size-limited and compressed input, and file type detection."""

@@ -1,0 +1,89 @@
+"""What admins tell the master through ``ha/crm_commands`` (``Manager.pm: update_crm_commands``)."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from totemviz.ha.formats import Disarm, NodeRequest, Resource
+from totemviz.ha.states import NodeState
+
+if TYPE_CHECKING:
+    from totemviz.ha.manager import Manager
+
+
+def obey(manager: Manager, command: str, resources: dict[str, Resource]) -> None:
+    """Do what a line of the file says, or note it at its service for the round that follows."""
+    match command.split():
+        case ["migrate" | "relocate" as task, sid, node]:
+            _move(manager, command, task, sid, node)
+        case ["stop", sid, timeout_s] if timeout_s.isdecimal():
+            if sid in manager.services:
+                manager.host.log("info", f"got crm command: {command}")
+                manager.services[sid].cmd = ["stop", int(timeout_s)]
+            else:
+                manager.host.log("err", f"crm command error - no such service: {command}")
+        case ["enable-node-maintenance", node]:
+            _enable_maintenance(manager, command, node)
+        case ["disable-node-maintenance", node]:
+            if (state := manager.nodes[node]) is not NodeState.MAINTENANCE:
+                why = f"requested, but it's in state {state}"
+                manager.host.log("warning", f"clearing maintenance of node {node} {why}")
+            manager.status.node_request[node] = NodeRequest()
+        case ["disarm-ha", "freeze" | "ignore" as mode]:
+            _disarm(manager, mode)
+        case ["arm-ha"]:
+            _arm(manager, resources)
+        case _:
+            manager.host.log("err", f"unable to parse crm command: {command}")
+
+
+def _move(manager: Manager, command: str, task: str, sid: str, node: str) -> None:
+    log, service = manager.host.log, manager.services.get(sid)
+    if service is None:
+        log("err", f"crm command error - no such service: {command}")
+    elif manager.nodes[node] is not NodeState.ONLINE:
+        log("err", f"crm command error - node not online: {command}")
+    elif node == service.node:
+        log("info", f"ignore crm command - service already on target node: {command}")
+    else:
+        log("info", f"got crm command: {command}")
+        service.cmd = [task, node]
+
+
+def _enable_maintenance(manager: Manager, command: str, node: str) -> None:
+    log, state = manager.host.log, manager.nodes[node]
+    if manager.status.disarm is not None:
+        log("warning", f"ignoring maintenance command for node {node} - HA stack is disarmed")
+    elif state is NodeState.ONLINE:
+        manager.status.node_request[node] = NodeRequest(maintenance=1)
+    elif state is NodeState.MAINTENANCE:
+        log("info", f"ignoring crm command - node {node} is already in maintenance state")
+    else:
+        log("err", f"crm command error - node not online: {command}")
+
+
+def _disarm(manager: Manager, mode: str) -> None:
+    log, disarm = manager.host.log, manager.status.disarm
+    if disarm is not None:
+        log("notice", f"ignoring disarm-ha command - already in disarm state ({disarm.state})")
+        return
+    log("info", f"got crm command: disarm-ha {mode}")
+    for sid in sorted(manager.services) if mode == "ignore" else ():
+        log("info", f"disarm: suspending HA tracking for service '{sid}'")
+        manager.host.changed("service", sid, manager.services[sid].state, "ignored")
+    manager.status.disarm = Disarm(mode, "disarming")
+
+
+def _arm(manager: Manager, resources: dict[str, Resource]) -> None:
+    log, disarm = manager.host.log, manager.status.disarm
+    if disarm is None:
+        log("notice", "ignoring arm-ha command - HA stack is not disarmed")
+        return
+    log("info", "got crm command: arm-ha")
+    for sid, service in sorted(manager.services.items()) if disarm.mode == "ignore" else ():
+        if sid in resources and resources[sid].node != service.node:
+            moved = f"'{service.node}' => '{resources[sid].node}' (changed while disarmed)"
+            log("info", f"service '{sid}': updating node {moved}")
+            service.node = resources[sid].node
+        manager.host.changed("service", sid, "ignored", service.state)
+    manager.status.disarm = None

@@ -1,0 +1,1 @@
+"""English text that describes events and the state of the cluster."""

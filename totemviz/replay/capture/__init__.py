@@ -1,0 +1,1 @@
+"""Packet capture decoding, from pcap records down to the decrypted knet payload."""

@@ -1,0 +1,1 @@
+"""Inference of node state and events from decoded packets."""

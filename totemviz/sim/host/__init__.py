@@ -1,0 +1,1 @@
+"""A simulated host and the processes that run on it."""

@@ -1,0 +1,1 @@
+"""Simulated storage: disks, the file system journal, and the SQLite VFS."""

@@ -1,0 +1,1 @@
+"""Controllers that carry out the actions of the user."""

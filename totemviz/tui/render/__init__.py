@@ -1,0 +1,1 @@
+"""Drawing primitives that the widgets share."""

@@ -1,0 +1,1 @@
+"""Terminal handling: output filters, frame throttling, and shutdown."""

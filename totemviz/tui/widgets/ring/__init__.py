@@ -1,0 +1,1 @@
+"""The ring diagram and its overlays."""

@@ -1,0 +1,110 @@
+"""What happened, for a page: an admin's files explained as HTML, and as text for a forum; no screen is needed."""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import re
+import zlib
+from collections.abc import Callable, Iterator
+from html import escape
+from typing import Any
+
+import msgspec
+
+from totemviz.diagnosis.answers import answers
+from totemviz.diagnosis.incident.outage_chart import Night, night
+from totemviz.diagnosis.report import Mask, Report, as_markdown
+from totemviz.errors import UserError
+from totemviz.fileio.filetypes import Kind
+from totemviz.replay.logs import LogError
+from totemviz.session.inputs import Files, Opener
+from totemviz.web import outage_chart as film
+
+LOGS, ASK = "what-happened-last-night", "short-answers"
+"""The pages about logs, and with all short answers."""
+
+IN_LINK = "#seen="
+"""Behind the address of the page about logs: a night that somebody wants others to see."""
+
+SEEN_BYTES_MAX = 100_000
+
+
+def explained(names: list[str]) -> str:
+    """What is said about these files, or texts, as JSON. ``refused``: why nothing is."""
+    try:
+        with Opener() as opener:
+            return json.dumps(_explained(opener.files(names)))
+    except UserError as error:
+        return json.dumps({"refused": str(error)})
+    except OSError as error:
+        return json.dumps({"refused": f"{error.filename}: {error.strerror}"})
+
+
+def _explained(files: Files) -> dict[str, Any]:
+    """The report on logs, statuses or a corosync.conf; ``film``: who was away, and when, as a picture that moves;
+    ``named``, ``anonymous``: for a forum, as Markdown and as HTML; ``cockpit``: these files are to be looked at there;
+    ``lines``: they have any, and are no mere question.
+    """
+    if files.kind not in (Kind.LOG, Kind.STATUS, Kind.CONF):
+        return {"cockpit": True}
+    found, seen = files.report(), _night(files)
+    return {
+        "html": "".join(_html(found)),
+        "film": film.picture(seen) if seen is not None else "",
+        "named": _for_forum(found, seen, str),
+        "anonymous": _for_forum(found, seen, Mask(found.private)),
+        "lines": "answer" not in found.data,
+    }
+
+
+def shared(packed: list[str]) -> str:
+    """What a link shows that ``explained`` made: a headline and its film."""
+    try:
+        content = zlib.decompressobj().decompress(base64.urlsafe_b64decode(packed[0]), SEEN_BYTES_MAX)
+        headline, seen = msgspec.json.decode(content, type=tuple[str, Night])
+    except (ValueError, zlib.error, msgspec.DecodeError):
+        return json.dumps({"refused": "This link is damaged: copy it again, to its end."})
+    return json.dumps({"html": f"<h2>{escape(headline)}</h2>", "film": film.picture(seen)})
+
+
+def _night(files: Files) -> Night | None:
+    try:
+        return night(files.account) if files.kind is Kind.LOG else None
+    except LogError:  # somebody asked something in words
+        return None
+
+
+def _for_forum(found: Report, seen: Night | None, hide: Callable[[str], str]) -> tuple[str, str]:
+    """As Markdown and as HTML, both with a link to the answer on the page, or to the film of that night."""
+    known = next((one.name for one in answers() if one.asked == found.headline), "")
+    link, words = (f"{ASK}.html#{known}", "This answer on the web") if known else (f"{LOGS}.html", "Told by totemviz")
+    if seen is not None:
+        content = hide(msgspec.json.encode((found.headline, seen)).decode())
+        link = f"{LOGS}.html{IN_LINK}{base64.urlsafe_b64encode(zlib.compress(content.encode(), 9)).decode()}"
+        words = "Watch what happened"
+    address = f"{os.environ.get('TOTEMVIZ_PAGE', '')}{link}"
+    text, html = "\n".join(as_markdown(found)), "".join(_html(found, short=True))
+    return f"{hide(text)}\n\n[{words}]({address})", f'{hide(html)}<p><a href="{address}">{words}</a></p>'
+
+
+def as_html(text: str) -> str:
+    """A sentence for a page: what stands between backticks is to be typed."""
+    return re.sub("`([^`]+)`", r"<code>\1</code>", escape(text))
+
+
+def _html(found: Report, *, short: bool = False) -> Iterator[str]:
+    """What to do comes first: who was woken up at night reads no further."""
+    yield f"<h2>{as_html(found.headline)}</h2>"
+    for section in sorted(found.parts(short=short), key=lambda section: section.key != "advice"):
+        if section.is_prose and section.items:
+            yield from (f"<p>{as_html(item.text)}</p>" for item in section.items)
+            continue
+        yield f"<h3>{escape(section.title)}</h3><ul>" if section.title else "<ul>"
+        for item in section.items:
+            mark = f"<time>{escape(item.mark)}</time> " if item.mark.strip("-") else ""
+            lines = "\n".join(item.lines)
+            yield f"<li>{mark}{as_html(item.text)}{f'<pre>{escape(lines)}</pre>' if lines else ''}</li>"
+        table = "\n".join(section.table)
+        yield f"</ul>{f'<pre>{escape(table)}</pre>' if table else ''}"
