@@ -23,8 +23,8 @@ from totemviz.diagnosis.runbooks import names, recipe
 ROOT = Path(__file__).parent.parent
 README = ROOT / "README.md"
 REMOTE = Path("/lib/systemd/systemd-journal-remote")
-PROSE = {"and", "at", "its", "with", "wants", "python3", "install", "remove"}
-OURS = {"pytest", "rtr", "ssh", "totemviz", *cli.commands}
+PROSE = {"and", "at", "its", "with", "wants", "python", "python3", "for", "site", "install", "remove"}
+OURS = {"pytest", "python", "rtr", "ssh", "totemviz", *cli.commands}
 """What looks like a program of the cluster before a dash, or between backticks, and is none."""
 
 
@@ -81,10 +81,7 @@ def strangers(text: str) -> list[str]:
 
 
 def texts() -> Iterator[tuple[str, str]]:
-    """Where, and what: all strings of the program but its docstrings, the commands' help, README, lessons, stories.
-
-    Of the answers to questions not the questions: there people speak.
-    """
+    """Where, and what: all strings of the program but its docstrings, the commands' help, README, lessons, stories."""
     for path in sorted((ROOT / "totemviz").rglob("*.py")):
         source = path.read_text(encoding="utf-8")
         joined = re.sub(r'"\n *f?"', "", source)
@@ -103,12 +100,15 @@ def texts() -> Iterator[tuple[str, str]]:
                 yield f"{path}:{node.lineno}", node.value
     for path in (*ROOT.glob("totemviz/diagnosis/[ac]*/*.toml"), *ROOT.glob("totemviz/**/kinds/*.toml")):
         for name, about in tomllib.loads(path.read_text(encoding="utf-8")).items():
-            if isinstance(about, dict) and path.name != "words.toml":
-                told = {key: text for key, text in about.items() if key not in ("asked", "also")}
-                yield f"{path}: {name}", str(told).replace("\\n", " ")
+            if isinstance(about, dict):
+                yield f"{path}: {name}", str(about).replace("\\n", " ")
     for name, command in cli.commands.items():
         yield f"totemviz {name} --help", command.help or ""
-    for path in (README, *sorted((ROOT / "lessons").rglob("*.toml")), *(ROOT / "totemviz/page/texts").glob("*.html")):
+    for path in (
+        README,
+        *sorted((ROOT / "lessons").rglob("*.toml")),
+        *(ROOT / "totemviz/web/templates").glob("*.html"),
+    ):
         yield str(path), path.read_text(encoding="utf-8")
 
 

@@ -19,7 +19,7 @@ HOSTILE = "\x1b]52;c;Y3VybA==\x07\r\x9b2J\x7f\u202e\u2066\u200b\u2028\ufeff\U000
 """One of every kind: clipboard, return, C1, DEL, text turned round, invisible, a line separator, half a character."""
 
 WRITERS = {"plain.py", "cli/output.py", "tui/terminal/line_filters.py", "tui/terminal/frame_throttle.py"}
-WRITERS |= {"web/driver.py", "web/build.py", "web/paper_differences.py"}
+WRITERS |= {"web/__main__.py", "web/driver.py", "web/build.py", "web/paper_differences.py"}
 """Who may write to the terminal. Textual has the other way; what it is given goes through ``tui/terminal/line_filters.py``.
 
 Of the page: Textual's driver there, and what runs while a page is built, whose output is caught.
@@ -77,7 +77,7 @@ def test_no_module_but_the_one_writes_to_the_terminal():
     assert all(seen[name] for name in WRITERS), "the search finds what it looks for"
 
 
-@pytest.mark.parametrize("arguments", [["conf", "FILE"], ["run", "--until", "FILE", "--headless"], ["lesson", "FILE"]])
+@pytest.mark.parametrize("arguments", [["lint", "FILE"], ["run", "--until", "FILE", "--headless"], ["lesson", "FILE"]])
 def test_error_lines_are_one_line_without_orders(arguments):
     name = HOSTILE[:-1].replace("\0", "") + "\nforged: all is well"
     done = commands.totemviz(*(name if word == "FILE" else word for word in arguments))

@@ -12,19 +12,12 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[1]
 PYTEST = ["-m", "pytest", "-q", "-n", "auto"]
-FILM = """
-from totemviz.lessons.catalog import find_lesson
-from totemviz.web.film import film, svg
-from totemviz.web.languages import ENGLISH
-print(end=svg([*film(find_lesson("watchdog"))], say=ENGLISH.told))
-"""
 GENERATED = {
     "golden": ([*PYTEST, "-k", "golden or sentences or report", "tests"], None),
     "posts": (["-m", "tests.session.test_posts"], None),
     "stories": (["-m", "tests.diagnosis.incident.test_stories"], None),
     "screens": ([*PYTEST, "--snapshot-update", "tests/tui"], None),
     "pictures": (["-m", "tests.tui.pictures", "assets"], None),
-    "film": (["-c", FILM], "assets/film.svg"),
     "states": (["-m", "tests.totem.diagram"], "assets/states.svg"),
     "ha": (["-m", "tests.ha.states"], "assets/ha-states.md"),
     "paper": (["-m", "totemviz.web.paper_differences"], "assets/paper.md"),

@@ -105,7 +105,7 @@ def main() -> None:
             visitor.page.goto("about:blank")
             spent = timed(lambda: (visitor.page.goto(f"#lesson={LESSON}"), visitor.sees(FIRST)))
             painted_ms = visitor.page.evaluate("performance.getEntriesByName('first-contentful-paint')[0].startTime")
-            sooner = f"text and film {spent.wall_s * 1000 / painted_ms:.0f} times sooner, after {painted_ms:.0f} ms"
+            sooner = f"the text {spent.wall_s * 1000 / painted_ms:.0f} times sooner, after {painted_ms:.0f} ms"
             print(f"page: {visit} visit {spent}; {sooner}")
             time.sleep(15)  # the browser keeps what it compiled, and the service worker the rest
         print(f"page: key to frame {key_ms(visitor):.0f} ms (median of {KEYS})")

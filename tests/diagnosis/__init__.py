@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from totemviz.diagnosis.incident import Account, correlate
+from totemviz.diagnosis.incident import Account, settle
 from totemviz.fileio.streams import Source
 from totemviz.replay.logs import read_logs
 from totemviz.replay.logs.combine import evidence
@@ -12,4 +12,4 @@ from totemviz.replay.logs.combine import evidence
 
 def explained(*logs: Path | Source) -> Account:
     """What these logs tell."""
-    return correlate(evidence(read_logs(logs)))
+    return settle(evidence(read_logs(logs)))

@@ -9,13 +9,13 @@ Is one of our nodes a real one?
 
 Does our advice hold?
 
-    test_conf_advice       does what ``totemviz conf`` advises: taken gives each such file to corosync, votes has a
+    test_conf_advice       does what ``totemviz lint`` advises: taken gives each such file to corosync, votes has a
                            cluster for it
     test_recipes           plays a recipe of ``totemviz/recipes`` on nodes of Proxmox VE
     situations             when each recipe is needed, and what must be true afterwards (script: its steps)
     play, judge            does as the recipe says; finds what is not as it should be
     machines               the nodes, with their disks, cables, clocks, watchdogs and power switches
-    node                   what a node has beside the real programs, and how these are built
+    node                   what a node has beside the real programs
     played                 what came of it, kept and told
 
 apart begins a command in such namespaces.

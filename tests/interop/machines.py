@@ -19,7 +19,7 @@ from pathlib import Path
 
 NODE = Path(__file__).parent / "node"
 PVE = Path(os.environ.get("TOTEMVIZ_PVE", "/nowhere"))
-"""What ``node/build`` has made."""
+"""The directory that holds the Proxmox VE programs."""
 PATH = "PATH=/usr/sbin:/usr/bin:/sbin:/bin"
 WATCHDOG_S, OFF_S = 10, 15
 """From the last sign of life to a reset, and from there until its programs start."""

@@ -1,4 +1,4 @@
-"""What ``totemviz conf`` advises is done, and real corosync daemons are asked whether it is as it promised."""
+"""What ``totemviz lint`` advises is done, and real corosync daemons are asked whether it is as it promised."""
 
 from __future__ import annotations
 

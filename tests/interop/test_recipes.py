@@ -1,6 +1,6 @@
 """What the program tells an admin to type is typed, on real daemons: ``pytest -n 4 tests/interop -k NAME``.
 
-Two to fifteen minutes each. It needs root, and what ``tests/interop/node/build`` makes; the place of that is TOTEMVIZ_PVE.
+Two to fifteen minutes each. The tests need root, and the Proxmox VE programs that TOTEMVIZ_PVE points to.
 With UPDATE_GOLDEN=1 what came of it is kept in ``played.toml``.
 """
 
@@ -26,7 +26,7 @@ AS_ROOT = [
 """Nothing that is typed in a play may reboot this machine, or set its clock, nor corosync take its processors."""
 
 
-@pytest.mark.skipif(not PVE.exists(), reason="TOTEMVIZ_PVE names no folder that tests/interop/node/build has made")
+@pytest.mark.skipif(not PVE.exists(), reason="needs the Proxmox VE programs that TOTEMVIZ_PVE points to")
 @pytest.mark.parametrize("name", situations(), ids=[f"{name} {one.recipe}" for name, one in situations().items()])
 def test_recipe(name: str, tmp_path: Path) -> None:
     with (tmp_path / "log").open("w") as log:

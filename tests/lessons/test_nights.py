@@ -1,11 +1,9 @@
-"""Nights: ``explain`` tells no other story of their logs than they do, and a day keeps its own."""
+"""Nights: ``explain`` tells no other story of their logs than they do."""
 
 from __future__ import annotations
 
-import hashlib
 import os
 import tomllib
-from datetime import date, timedelta
 from itertools import permutations
 from pathlib import Path
 
@@ -18,20 +16,17 @@ from totemviz.debugger.cursor import Cursor
 from totemviz.export.logfiles import write_logs
 from totemviz.fileio.streams import Source
 from totemviz.lessons.catalog import find_lesson
-from totemviz.lessons.challenges import HA_MASTER, night
+from totemviz.lessons.challenges import HA_MASTER, list_challenges
 from totemviz.lessons.event_patterns import Matcher
 from totemviz.lessons.runner import LessonRun, Part
 from totemviz.lessons.solver import take
-from totemviz.lessons.variants import UP_NS, of_day
+from totemviz.lessons.variants import UP_NS
 from totemviz.narration.headline import headline
 from totemviz.sim.interventions import HaManager, Rename, Restart
 from totemviz.trace.events import GuestStopped
 from totemviz.units import SECOND
 
 THREE_AM = find_lesson("three-am")
-FIRST = date(2026, 12, 1)
-PLAYED = Path(__file__).with_name("nights.txt")
-"""The nights that there have been: since when, name, and what its deeds amount to. Lines are added, never changed."""
 
 _TABLES = tomllib.loads(Path(__file__).with_name("nights.toml").read_text(encoding="utf-8"))
 EXPLAINED, TOLD = _TABLES["explained"], _TABLES["told"]
@@ -102,28 +97,18 @@ def test_a_night_is_told_to_its_end_and_explain_tells_no_other(name: str, tmp_pa
         assert not any(isinstance(event.body, GuestStopped) for event in run.session.timeline[began:])
 
 
-def test_a_day_keeps_its_night_in_every_version() -> None:
-    """Who changes a night that was played changes the past: write it again, with a new ``since``, and a line here."""
-    deeds = {
-        f"{variant.since} {variant.name}": (variant.interventions, variant.start, variant.node_count)
-        for variant in THREE_AM.variants
-    }
-    played = {
-        f"{name} {hashlib.sha256(msgspec.json.encode(figures, enc_hook=str)).hexdigest()[:12]}"
-        for name, figures in deeds.items()
-    }
-    assert played == set(PLAYED.read_text().splitlines())
-    assert night(FIRST) == night(FIRST)
-    names = [of_day(FIRST + timedelta(day), THREE_AM.variants).name for day in range(2 * len(EXPLAINED))]
-    assert {*names} == {*EXPLAINED}
-    assert names[:4] == ["power", "update-asks", "stranded", "planned-reboot"]
+def test_each_variant_is_a_challenge_with_a_name_that_hides_the_cause() -> None:
+    challenges = list_challenges(THREE_AM)
+    lessons = [challenge.build_lesson() for challenge in challenges]
+    assert sorted(lesson.variant.name for lesson in lessons) == sorted(EXPLAINED)
+    assert [lesson.variant.call for lesson in lessons] == [challenge.summary for challenge in challenges]
+    assert [lesson.name for lesson in lessons] == [f"challenge-{number + 1}" for number in range(len(EXPLAINED))]
+    assert find_lesson("challenge-5") == lessons[4]
+    assert lessons[4].drawn(1).variant == lessons[4].variant, "a second attempt plays the same outage"
 
 
-def test_logs_of_a_night_as_files(tmp_path: Path) -> None:
-    done = totemviz("night", "2026-12-07", "--logs", tmp_path)
-    assert "The telephone rings" in done.stdout
-    assert "starting server" not in (tmp_path / "pve-ha-crm-pve1.log").read_text()
-    for day, problem in {"2999-01-01": "nobody knows", "2026-11-30": "no such night yet"}.items():
-        refused = totemviz("night", day)
-        assert (refused.returncode, refused.stderr.count("\n")) == (2, 1)
-        assert problem in refused.stderr
+def test_the_lesson_command_lists_and_finds_challenges() -> None:
+    _, _, listed = totemviz("lesson").stdout.partition("\nChallenges\n")
+    assert listed.count("challenge-") == len(EXPLAINED)
+    assert "needs a terminal" in totemviz("lesson", "challenge-1").stderr
+    assert f"use challenge-1 to challenge-{len(EXPLAINED)}" in totemviz("lesson", "challenge-99").stderr

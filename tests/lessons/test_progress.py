@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 
 import pytest
@@ -55,8 +56,6 @@ def test_finished_lessons_start_afresh_and_stay_ticked(tmp_path: Path) -> None:
     Progress(tmp_path).note(run)
     progress = Progress(tmp_path)
     assert progress.records["domino"].finished
-    asked = [index for index, step in enumerate(run.lesson.steps) if step.predict]
-    assert progress.again == {f"domino/{index}": (1, -1) for index in asked}, "all was wrong: they come back tomorrow"
     again = progress.resume(run.lesson)
     assert again.place == (1, 4)
     progress.note(again)
@@ -102,3 +101,15 @@ def test_broken_file_is_set_aside(tmp_path: Path, name: str) -> None:
         assert aside.name in progress.warning
         assert aside.read_text() == "{ no JSON"
         assert not path.exists()
+
+
+def test_progress_with_review_dates_and_daily_outages_still_loads(tmp_path: Path) -> None:
+    """Commit 7eb13f9a also saved spaced repetition dates (`again.json`) and a record for each daily outage."""
+    shutil.copytree(Path(__file__).parent / "data" / "progress-7eb13f9a", tmp_path, dirs_exist_ok=True)
+    progress = Progress(tmp_path)
+    assert progress.warning == ""
+    assert progress.mark(find_lesson("four-things")) == "✓"
+    resumed = progress.resume(find_lesson("domino"))
+    assert resumed.index == 1
+    assert resumed.session.cursor.position == progress.records["domino"].position
+    assert not list(tmp_path.rglob("*.broken-*"))

@@ -68,7 +68,7 @@ def test_every_kind_is_known_and_has_its_line(tmp_path):
         assert what_is(content) is kind, content[:40]
         if kind not in (*READ, Kind.ARCHIVE, Kind.PACKED, Kind.TEXT):
             (tmp_path / "it").write_bytes(content)
-            for command in ([], ["explain"], ["replay"], ["conf"], ["run"], ["run", "--conf"]):
+            for command in ([], ["explain"], ["replay"], ["lint"], ["run"], ["run", "--conf"]):
                 done = totemviz(*command, "it", cwd=tmp_path)
                 assert (done.returncode, done.stdout, done.stderr) == (2, "", f"totemviz: {kind.of('it')}\n"), command
 

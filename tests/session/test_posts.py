@@ -121,15 +121,24 @@ def test_what_simulated_nodes_print_is_read_as_it_is_meant():
     )
 
 
-def test_what_ran_then_is_repeated_to_who_says_so():
+def test_the_prose_of_a_post_does_not_change_the_report():
     lost = "pve1 corosync[14]: [TOTEM ] A new membership (1.13a) was formed. Members left: 2\n"
     lost += lost.replace(
         "A new membership (1.13a) was formed. Members left: 2", "Failed to receive the leave message. failed: 2"
     )
     log = "".join(f"Nov 12 02:03:18 {line}\n" for line in lost.splitlines())
-    told = totemviz(f"Every night a node is gone. The backup job runs at that time.\n\n{log}").stdout
-    assert 'You write "The backup job runs at that time": look there first.' in told
-    assert "You write" not in totemviz(f"Every night a node is gone. Is it the backup job?\n\n{log}").stdout
+    posts = (
+        "Every night a node is gone. The backup job runs at that time.",
+        "I think that Pacemaker and DRBD are not to blame.",
+    )
+    first, second = (totemviz(f"{prose}\n\n{log}") for prose in posts)
+    assert (first.returncode, first.stdout) == (0, second.stdout)
+
+
+def test_a_question_without_logs_is_rejected():
+    result = totemviz("How do I remove a dead node?")
+    assert (result.returncode, result.stdout, result.stderr.count("\n")) == (2, "", 1)
+    assert "journalctl" in result.stderr
 
 
 def test_words_around_a_status_choose_no_advice():

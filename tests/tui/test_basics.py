@@ -77,7 +77,7 @@ async def test_control_c_says_how_to_leave_and_leaves_dialogs():
     app = cockpit_at("held", settings=Settings(ignored=("c.toml:1: no such thing", "c.toml:2: nor this")))
     async with app.run_test(size=(120, 40)) as pilot:
         assert [note.message for note in app._notifications] == [
-            "Ignored: c.toml:1: no such thing (1 more: totemviz config)"
+            "Ignored: c.toml:1: no such thing (1 more: totemviz settings)"
         ]
         await pilot.press("ctrl+c")
         told = [note.message for note in app._notifications]

@@ -27,7 +27,7 @@ def read(tmp_path):
         ("speed = 0", "speed: write a number >= 0.0001"),
         ("theme = 'pink'", "theme: there is no such theme; use one of "),
         ("[colours]\nring = 1", "colours: there is no such setting; use one of "),
-        ("[keys]\n'stage.nxt' = 'j'", "there is no command 'stage.nxt'; totemviz config lists them"),
+        ("[keys]\n'stage.nxt' = 'j'", "there is no command 'stage.nxt'; totemviz settings lists them"),
         ("[keys]\n'play' = 'w'", "'w' is already the key of 'write'; give that another key too"),
         ("[keys]\n\n'play' = 'p,'", "'play' has an empty key"),
         ("[keys]\nplay = 5", "'play' has no key; write keys as 'right,l'"),

@@ -343,7 +343,7 @@ def all_settings() -> list[bytes]:
 def settings(path: Path, given: bytes) -> list[str]:
     """The file is where the settings are."""
     os.environ["TOTEMVIZ_CONFIG"] = str(path)
-    return ["config"]
+    return ["settings"]
 
 
 KINDS: dict[str, Kind] = {
@@ -351,7 +351,7 @@ KINDS: dict[str, Kind] = {
     "pcapng": Kind(captures_ng, lambda path, _: ["replay", str(path), "--transcript"]),
     "conf": Kind(
         lambda: [path.read_bytes() for path in sorted((TESTS / "corosync" / "data").rglob("*.conf"))],
-        lambda path, _: ["conf", str(path)],
+        lambda path, _: ["lint", str(path)],
         text=True,
     ),
     "log": Kind(logs, log_command, text=True),

@@ -18,6 +18,7 @@ from pathlib import Path
 from threading import Thread
 
 import pytest
+from click.testing import CliRunner
 
 from tests.commands import totemviz
 from tests.replay.test_crypto import encrypted
@@ -26,6 +27,7 @@ from tests.web.visitor import ADDRESS, CHROMIUM, PATIENCE_S, Visitor, visiting
 from totemviz.lessons.catalog import find_lesson
 from totemviz.tui.terminal.frame_throttle import LAST_S, Pace
 from totemviz.web import bundler
+from totemviz.web.__main__ import main
 from totemviz.web.build import RELEASES, serving
 from totemviz.web.driver import PageDriver, done
 from totemviz.web.html_mirror import told
@@ -47,7 +49,6 @@ DROP = """([name, text]) => {
     document.body.dispatchEvent(new DragEvent("drop", { dataTransfer, bubbles: true, cancelable: true }));
 }"""
 
-QUESTION = "why-did-my-proxmox-node-reboot-by-itself.html"
 COPIED = """async () => {
     const [copied] = await navigator.clipboard.read();
     return Promise.all(["text/plain", "text/html"].map(async type => (await copied.getType(type)).text()));
@@ -61,9 +62,9 @@ KEPT = """async () => {
 
 def test_who_cannot_build_a_page_is_told_what_is_missing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", "")
-    done = totemviz("page", tmp_path)
-    assert (done.returncode, done.stderr.count("\n")) == (2, 1)
-    assert "install Node.js" in done.stderr
+    result = CliRunner().invoke(main, [str(tmp_path)])
+    assert (result.exit_code, result.stderr.count("\n")) == (2, 1)
+    assert "install Node.js" in result.stderr
 
 
 def test_a_package_of_which_a_part_is_here_is_fetched(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -102,16 +103,14 @@ def test_the_program_runs_in_a_page(tmp_path: Path) -> None:
 
 
 def _look_at_texts(site: Path) -> None:
-    """Each page is small, and shown with a picture of its own wherever a link to it stands."""
-    files = [page for folder in (".", "??") for page in site.glob(f"{folder}/*.html")]
+    """Each page is small."""
+    files = site.glob("*.html")
     pages = {f"{ADDRESS}{page.relative_to(site)}".replace("index.html", ""): page.read_text() for page in files}
     assert {*re.findall("<loc>(.*?)</loc>", (site / "sitemap.xml").read_text())} == {*pages}
     for address, text in pages.items():
-        has_many = text.count("<details>") > 20 or text.count("#run=") > 20  # all answers, all runs of the paper
+        has_many = text.count("#run=") > 20  # all runs of the paper
         assert len(gzip.compress(text.encode())) <= (30_000 if has_many else 13_000)  # the first ten packets
         assert f'<link rel="canonical" href="{address}">' in text
-        (picture,) = re.findall(f'og:image" content="{ADDRESS}(.*?)"', text)
-        assert (site / picture).read_bytes().startswith(b"\x89PNG")
 
 
 def _visit(visitor: Visitor, folder: Path) -> None:
@@ -123,27 +122,20 @@ def _visit(visitor: Visitor, folder: Path) -> None:
 
 
 def _by_finger(visitor: Visitor) -> None:
-    """On a phone: text and film at once, then the lesson in their place; Back leads to them."""
+    """On a phone: the front page at once, then the lesson in their place; Back leads to them."""
     page = visitor.page
-    page.goto(QUESTION)
-    assert page.locator("figure svg:visible >> text=All is well").is_visible()
-    page.tap("text=VMs under HA")
-    page.tap("text=the switch")
-    page.locator("#bar input").fill("999")
-    assert page.locator("figure svg:visible >> text=elsewhere").is_visible()
-    for place in range(0, 800, 50):
-        page.mouse.move(200, place)
-    assert {url.rpartition("/")[2] for url in visitor.asked} == {QUESTION, "page.js"}, "who only reads loads no program"
-    page.tap("#start")
+    page.goto(".")
+    assert page.locator("figure svg >> text=reset in").is_visible()
+    assert {url.rpartition("/")[2] for url in visitor.asked} == {"", "page.css", "page.js"}, "Python loads on demand"
+    page.tap("[href='#lesson=rebooted']")
     page.wait_for_selector(".running")
     assert not [url for url in visitor.asked if re.search("(rare|reports)[.]pack", url)], "not needed for a first frame"
-    assert page.url.endswith(f"{QUESTION}#lesson=rebooted")
+    assert page.url.endswith("/#lesson=rebooted")
     visitor.learns("rebooted")
     page.go_back()
     page.wait_for_selector("figure svg:visible")
     assert not page.inner_text("#status"), "nothing is on its way any more"
-    page.tap("#moments summary")
-    page.tap(".moments li:last-child a")
+    page.tap("#start")
     page.wait_for_selector(".running:not(:has(#lesson > *)) #keys")
     assert page.locator("#keys").bounding_box()["y"] > 600, "the buttons are at the thumb"
 
@@ -152,7 +144,7 @@ def _by_keyboard(visitor: Visitor) -> None:
     """Beside the terminal, too; what is on the screen can be shared, and what was done is found again."""
     page = visitor.page
     first, second, *_ = (step.title for step in find_lesson("domino").steps)
-    page.goto(f"{QUESTION}#lesson=domino")  # the program is there already
+    page.goto("#lesson=domino")  # the program is there already
     visitor.sees(first)
     visitor.presses("x")
     visitor.sees("what shall happen?")
@@ -208,30 +200,21 @@ def _files(visitor: Visitor, folder: Path) -> None:
         assert time.monotonic() < end, "the release is not kept"
         time.sleep(0.1)
 
-    page.goto(QUESTION)
-    page.fill("#pasted", "Mar 10 03:12:04 pve2 watchdog-mux[7]: client watchdog expired - disable watchdog updates")
-    assert page.locator("[data-found^=Mar]").inner_text().startswith("watchdog expired"), "without the program"
-
     page.goto(link)
     page.wait_for_selector("#report figure >> text=node-a")
-    page.locator("#pasted").press_sequentially("How do I remove a dead node?", delay=50)
-    page.wait_for_selector("#report >> text=Move its guests away")
-    page.fill("#pasted", "quorum")
-    page.wait_for_selector("#report >> text=More than half of all expected votes")
+    page.fill("#pasted", "Mar 10 03:12:04 pve2 watchdog-mux[7]: client watchdog expired - disable watchdog updates")
+    page.wait_for_selector("#report h2 >> text=watchdog")
 
 
 def _for_later(visitor: Visitor, folder: Path) -> None:
     """The next visit needs no network, and a new release takes the place of the old one as a whole."""
     page = visitor.page
     new, before = _release(folder / "site"), len(visitor.asked)
-    page.goto("?embed")
-    assert page.locator("main > *").evaluate_all("all => all.filter(one => one.offsetParent).map(one => one.id)") == [
-        "film"
-    ]
+    page.goto(".")
     assert {url.split("/")[3] for url in visitor.asked[before:] if "/totemviz-" in url} == {new}
     page.context.set_offline(True)
     assert page.evaluate(KEPT)
-    page.goto("what-happened-last-night.html")
+    page.goto("analyze.html")
     assert page.locator("#drop").is_visible()
 
 

@@ -21,6 +21,15 @@ if TYPE_CHECKING:
     from totemviz.session.inputs import Files
 
 
+REMOVED_COMMANDS = {
+    "conf": "The conf command was renamed. Run: totemviz lint FILE",
+    "config": "The config command was renamed. Run: totemviz settings",
+    "night": "The night command was replaced by challenges. To list them, run: totemviz lesson",
+    "page": "The page command has moved. Run: python -m totemviz.web DIR",
+    "ask": "The ask command was removed. To look up a log line or an error message, run: totemviz explain 'TEXT'",
+}
+"""The error message for each command that no longer exists."""
+
 _NOT_READ = ("--out", "--pcap")
 """Behind these stands what is to be written."""
 
@@ -66,6 +75,10 @@ class FileGroup(click.Group):
     So does a pipe without any word: ``journalctl | totemviz``.
     """
 
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        """Return the command names in the order in which they were added."""
+        return list(self.commands)
+
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Options of a command may stand before it, or before the file in its place."""
         own = {name for one in self.get_params(ctx) for name in one.opts}
@@ -91,6 +104,8 @@ class FileGroup(click.Group):
         elif first == "-" or os.path.exists(first) or is_text(first):
             given = (arg for before, arg in zip(("", *args), args, strict=False) if before not in _NOT_READ)
             name = files_of(arg for arg in given if arg == "-" or os.path.exists(arg) or is_text(arg)).command
+        elif first in REMOVED_COMMANDS:
+            raise UserError(REMOVED_COMMANDS[first])
         elif Path(first).suffix or "/" in first:
             raise UserError(f"{first}: no such file, and no command; see totemviz --help")
         return (name, self.get_command(ctx, name), args) if name else super().resolve_command(ctx, args)

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 def lesson(name: str | None, check: bool, new: bool) -> Coroutine[None, None, int] | int:
     """List the lessons, or start one."""
     from totemviz.lessons.catalog import all_lessons, course, find_lesson
+    from totemviz.lessons.challenges import CHALLENGE_LESSON, is_challenge, list_challenges
 
     if new:
         return _draft(name)
@@ -30,14 +31,22 @@ def lesson(name: str | None, check: bool, new: bool) -> Coroutine[None, None, in
             return _check(found)
         need_terminal()
         from totemviz.tui.controllers.lesson import run_lesson
+        from totemviz.tui.controllers.main_menu import run_challenge
 
-        return on_screen(run_lesson(found))
+        return on_screen(run_challenge(found) if is_challenge(found) else run_lesson(found))
     if check:
         raise UserError("--check: name a lesson, or a file.toml")
     lessons = all_lessons()
     width = max(map(len, lessons), default=0)
+    say("Lessons")
     for known in course(lessons):
         say(f"{known.place or '·':>2}  {known.name:<{width}}  {known.minutes:>2} min  {known.summary}")
+    say()
+    say("Challenges")
+    for challenge in list_challenges(lessons[CHALLENGE_LESSON]):
+        say(f"    {challenge.name:<{width}}  {challenge.summary}")
+    say()
+    say("To start a lesson or a challenge, run: totemviz lesson NAME")
     return 0
 
 

@@ -1,4 +1,4 @@
-"""``totemviz conf``: a corosync.conf explained to its admin."""
+"""``totemviz lint``: a corosync.conf explained to its admin."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 @click.command()
 @click.argument("file", metavar="FILE")
 @report_options
-def conf(file: str, form: str | None, anonymous: bool) -> None:
+def lint(file: str, form: str | None, anonymous: bool) -> None:
     """Explain a corosync.conf: does it start, who may fail, how long it takes, and what to mend.
 
     Its cluster is started in a simulation and its nodes are cut off, one after the other.

@@ -1,8 +1,7 @@
-"""What is said about a cluster: what its corosync.conf means, what happened in a night of logs, what people ask.
+"""What is said about a cluster: what its corosync.conf means, what happened in a night of logs.
 
 conf        a corosync.conf: who may fail, how long things take, what to mend; judged by running its cluster
 incident    logs and outputs of commands: what happened, what explains what, how it is now, and what to do
-answers     what needs no log: questions, and a list of answers
 database    a config.db: is it whole, and what can be saved
 report      all in one form: as text, for a forum, for programs, without names
 

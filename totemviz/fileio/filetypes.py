@@ -69,7 +69,7 @@ class Kind(Enum):
     SCENARIO = "a scenario", rb"(?:\s*#[^\n]*\n)*\s*(?:\[\[?(?:%b)\b[^\n]*\]|(?:%b)[ \t]*=)" % (_TOML, _TOML), "run"
     LOG = "a log", rb".*(?:%b)" % _LOG_LINE, "explain"
     STATUS = "the status of a cluster", rb"(?!)", "explain"  # only a part of a text: replay/logs/mixed_text.py
-    CONF = "a corosync.conf", rb".*^[ \t]*(?:totem|nodelist|quorum|logging)[ \t]*\{", "conf"
+    CONF = "a corosync.conf", rb".*^[ \t]*(?:totem|nodelist|quorum|logging)[ \t]*\{", "lint"
     TEXT = "text", rb"", "explain"
 
     def __init__(self, what: str, begins: bytes | Callable[[bytes], bool], then: str) -> None:

@@ -7,14 +7,14 @@ The files of this room, in reading order:
 
 * ``format``: the form of a lesson, read strictly; every error is one line with file, line and mend.
 * ``questions``: what can be asked, and what is right. ``variants``: lessons that are different each time;
-  ``night``: that of a day, and three lines to share.
+  ``challenges``: each variant as a numbered challenge.
 * ``match``: patterns over events, compiled once. ``actions``: what a learner does, as data. ``figures``: those in
   texts.
 * ``checks``: whether a task is done, from what was seen up to the cursor.
 * ``run``: ``LessonRun``, one learner in one lesson. The app moves the session, then calls ``update()``; what may not
   be seen yet the session asks for (``Simulation.gate``).
 * ``learner``: does a task as its solution says. ``ways``: takes every way through a lesson.
-* ``recall``: a prediction asked again days later, before a run with another seed. ``ending``: after the last lesson.
+* ``ending``: after the last lesson.
 * ``draft``: a lesson out of what somebody did in the cockpit.
 * ``library``: which lessons there are. ``progress``: what is kept between two sittings: the steps done and the run
   itself, as a scenario, so that coming back finds the same cluster at the same event.

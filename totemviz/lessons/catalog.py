@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from totemviz.errors import use_one_of
+from totemviz.lessons.challenges import CHALLENGE_LESSON, CHALLENGE_PREFIX, list_challenges
 from totemviz.lessons.resources import lessons_folder
 from totemviz.lessons.schema import Lesson, LessonError, load_lesson
 
@@ -16,9 +17,15 @@ def all_lessons() -> dict[str, Lesson]:
 
 
 def find_lesson(name: str) -> Lesson:
-    """The lesson of that name, or in that file. Raises LessonError that lists the names if there is none."""
+    """Return the lesson or challenge with that name, or in that file. Raises LessonError if there is none."""
     if name.endswith(".toml"):
         return load_lesson(Path(name))
+    if name.startswith(CHALLENGE_PREFIX):
+        challenges = list_challenges(find_lesson(CHALLENGE_LESSON))
+        for challenge in challenges:
+            if challenge.name == name:
+                return challenge.build_lesson()
+        raise LessonError(f"there is no challenge {name!r}; use {challenges[0].name} to {challenges[-1].name}")
     paths = {path.stem: path for path in _paths()}
     if name not in paths:
         raise LessonError(f"there is no lesson {name!r}; {use_one_of(paths, name)}, or a file.toml of your own")

@@ -1,66 +1,73 @@
-"""``totemviz night``: one outage a day, the same for everybody, and three lines to tell how one did."""
+"""Challenges: outages that the learner diagnoses from logs and status output.
+
+Each challenge is one variant of the lesson `three-am`. Challenges are numbered in the order of the variants file,
+because the name of a variant would give away its cause.
+"""
 
 from __future__ import annotations
 
-from datetime import UTC, date, datetime, time, timedelta
 from pathlib import Path
 from random import Random
+from typing import NamedTuple
 
 import msgspec
 
-from totemviz.lessons.catalog import find_lesson
-from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.schema import Lesson
-from totemviz.lessons.variants import known_on, of_day
+from totemviz.lessons.variants import Variant
 
-LESSON, PREFIX = "three-am", "night-"
-"""The lesson whose variants are the nights; what each day's is called, before its date."""
+CHALLENGE_LESSON = "three-am"
+"""The lesson whose variants are the challenges."""
+
+CHALLENGE_PREFIX = "challenge-"
 
 HA_MASTER = 1
-"""Nights happen to the second node of their order, not to the master: without one all takes two minutes more."""
-
-HOUR, MINUTES = time(2, 40, tzinfo=UTC), 50
-"""The earliest that a night begins, and how much later it may be."""
+"""The node ID of the HA master. No outage is aimed at it, because replacing the master takes two more minutes."""
 
 
-def night_name(day: date) -> str:
-    """What the night of a day is called where progress is kept."""
-    return f"{PREFIX}{day}"
+class Challenge(NamedTuple):
+    """One entry in the list of challenges. `number` starts at 1, and `base` is the lesson `CHALLENGE_LESSON`."""
+
+    number: int
+    base: Lesson
+
+    @property
+    def name(self) -> str:
+        """The name on the command line and in saved progress."""
+        return f"{CHALLENGE_PREFIX}{self.number}"
+
+    @property
+    def title(self) -> str:
+        return f"Challenge {self.number}"
+
+    @property
+    def summary(self) -> str:
+        """The symptom, as the caller reports it."""
+        return self._variant.moved(self._node_order).call
+
+    def build_lesson(self) -> Lesson:
+        """Return the lesson that plays this challenge. The result is the same every time."""
+        scenario = msgspec.structs.replace(self.base.scenario, title=self.title.lower())
+        lesson = msgspec.structs.replace(self.base, path=Path(self.name), title=self.title, place=0, scenario=scenario)
+        lesson = lesson.of_variant(self._variant, self._node_order).shuffled(self.number)
+        return msgspec.structs.replace(lesson, variants=())  # Otherwise, a second attempt would pick another variant.
+
+    @property
+    def _variant(self) -> Variant:
+        return self.base.variants[self.number - 1]
+
+    @property
+    def _node_order(self) -> list[int]:
+        """A permutation of the node IDs, so that the outage doesn't always hit the same node (the second one)."""
+        nodeids = range(1, self._variant.node_count + 1)
+        order = sorted(nodeids, key=lambda nodeid: Random(f"{self.name}/{nodeid}").random())
+        return [*order[1:], order[0]] if order[1] == HA_MASTER else order
 
 
-def night(day: date) -> Lesson:
-    """The night of a day. Raises UserError if there was none yet."""
-    lesson = find_lesson(LESSON)
-    variant = of_day(day, lesson.variants)
-    order = sorted(range(1, variant.node_count + 1), key=lambda nodeid: Random(f"{day}/{nodeid}").random())
-    if order[1] == HA_MASTER:
-        order = [*order[1:], order[0]]
-    begin = datetime.combine(day, HOUR) + timedelta(minutes=int(Random(str(day)).random() * MINUTES))
-    start = msgspec.structs.replace(lesson.scenario.start, epoch_s=int(begin.timestamp()))
-    scenario = msgspec.structs.replace(lesson.scenario, title=f"the night of {day}", seed=day.toordinal(), start=start)
-    dated = msgspec.structs.replace(
-        lesson,
-        path=Path(night_name(day)),
-        title=f"The night of {day}",
-        place=0,
-        scenario=scenario,
-        variants=tuple(known_on(day, lesson.variants).values()),
-    )
-    drawn = dated.of_variant(variant, order).shuffled(day.toordinal())
-    return msgspec.structs.replace(drawn, variants=())  # whoever takes it again has the same
+def list_challenges(base: Lesson) -> list[Challenge]:
+    """Return all challenges in order, given the lesson `CHALLENGE_LESSON`."""
+    return [Challenge(number, base) for number in range(1, len(base.variants) + 1)]
 
 
-def is_night(run: LessonRun) -> bool:
-    """Whether a lesson is the night of a day."""
-    return run.lesson.name.startswith(PREFIX)
-
-
-def result(run: LessonRun, page: str = "") -> str:
-    """Three lines to share, which give nothing away: what it was, how often one erred, how to play it.
-
-    ``page``: the address of a web page with this program, if there is one.
-    """
-    day = run.lesson.name.removeprefix(PREFIX)
-    first, then = ("✗" * run.erred.get(index, 0) + "✓" for index in range(2))
-    how = f"{page}#night={day}" if page else f"totemviz night {day}"
-    return f"The night of {day}\ncause {first}  command {then}\n{how}"
+def is_challenge(lesson: Lesson) -> bool:
+    """Return whether the lesson was built from a challenge."""
+    return lesson.variant is not None and lesson.name.startswith(CHALLENGE_PREFIX)

@@ -9,7 +9,6 @@ looks what the others did before. A file that cannot be read is set aside, never
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import TypeVar
@@ -18,7 +17,6 @@ import msgspec
 
 from totemviz.corosync.conf import ConfError
 from totemviz.lessons.quiz import Answer
-from totemviz.lessons.recall import can_recall
 from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.schema import Lesson
 from totemviz.session.paths import state_folder, write_whole
@@ -28,12 +26,6 @@ from totemviz.trace.events import Event
 FOLDER = "lessons"
 FORMER_FILE = "lessons.json"
 """All lessons were kept in it by version 0.1.0."""
-
-AGAIN_FILE = "again.json"
-AGAIN_DAYS = (1, 7, 30)
-"""A question comes back so many days after it was right for the first time, the second, the third."""
-AT_ONCE = 3
-"""So many questions are two minutes."""
 
 Form = TypeVar("Form")
 DONE, HERE, AHEAD = "✓", "▸", "·"
@@ -70,8 +62,6 @@ class Progress:
         self.warning = ""
         self.records: dict[str, Record] = {}
         self._unkept: dict[str, Record] = {}
-        self.again: dict[str, tuple[int, int]] = {}
-        """When a prediction (lesson/step) is asked again, as a day's number, and how often it was right in a row."""
         self._problem = ""
         self.look()
 
@@ -85,17 +75,14 @@ class Progress:
             if (record := self._read(path, Record)) is not None:
                 found[path.stem] = record
         self.records = found | self._unkept
-        self.again = self._read(self._state / AGAIN_FILE, dict[str, tuple[int, int]]) or {}
 
-    def note(self, run: LessonRun, today: int = 0) -> None:
+    def note(self, run: LessonRun) -> None:
         """Keep where a run is, unless it was only looked at. What cannot be kept is tried again with the next note."""
         name = run.lesson.name
         if _record(run, self.records.get(name)) != self.records.get(name):
             self.look()
             known = self.records.get(name)
             self._unkept[name] = self.records[name] = _record(run, known)
-            if run.finished and not (known and known.finished):
-                self.ask_again(name, run.verdicts, today)
         before, self._problem = self._problem, ""
         try:
             for name, record in [*self._unkept.items()]:
@@ -105,26 +92,6 @@ class Progress:
             self._problem = f"What you learn is not kept! {self._state / FOLDER}: {error.strerror}. Make room there."
             if self._problem != before:
                 self.warning = self._problem
-
-    def ask_again(self, name: str, verdicts: Mapping[int, bool | None], today: int) -> None:
-        """Plan when predictions of a lesson come back, by step: later each time they were right, else tomorrow."""
-        for step, right in verdicts.items():
-            _, times = self.again.pop(f"{name}/{step}", (0, -1))
-            times = times + 1 if right else -1
-            if times < len(AGAIN_DAYS):
-                self.again[f"{name}/{step}"] = (today + AGAIN_DAYS[max(0, times)], times)
-        with suppress(OSError):  # what is wrong with the folder is said when the lesson is kept
-            write_whole(self._state / AGAIN_FILE, msgspec.json.encode(self.again).decode())
-
-    def due(self, lessons: Mapping[str, Lesson], today: int) -> list[tuple[Lesson, int]]:
-        """The questions to be asked today, (lesson, step): what was wrong the last time comes first."""
-        found = []
-        for _, key in sorted((times, key) for key, (day, times) in self.again.items() if day <= today):
-            name, _, step = key.partition("/")
-            lesson, index = lessons.get(name), int(step)
-            if lesson is not None and index < len(lesson.steps) and can_recall(lesson.steps[index]):
-                found.append((lesson, index))
-        return found[:AT_ONCE]
 
     def mark(self, lesson: Lesson) -> str:
         """``✓`` for a lesson that was finished once, ``▸`` for one that was begun, else ``·``."""

@@ -60,8 +60,6 @@ class LessonRun:
         self.put: tuple[int, ...] = ()
         """The events put in order so far, by the indices of their choices."""
         self._last_put: tuple[int, ...] = ()
-        self.erred: dict[int, int] = {}
-        """How often he saw something else than there was, by step."""
         self.met: dict[int, int] = {}
         """The event that completed a step's task, by step, as far as it is on this course of events."""
         self.found: dict[str, Event] = {}
@@ -187,15 +185,12 @@ class LessonRun:
         return self._watch.counted if self._watch is not None else []
 
     @property
-    def verdicts(self) -> dict[int, bool | None]:
-        """Whether each prediction was right, by step; None if the run cannot tell."""
-        asked = ((index, self.lesson.steps[index].predict, answer) for index, answer in self.predicted.items())
-        return {index: question.judge(answer, self.found) for index, question, answer in asked if question is not None}
-
-    @property
     def verdict(self) -> bool | None:
         """Whether the prediction of this step was right; None if there was none."""
-        return self.verdicts.get(self.index)
+        question = self.step.predict if self.step is not None else None
+        if question is None or self.index not in self.predicted:
+            return None
+        return question.judge(self.predicted[self.index], self.found)
 
     @property
     def why(self) -> str:
@@ -287,7 +282,6 @@ class LessonRun:
             self.put, self._last_put = (), self.put
             self.look_again = "" if question.judge(answer, self.found) else question.because_of(answer)
             if self.look_again:
-                self.erred[self.index] = self.erred.get(self.index, 0) + 1
                 return
         self._next_part()
 

@@ -100,36 +100,12 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
     why: str = ""
 
 
-class Sign(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """Something to look for in one's own log, and what it means: a ``line`` of it, or that it has none (``words``)."""
-
-    means: str
-    line: str = ""
-    words: str = ""
-
-
-class WebPage(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """What the question's page on the web has beside the answer.
-
-    ``choices``: films, or lessons that have them; ``log``: the command that prints the lines to look at; ``answers``:
-    names of short answers (``diagnosis/answers``) that belong to it.
-    """
-
-    choices: dict[str, str | tuple[Act, ...]] = {}
-    answers: tuple[str, ...] = ()
-    log: str = "journalctl --no-pager -n 300"
-    signs: tuple[Sign, ...] = ()
-    prevents: tuple[str, ...] = ()
-
-
 class _LessonFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     title: str
     summary: str
     steps: tuple[Step, ...]
     answer: str = ""
     home: str = ""
-    film: tuple[Act, ...] = ()
-    page: WebPage = WebPage()
     place: int = 0
     way: str = ""
     scenario: Scenario = Scenario()

@@ -9,8 +9,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from datetime import date, timedelta
-from random import Random
 from typing import Any, Literal, TypeAlias
 
 import msgspec
@@ -18,7 +16,6 @@ import msgspec
 from totemviz.analysis.causal_chain import story, told
 from totemviz.analysis.causal_graph import Causes
 from totemviz.debugger.cursor import Cursor
-from totemviz.errors import UserError
 from totemviz.lessons.event_patterns import Matcher, Pattern
 from totemviz.narration.event_text import deed_words, is_turning_point
 from totemviz.narration.formatting import wall_time
@@ -50,12 +47,10 @@ class Variant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
 
     The causes of the events ``end``, each the first of its kind after the one before, tell it. The first ``staged``
     interventions only make it possible, so they are not told. ``call`` is what somebody says on the telephone,
-    ``start`` when. From the day ``since`` on it is drawn for the night of a day, in the place of an older one of that
-    ``name``: so a day's night stays what it was.
+    ``start`` when.
     """
 
     name: str
-    since: date
     beside: tuple[str, ...]
     call: str
     cause: Answer
@@ -119,23 +114,3 @@ class Variant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defa
 
         moved: Variant = move(self)
         return moved
-
-
-def known_on(day: date, variants: Sequence[Variant]) -> dict[str, Variant]:
-    """The variants of a day by name, each as it was then."""
-    return {variant.name: variant for variant in sorted(variants, key=lambda v: v.since) if variant.since <= day}
-
-
-def of_day(day: date, variants: Sequence[Variant]) -> Variant:
-    """The variant of a day: the same for everybody, and in every later version. Raises UserError before the first.
-
-    All variants known when a round begins come once in it, in an order of its own. Only ``random()`` is used: of all
-    that Python draws by chance, only it is promised to stay as it is.
-    """
-    begin = first = min(variant.since for variant in variants)
-    if day < first:
-        raise UserError(f"{day}: there was no such night yet; the first is that of {first}")
-    while (day - begin).days >= len(known := known_on(begin, variants)):
-        begin += timedelta(len(known))
-    order = sorted(known, key=lambda name: Random(f"{begin}/{name}").random())
-    return known_on(day, variants)[order[(day - begin).days]]

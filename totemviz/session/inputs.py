@@ -23,9 +23,7 @@ from typing import Any, NoReturn, TypeAlias
 from msgspec import to_builtins
 
 from totemviz.corosync.conf import ConfError, CorosyncConf, parse, parse_as_meant
-from totemviz.diagnosis import answers
-from totemviz.diagnosis.incident import Account, correlate
-from totemviz.diagnosis.incident.around import names_another_stack, since
+from totemviz.diagnosis.incident import Account, settle
 from totemviz.diagnosis.incident.report import report
 from totemviz.diagnosis.report import Report, as_data, as_text
 from totemviz.errors import UserError
@@ -252,10 +250,8 @@ class Files:
             logs.entries = sorted((*logs.entries, *more), key=lambda entry: entry.time_ns)
             past = evidence(logs, statuses, self.conf, written_s)
         past.is_picked = self.words.count(" ") >= A_POST
-        account = correlate(past)
+        account = settle(past)
         account.faults = tuple(f"corosync does not start with this corosync.conf: {fault}." for fault in self.refused)
-        account.since = since(self.words)
-        account.elsewhere |= names_another_stack(self.words)
         return account
 
     @property
@@ -301,16 +297,13 @@ class Files:
     def report(self) -> Report:
         """What a corosync.conf means, or what happened and how it is now."""
         if self.kind is Kind.CONF:
-            return answers.besides(conf_report(self.found[Kind.CONF][0]), self.words)
+            return conf_report(self.found[Kind.CONF][0])
         try:
-            return answers.besides(report(self.account), self.words)
+            return report(self.account)
         except LogError:
             if self.found[Kind.CONF]:  # beside a file that is no log
-                return answers.besides(conf_report(self.found[Kind.CONF][0]), self.words)
-            typed = (_read(source) for source in self.found[Kind.LOG] if not source.path)
-            if not (asked := self.words.strip() or "\n".join(typed)):
-                raise
-            return answers.report(asked)
+                return conf_report(self.found[Kind.CONF][0])
+            raise
 
     def told(self, width: int) -> Iterator[str]:
         """The same in lines."""

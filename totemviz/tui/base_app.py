@@ -99,7 +99,7 @@ class Program(App[None]):
     def on_ready(self) -> None:
         """Say what of the settings is not in force."""
         if ignored := self.settings.ignored:
-            more = f" ({len(ignored) - 1} more: totemviz config)" if len(ignored) > 1 else ""
+            more = f" ({len(ignored) - 1} more: totemviz settings)" if len(ignored) > 1 else ""
             self.notify(f"Ignored: {ignored[0]}{more}", severity="warning", timeout=15)
 
     def say(self, text: str) -> None:

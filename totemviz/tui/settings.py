@@ -1,6 +1,6 @@
 """What the user sets: one small TOML file, and environment variables that win over it.
 
-``totemviz config`` prints it with all that is in force, and where it is. ``TOTEMVIZ_THEME`` and so on, one for each
+``totemviz settings`` prints it with all that is in force, and where it is. ``TOTEMVIZ_THEME`` and so on, one for each
 but the keys, win over the file; ``NO_COLOR`` is honoured.
 
 Nothing in it can keep the program from starting: commands and themes come and go with versions. What means nothing is
@@ -113,7 +113,7 @@ def remapped(keymap: Mapping[str, str]) -> tuple[Key, ...]:
 
 def _key_problem(keymap: Mapping[str, Any], key_id: str) -> str:
     if all(key.id != key_id for key in KEYS):
-        return f"there is no command {key_id!r}; totemviz config lists them"
+        return f"there is no command {key_id!r}; totemviz settings lists them"
     if not isinstance(keymap[key_id], str):
         return f"{key_id!r} has no key; write keys as 'right,l', or leave the line out"
     wanted = [part.strip() for part in keymap[key_id].split(",")]

@@ -1,6 +1,6 @@
 """The same program in a browser tab: Python as WebAssembly, a terminal drawn by the page, and no server behind it.
 
-Nothing of the program is written again. ``build.py`` (``totemviz page DIR``) puts a folder of static files together:
+Nothing of the program is written again. ``build.py`` puts a folder of static files together:
 Pyodide, which is CPython for browsers, xterm.js, the packages, and ours as they are. In the page ``site/worker.js``
 runs Python in a worker, so that the page answers while a cluster is computed, and gives it what a shell would:
 standard output goes to the terminal, arguments come from the address, files from where the user drops them.
@@ -16,9 +16,7 @@ What is kept (progress, sessions, settings) is kept in the browser. Nothing is s
 policy forbids the page, and the worker with it, to talk to any other host.
 
 What a visitor meets first needs none of that: ``site/page.js`` fetches the program when somebody is about to begin.
-``questions.py`` writes a page of plain HTML for each lesson, out of the ``texts/``: its question, the answer, and films
-to choose from (``choices.py``). ``film.py`` plays a lesson's acts, looks at the run after each, and makes one picture
-of it that moves by itself. ``languages.py`` says the same in German and Japanese.
+``pages.py`` renders the static pages.
 
 A site is these pages, the service worker ``offline.js``, and a folder per release for all else, named after what is
 in it: whatever a browser or a host keeps, files of two releases never meet.

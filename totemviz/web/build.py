@@ -23,7 +23,7 @@ from platformdirs import user_cache_dir
 from totemviz.errors import UserError
 from totemviz.lessons.resources import lessons_folder
 from totemviz.version import COMMIT_FILE, commit
-from totemviz.web.questions import pages
+from totemviz.web.pages import render_pages
 
 HERE = Path(__file__).parent
 PACKAGES, MODULES, SITE = HERE / "packages.txt", HERE / "package.json", HERE / "site"
@@ -34,7 +34,7 @@ PLATFORM = ("--platform", "pyemscripten_2026_0_wasm32", "--python-version", "314
 
 WANTED = re.compile(
     r"pyodide(?:\.asm)?\.(?:mjs|wasm)|pyodide-lock\.json|python_stdlib\.zip|xterm\.(?:mjs|css)|addon-\w+\.mjs"
-    r"|morphdom-esm\.js|aes\.js|_polyval\.js|utils\.js|index\.mjs|index_bg\.wasm"
+    r"|morphdom-esm\.js|aes\.js|_polyval\.js|utils\.js"
 )
 """The files of those packages that are needed."""
 
@@ -57,12 +57,11 @@ def build_page(folder: Path, url: str = "", source: str = "", tell: Callable[[st
     if not (shutil.which("node") and shutil.which("npm")):
         raise UserError("a page is built with node and npm, not found here; install Node.js 20 or newer")
     parts = _parts(tell)
-    tell("writing the program, making films")
+    tell("writing the program")
     with ThreadPoolExecutor() as pool:  # node writes the one meanwhile
         packs = pool.submit(_packs, parts)
-        texts = {name: text.encode() for name, text in pages(url and f"{url.rstrip('/')}/", source).items()}
+        texts = {name: text.encode() for name, text in render_pages(url and f"{url.rstrip('/')}/", source).items()}
         files = {path.name: path.read_bytes() for path in SITE.iterdir()} | _runtime(parts) | packs.result()
-    texts |= _pictures(parts, {name: text for name, text in texts.items() if name.endswith(".png")})
     offline = files.pop("offline.js")
     release = f"totemviz-{hashlib.sha256(b''.join(files[name] for name in sorted(files))).hexdigest()[:12]}"
     kept = [".", *(name for name in texts if name.endswith(".html"))]
@@ -79,19 +78,9 @@ def build_page(folder: Path, url: str = "", source: str = "", tell: Callable[[st
 
 def _runtime(parts: Path) -> dict[str, bytes]:
     """Its modules end in ``.js``: many servers, Debian's nginx for one, send ``.mjs`` with a type that is refused."""
-    served = (path for path in (parts / "runtime").iterdir() if not path.name.startswith("index"))
-    files = {path.name: path.read_bytes() for path in served}
+    files = {path.name: path.read_bytes() for path in (parts / "runtime").iterdir()}
     modules = {name: files.pop(name).replace(b".mjs", b".js") for name in list(files) if name.endswith(".mjs")}
     return files | {name.replace(".mjs", ".js"): content for name, content in modules.items()}
-
-
-def _pictures(parts: Path, drawn: dict[str, bytes]) -> dict[str, bytes]:
-    """The same pictures as PNG, which is all that forums and chats show beside a link."""
-    with TemporaryDirectory(prefix="totemviz-") as made:
-        for name, picture in drawn.items():
-            (Path(made) / name).write_bytes(picture)
-        _run("node", HERE / "pictures.mjs", parts / "runtime", SITE, made)
-        return {path.name: path.read_bytes() for path in Path(made).iterdir()}
 
 
 def _packs(parts: Path) -> dict[str, bytes]:
@@ -100,7 +89,9 @@ def _packs(parts: Path) -> dict[str, bytes]:
         program, packs = Path(made) / "program", Path(made) / "packs"
         packs.mkdir()
         shutil.copytree(
-            HERE.parent, program / "totemviz", ignore=shutil.ignore_patterns("__pycache__", "_data", "site", "texts")
+            HERE.parent,
+            program / "totemviz",
+            ignore=shutil.ignore_patterns("__pycache__", "_data", "site", "templates"),
         )
         shutil.copytree(lessons_folder(), program / "totemviz" / "_data" / "lessons")
         (program / "totemviz" / COMMIT_FILE).write_text(commit(), encoding="utf-8")

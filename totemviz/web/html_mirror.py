@@ -20,10 +20,9 @@ from totemviz.tui.controllers.layout import PAGED
 from totemviz.tui.widgets.footer import KeyFooter
 from totemviz.tui.widgets.header import Headline
 from totemviz.tui.widgets.lesson import LessonPanel
-from totemviz.web import film
+from totemviz.web.ring_svg import render_ring
 
 if TYPE_CHECKING:
-    from totemviz.lessons.schema import Lesson
     from totemviz.tui.app import Cockpit
 
 IN_BAR = ("stage.back", "stage.next", "play", "write", "fault", "course", "lesson.next")
@@ -59,9 +58,9 @@ def told(app: Cockpit) -> dict[str, Any]:
     return {
         "scheme": "dark" if app.current_theme.dark else "light",
         "said": headline.told,
-        "place": _place(run.lesson) if run is not None else [],
+        "place": [run.lesson.name, run.lesson.summary] if run is not None else [],
         "lesson": lesson,
-        "ring": film.moment(moment.view, moment.now_ns) if is_drawn and moment is not None else "",
+        "ring": render_ring(moment.view, moment.now_ns) if is_drawn and moment is not None else "",
         "dialog": "".join(_box(box, keys)) if box is not None else "",
     }
 
@@ -69,11 +68,6 @@ def told(app: Cockpit) -> dict[str, Any]:
 def _child(parent: Widget, wanted: Callable[[Widget], bool]) -> Widget | None:
     """The first child of that kind; a query would look at every widget, many times a second."""
     return next(filter(wanted, parent.children), None)
-
-
-def _place(lesson: Lesson) -> list[str]:
-    """The page of a lesson, its name there, and its question; the night of a day has no page."""
-    return [film.page_name(lesson), lesson.name, lesson.summary] if lesson.place else ["", "", lesson.summary]
 
 
 def _box(box: Widget, keys: dict[str, str]) -> Iterator[str]:

@@ -32,7 +32,7 @@ def told(link: Callable[[str, Scenario], str]) -> str:
         texts = {"Paper": paper, "corosync": docs[name].replace("``", "`"), "Run": run}
         said = (f"**{who}.** {fill(text, 118)}" for who, text in texts.items())
         parts.append("\n\n".join((f"## {scenario.title}", *said, link(name, scenario))) + "\n")
-    text = Path(__file__).parent / "texts" / "paper.md"
+    text = Path(__file__).parent / "templates" / "paper.md"
     return text.read_text(encoding="utf-8").replace("$runs", "\n".join(parts))
 
 

@@ -13,7 +13,6 @@ from typing import Any
 
 import msgspec
 
-from totemviz.diagnosis.answers import answers
 from totemviz.diagnosis.incident.outage_chart import Night, night
 from totemviz.diagnosis.report import Mask, Report, as_markdown
 from totemviz.errors import UserError
@@ -22,8 +21,8 @@ from totemviz.replay.logs import LogError
 from totemviz.session.inputs import Files, Opener
 from totemviz.web import outage_chart as film
 
-LOGS, ASK = "what-happened-last-night", "short-answers"
-"""The pages about logs, and with all short answers."""
+LOGS = "analyze"
+"""The page about logs."""
 
 IN_LINK = "#seen="
 """Behind the address of the page about logs: a night that somebody wants others to see."""
@@ -44,8 +43,7 @@ def explained(names: list[str]) -> str:
 
 def _explained(files: Files) -> dict[str, Any]:
     """The report on logs, statuses or a corosync.conf; ``film``: who was away, and when, as a picture that moves;
-    ``named``, ``anonymous``: for a forum, as Markdown and as HTML; ``cockpit``: these files are to be looked at there;
-    ``lines``: they have any, and are no mere question.
+    ``named``, ``anonymous``: for a forum, as Markdown and as HTML; ``cockpit``: these files are to be looked at there.
     """
     if files.kind not in (Kind.LOG, Kind.STATUS, Kind.CONF):
         return {"cockpit": True}
@@ -55,7 +53,6 @@ def _explained(files: Files) -> dict[str, Any]:
         "film": film.picture(seen) if seen is not None else "",
         "named": _for_forum(found, seen, str),
         "anonymous": _for_forum(found, seen, Mask(found.private)),
-        "lines": "answer" not in found.data,
     }
 
 
@@ -72,14 +69,13 @@ def shared(packed: list[str]) -> str:
 def _night(files: Files) -> Night | None:
     try:
         return night(files.account) if files.kind is Kind.LOG else None
-    except LogError:  # somebody asked something in words
+    except LogError:  # a corosync.conf beside a file that is no log
         return None
 
 
 def _for_forum(found: Report, seen: Night | None, hide: Callable[[str], str]) -> tuple[str, str]:
-    """As Markdown and as HTML, both with a link to the answer on the page, or to the film of that night."""
-    known = next((one.name for one in answers() if one.asked == found.headline), "")
-    link, words = (f"{ASK}.html#{known}", "This answer on the web") if known else (f"{LOGS}.html", "Told by totemviz")
+    """As Markdown and as HTML, both with a link to the page, or to the film of that night."""
+    link, words = f"{LOGS}.html", "Told by totemviz"
     if seen is not None:
         content = hide(msgspec.json.encode((found.headline, seen)).decode())
         link = f"{LOGS}.html{IN_LINK}{base64.urlsafe_b64encode(zlib.compress(content.encode(), 9)).decode()}"

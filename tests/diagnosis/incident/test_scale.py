@@ -6,7 +6,7 @@ import sys
 from datetime import datetime, timedelta
 from pathlib import Path
 
-from totemviz.diagnosis.incident import correlate
+from totemviz.diagnosis.incident import settle
 from totemviz.replay.logs import read_logs
 from totemviz.replay.logs.combine import evidence
 
@@ -51,7 +51,7 @@ def calls(file: Path, incidents: int) -> int:
 
     sys.setprofile(counted)
     try:
-        correlate(evidence(logs))
+        settle(evidence(logs))
     finally:
         sys.setprofile(None)
     return count

@@ -46,7 +46,7 @@ class State(IntEnum):
 class Account(msgspec.Struct, dict=True):
     """What a history tells. ``findings`` in order; ``verdict``: "", or one of the three above.
 
-    ``faults``: what is surely wrong in its corosync.conf; ``since``: what somebody did before, in his own words;
+    ``faults``: what is surely wrong in its corosync.conf;
     ``elsewhere``: another stack than Proxmox VE's runs there.
     """
 
@@ -54,7 +54,6 @@ class Account(msgspec.Struct, dict=True):
     findings: list[Finding]
     verdict: str = ""
     faults: tuple[str, ...] = ()
-    since: str = ""
     elsewhere: bool = False
 
     def of(self, *weights: Weight) -> list[Finding]:

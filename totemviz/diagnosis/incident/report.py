@@ -276,8 +276,6 @@ def _to_do(account: Account) -> Iterator[str]:
     yield from account.faults
     if (conf := account.history.conf) is not None:
         yield from (f"In corosync.conf: {one.text}" for one in all_advice(conf) if one.weight is Severity.DANGER)
-    if account.since and account.verdict == OUTSIDE:
-        yield f'You write "{account.since}": look there first.'
     yield from (fill(page(one).do, one, account.history) for one in _advised(account))
     for node, ahead_ns in account.history.logs.ahead_ns.items():
         if abs(ahead_ns) > LATER_NS and not zone_h(ahead_ns):

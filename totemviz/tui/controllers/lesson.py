@@ -12,7 +12,7 @@ from functools import cached_property
 from textual.widgets import Input
 
 from totemviz.lessons.actions import WhatIf
-from totemviz.lessons.challenges import is_night
+from totemviz.lessons.challenges import is_challenge
 from totemviz.lessons.progress import Progress
 from totemviz.lessons.quiz import CHOICE_KEYS
 from totemviz.lessons.runner import LessonRun, Part
@@ -21,7 +21,6 @@ from totemviz.lessons.solver import solving
 from totemviz.session.session import Session, Simulation
 from totemviz.sim.interventions import Intervention, Write
 from totemviz.tui.app import Cockpit
-from totemviz.tui.controllers.challenges import today
 from totemviz.tui.controllers.layout import ASIDE
 from totemviz.tui.keymap import DO, TIME, Key
 from totemviz.tui.lesson_placeholders import check_words, with_screen_words
@@ -53,7 +52,6 @@ class Learning:
     def take(self, lesson: Lesson) -> None:
         """Open a lesson where it was left. Raises LessonError if its texts name what is not there."""
         check_words(lesson)
-        self.app.again.asked = []
         self.take_run(self.progress.resume(lesson))
         self.tell_progress()
 
@@ -72,7 +70,6 @@ class Learning:
     def end(self) -> None:
         """Back to what was on the screen before, or to a cluster that comes up now."""
         self.keep()
-        self.app.again.asked = []
         self.app.taken = None
         own, self._own = self._own, None
         if own is not None:
@@ -80,8 +77,8 @@ class Learning:
 
     def keep(self) -> None:
         """Keep the lesson for the next sitting."""
-        if self.run is not None and not self.app.again.asked:
-            self.progress.note(self.run, today())
+        if self.run is not None:
+            self.progress.note(self.run)
             self.tell_progress()
 
     def tell_progress(self) -> None:
@@ -99,9 +96,7 @@ class Learning:
         done = run.update()
         if run.session.cursor.position != before:
             self.app.travel.now_ns = run.session.cursor_time_ns
-        if done and self.app.again.asked:
-            self.app.again.seen()
-        elif done:
+        if done:
             self.keep()
 
     def come_to_present(self) -> None:
@@ -155,7 +150,7 @@ class Learning:
         if key_id == "lesson.next":
             return not run.left and self.is_read and (self.goes_on or self.app.focused is None)
         if key_id == "lesson.hint":
-            return not (run.left or run.finished or self.app.again.asked)
+            return not (run.left or run.finished)
         return True
 
     def takes_letter(self, index: int) -> bool:
@@ -258,7 +253,6 @@ class Learning:
         if question is not None and run.part is Part.TASK:
             noted = f"Noted: {question.short(run.predicted[run.index])}. Now try it."
         self.app.travel.arrived(quiet=True, notice=noted)
-        self.app.again.answered()
 
     def next(self) -> None:
         """The explanation is read, or the other host model may begin."""
@@ -275,18 +269,13 @@ class Learning:
             self.app.session = run.switch()
         else:
             run.go_on()
-        if run.finished and self.app.again.asked:
-            self.app.again.next()
-            return
         self.keep()
         self.app.travel.arrived(quiet=True)
-        if run.finished and is_night(run):
-            self.app.nights.solved(run)
 
     def _leave_finished(self, run: LessonRun) -> None:
         """On to the next lesson, or to what stands behind the last one."""
-        if is_night(run):
-            self.app.nights.watch(run)
+        if is_challenge(run.lesson):
+            self.app.challenges.replay(run)
             return
         self.keep()
         if (after := self.app.doors.next_lesson()) is not None:

@@ -21,10 +21,9 @@ from totemviz.corosync.conf import CorosyncConf
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import Kind
 from totemviz.lessons.catalog import all_lessons, course, stories
-from totemviz.lessons.challenges import night, night_name
-from totemviz.lessons.progress import DONE
+from totemviz.lessons.challenges import CHALLENGE_LESSON, list_challenges
+from totemviz.lessons.progress import AHEAD, DONE
 from totemviz.lessons.schema import Lesson, load_lesson
-from totemviz.narration.formatting import plural
 from totemviz.replay.logs.reader import JOURNAL
 from totemviz.session.autosave import Sitting, sittings
 from totemviz.session.jobs import Instalments
@@ -33,7 +32,7 @@ from totemviz.session.session import Session, Simulation
 from totemviz.sim.scenario import Scenario, cluster_conf, load_scenario, new_scenario
 from totemviz.state.node import NodeView
 from totemviz.tui.app import Cockpit
-from totemviz.tui.controllers.challenges import PREPARED, today, utc_day
+from totemviz.tui.controllers.challenges import PREPARING_NOTICE
 from totemviz.tui.controllers.layout import LARGE
 from totemviz.tui.controllers.lesson import lesson_cockpit
 from totemviz.tui.render.glyphs import with_letters
@@ -165,19 +164,11 @@ class Doors:
         else:
             told = "All taken   what you know now, and your own cluster"
             options.append((lambda _: self.tell_ending(), told))
-        if due := progress.due(self.lessons, today()):
-            told = f"Remember?   {plural(len(due), 'question')} of lessons you took: two minutes"
-            options.append((lambda _: self.app.again.begin(due), told))
-        tonight = progress.records.get(night_name(utc_day()))
-        solved = f" {DONE}" if tonight is not None and tonight.once else ""
         options += [
             (self._play, f"Play        {'another' if self._is_played else 'a'} cluster, yours to break"),
             (lambda _: self.ask_own(self.app.refresh_panels), "My cluster  its log, its corosync.conf, a capture"),
             (self._choose_story, "Stories     runs worth watching"),
-            (
-                lambda _: self.app.nights.begin(night(utc_day())),
-                f"Tonight     an outage to solve, the same for everybody today{solved}",
-            ),
+            (self._choose_challenge, "Challenges  find the cause of an outage from its logs"),
         ]
         here = self.app.keeper.path if self.app.keeper is not None else None
         if kept := [sitting for sitting in sittings() if sitting.path != here]:  # last, so that it moves nothing
@@ -199,6 +190,21 @@ class Doors:
             back()
             return
         self.app.lesson.take(lesson)
+
+    def _choose_challenge(self, _key: str) -> None:
+        """Open the list of challenges, with the cursor on the first unsolved one."""
+        challenges = list_challenges(self.lessons[CHALLENGE_LESSON])
+        solved = {name for name, record in self.app.lesson.progress.records.items() if record.once}
+        options = [
+            (challenge, f"{DONE if challenge.name in solved else AHEAD} {challenge.number:>2}  {challenge.summary}")
+            for challenge in challenges
+        ]
+        first_unsolved = next((index for index, challenge in enumerate(challenges) if challenge.name not in solved), 0)
+        title = f"challenges: {sum(challenge.name in solved for challenge in challenges)} of {len(challenges)} solved"
+        self.app.offer(
+            Menu(title, options, {"enter": "start"}, first_unsolved),
+            lambda _key, challenge: self.app.challenges.start(challenge.build_lesson()),
+        )
 
     def _play(self, key: str) -> None:
         if key == "r" or self._is_played:
@@ -391,8 +397,8 @@ def when(time_s: float) -> str:
     return f"{days.get(time.date()) or time.strftime('%a %d %b')} {time:%H:%M}"
 
 
-async def run_night(lesson: Lesson) -> Ending:
-    """Open the cockpit with the night of a day, behind it a cluster to play with.
+async def run_challenge(lesson: Lesson) -> Ending:
+    """Open the cockpit with a challenge, behind it a cluster to play with.
 
     A page says itself that it takes a moment, until there is a screen; behind a bar it took minutes there.
     """
@@ -400,5 +406,5 @@ async def run_night(lesson: Lesson) -> Ending:
     if settings.page:
         return await lesson_cockpit(lesson, settings=settings).run_to_end()
     app = Cockpit(built_in(), settings)
-    app.begins, app.notice = partial(app.nights.begin, lesson), PREPARED
+    app.begins, app.notice = partial(app.challenges.start, lesson), PREPARING_NOTICE
     return await app.run_to_end()

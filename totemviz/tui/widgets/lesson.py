@@ -16,7 +16,7 @@ from textual.message import Message
 from textual.widget import Widget
 from textual.widgets import Input, Static
 
-from totemviz.lessons.challenges import is_night, result
+from totemviz.lessons.challenges import is_challenge
 from totemviz.lessons.progress import AHEAD, DONE, HERE
 from totemviz.lessons.quiz import CHOICE_KEYS, Question, time_of
 from totemviz.lessons.runner import LessonRun, Part
@@ -177,8 +177,8 @@ class LessonPanel(Vertical):
     def _told(self, run: LessonRun) -> Iterator[tuple[str, str, str]]:
         """(text, mark, classes) of what is to be read."""
         step = run.step
-        if step is None and is_night(run):
-            yield "You have solved it:\n\n" + "\n".join(f"- {line}" for line in result(run).splitlines()), DONE, "told"
+        if step is None and is_challenge(run.lesson):
+            yield f"You solved {run.lesson.title.lower()}.", DONE, "told"
         elif step is None:
             yield f"“{run.lesson.title}” is done. **{run.lesson.summary}** {run.lesson.answer}", DONE, "told"
             if run.lesson.home:
@@ -201,8 +201,8 @@ class LessonPanel(Vertical):
     def _asked(self, run: LessonRun) -> ComposeResult:
         step = run.step
         if step is None:
-            if is_night(run):
-                yield _Prose(self._word("{key:lesson.next}: see the night as it was, with everything in sight."), HERE)
+            if is_challenge(run.lesson):
+                yield _Prose(self._word("Press {key:lesson.next} to replay the outage in the simulator."), HERE)
             elif (after := self._next) is not None:
                 yield _Prose(
                     self._word(f"{{key:lesson.next}}: next, “{after.title}”, {after.minutes} minutes. {after.summary}"),

@@ -7,7 +7,7 @@ import morphdom from "./morphdom-esm.js";
 import { Terminal } from "./xterm.js";
 
 const RELEASE = new URL(".", import.meta.url).href; // the folder with everything of this one
-const SITE = new URL("..", import.meta.url).href; // a page in another language is in a folder of it
+const SITE = new URL("..", import.meta.url).href;
 const { body } = document;
 const element = id => document.getElementById(id);
 const { title } = document;
@@ -18,7 +18,7 @@ let opened; // the address of what runs
 let wanted = false; // or the program waits behind the text
 let ready = false; // there is something on its screen
 let coming = 0; // commands that have not begun: what is still heard is from the one before
-let place; // the lesson in it, once that is known: its page, its name, its question
+let place; // the lesson in it, once that is known: its name, its question
 let keeping; // everything, for a visit without network: later, so that nothing comes beside the first screen
 
 /** The program instead of the text, once there is something on its screen. */
@@ -26,13 +26,13 @@ function sync() {
     const running = wanted && ready;
     const begins = running && !body.classList.contains("running");
     body.classList.toggle("running", running);
-    document.title = running && place?.[2] ? `${place[2]} · totemviz` : title;
+    document.title = running && place?.[1] ? `${place[1]} · totemviz` : title;
     if (begins) focus();
     if (!running || !place) return;
     // The address follows the lesson: it can be copied, and opens the program there again.
-    const [file, lesson] = place;
+    const [lesson] = place;
     const address = lesson ? `#lesson=${lesson}` : opened?.startsWith("#lesson") ? "#play" : opened;
-    if (address !== opened) history.replaceState(null, "", SITE + (file ? `${file}.html` : "") + (opened = address));
+    if (address !== opened) history.replaceState(null, "", home + (opened = address));
 }
 
 function hide() {

@@ -25,11 +25,11 @@ worker.onerror = () => waiting.splice(0).forEach(answer => answer({ refused: "Th
 /** Show the report on the page; false if these files are none to be told about, but to be looked at in the cockpit. */
 export async function report(files, openInCockpit, question = "explained") {
     section.textContent = ready ? "Reading …" : COMES;
-    section.className = "comes";
+    section.className = "loading";
     const typing = document.activeElement === element("pasted"); // what somebody writes stays in sight
     if (!typing) section.scrollIntoView({ block: "center" });
     latest = files;
-    const { refused, cockpit, html, film, named, anonymous, lines } = await new Promise(done => {
+    const { refused, cockpit, html, film, named, anonymous } = await new Promise(done => {
         waiting.push(done);
         worker.postMessage({ [question]: files });
     });
@@ -44,7 +44,6 @@ export async function report(files, openInCockpit, question = "explained") {
         await copy(...(element("named").checked ? named : anonymous));
         element("copy").textContent = "Copied";
     };
-    element("lines").hidden = !lines;
     element("lines").onclick = () => openInCockpit(files);
     element("watch").hidden = !film;
     element("watch").onclick = () => (section.querySelector("figure").innerHTML = film); // from its beginning

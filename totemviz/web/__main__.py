@@ -1,0 +1,44 @@
+"""`python -m totemviz.web DIR`: builds the website, and optionally serves it."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+import click
+
+from totemviz.errors import UserError
+from totemviz.sanitize import shown
+from totemviz.web.build import build_page, serving
+
+
+@click.command(context_settings={"help_option_names": ["-h", "--help"]})
+@click.argument("directory", metavar="DIR", type=click.Path(file_okay=False, path_type=Path))
+@click.option("--url", default="", metavar="URL", help="The public URL of the site, for canonical links and a sitemap.")
+@click.option("--source", default="", metavar="URL", help="The URL of the source repository, for the page footer.")
+@click.option("--serve", is_flag=True, help="After the build, serve the site on 127.0.0.1.")
+@click.option("--port", default=8765, type=click.IntRange(0, 65535), show_default=True, help="The port for --serve.")
+def main(directory: Path, url: str, source: str, serve: bool, port: int) -> None:
+    """Build the totemviz website in DIR.
+
+    The site consists of static files that any web server can serve under any path. The simulator and the log analyzer
+    run in the visitor's browser, and no files are uploaded.
+
+    The build needs Node.js and pip. The first build downloads packages from npm and PyPI.
+    """
+    try:
+        build_page(directory, url, source, lambda message: click.echo(message, err=True))
+        if not serve:
+            click.echo(shown(f"Built the site in {directory}. To preview it, run this command again with --serve."))
+            return
+        with serving(directory, port) as server:
+            click.echo(f"Serving on http://127.0.0.1:{server.server_port}/ (press Ctrl+C to stop).")
+            server.serve_forever()
+    except (UserError, OSError) as error:
+        message = f"{error.filename or directory}: {error.strerror}" if isinstance(error, OSError) else error
+        click.echo(shown(f"totemviz.web: {message}"), err=True)
+        sys.exit(2)
+
+
+if __name__ == "__main__":
+    main(prog_name="python -m totemviz.web")

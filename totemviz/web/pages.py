@@ -1,0 +1,84 @@
+"""Renders the HTML pages of the website from the files in `templates/`."""
+
+from __future__ import annotations
+
+from html import escape
+from pathlib import Path
+from string import Template
+
+from markdown_it import MarkdownIt
+
+from totemviz.lessons.catalog import all_lessons, course
+from totemviz.session.session import Simulation
+from totemviz.sim.interventions import Cut
+from totemviz.sim.scenario import HaSpec, Scenario, cluster_conf
+from totemviz.units import SECOND, Duration
+from totemviz.web import paper_differences
+from totemviz.web.ring_svg import render_ring
+
+TEMPLATES = Path(__file__).parent / "templates"
+
+PAGE_METADATA = {
+    "index.html": (
+        "totemviz: see how a Proxmox VE cluster works",
+        "Step through a simulated Proxmox VE cluster in your browser, inject faults, and analyze your own logs.",
+    ),
+    "analyze.html": (
+        "Analyze Proxmox VE cluster logs · totemviz",
+        "Find out why a node rebooted or /etc/pve became read-only. Your logs never leave your browser.",
+    ),
+    "paper.html": (
+        "How corosync differs from the Totem paper · totemviz",
+        "Each difference between corosync and the Totem protocol paper, with a simulation that shows it.",
+    ),
+}
+"""The title and the description of each page, for search engines and link previews."""
+
+
+def render_pages(site_url: str = "", source_url: str = "") -> dict[str, str]:
+    """Return the content of all pages by file name.
+
+    Args:
+        site_url: The public URL of the site, with a trailing slash. If given, canonical links and a sitemap are added.
+        source_url: The URL of the source repository. If given, the footer shows how to install totemviz.
+    """
+    contents = {
+        "index.html": _render_template("index.html", ring=_render_example_ring(), lessons=_render_lesson_list()),
+        "analyze.html": _render_template("analyze.html"),
+        "paper.html": MarkdownIt().render(paper_differences.told(paper_differences.address)),
+    }
+    urls = {name: escape(site_url + name.removesuffix("index.html")) for name in contents}
+    pages = {
+        name: _render_template(
+            "base.html",
+            title=escape(title),
+            description=escape(description),
+            canonical=f'<link rel="canonical" href="{urls[name]}">' if site_url else "",
+            content=contents[name],
+            footer=_render_template("footer.html", source_url=escape(source_url)) if source_url else "",
+        )
+        for name, (title, description) in PAGE_METADATA.items()
+    }
+    if site_url:
+        entries = "".join(f"<url><loc>{url}</loc></url>" for url in urls.values())
+        pages["sitemap.xml"] = f'<urlset xmlns="http://www.sitemaps.org/schemas/sitemap/0.9">{entries}</urlset>'
+    return pages
+
+
+def _render_template(name: str, **values: str) -> str:
+    return Template((TEMPLATES / name).read_text(encoding="utf-8")).substitute(values)
+
+
+def _render_example_ring() -> str:
+    """Return the picture on the front page: a three-node cluster 25 seconds after node C was isolated."""
+    scenario = Scenario(ha=HaSpec((1, 2, 3)), interventions=(Cut(at=Duration(10 * SECOND), nodes=(3,)),))
+    simulation = Simulation(scenario, cluster_conf(scenario))
+    simulation.advance(35 * SECOND)
+    return render_ring(simulation.cursor.view, simulation.cursor_time_ns)
+
+
+def _render_lesson_list() -> str:
+    return "\n".join(
+        f'<li><a href="#lesson={lesson.name}">{escape(lesson.summary)} <small>{lesson.minutes} min</small></a></li>'
+        for lesson in course(all_lessons())
+    )
