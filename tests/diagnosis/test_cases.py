@@ -15,7 +15,7 @@ from totemviz.session.inputs import Opener
 
 FOLDERS = sorted(path.parent for path in CASES.glob("*/case.toml"))
 BROUGHT = sorted(CASES.glob("*/journal.txt")) + sorted(Path("tests/session/posts").glob("*.txt"))
-_WORD = re.compile(r"\{[^{}]*\}|\[\w+: |[A-Za-z]+")
+_WORD = re.compile(r"\{\{.*?\}\}|\{%.*?%\}|[A-Za-z]+")
 
 
 @pytest.mark.parametrize("folder", FOLDERS, ids=lambda folder: folder.name)
@@ -25,7 +25,7 @@ def test_what_a_stranger_brought_is_told_rightly(folder: Path) -> None:
 
 def _nonsense(text: str) -> str:
     """The same with another word for each of its own; values, recipes and conditions stay."""
-    return _WORD.sub(lambda word: word[0] if word[0][0] in "{[" else "blub", text)
+    return _WORD.sub(lambda word: word[0] if word[0][0] == "{" else "blub", text)
 
 
 def _decided(file: Path) -> tuple[Any, ...]:
@@ -40,8 +40,8 @@ def _decided(file: Path) -> tuple[Any, ...]:
 def test_no_word_decides_anything(monkeypatch: pytest.MonkeyPatch) -> None:
     files = [file for file in BROUGHT if explained_as_account(file)]
     before = {file: _decided(file) for file in files}
-    pages = {key: templates.Page(*map(_nonsense, page)) for key, page in templates.pages().items()}
-    monkeypatch.setattr(templates, "pages", lambda: pages)
+    pages = {key: templates.Page(*map(_nonsense, page)) for key, page in templates.load_finding_texts().items()}
+    monkeypatch.setattr(templates, "load_finding_texts", lambda: pages)
     assert {file: _decided(file) for file in files} == before
     assert len(before) > 60
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import errno
 from typing import get_args
 
 import msgspec
@@ -13,6 +12,7 @@ from totemviz.debugger.cursor import Cursor
 from totemviz.narration.event_text import sentence
 from totemviz.narration.formatting import span
 from totemviz.narration.headline import headline
+from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.state.cluster import ClusterView
 from totemviz.totem import effects as totem
 from totemviz.totem.effects import RingId
@@ -124,7 +124,7 @@ def test_a_refused_write_says_why_wherever_the_cluster_is_in_parts():
     view.nodes[C].blocked_since_ns = -1
     for nodeid, quorate in ((A, True), (B, True), (C, False)):
         view.nodes[nodeid].state, view.nodes[nodeid].quorate = "OPERATIONAL", quorate
-    view.apply(story.timeline[story.add(C, ev.WriteFinished(1, -errno.EACCES, 0))])
+    view.apply(story.timeline[story.add(C, ev.WriteFinished(1, -Errno.EACCES, 0))])
     told = "Write w1 on C fails with Permission denied (EACCES): C has no quorum: /etc/pve is read-only there."
     assert headline(view).startswith(told)
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import errno
 from typing import Literal
 
 import pytest
@@ -11,6 +10,7 @@ from tests.sim.runs import found, run, seconds
 from tests.sim.test_export import tree_rows
 from totemviz.corosync.effects import DaemonExited
 from totemviz.pmxcfs.effects import DfsmModeChanged
+from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import Scenario, cluster_conf
@@ -65,7 +65,7 @@ def test_a_node_whose_database_fails_leaves_the_group_and_the_others_go_on(kind:
     assert "one" in names and "four" in names and "three" not in names
 
 
-@pytest.mark.parametrize(("kind", "line", "number"), [("full", 718, errno.ENOSPC), ("io_error", 707, errno.EIO)])
+@pytest.mark.parametrize(("kind", "line", "number"), [("full", 718, Errno.ENOSPC), ("io_error", 707, Errno.EIO)])
 def test_corosync_gives_up_when_its_ring_id_cannot_be_stored(kind: str, line: int, number: int) -> None:
     """Nothing happens before the next membership: that is when the file is written."""
     setup: list[do.AnyIntervention] = [fault(kind, at_s=0.01 if kind == "full" else 2), do.Kill(at=seconds(3), node=2)]

@@ -66,7 +66,9 @@ def with_figures(text: str, found: Mapping[str, Event], start: Event | None) -> 
         assert first is not None and last is not None
         if kind == "span":
             return span(abs(last.time_ns - first.time_ns))
-        return _worded(field, getattr(first.body, field))
+        # Lessons are untrusted, and text from a variant reaches this point without being validated.
+        fields = msgspec.structs.asdict(first.body)
+        return _worded(field, fields[field]) if field in fields else "…"
 
     return PLACEHOLDER.sub(figure, text)
 

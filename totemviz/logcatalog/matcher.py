@@ -15,8 +15,7 @@ from collections.abc import Iterable
 from functools import cache, lru_cache
 from typing import NamedTuple
 
-from totemviz.logcatalog.patterns import Line
-from totemviz.logcatalog.patterns import read_files
+from totemviz.logcatalog.patterns import Line, read_files
 from totemviz.totem.effects import Log
 
 COROSYNC, PMXCFS = "corosync", "pmxcfs"

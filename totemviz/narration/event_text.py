@@ -9,15 +9,15 @@ delivered and not on disk; a lost token says nothing about which node failed; a 
 
 from __future__ import annotations
 
-import errno
 import re
 from collections.abc import Callable
 from typing import Any, Literal, NamedTuple, TypeAlias
 
 from totemviz.corosync import effects as corosync
 from totemviz.narration import formatting
-from totemviz.narration.templates import Row, host, rows, told
+from totemviz.narration.templates import format_host, load_templates, render_template
 from totemviz.pmxcfs import effects as pmxcfs
+from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.pmxcfs.wire import DCDB_GROUP
 from totemviz.state.cluster import ClusterView
 from totemviz.totem import effects as totem
@@ -44,7 +44,7 @@ class Kind(NamedTuple):
     tells it as it is; ``news``: it is what to explain while the ring idles.
     """
 
-    sentence: Row | Callable[[Any, str, ClusterView], str]
+    sentence: str | Callable[[Any, str, ClusterView], str]
     turns: bool | Callable[[Any], bool] = False
     look: Look | Callable[[Any], Look] = Look()
     headline: bool = False
@@ -54,7 +54,7 @@ class Kind(NamedTuple):
 def sentence(event: ev.Event, view: ClusterView) -> str:
     """What the event means, in one line without a full stop."""
     says, node = KINDS[type(event.body)].sentence, formatting.who(view, event.node)
-    text = says(event.body, node, view) if callable(says) else told(says, event.body, view, node)
+    text = says(event.body, node, view) if callable(says) else render_template(says, event.body, view, node=node)
     return f"{text} (inferred)" if event.inferred else text
 
 
@@ -110,11 +110,11 @@ def _write_finished(body: ev.WriteFinished, node: str, view: ClusterView) -> str
 def _why_refused(error: int, node: str, view: ClusterView) -> str:
     """What an errno means below /etc/pve, where it means something of its own."""
     quorate = next((peer.quorate for nodeid, peer in view.nodes.items() if formatting.who(view, nodeid) == node), None)
-    if error == errno.EACCES and quorate is False:
+    if error == Errno.EACCES and quorate is False:
         return f": {node} has no quorum: /etc/pve is read-only there"
-    if error == errno.EPERM and quorate is False:
+    if error == Errno.EPERM and quorate is False:
         return f": {node} lost its quorum while the change was on its way"
-    if error in (errno.ENOTCONN, errno.ECONNABORTED):
+    if error in (Errno.ENOTCONN, Errno.ECONNABORTED):
         return ": no pmxcfs runs behind /etc/pve there"
     return ""
 
@@ -195,19 +195,19 @@ def _watchdog_expired(body: ev.WatchdogExpired, node: str, view: ClusterView) ->
 
 def _lock_expired(body: pmxcfs.LockExpired, node: str, view: ClusterView) -> str:
     owner = re.fullmatch(r"priv/lock/ha_agent_(.+)_lock", body.path)
-    lock = f"{host(owner[1], view)}'s HA lock" if owner else f"the lock {body.path}"
+    lock = f"{format_host(view, owner[1])}'s HA lock" if owner else f"the lock {body.path}"
     return f"{node}, the lowest node, finds {lock} {body.age_s} s old by its own clock: after 120 s anybody may have it"
 
 
 _TEXTS = {
     ev.BODY_BY_KIND[name]: Kind(
-        row,
-        row.get("turns", False),
-        Look(row.get("sign", "event"), row.get("role", "plain")),
+        row["template"],
+        row.get("milestone", False),
+        Look(row.get("glyph", "event"), row.get("style", "plain")),
         row.get("headline", False),
-        row.get("news", False),
+        row.get("notable", False),
     )
-    for name, row in rows("event_text").items()
+    for name, row in load_templates("event_text").items()
 }
 
 KINDS: dict[type, Kind] = {

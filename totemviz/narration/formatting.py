@@ -6,8 +6,6 @@ recording are told alike.
 
 from __future__ import annotations
 
-import errno
-import os
 import tomllib
 from collections.abc import Collection, Iterable
 from datetime import UTC, datetime
@@ -15,6 +13,7 @@ from itertools import groupby
 from pathlib import Path
 
 from totemviz.corosync.effects import QuorumChanged
+from totemviz.pmxcfs.linux_errno import errno_name, reason
 from totemviz.state.cluster import ClusterView
 from totemviz.state.multicasts import NO_ARU
 from totemviz.state.node import NodeView
@@ -144,7 +143,7 @@ def errno_text(result: int) -> str:
     """``Permission denied (EACCES)`` for -13; ``ok`` for success."""
     if result >= 0:
         return "ok"
-    return f"{os.strerror(-result)} ({errno.errorcode.get(-result, str(-result))})"
+    return f"{reason(result)} ({errno_name(result)})"
 
 
 def miss_count(view: ClusterView) -> int:

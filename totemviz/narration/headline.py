@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import errno
 from collections.abc import Iterable
 
 from totemviz.corosync import effects as corosync
 from totemviz.narration.event_text import KINDS
 from totemviz.narration.statements import Claim, Happened, NothingYet, guests, nodes, ring, watchdog
+from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.state.cluster import ClusterView
 from totemviz.trace import events as ev
 
@@ -100,5 +100,5 @@ def _says_who_cannot_write(event: ev.Event, main: list[Claim]) -> bool:
     if not isinstance(main[0], Happened):
         return False
     if isinstance(body, ev.WriteFinished):
-        return body.result == -errno.EACCES
+        return body.result == -Errno.EACCES
     return isinstance(body, corosync.QuorumChanged) and not body.quorate

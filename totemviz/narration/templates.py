@@ -1,129 +1,135 @@
-"""Texts with values in them: of events (``sentences.toml``), and of what is claimed of a moment (``claims.toml``).
+"""Render the Jinja2 templates that describe events, statements, and interventions.
 
-Interventions are told in the same notation. ``{path}`` stands for what the thing that is told has under this name, and
-behind a colon stands how that is told: a word of ``_TOLD``; ``{size:#byte}``: so many bytes; ``{nodes:has|have}``: by
-their number. What stands in ``[title? …]`` is said only where there is a title. Where ``by`` names something that the
-thing holds, there is a text for each of its values, and one for what is ``else``. Of a list the first text is told that
-says anything. Each of these may ask on in the same way.
+The templates are in `event_text.toml`, `statements.toml`, and `sim/interventions/texts.toml`. Each one renders to a
+single line. A line break in a template counts as one space, and Jinja2's `{%-` and `-%}` remove that space.
+
+A template's variables are the attributes of the object that it describes, and `cluster`, the state of the cluster.
+In addition to Jinja2's built-in filters, templates can use these:
+
+    Filter                    Input                      Example
+    node                      node ID                    B
+    nodes                     node IDs                   A, B and C
+    endpoint                  node ID, 0 for a QDevice   B
+    host                      host name                  B
+    guest                     HA resource ID             VM 130
+    guests                    HA resource IDs            VM 130 and CT 131
+    duration                  nanoseconds                3.65 s
+    seconds                   nanoseconds                3 s
+    ago                       nanoseconds                62 ms ago
+    clock_skew                nanoseconds                is 5 min ahead
+    percent                   number from 0 to 100       2.5 %
+    ranges                    sequence numbers           39–44 and 47
+    aru                       a token's aru              39
+    errno                     system call result         Permission denied (EACCES)
+    packet_type               Totem message type         the token
+    gather_reason             corosync's log text        no token came for 3.65 s, the token timeout
+    disk_fault                name of a disk fault       does not answer any more
+    write_name                number of a write          w3
+    quantity("byte")          count or collection        12 bytes
+    pluralize("has", "have")  count or collection        have
 """
 
 from __future__ import annotations
 
-import re
 import tomllib
-from collections.abc import Callable
-from functools import cache
-from operator import attrgetter
+from collections.abc import Callable, Collection, Mapping, Sized
 from pathlib import Path
-from string import Formatter
-from typing import Any, TypeAlias
+from typing import Any
 
 from totemviz.narration import formatting
 from totemviz.state.cluster import ClusterView
+from totemviz.templating import TemplateEngine
 from totemviz.totem.states import Gather
 from totemviz.trace.events import UNKNOWN
 from totemviz.units import MS, SECOND
 
-Row: TypeAlias = str | list[Any] | dict[str, Any]
-"""A text, several of which one is told, or ``by`` and what it ``says`` for each value."""
-
-MANY_GUESTS = 3
-"""From so many on they are counted, and not named."""
-
-_OPTIONAL = re.compile(r"\[(\w+)\?([^\[\]]*)\]|([^\[]+|\[)")
+MAX_NAMED_GUESTS = 2
+"""The maximum number of guests that are listed by name. Larger groups are counted."""
 
 
-def gather_reason(text: str, view: ClusterView) -> str:
-    """Why a node looks for members, with the timeout that is over."""
-    timeouts_ms = view.run.timeouts_ms if view.run else {}
-    token_ms, consensus_ms = timeouts_ms.get("token", 0), timeouts_ms.get("consensus", 0)
-    if text == Gather.TOKEN_LOST_OPERATIONAL.text and token_ms:
-        return f"no token came for {formatting.span(token_ms * MS)}, the token timeout"
-    if text == Gather.CONSENSUS_TIMEOUT.text and consensus_ms:
-        return f"not everybody answered within {formatting.span(consensus_ms * MS)}"
-    return formatting.GATHER_WORDS.get(text, text)
-
-
-def host(name: str, view: ClusterView) -> str:
-    """What the screen calls the node with this host name, which HA uses."""
-    return next((formatting.who(view, nodeid) for nodeid, node in view.nodes.items() if node.info.name == name), name)
-
-
-def named_guests(guests: tuple[str, ...]) -> str:
-    """By their names, or how many they are."""
-    return " and ".join(map(formatting.guest_name, guests)) if len(guests) < MANY_GUESTS else f"{len(guests)} guests"
-
-
-_TOLD: dict[str, Callable[[Any, ClusterView], str]] = {
-    "": lambda value, view: str(value),
-    "ago": lambda time_ns, view: formatting.ago(time_ns),
-    "and": lambda parts, view: " and ".join(parts),
-    "aru": lambda aru, view: formatting.aru_text(aru),
-    "clock": lambda ahead_ns, view: formatting.clock_words(ahead_ns),
-    "datagram": lambda kind, view: formatting.DATAGRAM_WORDS.get(kind, f"a datagram of kind {kind}"),
-    "end": lambda nodeid, view: formatting.who(view, nodeid) if nodeid else "the quorum device",
-    "ends": lambda nodeids, view: " and ".join(_TOLD["end"](nodeid, view) for nodeid in nodeids),
-    "errno": lambda result, view: formatting.errno_text(result),
-    "gather": gather_reason,
-    "guest": lambda guest, view: formatting.guest_name(guest),
-    "guests": lambda guests, view: named_guests(guests),
-    "home": lambda guest, view: f" on {formatting.who(view, view.guests[guest].home)}" if guest in view.guests else "",
-    "hole": lambda missing, view: f"{missing[0][0]}: visit {missing[0][1]} of {formatting.miss_count(view)}",
-    "host": host,
-    "lasted": lambda time_ns, view: f" for {formatting.span(time_ns)}" if time_ns != UNKNOWN else "",
-    "late": lambda late_ns, view: f" ({formatting.span(late_ns)} late)" if late_ns >= MS else "",
-    "list": lambda parts, view: ", ".join(parts),
-    "may": lambda allowance, view: f" It may send {formatting.plural(allowance, 'message')}." if allowance >= 0 else "",
-    "names": lambda nodeids, view: formatting.names(view, nodeids),
-    "numbers": lambda seqs, view: formatting.numbers(seqs),
-    "or": lambda nodeids, view: " or ".join(_TOLD["end"](nodeid, view) for nodeid in nodeids),
-    "seconds": lambda time_ns, view: f"{time_ns // SECOND} s",
-    "share": lambda percent, view: f"{percent:g} %",
-    "span": lambda time_ns, view: formatting.span(time_ns),
-    "trouble": lambda fault, view: formatting.DISK_TROUBLE_WORDS.get(fault, fault),
-    "where": lambda nodeids, view: "there" if len(nodeids) < len(view.nodes) else "everywhere",
-    "who": lambda nodeid, view: formatting.who(view, nodeid),
-    "window": lambda queued, view: (
-        f"{formatting.window_size(view)} messages were sent in this round, the most there may be"
-    ),
-    "write": lambda number, view: formatting.write_name(number),
-}
-
-
-def rows(name: str) -> dict[str, dict[str, Any]]:
-    """The text file ``NAME.toml``."""
+def load_templates(name: str) -> dict[str, dict[str, Any]]:
+    """Return the tables of the file `NAME.toml` in this package."""
     return tomllib.loads(Path(__file__).with_name(f"{name}.toml").read_text(encoding="utf-8"))
 
 
-def told(row: Row, thing: object, view: ClusterView, node: str = "") -> str:
-    """The text for this thing, with its values; ``{node}`` is the ``node`` that is given, if one is."""
-    while isinstance(row, dict):
-        says = row["says"]
-        value = str(attrgetter(row["by"])(thing)) if "by" in row else None
-        row = says if value is None else says[value if value in says else "else"]
-    if isinstance(row, list):
-        return next(filter(None, (told(one, thing, view, node) for one in row)), "")
-    text = ""
-    for condition, before, name, how in _parts(row):
-        if not condition or getattr(thing, condition) not in (UNKNOWN, 0, None, "", ()):
-            text += before
-            if name:
-                text += node if name == "node" and node else _value(attrgetter(name)(thing), how or "", view)
-    return text
+def render_template(source: str, subject: object, cluster: ClusterView, **overrides: object) -> str:
+    """Render a template that describes `subject`.
+
+    Args:
+        source: A template from one of the package's own files. Never pass text from a user's file.
+        subject: The event body, statement, or intervention whose attributes are the template's variables.
+        cluster: The state of the cluster, which provides node labels and timeouts.
+        **overrides: Variables that are added to the attributes of `subject`, or that replace them.
+    """
+    variables = {"cluster": cluster, **overrides}
+    for name in ENGINE.find_variables(source).difference(variables):
+        variables[name] = getattr(subject, name)
+    return ENGINE.render(source, variables)
 
 
-@cache
-def _parts(text: str) -> list[tuple[str, str, str | None, str | None]]:
-    """Each: what it depends on, words, the value that follows them, and how that is told."""
-    return [
-        (part[1] or "", before, name, how)
-        for part in _OPTIONAL.finditer(text)
-        for before, name, how, _ in Formatter().parse(part[2] if part[1] else part[3])
-    ]
+def format_host(cluster: ClusterView, host_name: str) -> str:
+    """Return the label of the node that has the given host name, or the host name if no node has it."""
+    for nodeid, node in cluster.nodes.items():
+        if node.info.name == host_name:
+            return formatting.who(cluster, nodeid)
+    return host_name
 
 
-def _value(value: Any, how: str, view: ClusterView) -> str:
-    if how[:1] != "#" and "|" not in how:
-        return _TOLD[how](value, view)
-    count = value if isinstance(value, int) else len(value)
-    return formatting.plural(count, how[1:]) if how[0] == "#" else how.split("|")[count != 1]
+def format_guests(resource_ids: Collection[str]) -> str:
+    """Return the names of the guests, or their number if there are more than `MAX_NAMED_GUESTS`."""
+    if len(resource_ids) > MAX_NAMED_GUESTS:
+        return f"{len(resource_ids)} guests"
+    return " and ".join(map(formatting.guest_name, resource_ids))
+
+
+def _format_endpoint(cluster: ClusterView, nodeid: int) -> str:
+    return formatting.who(cluster, nodeid) if nodeid else "the quorum device"
+
+
+def _format_gather_reason(cluster: ClusterView, log_text: str) -> str:
+    """Explain why a node entered the gather state, including the length of the timeout that expired."""
+    timeouts_ms = cluster.run.timeouts_ms if cluster.run else {}
+    token_ms, consensus_ms = timeouts_ms.get("token", 0), timeouts_ms.get("consensus", 0)
+    if log_text == Gather.TOKEN_LOST_OPERATIONAL.text and token_ms:
+        return f"no token came for {formatting.span(token_ms * MS)}, the token timeout"
+    if log_text == Gather.CONSENSUS_TIMEOUT.text and consensus_ms:
+        return f"not everybody answered within {formatting.span(consensus_ms * MS)}"
+    return formatting.GATHER_WORDS.get(log_text, log_text)
+
+
+def _count(items: int | Sized) -> int:
+    return items if isinstance(items, int) else len(items)
+
+
+def _bind_cluster(function: Callable[[ClusterView, Any], str]) -> Callable[[Mapping[str, Any], Any], str]:
+    """Turn a function of the cluster state and a value into a context filter."""
+    return lambda variables, value: function(variables["cluster"], value)
+
+
+ENGINE = TemplateEngine(
+    filters={
+        "ago": formatting.ago,
+        "aru": formatting.aru_text,
+        "clock_skew": formatting.clock_words,
+        "disk_fault": lambda fault: formatting.DISK_TROUBLE_WORDS.get(fault, fault),
+        "duration": formatting.span,
+        "errno": formatting.errno_text,
+        "guest": formatting.guest_name,
+        "guests": format_guests,
+        "packet_type": lambda kind: formatting.DATAGRAM_WORDS.get(kind, f"a datagram of kind {kind}"),
+        "percent": lambda percent: f"{percent:g} %",
+        "pluralize": lambda items, singular, plural: singular if _count(items) == 1 else plural,
+        "quantity": lambda items, noun: formatting.plural(_count(items), noun),
+        "ranges": formatting.numbers,
+        "seconds": lambda duration_ns: f"{duration_ns // SECOND} s",
+        "write_name": formatting.write_name,
+    },
+    context_filters={
+        "endpoint": _bind_cluster(_format_endpoint),
+        "gather_reason": _bind_cluster(_format_gather_reason),
+        "host": _bind_cluster(format_host),
+        "node": _bind_cluster(formatting.who),
+        "nodes": _bind_cluster(formatting.names),
+    },
+    globals={"MS": MS, "UNKNOWN": UNKNOWN, "miss_count": formatting.miss_count, "window_size": formatting.window_size},
+)

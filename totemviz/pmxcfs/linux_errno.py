@@ -20,12 +20,23 @@ class Errno(Worded):
     ENOTDIR = 20, "Not a directory"
     EINVAL = 22, "Invalid argument"
     EFBIG = 27, "File too large"
+    ENOSPC = 28, "No space left on device"
     ENOTEMPTY = 39, "Directory not empty"
     ECONNABORTED = 103, "Software caused connection abort"
     ENOTCONN = 107, "Transport endpoint is not connected"
     ETIMEDOUT = 110, "Connection timed out"
 
 
+_BY_NUMBER = {int(error): error for error in Errno}
+
+
 def reason(result: int) -> str:
     """A negative errno in glibc's words, as programs on a node put it into their messages."""
-    return Errno(-result).text  # type: ignore[call-arg]
+    error = _BY_NUMBER.get(-result)
+    return error.text if error else f"Unknown error {-result}"
+
+
+def errno_name(result: int) -> str:
+    """Return the symbolic name of a negative errno, such as "EACCES", or its number if it isn't in the table."""
+    error = _BY_NUMBER.get(-result)
+    return error.name if error else str(-result)

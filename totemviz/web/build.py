@@ -32,6 +32,9 @@ PACKAGES, MODULES, SITE = HERE / "packages.txt", HERE / "package.json", HERE / "
 PLATFORM = ("--platform", "pyemscripten_2026_0_wasm32", "--python-version", "314", "--implementation", "cp")
 """What this Pyodide takes."""
 
+FALLBACK_PLATFORM = ("--platform", "manylinux_2_28_x86_64")
+"""MarkupSafe has no wheel for Pyodide. Its Linux wheel works as pure Python after the C extension is removed."""
+
 WANTED = re.compile(
     r"pyodide(?:\.asm)?\.(?:mjs|wasm)|pyodide-lock\.json|python_stdlib\.zip|xterm\.(?:mjs|css)|addon-\w+\.mjs"
     r"|morphdom-esm\.js|aes\.js|_polyval\.js|utils\.js"
@@ -124,8 +127,10 @@ def _parts(tell: Callable[[str], None]) -> Path:
         lock.write_text(json.dumps(json.loads(lock.read_text(encoding="utf-8")) | {"packages": {}}), encoding="utf-8")
         zipfile.ZipFile(runtime / "empty.zip", "w").close()
         _run(sys.executable, "-m", "pip", "install", "--quiet", "--no-deps", "--no-compile", "--only-binary=:all:",
-             "--disable-pip-version-check", "--root-user-action=ignore", *PLATFORM,
+             "--disable-pip-version-check", "--root-user-action=ignore", *PLATFORM, *FALLBACK_PLATFORM,
              "--target", library / "site-packages", "-r", PACKAGES)  # fmt: skip
+        for extension in library.glob("site-packages/markupsafe/*.so"):
+            extension.unlink()
         texts = (*modules.rglob("LICENSE*"), *library.rglob("*.dist-info/**/LICENSE*"))
         (runtime / "licenses.txt").write_bytes(b"\n\n".join(path.read_bytes() for path in sorted(texts)))
         shutil.rmtree(modules)

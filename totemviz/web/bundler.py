@@ -35,7 +35,7 @@ LOG = "Mar 10 11:02:12 pve1 corosync[1201]: [TOTEM] A new membership (1.70) was 
 NOT_CHECKED = MAGIC_NUMBER + (1).to_bytes(4, "little") + bytes(8)
 """The head of bytecode that is taken as it is, whatever its source looks like."""
 
-SLOW = ("networkx", "tomlkit")
+SLOW = ("jinja2", "networkx", "tomlkit")
 """Imported by the program when they are needed."""
 
 Files = dict[str, bytes]

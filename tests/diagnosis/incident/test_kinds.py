@@ -14,9 +14,9 @@ from tests.sim.runs import run, seconds
 from totemviz.diagnosis.incident.correlate import CANNOT_TELL, EVENTS, NOTHING_BROKE, OUTSIDE
 from totemviz.diagnosis.incident.finding import KINDS, also
 from totemviz.diagnosis.incident.report import report
-from totemviz.diagnosis.incident.templates import pages
+from totemviz.diagnosis.incident.templates import find_runbooks, load_finding_texts
 from totemviz.diagnosis.report import Mask
-from totemviz.diagnosis.runbooks import filled
+from totemviz.diagnosis.runbooks import names
 from totemviz.export.logfiles import write_logs
 from totemviz.logcatalog.command_errors import REFUSALS
 from totemviz.logcatalog.matcher import COROSYNC, TABLES
@@ -53,11 +53,11 @@ def test_every_kind_has_a_case_and_is_spelt_right():
 
 
 def test_every_page_belongs_to_a_kind_and_has_a_source():
-    """And names no recipe that there is not: filling a text with one raises KeyError."""
-    every = pages()
+    """Every runbook that a template includes must exist, too."""
+    every = load_finding_texts()
     assert {kind for kind, _ in every} == KINDS.keys()
     assert not [kind for (kind, case), page in every.items() if not (case or page.source)]
-    assert all(filled(text) or not text for page in every.values() for text in page)
+    assert {name for page in every.values() for text in page for name in find_runbooks(text)} <= set(names())
 
 
 def test_a_rule_says_what_is_wrong_with_it():

@@ -13,10 +13,12 @@ ROOT = Path(__file__).parents[3]
 
 
 def test_a_text_has_the_recipes_that_it_names() -> None:
-    assert filled("Before that disarm HA: {disarm-ha}").startswith("Before that disarm HA: `ha-manager crm-")
-    assert filled("{node} and {0} are others' business") == "{node} and {0} are others' business"
+    assert filled('Before that disarm HA: {{ runbook("disarm-ha") }}').startswith(
+        "Before that disarm HA: `ha-manager crm-"
+    )
+    assert filled("{{ node }} is offline", {"node": "pve2"}) == "pve2 is offline"
     with pytest.raises(KeyError, match="no-such-recipe"):
-        filled("{no-such-recipe}")
+        filled('{{ runbook("no-such-recipe") }}')
 
 
 def test_the_admins_own_words_can_be_known() -> None:
@@ -37,6 +39,8 @@ def test_every_recipe_that_a_text_or_the_program_names_exists() -> None:
     named = {
         (name, file.name)
         for file in files
-        for name in re.findall(r'\btold\("([^"]+)"|\{([a-z]+(?:-[a-z]+)+)\}', file.read_text(encoding="utf-8"))
+        for name in re.findall(
+            r"""\btold\("([^"]+)"|\{\{ runbook(?:_steps)?\(["']([a-z]+(?:-[a-z]+)+)""", file.read_text(encoding="utf-8")
+        )
     }
     assert sorted((name, file) for names_, file in named for name in names_ if name and name not in names()) == []

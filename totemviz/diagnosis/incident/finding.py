@@ -151,13 +151,13 @@ class Kind(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Page(NamedTuple):
-    """The words about one kind, or one of its cases (see ``words``)."""
+    """The words about one kind, or one of its cases (see `templates.py`)."""
 
-    says: str = ""
-    briefly: str = ""
-    do: str = ""
-    follows: str = ""
-    settles: str = ""
+    template: str = ""
+    summary: str = ""
+    advice: str = ""
+    next_lines: str = ""
+    more_evidence: str = ""
     source: str = ""
 
 
@@ -195,7 +195,7 @@ def also(kind: str) -> Callable[[Find], Find]:
 
 
 def _said(kind: Kind, past: History) -> Iterator[Finding]:
-    """What a node tells of in so many words. The page may name what stands in the first line as ``{0}`` and so on."""
+    """What a node tells of in so many words. The page may name what stands in the first line as `args[0]` and so on."""
     lines = [line for name in kind.lines for line in getattr(row, name)]
     for host in past.hosts:
         told = sorted((one for one in host.of(*lines) if re.search(kind.only, one.text)), key=lambda one: one.time_ns)

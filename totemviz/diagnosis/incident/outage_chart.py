@@ -10,7 +10,7 @@ from totemviz.diagnosis.incident.correlate import Account
 from totemviz.diagnosis.incident.finding import KINDS, Fate, Finding
 from totemviz.diagnosis.incident.report import groups_of, worth_telling
 from totemviz.diagnosis.incident.summary import briefly, over_days, sentence
-from totemviz.diagnosis.incident.templates import clock, day, naturally
+from totemviz.diagnosis.incident.templates import format_date, format_time, sort_nodes
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.history import History
 
@@ -54,7 +54,7 @@ def night(account: Account) -> Night | None:
     known = account.names(host.name for host in past.hosts)
     if all(host.own for host in past.hosts):  # else one of the ids is that of a node whose name is here, too
         known |= account.names(past.ids)
-    nodes = {node: _in_turn(spells[node]) for node in naturally(known | spells.keys())}
+    nodes = {node: _in_turn(spells[node]) for node in sort_nodes(known | spells.keys())}
     scenes = sorted(_scenes(account, told))
     return Night(nodes, scenes) if scenes else None
 
@@ -96,5 +96,5 @@ def _scenes(account: Account, told: list[Finding]) -> Iterator[Scene]:
     for group in worth_telling(groups_of(account)):
         findings = [one for one in group if one in told and not KINDS[one.kind].is_sign]
         if findings and (line := findings[0].first) is not None:
-            at = f"{day(line) if dates else ''} {clock(line, findings[0].earlier_ms).partition('.')[0]}"
+            at = f"{format_date(line) if dates else ''} {format_time(line, findings[0].earlier_ms).partition('.')[0]}"
             yield Scene(findings[0].began_ns, at.strip(), sentence(account.history, briefly(account, findings)))

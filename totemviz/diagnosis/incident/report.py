@@ -15,11 +15,18 @@ from totemviz.diagnosis.incident.correlate import CANNOT_TELL, EVENTS, NOTHING_B
 from totemviz.diagnosis.incident.finding import KINDS, Finding, Weight
 from totemviz.diagnosis.incident.rules.hosts import storages
 from totemviz.diagnosis.incident.summary import LATER_NS, headline, merged, over_days, sentence
-from totemviz.diagnosis.incident.templates import clock, day, fill, page, seconds, who
+from totemviz.diagnosis.incident.templates import (
+    find_runbooks,
+    format_date,
+    format_duration_ms,
+    format_nodes,
+    format_time,
+    get_texts,
+    render_finding,
+)
 from totemviz.diagnosis.lint.report import all_advice
 from totemviz.diagnosis.lint.rules import Severity
 from totemviz.diagnosis.report import Item, Report, ReportSection, as_found, plain, private
-from totemviz.diagnosis.runbooks import named
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, read, row
 from totemviz.narration.formatting import as_sentence, plural
 from totemviz.replay.logs import NO_TIME, SECOND, LogEntry
@@ -88,7 +95,7 @@ def report(account: Account) -> Report:
 
 
 def _said(account: Account, finding: Finding) -> str:
-    return sentence(account.history, fill(page(finding).says, finding, account.history))
+    return sentence(account.history, render_finding(get_texts(finding).template, finding, account.history))
 
 
 def _private(account: Account) -> dict[str, str]:
@@ -113,7 +120,7 @@ def _data(account: Account, told: str) -> dict[str, object]:
     return {
         "verdict": account.state.name.lower(),
         "findings": findings,
-        "recipes": [name for one in _advised(account) for name in named(page(one).do)],
+        "recipes": [name for one in _advised(account) for name in find_runbooks(get_texts(one).advice)],
         "node_names": account.history.names,
         "lines": {
             tally.path: {"read": tally.lines, "known": tally.known, "unknown": tally.unknown}
@@ -124,7 +131,9 @@ def _data(account: Account, told: str) -> dict[str, object]:
 
 def _as_data(account: Account, finding: Finding) -> dict[str, object]:
     at = iso(finding.first.stamp, finding.time_ns, finding.earlier_ms) if finding.first is not None else ""
-    return as_found(finding.kind, finding.nodes, at, fill(page(finding).says, finding, account.history))
+    return as_found(
+        finding.kind, finding.nodes, at, render_finding(get_texts(finding).template, finding, account.history)
+    )
 
 
 # ------------------------------------------------------------------------------------------------- one line alone
@@ -137,7 +146,7 @@ def alone(account: Account) -> tuple[str, str]:
     if is_more or len({entry.template for entry in logs.entries}) != 1:
         return "", ""
     reading = read(logs.entries[0].process, logs.entries[0].text)
-    follows = next((page(one).follows for one in events if page(one).follows), "")
+    follows = next((get_texts(one).next_lines for one in events if get_texts(one).next_lines), "")
     if reading is None or any(KINDS[one.kind].weight is not Weight.HARMLESS for one in events):
         return "", follows if reading is not None else ""
     so = " Alone it is harmless." if reading.meaning.harmless else ""
@@ -198,9 +207,9 @@ def _about_times(account: Account, told: Sequence[list[Finding]]) -> dict[int, s
     for at, group in enumerate(told):
         later_ms = group[0].earlier_ms
         if later_ms >= SHOWN_MS and later_ms not in group[0].values.values():  # else it tells so itself
-            how = f"corosync wrote this {seconds(later_ms)} later, after its timeouts"
+            how = f"corosync wrote this {format_duration_ms(later_ms)} later, after its timeouts"
             if group[0].evidence[0].way == CAPTURED:
-                how = f"the packets show it {seconds(later_ms)} later, after corosync's timeouts"
+                how = f"the packets show it {format_duration_ms(later_ms)} later, after corosync's timeouts"
             notes[at] = f" The time is reckoned: {how}."
             break
     for node, off in _clocks(account.history).items():
@@ -225,8 +234,10 @@ def _statement(account: Account, group: list[Finding], dates: bool, about_time: 
     one, first = merged(account, group), group[0].first
     time = ""
     if first is not None and first.time_ns != NO_TIME:
-        time = f"{day(first) if dates else ''} {clock(first, group[0].earlier_ms).partition('.')[0]}".strip()
-    text = sentence(account.history, fill(page(one).says, one, account.history, dates=dates))
+        time = (
+            f"{format_date(first) if dates else ''} {format_time(first, group[0].earlier_ms).partition('.')[0]}".strip()
+        )
+    text = sentence(account.history, render_finding(get_texts(one).template, one, account.history, dates=dates))
     return Item(f"{text}{about_time}", time, tuple(_quoted(group)))
 
 
@@ -276,7 +287,7 @@ def _to_do(account: Account) -> Iterator[str]:
     yield from account.faults
     if (conf := account.history.conf) is not None:
         yield from (f"In corosync.conf: {one.text}" for one in all_advice(conf) if one.weight is Severity.DANGER)
-    yield from (fill(page(one).do, one, account.history) for one in _advised(account))
+    yield from (render_finding(get_texts(one).advice, one, account.history) for one in _advised(account))
     for node, ahead_ns in account.history.logs.ahead_ns.items():
         if abs(ahead_ns) > LATER_NS and not zone_h(ahead_ns):
             yield f"`chronyc tracking` on {node} shows whether its clock follows a time server."
@@ -299,21 +310,25 @@ def _advised(account: Account) -> list[Finding]:
         return not is_now, 0 if is_now else _ORDER[kind.weight], kind.rank
 
     every = (merged(account, group) for group in sorted(groups.values(), key=first))
-    return [one for one in every if fill(page(one).do, one, account.history)][:ADVICE]
+    return [one for one in every if render_finding(get_texts(one).advice, one, account.history)][:ADVICE]
 
 
 def _not_shown(account: Account, told: Sequence[list[Finding]]) -> Iterator[str]:
     """What these files cannot tell, and which one would."""
     past = account.history
-    yield from (fill(page(one).says, one, past) for one in account.of(Weight.GAP)[1:])
+    yield from (render_finding(get_texts(one).template, one, past) for one in account.of(Weight.GAP)[1:])
     broke = account.of(Weight.BROKE)
     if silent := _without_log(account, broke):
-        yield f"there is no log of {who(past, silent)}: journalctl --since DATE there tells the other side"
+        yield f"there is no log of {format_nodes(past, silent)}: journalctl --since DATE there tells the other side"
     if account.verdict == OUTSIDE:
         logged = {host.name for host in past.hosts} | {host.own for host in past.hosts if host.own}
         whole = bool(past.hosts) and all(host.own and host.peers <= logged for host in past.hosts)
         untold = [one for one in broke if not one.says_why and account.told_by(one) is None]
-        yield from (fill(page(one).settles, one, past) for one in untold[:LINES] if page(one).settles and not whole)
+        yield from (
+            render_finding(get_texts(one).more_evidence, one, past)
+            for one in untold[:LINES]
+            if get_texts(one).more_evidence and not whole
+        )
     for node, off in _clocks(past).items():
         if _are_own_times(past):
             yield f"{off} of the others', or theirs is wrong: each time above is that of its own node"

@@ -15,7 +15,18 @@ from totemviz.diagnosis.incident.correlate import (
     story,
 )
 from totemviz.diagnosis.incident.finding import KINDS, Finding, Value, Weight
-from totemviz.diagnosis.incident.templates import DAY_NS, clock, day, fill, naturally, often, page, seconds, who
+from totemviz.diagnosis.incident.templates import (
+    DAY_NS,
+    format_date,
+    format_duration_ms,
+    format_frequency,
+    format_nodes,
+    format_time,
+    get_texts,
+    render_finding,
+    sort_nodes,
+    uses_variable,
+)
 from totemviz.logcatalog.matcher import HARMLESS
 from totemviz.narration.formatting import listed
 from totemviz.replay.logs import NO_TIME
@@ -58,7 +69,7 @@ def merged(account: Account, findings: Sequence[Finding]) -> Finding:
     for one in findings[1:]:
         shared = {key: both for key, value in shared.items() if (both := _both(value, one.values.get(key))) is not None}
     is_one_case = len({one.case for one in findings}) == 1
-    nodes = tuple(naturally(names)) if len(findings) > 1 else first.nodes
+    nodes = tuple(sort_nodes(names)) if len(findings) > 1 else first.nodes
     case = first.case if is_one_case else ""
     return Finding(nodes, first.evidence, case, shared, first.earlier_ms, first.says_why, kind=first.kind)
 
@@ -66,16 +77,18 @@ def merged(account: Account, findings: Sequence[Finding]) -> Finding:
 def _both(value: Value, other: Value | None) -> Value | None:
     """A value of two findings: the same, or the names of both; None if they differ."""
     if isinstance(value, Collection) and isinstance(other, Collection) and not isinstance(value, str | Before):
-        return naturally({*value, *other})
-    is_same = isinstance(value, float) and isinstance(other, float) and seconds(value) == seconds(other)
+        return sort_nodes({*value, *other})
+    is_same = (
+        isinstance(value, float) and isinstance(other, float) and format_duration_ms(value) == format_duration_ms(other)
+    )
     return value if is_same or value == other else None
 
 
 def briefly(account: Account, findings: Sequence[Finding]) -> str:
     """Findings of one kind in a few words, of all nodes they happened to."""
     one = merged(account, findings)
-    words = page(one)
-    return fill(words.briefly or words.says, one, account.history, dates=over_days(account.events))
+    words = get_texts(one)
+    return render_finding(words.summary or words.template, one, account.history, dates=over_days(account.events))
 
 
 def sentence(past: History, text: str) -> str:
@@ -97,16 +110,15 @@ def _happened(account: Account) -> str:
     dates = over_days(account.events)
     first = min((told.causes or told.effects)[0], key=lambda one: one.began_ns)
     one = merged(account, (told.causes or told.effects)[0])
-    when = "" if "{since}" in page(one).briefly and "since" in one.values else _when(first, dates)
+    when = "" if uses_variable(get_texts(one).summary, "since") and "since" in one.values else _when(first, dates)
     causes, rest = told.causes, told.effects
     is_one = causes and rest and account.names(causes[0][0].nodes) == account.names(rest[0][0].nodes)
     if is_one and KINDS[causes[0][0].kind].weight is Weight.BROKE:
         causes, rest = [], [*causes, *rest]  # it happened to the same nodes, one thing after the other
     effects = _clauses(account, rest, since=first) + _again(account, told, dates)
     if told.away:
-        effects += (
-            f", while {who(account.history, told.away)} {'was' if len(told.away) == 1 else 'were'} off on purpose"
-        )
+        away = format_nodes(account.history, told.away)
+        effects += f", while {away} {'was' if len(told.away) == 1 else 'were'} off on purpose"
     text = "; then ".join(filter(None, [_clauses(account, causes), effects if rest else ""]))
     unknown = "" if told.knows_why else f" {_these(account.history)} do not say why."
     return sentence(account.history, f"{when}{text}") + _before(account, told, first) + unknown
@@ -128,7 +140,9 @@ def _before(account: Account, told: Story, first: Finding) -> str:
     past = account.history
     rings = (ring for host in past.hosts for ring in host.rings.since(worst.time_ns) if ring.size == len(past.ids))
     again = next((ring for ring in rings if ring.time_ns < first.began_ns), None)
-    end = f"; at {clock(again.entries[0]).partition('.')[0]} all {again.size} nodes had a ring again" if again else ""
+    end = ""
+    if again:
+        end = f"; at {format_time(again.entries[0]).partition('.')[0]} all {again.size} nodes had a ring again"
     when = _when(worst, over_days(account.events)).strip()
     return " " + sentence(past, f"before that, {when}, {briefly(account, same)}{end}")
 
@@ -149,7 +163,7 @@ def _small(account: Account) -> str:
         is_calm = all(KINDS[one.kind].everyday or KINDS[one.kind].weight is Weight.HARMLESS for one in small)
         is_calm &= bool(small) or all(entry.template in HARMLESS for entry in past.logs.entries)
         so = "None of these lines is a fault; they do not show" if is_calm else f"{_these(past)} do not show"
-        return f"{told} {so} {fill(page(gaps[0]).says, gaps[0], past)}.".strip()
+        return f"{told} {so} {render_finding(get_texts(gaps[0]).template, gaps[0], past)}.".strip()
     if account.verdict == NOTHING_BROKE:
         return f"Nothing broke{_until(past)}. {told}".strip()
     return told
@@ -170,7 +184,7 @@ def _one_after_the_other(account: Account, groups: Sequence[Sequence[Finding]]) 
 def _until(past: History) -> str:
     """Where the first of the logs ends: a power cut has no line, so nothing is known of what came then."""
     ends = [host.entries[-1] for host in past.hosts if host.entries and host.entries[-1].time_ns != NO_TIME]
-    return f" until {clock(min(ends, key=lambda entry: entry.time_ns))}, the last line" if ends else ""
+    return f" until {format_time(min(ends, key=lambda entry: entry.time_ns))}, the last line" if ends else ""
 
 
 def _clauses(account: Account, groups: Sequence[Sequence[Finding]], since: Finding | None = None) -> str:
@@ -181,7 +195,7 @@ def _clauses(account: Account, groups: Sequence[Sequence[Finding]], since: Findi
     clauses: list[list[str]] = []
     before = ""
     for group in groups:
-        subject = f"{who(account.history, merged(account, group).nodes)} "
+        subject = f"{format_nodes(account.history, merged(account, group).nodes)} "
         text = briefly(account, group)
         first = min(group, key=lambda one: one.began_ns)
         is_later = since is not None and first.began_ns - since.began_ns > AT_ONCE_NS
@@ -203,8 +217,8 @@ def _when(finding: Finding, dates: bool) -> str:
     first = finding.first
     if first is None or first.time_ns == NO_TIME:
         return ""
-    date = f"on {day(first)} " if dates and day(first) else ""
-    return f"{date}at {clock(first, finding.earlier_ms).partition('.')[0]} "
+    date = f"on {format_date(first)} " if dates and format_date(first) else ""
+    return f"{date}at {format_time(first, finding.earlier_ms).partition('.')[0]} "
 
 
 def _span(findings: Sequence[Finding], dates: bool) -> str:
@@ -212,7 +226,7 @@ def _span(findings: Sequence[Finding], dates: bool) -> str:
     first, last = findings[0].first, findings[-1].first
     if first is None or last is None or last.time_ns - first.time_ns <= TOGETHER_NS or dates:
         return _when(findings[0], dates)
-    return f"from {clock(first).partition('.')[0]} to {clock(last).partition('.')[0]} "
+    return f"from {format_time(first).partition('.')[0]} to {format_time(last).partition('.')[0]} "
 
 
 def _again(account: Account, told: Story, dates: bool) -> str:
@@ -224,9 +238,9 @@ def _again(account: Account, told: Story, dates: bool) -> str:
         if account.names(finding.nodes) & account.names(told.worst.nodes) or not finding.nodes:
             times, last = times + 1, finding
         else:
-            others.setdefault(who(account.history, finding.nodes), finding)
-    until = "" if dates or last.first is None else f" {'at' if times == 1 else 'until'} {clock(last.first)}"
-    more = f", and {often(times)} more{until}" if times else ""
+            others.setdefault(format_nodes(account.history, finding.nodes), finding)
+    until = "" if dates or last.first is None else f" {'at' if times == 1 else 'until'} {format_time(last.first)}"
+    more = f", and {format_frequency(times)} more{until}" if times else ""
     too = (f"{name} {_when(finding, dates).strip()}" for name, finding in others.items())
     return f"{more}; the same happened to {listed(too)}" if others else more
 
@@ -236,12 +250,12 @@ def _again(account: Account, told: Story, dates: bool) -> str:
 
 def _guests(account: Account) -> str:
     """What to say of guests in one sentence: of those that were off the longest."""
-    off = [one for one in account.of(Weight.GUESTS) if page(one).briefly]
+    off = [one for one in account.of(Weight.GUESTS) if get_texts(one).summary]
     if not off:
         return ""
     lengths = {id(one): length for one in off if isinstance(length := one.values.get("longest", 0.0), float)}
     worst = max(off, key=lambda one: ("longest" not in one.values, lengths.get(id(one), 0.0)))
-    return sentence(account.history, fill(page(worst).briefly, worst, account.history))
+    return sentence(account.history, render_finding(get_texts(worst).summary, worst, account.history))
 
 
 def _together_again(account: Account) -> str:
@@ -252,7 +266,7 @@ def _together_again(account: Account) -> str:
     if ring.time_ns <= max(one.time_ns for one in broke):
         return ""
     every = "both" if ring.size == 2 else f"all {ring.size}"
-    return f"From {clock(ring.entries[0]).partition('.')[0]} on {every} nodes were together again."
+    return f"From {format_time(ring.entries[0]).partition('.')[0]} on {every} nodes were together again."
 
 
 def _now(account: Account, happened: str) -> str:
@@ -262,13 +276,13 @@ def _now(account: Account, happened: str) -> str:
     roots = [one for one in wrong if account.comes_of(one) is None]
     wrong = roots if roots or happened else wrong
     wrong.sort(key=lambda one: (KINDS[one.kind].weight is not Weight.BROKE, KINDS[one.kind].rank))
-    well = [fill(page(one).says, one, past) for one in account.of(Weight.WELL)]
+    well = [render_finding(get_texts(one).template, one, past) for one in account.of(Weight.WELL)]
     if wrong:
         worst = wrong[0]
         text = briefly(account, [one for one in wrong if (one.kind, one.case) == (worst.kind, worst.case)])
         is_well = KINDS[worst.kind].weight is Weight.HARMLESS and well
         text = f"{well[0]}; but {text}" if is_well else text
-        time = clock(worst.first) if worst.first is not None and worst.time_ns != NO_TIME else ""
+        time = format_time(worst.first) if worst.first is not None and worst.time_ns != NO_TIME else ""
         return sentence(past, f"{f'at {time}' if time else 'now'} {text}" if happened else text)
     if not well:
         return ""

@@ -1,171 +1,207 @@
-"""The pages of ``kinds/``: what is said of a finding, with its values filled in.
+"""Render the Jinja2 templates in `kinds/*.toml`, which describe findings.
 
-A page is a table named after the kind, or after the kind and one of its cases, which then says only what differs.
-Beside what ``finding.Kind`` declares it has:
+Each kind of finding has a table with these text keys. A subtable describes one case of that kind, and it overrides
+only the keys that differ.
 
-``says``      a whole sentence, without its time and its full stop
-``briefly``   the same for the first sentence of an answer, if ``says`` is too long for that; a case may have it alone
-``do``        what to do about it; a recipe (``totemviz/recipes``) is named in braces: ``{second-link}``
-``follows``   what the next lines of a log would say if it mattered
-``settles``   which file would tell more
-``source``    who says so
+    template       The description: a complete sentence without a time or a final period.
+    summary        A shorter description for the first sentence of a report. If a case has a `summary` but no
+                   `template`, the summary is used for both.
+    advice         What the admin should do.
+    next_lines     What the next lines of the log would show if the finding mattered.
+    more_evidence  The log or file that would give more information.
+    source         The upstream code or documentation that the text is based on.
 
-``{nodes}`` are those that it happened to, other names in braces the values that the rule gives. ``{was}``, ``{is}``,
-``{has}``, ``{does}``, ``{it}``, ``{them}``, ``{its}`` and ``{s}`` follow their number. What stands in [brackets] is
-said only if all its values are known, and ``[name: text]`` only if there is a value of that name. A value in capitals
-takes the place of that word everywhere, also in recipes.
+Templates can use these variables, filters, and functions:
+
+    nodes             The affected nodes.
+    many              Whether the finding is about several guests or, if it names no guests, about several nodes.
+    args              The variable parts of the log line or error message that matched, such as `args[0]`.
+    journal_command   A `journalctl` command that shows the log around the time of the finding.
+    any other name    The value with that name in `Finding.values`.
+    quantity("vote")  A filter that formats a count as "2 votes".
+    frequency         A filter that formats a count as "once" or "6 times".
+    runbook("name")   The steps of a runbook, as one paragraph.
+
+Logs are often incomplete, so a value that the rule couldn't determine is `none`, and is printed as "?". Other values
+are printed according to their type: a float as a duration in milliseconds, a log entry as its time of day, and a
+collection as a list of names. A value with an uppercase name, such as `VMID`, also replaces that word in runbooks.
+
+In the output, each run of whitespace becomes one space, and spaces before punctuation are removed.
 """
 
 from __future__ import annotations
 
 import re
 import time
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 from functools import cache
+from typing import Any
 
 from totemviz.diagnosis.incident.finding import TABLES, Finding, Page, Value
-from totemviz.diagnosis.runbooks import filled
+from totemviz.diagnosis.runbooks import told, with_own
 from totemviz.narration.formatting import listed, plural
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.history import Before, History
+from totemviz.templating import TemplateEngine
 from totemviz.units import SECOND
 
 DAY_NS = 86_400 * SECOND
-_PLURAL = {
-    "was": "were",
-    "is": "are",
-    "has": "have",
-    "does": "do",
-    "it": "they",
-    "them": "them",
-    "its": "their",
-    "s": "s",
-}
-_SINGULAR = dict(zip(_PLURAL, _PLURAL, strict=True)) | {"them": "it", "s": ""}
-_OPTIONAL = re.compile(r"\[(?:(\w+): ?)?([^\[\]]*)\]")
-_VALUE = re.compile(r"\{(\w+)(?::([\w ]+))?\}")
-_MOST = 5
-"""So many names are told; of more the first ones, and how many there are."""
+
+_MAX_LISTED_NAMES = 5
+"""The number of names that remain when a long list is shortened."""
+
+_MAX_ARGS = 9
+_JOURNAL_MARGIN_S = 300
+_SPACE_BEFORE_PUNCTUATION = re.compile(r" +([,.;:)])(?= |$)")
 
 
 @cache
-def pages() -> dict[tuple[str, str], Page]:
-    """All of them by kind and case; the kind's own has the case ""."""
-    found = {}
+def load_finding_texts() -> dict[tuple[str, str], Page]:
+    """Return the templates of all findings by `(kind, case)`. The default templates of a kind have the case ""."""
+    texts = {}
     for kind, table in TABLES.items():
-        common = {key: text for key, text in table.items() if key in Page._fields}
-        found[kind, ""] = _page(common)
-        for case, own in table.items():
-            if isinstance(own, dict):
-                says = {"says": own["briefly"]} if "briefly" in own else {}
-                found[kind, case] = _page(common | says | own)
-    return found
+        defaults = {key: source for key, source in table.items() if key in Page._fields}
+        texts[kind, ""] = _build_texts(defaults)
+        for case, overrides in table.items():
+            if isinstance(overrides, dict):
+                fallback = {"template": overrides["summary"]} if "summary" in overrides else {}
+                texts[kind, case] = _build_texts(defaults | fallback | overrides)
+    return texts
 
 
-def _page(table: dict[str, str]) -> Page:
-    return Page(**{key: " ".join(text.split()) for key, text in table.items()})
+def _build_texts(sources: Mapping[str, str]) -> Page:
+    return Page(**{key: " ".join(source.split()) for key, source in sources.items()})
 
 
-def page(finding: Finding) -> Page:
-    """The page of its case, else that of its kind."""
-    every = pages()
-    return every.get((finding.kind, finding.case)) or every[finding.kind, ""]
+def get_texts(finding: Finding) -> Page:
+    """Return the templates for the case of a finding, or the default templates of its kind."""
+    texts = load_finding_texts()
+    return texts.get((finding.kind, finding.case)) or texts[finding.kind, ""]
 
 
-def fill(text: str, finding: Finding, past: History, *, dates: bool = False) -> str:
-    """A page's text about this finding. ``dates``: with the day, as the findings are of several."""
-    values = {**finding.values, "nodes": finding.nodes, "journal": _journal(finding)}
+def render_finding(source: str, finding: Finding, history: History, *, dates: bool = False) -> str:
+    """Render one of the templates of a finding.
+
+    Args:
+        source: A template from `get_texts`. Never pass text from a user's file.
+        finding: The finding that provides the values.
+        history: The logs, which provide the host names of nodes.
+        dates: Whether times include the date, which is needed if a report covers several days.
+    """
     subject = finding.values.get("guests") or finding.nodes
-    is_many = not isinstance(subject, str | int | float | LogEntry | Before) and len(subject) > 1
-    words = _PLURAL if is_many else _SINGULAR
-
-    def is_known(part: str) -> bool:
-        names = {name for name, _ in _VALUE.findall(part)} - _PLURAL.keys()
-        return all(values.get(name) not in (None, (), "") for name in names)
-
-    def kept(part: re.Match[str]) -> str:
-        if part[1]:
-            return f" {part[2]}" if values.get(part[1]) else ""
-        return part[2] if is_known(part[2]) else ""
-
-    def told(name: re.Match[str]) -> str:
-        if name[1] in words:
-            return words[name[1]]
-        return _told(past, name[1], values.get(name[1], "?"), name[2] or "", dates=dates)
-
-    text = _VALUE.sub(told, _OPTIONAL.sub(kept, filled(text)))
-    for word, own in finding.values.items():
-        text = re.sub(rf"\b{word}\b", str(own), text) if word.isupper() else text
-    return re.sub(r" +([,.;:)])(?= |$)", r"\1", " ".join(text.split()))
+    variables = {
+        **dict.fromkeys(ENGINE.find_variables(source)),
+        **finding.values,
+        "nodes": finding.nodes,
+        "many": not isinstance(subject, str | int | float | LogEntry | Before) and len(subject) > 1,
+        "args": [finding.values.get(str(index)) for index in range(_MAX_ARGS)],
+        "journal_command": _build_journal_command(finding),
+        "_history": history,
+        "_dates": dates,
+    }
+    placeholders = {name: str(value) for name, value in finding.values.items() if name.isupper()}
+    text = with_own(ENGINE.render(source, variables), placeholders)
+    return _SPACE_BEFORE_PUNCTUATION.sub(r"\1", " ".join(text.split()))
 
 
-def _told(past: History, name: str, value: Value, noun: str, *, dates: bool) -> str:
+def uses_variable(source: str, name: str) -> bool:
+    """Return whether the template `source` reads the variable `name`."""
+    return name in ENGINE.find_variables(source)
+
+
+def find_runbooks(source: str) -> list[str]:
+    """Return the names of the runbooks that the template `source` includes, in order."""
+    return ENGINE.find_arguments(source, "runbook")
+
+
+def _format_value(variables: Mapping[str, Any], value: Value | None) -> str:
+    """Format the result of a `{{ ... }}` expression according to its type."""
+    if value is None:
+        return "?"
     if isinstance(value, LogEntry | Before):
-        entry, ms = value if isinstance(value, Before) else (value, 0.0)
-        return f"{f'{day(entry)} ' if dates else ''}{clock(entry, ms)}"
+        entry, earlier_ms = value if isinstance(value, Before) else (value, 0.0)
+        time_of_day = format_time(entry, earlier_ms)
+        return f"{format_date(entry)} {time_of_day}" if variables["_dates"] else time_of_day
     if isinstance(value, float):
-        return seconds(value)
-    if isinstance(value, int):
-        return often(value) if name == "times" else plural(value, noun) if noun else str(value)
-    return value if isinstance(value, str) else who(past, value)
+        return format_duration_ms(value)
+    if isinstance(value, str | int):
+        return str(value)
+    return format_nodes(variables["_history"], value)
 
 
-def _journal(finding: Finding) -> str:
-    """The command that shows a node's own lines of that time."""
-    first = finding.first
-    if first is None or finding.time_ns == NO_TIME or first.stamp.startswith("["):
+def _build_journal_command(finding: Finding) -> str:
+    """Return the command that shows the journal around a finding, or of the previous boot if the time is unknown."""
+    entry = finding.first
+    if entry is None or finding.time_ns == NO_TIME or entry.stamp.startswith("["):
         return "journalctl -b -1"
-    times = (time.gmtime(finding.time_ns // SECOND + shift_s) for shift_s in (-300, 300))
-    return "journalctl --since {} --until {}".format(*(time.strftime('"%Y-%m-%d %H:%M"', one) for one in times))
+    since, until = (
+        time.strftime("%Y-%m-%d %H:%M", time.gmtime(finding.time_ns // SECOND + offset_s))
+        for offset_s in (-_JOURNAL_MARGIN_S, _JOURNAL_MARGIN_S)
+    )
+    return f'journalctl --since "{since}" --until "{until}"'
 
 
-def naturally(nodes: Iterable[str]) -> list[str]:
-    """Nodes in the order a person would name them: 2 before 10."""
+def sort_nodes(nodes: Iterable[str]) -> list[str]:
+    """Sort node IDs numerically, followed by host names in alphabetical order."""
     return sorted(nodes, key=lambda node: (not node.isdecimal(), int(node) if node.isdecimal() else 0, node))
 
 
-def who(past: History, nodes: Collection[str]) -> str:
-    """Nodes in a sentence: by host name where it is known, else ``node 3``; ``this node`` if none is named."""
-    known = list(dict.fromkeys(past.names.get(node, node) for node in naturally(nodes)))
-    names = [name for name in known if not name.isdecimal()]
-    numbers = [name for name in known if name.isdecimal()]
-    if len(names) > _MOST + 1:
-        names = [*names[:_MOST], f"{len(names) - _MOST} more"]
-    if numbers:
-        names.append(f"{'node' if len(numbers) == 1 else 'nodes'} {listed(numbers)}")
+def format_nodes(history: History, nodes: Collection[str]) -> str:
+    """Format node IDs or host names as a list for use in a sentence, such as "pve1 and node 3".
+
+    IDs are replaced by host names where the logs reveal them. An empty collection or name becomes "this node".
+    """
+    labels = list(dict.fromkeys(history.names.get(node, node) for node in sort_nodes(nodes)))
+    names = [label for label in labels if not label.isdecimal()]
+    nodeids = [label for label in labels if label.isdecimal()]
+    if len(names) > _MAX_LISTED_NAMES + 1:
+        names = [*names[:_MAX_LISTED_NAMES], f"{len(names) - _MAX_LISTED_NAMES} more"]
+    if nodeids:
+        names.append(f"{'node' if len(nodeids) == 1 else 'nodes'} {listed(nodeids)}")
     return listed(name or "this node" for name in names or [""])
 
 
-def clock(entry: LogEntry, earlier_ms: float = 0.0) -> str:
-    """The time of day of a line, or so many milliseconds before; with a fraction only if the log has one.
+def format_time(entry: LogEntry, earlier_ms: float = 0.0) -> str:
+    """Format the time of day of a log entry, or of the instant `earlier_ms` before it, as "02:14:09".
 
-    Of a log that counts seconds from the machine's start ``[1234]``.
+    Tenths of a second are added if `earlier_ms` is given and the log has fractional timestamps. Returns "[1234]" for a
+    log that counts seconds since boot, and "?" for an entry without a time.
     """
     if entry.time_ns == NO_TIME:
         return "?"
     time_ns = entry.time_ns + entry.shown_ns - round(earlier_ms * 1e6)
     if entry.stamp.startswith("["):
         return f"[{time_ns // SECOND}]"
-    whole, tenth = divmod(time_ns // (SECOND // 10), 10)
-    text = f"{whole // 3600 % 24:02}:{whole // 60 % 60:02}:{whole % 60:02}"
-    return f"{text}.{tenth}" if earlier_ms and entry.time_ns % SECOND else text
+    seconds, tenths = divmod(time_ns // (SECOND // 10), 10)
+    text = f"{seconds // 3600 % 24:02}:{seconds // 60 % 60:02}:{seconds % 60:02}"
+    return f"{text}.{tenths}" if earlier_ms and entry.time_ns % SECOND else text
 
 
-def day(entry: LogEntry) -> str:
-    """The day as the log writes it: what stands before the time of day."""
+def format_date(entry: LogEntry) -> str:
+    """Return the date of a log entry in the log's own format, or "" if the timestamp has no date."""
     return " ".join(entry.stamp.split(":")[0][:-2].rstrip(" T").split()) if ":" in entry.stamp else ""
 
 
-def seconds(ms: float) -> str:
-    """``7.9 s``, ``67 s``, ``2 min 6 s``, ``12 min``."""
-    if ms < 9_950:
-        return f"{ms / 1000:.1f} s"
-    minutes, rest = divmod(round(ms / 1000), 60)
+def format_duration_ms(duration_ms: float) -> str:
+    """Format a duration with less precision the longer it is: "7.9 s", "67 s", "2 min 6 s", or "12 min"."""
+    if duration_ms < 9_950:
+        return f"{duration_ms / 1000:.1f} s"
+    minutes, seconds = divmod(round(duration_ms / 1000), 60)
     if minutes < 2:
-        return f"{60 * minutes + rest} s"
-    return f"{minutes} min {rest} s" if rest and minutes < 10 else f"{round(ms / 60_000)} min"
+        return f"{60 * minutes + seconds} s"
+    return f"{minutes} min {seconds} s" if seconds and minutes < 10 else f"{round(duration_ms / 60_000)} min"
 
 
-def often(count: int) -> str:
-    """``once``, ``6 times``."""
+def format_frequency(count: int) -> str:
+    """Format a number of occurrences as "once" or "6 times"."""
     return "once" if count == 1 else f"{count} times"
+
+
+ENGINE = TemplateEngine(
+    filters={
+        "frequency": lambda count: None if count is None else format_frequency(count),
+        "quantity": lambda count, noun: None if count is None else plural(count, noun),
+    },
+    globals={"runbook": told},
+    finalize=_format_value,
+)

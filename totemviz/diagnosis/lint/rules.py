@@ -58,7 +58,7 @@ def page(conf: CorosyncConf, name: str, line: int = 0, *changes: Change, **value
     topic, _, case = name.partition(".")
     words = _PAGES[topic][case] if case else _PAGES[topic]
     values["changes"] = told(conf, changes)
-    text = re.sub(r"\{(\w+)\}", lambda value: str(values[value[1]]), filled(words["says"]))
+    text = filled(words["template"], values)
     return Advice(topic, Severity(words["weight"]), " ".join(text.split()), line, changes)
 
 

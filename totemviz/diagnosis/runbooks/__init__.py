@@ -14,10 +14,12 @@ Between backticks stands what is typed, behind the place where: ``one#`` any nod
 of the cluster, one after the other, ``NODE#`` the one that it is about. A word in capitals is the admin's own.
 Readers do not see the places, so the sentence says them, too.
 
-Any text can have a recipe in it by its name, in braces: ``Disarm HA before: {disarm-ha}``. A recipe may have others.
+Advice templates include a runbook with `{{ runbook("disarm-ha") }}`. The steps of a runbook are a Jinja2 template too.
+There, `{{ runbook("name") }}` includes another runbook in the current step, and `{{ runbook_steps("name") }}` on a line
+of its own includes it as separate steps.
 
-``tests/interop`` plays what stands between the backticks, on real corosync, pmxcfs and HA daemons, and keeps what came of
-it. The ordinary tests fail if a recipe was changed and not played again.
+``tests/interop`` plays what stands between the backticks, on real corosync, pmxcfs and HA daemons, and keeps what came
+of it. The ordinary tests fail if a recipe was changed and not played again.
 """
 
 from __future__ import annotations
@@ -29,10 +31,9 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
+from totemviz.templating import TemplateEngine
+
 _COMMAND = re.compile(r"`(\S+)# ([^`]+)`")
-_NAMED = re.compile(r"\{([a-z]+(?:-[a-z]+)+)\}")
-_ALONE = re.compile(rf"^{_NAMED.pattern}$", re.MULTILINE)
-"""On a line of its own: its steps are steps here, too."""
 
 
 class Recipe(NamedTuple):
@@ -50,8 +51,7 @@ class Recipe(NamedTuple):
 def recipe(name: str) -> Recipe:
     """Raises KeyError if there is none of that name."""
     found = _files()[name]
-    text = _ALONE.sub(lambda other: "\n".join(recipe(other[1]).steps), found["steps"].strip())
-    steps = re.split(r"\n(?! )", _NAMED.sub(lambda other: " ".join(recipe(other[1]).steps), text))
+    steps = re.split(r"\n(?! )", _STEPS_ENGINE.render(found["steps"].strip()))
     return Recipe(found["title"], tuple(" ".join(step.split()) for step in steps))
 
 
@@ -70,29 +70,26 @@ def with_own(text: str, own: Mapping[str, str]) -> str:
     return re.sub("|".join(rf"\b{word}\b" for word in own), lambda word: own[word[0]], text) if own else text
 
 
-def named(text: str) -> list[str]:
-    """The recipes that a text names in braces."""
-    return _NAMED.findall(text)
+def filled(source: str, variables: Mapping[str, object] | None = None) -> str:
+    """Render one of the package's own Jinja2 templates, in which `runbook("name")` includes a runbook as a paragraph.
 
-
-def filled(text: str) -> str:
-    """A text with the recipes that it names in braces. Raises KeyError as ``recipe`` does."""
-    return _NAMED.sub(lambda name: told(name[1]), text)
-
-
-def parts(text: str) -> list[tuple[str, ...]]:
-    """A text for readers in parts: what stands between recipes alone, each recipe of several steps as these."""
-    found: list[tuple[str, ...]] = []
-    for place, one in enumerate(_NAMED.split(text)):
-        steps = tuple(_COMMAND.sub(r"`\2`", step) for step in recipe(one).steps) if place % 2 else (one.strip(),)
-        if found and len(steps) == len(found[-1]) == 1:  # one step is a sentence among others
-            found[-1] = (f"{found[-1][0]} {steps[0]}".strip(),)
-        elif any(steps):
-            found.append(steps)
-    return found
+    Raises:
+        KeyError: The template names a runbook that doesn't exist.
+    """
+    return ADVICE_ENGINE.render(source, variables)
 
 
 @cache
 def _files() -> dict[str, dict[str, str]]:
     files = sorted(Path(__file__).parent.glob("*.toml"))
     return {name: found for file in files for name, found in tomllib.loads(file.read_text(encoding="utf-8")).items()}
+
+
+ADVICE_ENGINE = TemplateEngine(globals={"runbook": told})
+_STEPS_ENGINE = TemplateEngine(
+    globals={
+        "runbook": lambda name: " ".join(recipe(name).steps),
+        "runbook_steps": lambda name: "\n".join(recipe(name).steps),
+    },
+    join_lines=False,
+)

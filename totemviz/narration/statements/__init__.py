@@ -20,11 +20,11 @@ import msgspec
 
 from totemviz.narration.event_text import sentence
 from totemviz.narration.formatting import as_sentence, who
-from totemviz.narration.templates import rows, told
+from totemviz.narration.templates import load_templates, render_template
 from totemviz.state.cluster import ClusterView
 from totemviz.trace.events import Event
 
-TEXTS = rows("statements")
+TEXTS = {name: table["template"] for name, table in load_templates("statements").items()}
 
 
 class Claim(msgspec.Struct, frozen=True):
@@ -32,7 +32,7 @@ class Claim(msgspec.Struct, frozen=True):
 
     def told(self, view: ClusterView) -> str:
         """In whole sentences, as ``claims.toml`` has them; the view gives the names of nodes."""
-        return re.sub(r"(^|[.] )node (?=\d)", r"\1Node ", told(TEXTS[type(self).__name__], self, view))
+        return re.sub(r"(^|[.] )node (?=\d)", r"\1Node ", render_template(TEXTS[type(self).__name__], self, view))
 
 
 class NothingYet(Claim, frozen=True):

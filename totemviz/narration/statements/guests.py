@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from totemviz.narration.guest_status import waits_for
 from totemviz.narration.statements import Claim
-from totemviz.narration.templates import named_guests
+from totemviz.narration.templates import format_guests
 from totemviz.state.cluster import ClusterView
 from totemviz.state.node import GuestView
 from totemviz.trace import events as ev
@@ -28,7 +28,7 @@ class Off(Claim, frozen=True):
     def told(self, view: ClusterView) -> str:
         off_s = (self.now_ns - self.first_ns) // SECOND
         off = f" (off for {'up to ' if self.last_ns - self.first_ns >= SECOND else ''}{off_s} s)" if off_s else ""
-        return f"{named_guests(self.guests)} {'waits' if len(self.guests) == 1 else 'wait'}{off}: {self.why}."
+        return f"{format_guests(self.guests)} {'waits' if len(self.guests) == 1 else 'wait'}{off}: {self.why}."
 
 
 class Back(Claim, frozen=True):

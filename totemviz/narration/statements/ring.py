@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from totemviz.narration.formatting import GATHER_WORDS, names, span, who
 from totemviz.narration.statements import TEXTS, Claim, Happened
-from totemviz.narration.templates import told
+from totemviz.narration.templates import render_template
 from totemviz.state.cluster import ClusterView
 from totemviz.state.node import NodeView
 from totemviz.state.token import TokenPlace
@@ -179,7 +179,7 @@ class Stage(OfToken, frozen=True):
     done: totem.TokenReceived | totem.RetransmitChecked | totem.MessagesMulticast | totem.TokenPassed
 
     def told(self, view: ClusterView) -> str:
-        return told(TEXTS[type(self.done).__name__], self.done, view, who(view, self.node))
+        return render_template(TEXTS[type(self.done).__name__], self.done, view, node=who(view, self.node))
 
 
 def of_token(view: ClusterView) -> Iterator[Claim]:

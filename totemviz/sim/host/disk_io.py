@@ -6,12 +6,12 @@ device answers, when the disk is mended, or with the host.
 
 from __future__ import annotations
 
-import errno
 from collections.abc import Callable
 from random import Random
 
 from totemviz.corosync import effects as corosync
 from totemviz.pmxcfs import effects as pmxcfs
+from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.sim.host.processes import GaveUpError, Processes
 from totemviz.sim.host.threads import COROSYNC, NOTICEABLE_BLOCK_NS, Actions, HostModel
 from totemviz.sim.storage.disk import Disk
@@ -212,7 +212,7 @@ class Storage:
 def _ring_id_lines(seq: int, error: OSError) -> tuple[totem.Log, totem.Log]:
     """What corosync says before it gives up (main.c: corosync_ring_id_store, util.c: corosync_exit_error)."""
     why = f"{error.strerror} ({error.errno})"
-    line = WRITE_FAILED_LINE if error.errno == errno.ENOSPC else CREATE_FAILED_LINE
+    line = WRITE_FAILED_LINE if error.errno == Errno.ENOSPC else CREATE_FAILED_LINE
     status = f"with status {DONE_STORE_RINGID} at main.c:{line}."
     return (
         totem.Log(totem.Level.ERROR, "MAIN", f"Couldn't store new ring id {seq:x} to stable storage: {why}"),

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, ClassVar, Self, TypeAlias
 import msgspec
 
 from totemviz.corosync.conf import CorosyncConf
-from totemviz.narration.templates import told
+from totemviz.narration.templates import render_template
 from totemviz.sim.limits import beyond
 from totemviz.state.cluster import ClusterView
 from totemviz.units import Duration
@@ -61,7 +61,7 @@ class Intervention(
     @property
     def text(self) -> str:
         """What it does."""
-        return told(_TEXTS[str(self.__struct_config__.tag)], self, ClusterView())
+        return render_template(_TEXTS[str(self.__struct_config__.tag)], self, ClusterView())
 
     def do(self, world: World, event: int) -> None:
         """Carry it out; ``event`` is the id of its ``Intervened``, the cause of all that follows."""

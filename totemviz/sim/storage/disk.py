@@ -17,9 +17,7 @@ An operation goes through three stations:
 
 from __future__ import annotations
 
-import errno
 import itertools
-import os
 from collections import deque
 from collections.abc import Mapping
 from random import Random
@@ -27,6 +25,7 @@ from random import Random
 import apsw
 
 from totemviz.pmxcfs.effects import DiskIo
+from totemviz.pmxcfs.linux_errno import Errno, reason
 from totemviz.sim.storage.block_device import Device
 from totemviz.sim.storage.disk_profiles import DiskProfile
 from totemviz.sim.storage.journal import DIRTY_EXPIRE_NS, FLUSHER_WAKES_NS, Journal
@@ -89,7 +88,7 @@ class Disk:
     def read_file(self, name: str) -> bytes:
         """A file's content as processes see it. Raises `FileNotFoundError`."""
         if name not in self._vfs.files:
-            raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), name)
+            raise FileNotFoundError(Errno.ENOENT, Errno.ENOENT.text, name)
         return bytes(self._vfs.files[name])
 
     def write_file(self, name: str, data: bytes, *, sync: bool = False) -> list[DiskIo]:
@@ -105,7 +104,7 @@ class Disk:
         ]
         for operation in operations:
             if refusal := self._refusal(operation.io):
-                raise OSError(refusal, os.strerror(refusal), name)
+                raise OSError(int(refusal), reason(-refusal), name)
         if not sync:
             operations.pop()
         for operation in operations:
@@ -121,7 +120,7 @@ class Disk:
         """
         cache = self._page_cache()
         if name not in cache:
-            raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), name)
+            raise FileNotFoundError(Errno.ENOENT, Errno.ENOENT.text, name)
         scratch = Disk(self.profile, Random(0), cache)
         connection = scratch.connect(name)
         connection.execute("PRAGMA locking_mode=EXCLUSIVE").fetchall()
@@ -260,9 +259,9 @@ class Disk:
     def _refusal(self, io: DiskIo) -> int:
         """The errno with which the disk's faults answer ``io``, or 0."""
         if self.io_error:
-            return errno.EIO
+            return Errno.EIO
         grows = io.op == "write" and io.offset + io.length > len(self._vfs.files.get(io.file, b""))
-        return errno.ENOSPC if self.full and grows else 0
+        return Errno.ENOSPC if self.full and grows else 0
 
     def _page_cache(self) -> Files:
         files = _copy(self._durable)

@@ -14,7 +14,6 @@ no locks: a database may be open once.
 
 from __future__ import annotations
 
-import errno
 import itertools
 from collections.abc import Callable
 from contextlib import suppress
@@ -24,11 +23,12 @@ import apsw
 import msgspec
 
 from totemviz.pmxcfs.effects import DiskIo
+from totemviz.pmxcfs.linux_errno import Errno
 
 Files: TypeAlias = dict[str, bytearray]
 """File contents by name."""
 
-_SQLITE_ERROR = {errno.EIO: apsw.SQLITE_IOERR, errno.ENOSPC: apsw.SQLITE_FULL}
+_SQLITE_ERROR: dict[int, int] = {Errno.EIO: apsw.SQLITE_IOERR, Errno.ENOSPC: apsw.SQLITE_FULL}
 _EPOCH_DAY = 2440587.5  # 1970-01-01 as a Julian day: no clock is read here
 _serial = itertools.count(1)
 

@@ -6,10 +6,10 @@ Three different points are kept apart: *ordered* (it has a seq), *applied* (in a
 
 from __future__ import annotations
 
-import errno
 from collections.abc import Iterator
 
 from totemviz.narration.formatting import OPERATION_WORDS, span, wall_time, who
+from totemviz.pmxcfs.linux_errno import errno_name
 from totemviz.state.cluster import ClusterView
 from totemviz.state.writes import Change, WriteView
 from totemviz.trace.dissect import file_of
@@ -147,7 +147,7 @@ class WritesPanel(Panel):
         if write.result is None:
             return "✖ died", TROUBLE
         if write.result < 0:
-            return f"✖ {errno.errorcode.get(-write.result, write.result)}", TROUBLE
+            return f"✖ {errno_name(write.result)}", TROUBLE
         return self.lit.span(f"w{write.write} caller", f"{YES} {span(write.finished_ns - write.started_ns)}", GOOD)
 
     def _per_node(self, moment: Moment, name: str, head: str, change: Change | None) -> Line:

@@ -1,0 +1,123 @@
+"""All templates compile and name real values, and untrusted text is never evaluated as a template."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import sys
+import tomllib
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from jinja2 import UndefinedError
+
+import totemviz.narration.headline  # noqa: F401 - This defines all statement classes.
+from totemviz.diagnosis import runbooks
+from totemviz.diagnosis.incident import templates as finding_templates
+from totemviz.diagnosis.incident.finding import Finding
+from totemviz.lessons.placeholders import with_figures
+from totemviz.narration import templates as narration_templates
+from totemviz.narration.event_text import sentence
+from totemviz.narration.statements import Claim
+from totemviz.sim.interventions import KINDS, Write
+from totemviz.state.cluster import ClusterView
+from totemviz.templating import TemplateEngine
+from totemviz.totem import effects
+from totemviz.trace.events import BODY_BY_KIND, Event, ProcessKilled
+
+PACKAGE = Path(__file__).parents[1] / "totemviz"
+ATTACKS = ["{{ 7 * 7 }}", "{{ cluster.__class__ }}", "{% include 'x' %}", "{node.__class__}", "{#", r"\g<0>"]
+
+
+def read_toml(name: str) -> dict:
+    return tomllib.loads((PACKAGE / name).read_text(encoding="utf-8"))
+
+
+def find_subclasses(base: type) -> Iterator[type]:
+    for subclass in base.__subclasses__():
+        yield subclass
+        yield from find_subclasses(subclass)
+
+
+def test_narration_templates_compile_and_use_only_attributes_of_their_subject():
+    statements = vars(effects) | {cls.__name__: cls for cls in find_subclasses(Claim)}
+    templates = [
+        *((BODY_BY_KIND[kind], table["template"]) for kind, table in read_toml("narration/event_text.toml").items()),
+        *((statements[name], table["template"]) for name, table in read_toml("narration/statements.toml").items()),
+        *((KINDS[action], source) for action, source in read_toml("sim/interventions/texts.toml").items()),
+    ]
+    for subject, source in templates:
+        variables = narration_templates.ENGINE.find_variables(source) - {"cluster", "node"}
+        assert variables <= set(dir(subject)), subject
+        assert_filters_exist(narration_templates.ENGINE, source)
+
+
+def assert_filters_exist(engine: TemplateEngine, source: str) -> None:
+    """Jinja2 itself reports an unknown filter in a conditional branch only when that branch is rendered."""
+    filters = engine.compile(source).template.environment.filters
+    assert set(re.findall(r"[\w)\]]\|(\w+)", " ".join(re.findall(r"\{[{%].*?[%}]\}", source)))) <= filters.keys()
+
+
+def test_finding_templates_compile_and_use_only_values_that_rules_mention():
+    """A missing value is printed as "?", so a misspelled name would otherwise go unnoticed."""
+    code = "".join(path.read_text(encoding="utf-8") for path in (PACKAGE / "diagnosis/incident").rglob("*.py"))
+    known = set(re.findall(r'\b(\w+)=|"(\w+)"', code))
+    names = {name for match in known for name in match}
+    for key, texts in finding_templates.load_finding_texts().items():
+        for source in texts:
+            assert finding_templates.ENGINE.find_variables(source) <= names, key
+            if "|" in source:
+                assert_filters_exist(finding_templates.ENGINE, source)
+
+
+def test_advice_templates_compile():
+    for topic in read_toml("diagnosis/lint/rules.toml").values():
+        for table in (topic, *topic.values()):
+            if isinstance(table, dict) and "template" in table:
+                variables = runbooks.ADVICE_ENGINE.find_variables(table["template"])
+                assert "{" not in runbooks.filled(table["template"], dict.fromkeys(variables, "value"))
+    for sources in read_toml("diagnosis/config_db.toml").values():
+        assert not any("{" in runbooks.filled(source) for source in sources)
+
+
+def test_an_undefined_variable_is_an_error():
+    with pytest.raises(UndefinedError):
+        TemplateEngine().render("{{ missing }}")
+
+
+def test_line_breaks_are_joined_in_the_source_but_not_in_values():
+    assert TemplateEngine().render("\none\n  two {{ text }}\n", {"text": "a\n  b "}) == "one two a\n  b "
+
+
+def test_jinja2_is_imported_only_when_a_template_is_rendered():
+    code = "import sys, totemviz.sim.world, totemviz.diagnosis.incident; sys.exit('jinja2' in sys.modules)"
+    subprocess.run([sys.executable, "-c", code], check=True)
+
+
+@pytest.mark.parametrize("attack", ATTACKS)
+def test_text_from_a_scenario_is_not_evaluated(attack):
+    assert Write(node=1, path=attack).text == f"write /etc/pve/{attack} on node 1"
+    assert sentence(make_event(attack), ClusterView()) == f"{attack} on node 1 dies without a word"
+
+
+@pytest.mark.parametrize("attack", ATTACKS)
+def test_text_from_a_log_is_not_evaluated(attack):
+    finding = Finding((), [], values={"why": attack, "SID": attack})
+    assert finding_templates.render_finding("{{ why }} SID", finding, None) == f"{attack} {attack}"
+
+
+@pytest.mark.parametrize("attack", ATTACKS)
+def test_text_from_a_lesson_is_not_evaluated(attack):
+    assert with_figures(attack, {}, None) == attack
+
+
+@pytest.mark.parametrize("field", ["__class__", "__init__", "__struct_fields__", "process.__class__"])
+def test_a_lesson_can_read_only_the_fields_of_an_event(field):
+    events = {"crash": make_event("corosync")}
+    assert with_figures("{value:crash.process}", events, None) == "corosync"
+    assert with_figures(f"{{value:crash.{field}}}", events, None) == "…"
+
+
+def make_event(process: str) -> Event:
+    return Event(id=0, time_ns=0, node=1, cause=-1, body=ProcessKilled(process))

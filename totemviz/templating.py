@@ -1,0 +1,101 @@
+"""Compile and render the Jinja2 templates that are shipped with totemviz.
+
+Templates aren't sandboxed, so their source must always come from the package's own files. Pass text from lessons,
+scenarios, logs, and recordings only as the value of a variable. Jinja2 never evaluates the contents of a value.
+
+Jinja2 is imported, and each template is compiled, on first use, so that commands start quickly.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from functools import cache, cached_property
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+if TYPE_CHECKING:
+    from jinja2 import Environment, Template
+
+_LINE_BREAK = re.compile(r"\s*\n\s*")
+
+
+class CompiledTemplate(NamedTuple):
+    """A compiled template and the names of the variables that it reads, not counting constants and functions."""
+
+    template: Template
+    variables: frozenset[str]
+
+
+@dataclass(frozen=True, eq=False, kw_only=True)
+class TemplateEngine:
+    """A lazily created Jinja2 environment for plain text, with a cache of compiled templates.
+
+    Using an undefined variable raises `jinja2.UndefinedError`.
+
+    Attributes:
+        filters: Filters that are called with the value and the filter's arguments.
+        context_filters: Filters that receive the template's variables as an additional first argument.
+        globals: Constants and functions that every template can use.
+        finalize: Converts the result of each `{{ ... }}` expression. It receives the variables and the result.
+        join_lines: Whether each line break in the source, with its indentation, counts as one space.
+    """
+
+    filters: Mapping[str, Callable[..., object]] = field(default_factory=dict)
+    context_filters: Mapping[str, Callable[..., object]] = field(default_factory=dict)
+    globals: Mapping[str, object] = field(default_factory=dict)
+    finalize: Callable[[Any, Any], object] | None = None
+    join_lines: bool = True
+
+    def render(self, source: str, variables: Mapping[str, object] | None = None) -> str:
+        """Render the template `source` with the given variables."""
+        if _is_plain_text(source):
+            return self._prepare(source)
+        return self.compile(source).template.render(variables or {})
+
+    def find_variables(self, source: str) -> frozenset[str]:
+        """Return the names of the variables that the template `source` reads in any of its branches."""
+        return frozenset() if _is_plain_text(source) else self.compile(source).variables
+
+    def find_arguments(self, source: str, function: str) -> list[str]:
+        """Return the first argument of each call to `function` in the template `source`, in source order."""
+        from jinja2 import nodes  # noqa: PLC0415
+
+        calls = self._environment.parse(source).find_all(nodes.Call)
+        return [
+            call.args[0].as_const()
+            for call in calls
+            if isinstance(call.node, nodes.Name) and call.node.name == function
+        ]
+
+    @cache  # noqa: B019 - Engines are module constants, so the cache doesn't extend their lifetime.
+    def compile(self, source: str) -> CompiledTemplate:
+        """Compile the template `source`, or return it from the cache.
+
+        Raises:
+            jinja2.TemplateSyntaxError: The source is malformed.
+        """
+        from jinja2 import nodes  # noqa: PLC0415
+
+        tree = self._environment.parse(self._prepare(source))
+        names = list(tree.find_all(nodes.Name))
+        assigned = {name.name for name in names if name.ctx != "load"}
+        variables = frozenset(name.name for name in names).difference(assigned, self.globals)
+        return CompiledTemplate(self._environment.from_string(tree), variables)
+
+    def _prepare(self, source: str) -> str:
+        return _LINE_BREAK.sub(" ", source.strip()) if self.join_lines else source
+
+    @cached_property
+    def _environment(self) -> Environment:
+        from jinja2 import Environment, StrictUndefined, pass_context  # noqa: PLC0415
+
+        environment = Environment(undefined=StrictUndefined, finalize=self.finalize and pass_context(self.finalize))
+        environment.filters.update(self.filters)
+        environment.filters.update({name: pass_context(function) for name, function in self.context_filters.items()})
+        environment.globals = dict(self.globals)
+        return environment
+
+
+def _is_plain_text(source: str) -> bool:
+    return "{" not in source
