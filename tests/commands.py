@@ -1,4 +1,4 @@
-"""The program's commands in this process, as a shell would see them: a hundred times as fast as starting Python."""
+"""Helpers that run the command line in the test process, about 100 times faster than a subprocess."""
 
 from __future__ import annotations
 
@@ -15,37 +15,37 @@ import click
 from totemviz.cli import cli, main
 
 
-def totemviz(*arguments: object, cwd: Path | str = ".") -> CompletedProcess[str]:
-    """What a command leaves: its exit code and what it printed. Nothing comes in, and there is no terminal."""
+def run_totemviz(*arguments: object, cwd: Path | str = ".") -> CompletedProcess[str]:
+    """Run a totemviz command with empty input and no terminal, and return its exit code and output."""
     buffers = [io.BytesIO() for _ in range(2)]
-    told = [io.TextIOWrapper(buffer, encoding="utf-8", write_through=True) for buffer in buffers]
+    streams = [io.TextIOWrapper(buffer, encoding="utf-8", write_through=True) for buffer in buffers]
     command = ["totemviz", *map(str, arguments)]
     code: object = 0
     with (
-        open(os.devnull, encoding="utf-8") as nothing,
+        open(os.devnull, encoding="utf-8") as devnull,
         patch.object(sys, "argv", command),
-        patch.object(sys, "stdin", nothing),
-        redirect_stdout(told[0]),
-        redirect_stderr(told[1]),
+        patch.object(sys, "stdin", devnull),
+        redirect_stdout(streams[0]),
+        redirect_stderr(streams[1]),
         chdir(cwd),
     ):
         try:
             main()
-        except SystemExit as ended:
-            code = ended.code
-    printed, warned = (buffer.getvalue().decode() for buffer in buffers)
+        except SystemExit as exit_request:
+            code = exit_request.code
+    stdout, stderr = (buffer.getvalue().decode() for buffer in buffers)
     assert code is None or isinstance(code, int)
-    return CompletedProcess(command, code or 0, printed, warned)
+    return CompletedProcess(command, code or 0, stdout, stderr)
 
 
-def tool(command: click.Command, *arguments: object, cwd: Path | str = ".") -> CompletedProcess[str]:
-    """The same of a tool of the tests."""
+def run_test_command(command: click.Command, *arguments: object, cwd: Path | str = ".") -> CompletedProcess[str]:
+    """Run a click command from the test suite as if it were a totemviz subcommand."""
     with patch.dict(cli.commands, {str(command.name): command}):
-        return totemviz(command.name, *arguments, cwd=cwd)
+        return run_totemviz(command.name, *arguments, cwd=cwd)
 
 
-def serve(command: click.Command) -> None:
-    """Run a tool of the tests as the program runs its commands: whatever is wrong with a file is one line."""
+def run_as_main(command: click.Command) -> None:
+    """Run a click command from the test suite with `sys.argv`, using totemviz's error handling."""
     cli.add_command(command)
     sys.argv.insert(1, str(command.name))
     main()

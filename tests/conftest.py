@@ -1,3 +1,5 @@
+"""Test-wide settings for Hypothesis, garbage collection, and Textual."""
+
 import asyncio
 import gc
 from functools import cache
@@ -5,59 +7,60 @@ from functools import cache
 import pytest
 from hypothesis import settings
 
-# A busy machine is no fault of the program: what must be fast has a benchmark.
+# Disable deadlines, because they depend on machine load. Benchmarks cover speed.
 settings.register_profile("patient", deadline=None, max_examples=50)
 settings.load_profile("patient")
 
-gc.set_threshold(200_000, 20, 100)  # as the program has it: else a tenth of the time goes into looking for garbage
+# Use the app's thresholds. With the defaults, garbage collection takes 10% of the time.
+gc.set_threshold(200_000, 20, 100)
 
 
 @pytest.fixture(scope="session", autouse=True)
 def styles_read_once():
-    """Hundreds of apps are started here, and Textual reads the same styles for each of them."""
+    """Cache parsed stylesheets, because Textual would parse the same CSS for hundreds of apps."""
     from textual.css.stylesheet import Stylesheet
 
-    read = getattr(Stylesheet, "_parse_rules", None)
-    if read is None:  # another Textual: slower, not broken
+    parse_rules = getattr(Stylesheet, "_parse_rules", None)
+    if parse_rules is None:  # This Textual version lacks the method, so run without the cache.
         yield
         return
 
     @cache
-    def rules(variables, *source, **named):
-        return read(Stylesheet(variables=dict(variables)), *source, **named)
+    def parse_cached(variables, *source, **options):
+        return parse_rules(Stylesheet(variables=dict(variables)), *source, **options)
 
-    def once(self, *source, **named):
-        return rules(tuple(self._variables.items()), *source, **named)
+    def parse_with_cache(self, *source, **options):
+        return parse_cached(tuple(self._variables.items()), *source, **options)
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Stylesheet, "_parse_rules", once)
+        patch.setattr(Stylesheet, "_parse_rules", parse_with_cache)
         yield
 
 
-SOON_S = 0.002
+IDLE_HORIZON_S = 0.002
 
 
-async def settled(min_sleep=0.0, max_sleep=1.0):
-    """Wait until nobody in this event loop has anything to do, now or soon."""
+async def wait_for_idle_loop(min_sleep=0.0, max_sleep=1.0):
+    """Wait until the event loop has no ready callbacks and no timer due within `IDLE_HORIZON_S`."""
     loop = asyncio.get_running_loop()
     end_s = loop.time() + max_sleep
     while (now_s := loop.time()) < end_s:
-        due_s = min((timer.when() for timer in loop._scheduled if not timer.cancelled()), default=end_s)
-        if not loop._ready and due_s > now_s + SOON_S:
+        due_s = min((timer.time_of_message() for timer in loop._scheduled if not timer.cancelled()), default=end_s)
+        if not loop._ready and due_s > now_s + IDLE_HORIZON_S:
             break
         await asyncio.sleep(0 if loop._ready else max(0, due_s - now_s))
 
 
 @pytest.fixture(scope="session", autouse=True)
 def no_waiting():
-    """After every key Textual waits 40 ms and hopes that all is done; and its screen is due 60 times a second."""
+    """Replace Textual's fixed delays (40 ms per key, 60 frames per second) with a wait for idleness."""
     from textual import app, pilot, screen
 
     with pytest.MonkeyPatch.context() as patch:
         for module, name, value in (
-            (app, "wait_for_idle", settled),
-            (pilot, "wait_for_idle", settled),
-            (screen, "UPDATE_PERIOD", SOON_S / 2),
+            (app, "wait_for_idle", wait_for_idle_loop),
+            (pilot, "wait_for_idle", wait_for_idle_loop),
+            (screen, "UPDATE_PERIOD", IDLE_HORIZON_S / 2),
         ):
             patch.setattr(module, name, value, raising=False)
         yield

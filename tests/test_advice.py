@@ -1,4 +1,4 @@
-"""What our texts name exists: commands (``advised.py``, ``totemviz/recipes``), modules, and README's line for logs."""
+"""Tests that the commands and modules that the documentation and the UI mention really exist."""
 
 from __future__ import annotations
 
@@ -15,43 +15,45 @@ from pathlib import Path
 import click
 import pytest
 
-from tests.advised import COMMANDS
-from tests.commands import totemviz
+from tests.advised import ADVISED_COMMANDS
+from tests.commands import run_totemviz
 from totemviz.cli import cli
-from totemviz.diagnosis.runbooks import names, recipe
+from totemviz.diagnosis.runbooks import list_runbooks, load_runbook
 
 ROOT = Path(__file__).parent.parent
 README = ROOT / "README.md"
-REMOTE = Path("/lib/systemd/systemd-journal-remote")
-PROSE = {"and", "at", "its", "with", "wants", "python", "python3", "for", "site", "install", "remove"}
-OURS = {"pytest", "python", "rtr", "ssh", "totemviz", *cli.commands}
-"""What looks like a program of the cluster before a dash, or between backticks, and is none."""
+JOURNAL_REMOTE = Path("/lib/systemd/systemd-journal-remote")
+PROSE_WORDS = {"and", "at", "its", "with", "wants", "python", "python3", "for", "site", "install", "remove"}
+NON_CLUSTER_PROGRAMS = {"pytest", "python", "rtr", "ssh", "totemviz", *cli.commands}
+"""Words that look like cluster commands before an option or in backticks, but aren't."""
 
 
-def _words(text: str) -> str:
-    """What stands for the admin's own words may be anything, or left out."""
-    own = r'(?: (?!-\w)(?:"[^"]*"|\S+))?'
-    within = r"\b[A-Z]+\d?\b"  # as in /etc/pve/nodes/NODE
+def _build_argument_pattern(text: str) -> str:
+    """Return a regular expression for `text` in which each placeholder matches any argument or none."""
+    any_argument = r'(?: (?!-\w)(?:"[^"]*"|\S+))?'
+    placeholder = r"\b[A-Z]+\d?\b"  # For example, NODE in /etc/pve/nodes/NODE.
     return "".join(
-        own
-        if re.fullmatch(f"{within}|yesterday", word)
-        else " " + r"[^\s/]+".join(map(re.escape, re.split(within, word)))
+        any_argument
+        if re.fullmatch(f"{placeholder}|yesterday", word)
+        else " " + r"[^\s/]+".join(map(re.escape, re.split(placeholder, word)))
         for word in text.split()
     )
 
 
-def _mention(command: str) -> re.Pattern[str]:
-    """The command as texts name it: options may be left out, but none may be added."""
+def _compile_command_pattern(command: str) -> re.Pattern[str]:
+    """Return a pattern that matches the command with any subset of its options, but no others."""
     head, *options = re.split(r" (?=-\w)", command)
-    return re.compile(f"{_words(head)[1:]}{''.join(f'(?:{_words(one)})?' for one in options)}(?![\\w-])(?! --?\\w)")
+    return re.compile(
+        f"{_build_argument_pattern(head)[1:]}{''.join(f'(?:{_build_argument_pattern(option)})?' for option in options)}(?![\\w-])(?! --?\\w)"
+    )
 
 
-PLAYED = {command for name in names() for _, command in recipe(name).commands()}
-KNOWN = sorted(PLAYED | {command.text for command in COMMANDS})
-MENTIONS = [_mention(command) for command in KNOWN]
-PROGRAMS = {command.split()[0] for command in KNOWN}
-WITH_SUBCOMMANDS = {command.split()[0] for command in KNOWN if re.match(r"\S+ [a-z]", command)}
-OWN_OPTIONS = {
+RUNBOOK_COMMANDS = {command for name in list_runbooks() for _, command in load_runbook(name).list_commands()}
+KNOWN_COMMANDS = sorted(RUNBOOK_COMMANDS | {command.text for command in ADVISED_COMMANDS})
+COMMAND_PATTERNS = [_compile_command_pattern(command) for command in KNOWN_COMMANDS]
+PROGRAMS = {command.split()[0] for command in KNOWN_COMMANDS}
+WITH_SUBCOMMANDS = {command.split()[0] for command in KNOWN_COMMANDS if re.match(r"\S+ [a-z]", command)}
+TOTEMVIZ_OPTIONS = {
     name
     for command in (cli, *cli.commands.values())
     for option in command.params
@@ -63,45 +65,56 @@ WITH_OPTION = re.compile(r"(?<![\w./-])([a-z][\w.-]*) (--?[a-zA-Z][\w-]*)")
 QUOTED = re.compile(r"`([a-z][\w-]*) [^`]+`")
 
 
-def strangers(text: str) -> list[str]:
-    """Commands in a text that the table does not have."""
+def find_unknown_commands(text: str) -> list[str]:
+    """Return the commands in `text` that are neither in a runbook nor in `ADVISED_COMMANDS`."""
     text = " ".join(text.split())
-    found, read = [], 0
+    commands, end = [], 0
     for program in PROGRAM.finditer(text):
-        if program.start() < read:
-            continue  # an argument of the one before
-        read = max((one.end() for mention in MENTIONS if (one := mention.match(text, program.start()))), default=0)
-        more = re.compile("(?: [a-z]| -)[^,;)`>|]*" if program[0] in WITH_SUBCOMMANDS else " -[^,;)`>|]*")
-        if not read and (unknown := more.match(text, program.end())):
-            read = unknown.end()
-            found.append(text[program.start() : read])
-        text = text[: program.start()] + "_" * (read - program.start()) + text[max(read, program.start()) :]
-    found += [one[0] for one in WITH_OPTION.finditer(text) if one[1] not in PROSE and one[2] not in OWN_OPTIONS]
-    return found + [one[0] for one in QUOTED.finditer(text.replace("```", "")) if one[1] not in OURS]
+        if program.start() < end:
+            continue  # This is an argument of the previous command.
+        end = max(
+            (match.end() for mention in COMMAND_PATTERNS if (match := mention.match(text, program.start()))), default=0
+        )
+        arguments = re.compile("(?: [a-z]| -)[^,;)`>|]*" if program[0] in WITH_SUBCOMMANDS else " -[^,;)`>|]*")
+        if not end and (unknown := arguments.match(text, program.end())):
+            end = unknown.end()
+            commands.append(text[program.start() : end])
+        text = text[: program.start()] + "_" * (end - program.start()) + text[max(end, program.start()) :]
+    commands += [
+        match[0]
+        for match in WITH_OPTION.finditer(text)
+        if match[1] not in PROSE_WORDS and match[2] not in TOTEMVIZ_OPTIONS
+    ]
+    return commands + [
+        match[0] for match in QUOTED.finditer(text.replace("```", "")) if match[1] not in NON_CLUSTER_PROGRAMS
+    ]
 
 
-def texts() -> Iterator[tuple[str, str]]:
-    """Where, and what: all strings of the program but its docstrings, the commands' help, README, lessons, stories."""
+def iter_user_texts() -> Iterator[tuple[str, str]]:
+    """Yield (location, text) for everything that users can read.
+
+    This covers string literals other than docstrings, the diagnosis texts, command help, the README, and the lessons.
+    """
     for path in sorted((ROOT / "totemviz").rglob("*.py")):
         source = path.read_text(encoding="utf-8")
         joined = re.sub(r'"\n *f?"', "", source)
         if not (PROGRAM.search(joined) or WITH_OPTION.search(joined)):
-            continue  # which saves most of the time
+            continue  # Skipping these files saves most of the time.
         tree = ast.parse(source)
-        unread = {id(node.value) for node in ast.walk(tree) if isinstance(node, ast.Expr)}
+        skipped = {id(node.value) for node in ast.walk(tree) if isinstance(node, ast.Expr)}
         for node in ast.walk(tree):
             if isinstance(node, ast.JoinedStr):
-                unread |= {id(part) for part in node.values}
+                skipped |= {id(part) for part in node.values}
                 yield (
                     f"{path}:{node.lineno}",
                     "".join(str(part.value) if isinstance(part, ast.Constant) else "X" for part in node.values),
                 )
-            elif isinstance(node, ast.Constant) and isinstance(node.value, str) and id(node) not in unread:
+            elif isinstance(node, ast.Constant) and isinstance(node.value, str) and id(node) not in skipped:
                 yield f"{path}:{node.lineno}", node.value
     for path in (*ROOT.glob("totemviz/diagnosis/[ac]*/*.toml"), *ROOT.glob("totemviz/**/kinds/*.toml")):
-        for name, about in tomllib.loads(path.read_text(encoding="utf-8")).items():
-            if isinstance(about, dict):
-                yield f"{path}: {name}", str(about).replace("\\n", " ")
+        for name, entry in tomllib.loads(path.read_text(encoding="utf-8")).items():
+            if isinstance(entry, dict):
+                yield f"{path}: {name}", str(entry).replace("\\n", " ")
     for name, command in cli.commands.items():
         yield f"totemviz {name} --help", command.help or ""
     for path in (
@@ -112,8 +125,8 @@ def texts() -> Iterator[tuple[str, str]]:
         yield str(path), path.read_text(encoding="utf-8")
 
 
-def test_every_command_that_is_advised_is_in_the_table() -> None:
-    assert [f"{place}: {command}" for place, text in texts() for command in strangers(text)] == []
+def test_every_advised_command_is_known() -> None:
+    assert [f"{place}: {command}" for place, text in iter_user_texts() for command in find_unknown_commands(text)] == []
 
 
 @pytest.mark.parametrize(
@@ -131,8 +144,8 @@ def test_every_command_that_is_advised_is_in_the_table() -> None:
         ("totemviz --marckdown FILE", False),
     ],
 )
-def test_a_made_up_or_misspelt_command_is_found(text: str, known: bool) -> None:
-    assert (strangers(text) == []) is known
+def test_invented_or_misspelled_command_is_detected(text: str, known: bool) -> None:
+    assert (find_unknown_commands(text) == []) is known
 
 
 def test_docs_and_comments_name_only_modules_that_exist() -> None:
@@ -146,11 +159,13 @@ def test_docs_and_comments_name_only_modules_that_exist() -> None:
     assert sorted((path, name) for path, name in named if name not in modules) == []
 
 
-@pytest.mark.skipif(shutil.which("journalctl") is None or not REMOTE.exists(), reason="needs systemd-journal-remote")
-def test_the_readme_writes_logs_that_hold_all_programs_and_boots(tmp_path: Path) -> None:
-    """Its two commands, on a journal made for it: the first as a file, the second through a pipe."""
+@pytest.mark.skipif(
+    shutil.which("journalctl") is None or not JOURNAL_REMOTE.exists(), reason="needs systemd-journal-remote"
+)
+def test_readme_journalctl_commands_include_all_services_and_boots(tmp_path: Path) -> None:
+    """Run both `journalctl` commands from the README on a generated journal."""
     now_us = int(time.time() * 1e6)
-    night = [
+    messages = [
         ("corosync", "  [KNET  ] link: host: 2 link: 0 is down"),
         ("kernel", "e1000e 0000:00:1f.6 eno1: Detected Hardware Unit Hang:"),
         ("pmxcfs", "[status] notice: node lost quorum"),
@@ -161,7 +176,7 @@ def test_the_readme_writes_logs_that_hold_all_programs_and_boots(tmp_path: Path)
         ("systemd", "Started corosync.service - Corosync Cluster Engine."),
     ]
     entries = ""
-    for number, (program, text) in enumerate(night):
+    for number, (program, text) in enumerate(messages):
         fields = {
             "__REALTIME_TIMESTAMP": now_us + number * 1_000_000 - 60_000_000,
             "__MONOTONIC_TIMESTAMP": number + 1,
@@ -174,12 +189,14 @@ def test_the_readme_writes_logs_that_hold_all_programs_and_boots(tmp_path: Path)
         }
         entries += "".join(f"{name}={value}\n" for name, value in fields.items()) + "\n"
     (tmp_path / "night.export").write_text(entries, encoding="utf-8")
-    subprocess.run([REMOTE, "-o", "night.journal", "night.export"], cwd=tmp_path, check=True, capture_output=True)
+    subprocess.run(
+        [JOURNAL_REMOTE, "-o", "night.journal", "night.export"], cwd=tmp_path, check=True, capture_output=True
+    )
     to_file, to_pipe = re.findall(r"journalctl [^>|`\n]*(?=[>|])", README.read_text(encoding="utf-8"))
     for command in (to_file, to_pipe):
         arguments = ["journalctl", "--file", "night.journal", *command.split()[1:]]
         log = subprocess.run(arguments, cwd=tmp_path, check=True, capture_output=True, text=True).stdout
-        assert [text for _, text in night if text not in log] == []
+        assert [text for _, text in messages if text not in log] == []
         (tmp_path / "pve1.log").write_text(log, encoding="utf-8")
-        found = json.loads(totemviz("explain", "--json", tmp_path / "pve1.log").stdout)
-        assert {"fenced_by_watchdog", "nic_down"} <= {one["kind"] for one in found["findings"]}
+        report = json.loads(run_totemviz("explain", "--json", tmp_path / "pve1.log").stdout)
+        assert {"fenced_by_watchdog", "nic_down"} <= {finding["kind"] for finding in report["findings"]}

@@ -16,12 +16,12 @@ import totemviz.narration.headline  # noqa: F401 - This defines all statement cl
 from totemviz.diagnosis import runbooks
 from totemviz.diagnosis.incident import templates as finding_templates
 from totemviz.diagnosis.incident.finding import Finding
-from totemviz.lessons.placeholders import with_figures
+from totemviz.lessons.placeholders import fill_placeholders
 from totemviz.narration import templates as narration_templates
-from totemviz.narration.event_text import sentence
-from totemviz.narration.statements import Claim
-from totemviz.sim.interventions import KINDS, Write
-from totemviz.state.cluster import ClusterView
+from totemviz.narration.event_text import describe_event
+from totemviz.narration.statements import Statement
+from totemviz.sim.interventions import INTERVENTION_TYPES, WriteFile
+from totemviz.state.cluster import ClusterState
 from totemviz.templating import TemplateEngine
 from totemviz.totem import effects
 from totemviz.trace.events import BODY_BY_KIND, Event, ProcessKilled
@@ -41,11 +41,11 @@ def find_subclasses(base: type) -> Iterator[type]:
 
 
 def test_narration_templates_compile_and_use_only_attributes_of_their_subject():
-    statements = vars(effects) | {cls.__name__: cls for cls in find_subclasses(Claim)}
+    statements = vars(effects) | {cls.__name__: cls for cls in find_subclasses(Statement)}
     templates = [
         *((BODY_BY_KIND[kind], table["template"]) for kind, table in read_toml("narration/event_text.toml").items()),
         *((statements[name], table["template"]) for name, table in read_toml("narration/statements.toml").items()),
-        *((KINDS[action], source) for action, source in read_toml("sim/interventions/texts.toml").items()),
+        *((INTERVENTION_TYPES[action], source) for action, source in read_toml("sim/interventions/texts.toml").items()),
     ]
     for subject, source in templates:
         variables = narration_templates.ENGINE.find_variables(source) - {"cluster", "node"}
@@ -76,9 +76,9 @@ def test_advice_templates_compile():
         for table in (topic, *topic.values()):
             if isinstance(table, dict) and "template" in table:
                 variables = runbooks.ADVICE_ENGINE.find_variables(table["template"])
-                assert "{" not in runbooks.filled(table["template"], dict.fromkeys(variables, "value"))
+                assert "{" not in runbooks.expand_runbooks(table["template"], dict.fromkeys(variables, "value"))
     for sources in read_toml("diagnosis/config_db.toml").values():
-        assert not any("{" in runbooks.filled(source) for source in sources)
+        assert not any("{" in runbooks.expand_runbooks(source) for source in sources)
 
 
 def test_an_undefined_variable_is_an_error():
@@ -97,8 +97,8 @@ def test_jinja2_is_imported_only_when_a_template_is_rendered():
 
 @pytest.mark.parametrize("attack", ATTACKS)
 def test_text_from_a_scenario_is_not_evaluated(attack):
-    assert Write(node=1, path=attack).text == f"write /etc/pve/{attack} on node 1"
-    assert sentence(make_event(attack), ClusterView()) == f"{attack} on node 1 dies without a word"
+    assert WriteFile(node=1, path=attack).text == f"write /etc/pve/{attack} on node 1"
+    assert describe_event(make_event(attack), ClusterState()) == f"{attack} on node 1 dies without a word"
 
 
 @pytest.mark.parametrize("attack", ATTACKS)
@@ -109,14 +109,14 @@ def test_text_from_a_log_is_not_evaluated(attack):
 
 @pytest.mark.parametrize("attack", ATTACKS)
 def test_text_from_a_lesson_is_not_evaluated(attack):
-    assert with_figures(attack, {}, None) == attack
+    assert fill_placeholders(attack, {}, None) == attack
 
 
 @pytest.mark.parametrize("field", ["__class__", "__init__", "__struct_fields__", "process.__class__"])
 def test_a_lesson_can_read_only_the_fields_of_an_event(field):
     events = {"crash": make_event("corosync")}
-    assert with_figures("{value:crash.process}", events, None) == "corosync"
-    assert with_figures(f"{{value:crash.{field}}}", events, None) == "…"
+    assert fill_placeholders("{value:crash.process}", events, None) == "corosync"
+    assert fill_placeholders(f"{{value:crash.{field}}}", events, None) == "…"
 
 
 def make_event(process: str) -> Event:

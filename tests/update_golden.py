@@ -1,6 +1,6 @@
-"""Write everything anew that a program of ours has generated: ``python -m tests.update_golden``, or only some of it by name.
+"""Regenerates golden files and generated assets: `python -m tests.update_golden [NAME...]`.
 
-Then read the difference: a golden file that changed says what a user will see change.
+Review the diff afterward, because a changed golden file means a change that users will see.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[1]
 PYTEST = ["-m", "pytest", "-q", "-n", "auto"]
-GENERATED = {
+GENERATORS = {
     "golden": ([*PYTEST, "-k", "golden or sentences or report", "tests"], None),
     "posts": (["-m", "tests.session.test_posts"], None),
     "stories": (["-m", "tests.diagnosis.incident.test_stories"], None),
@@ -25,28 +25,28 @@ GENERATED = {
     "fidelity": (["-m", "tests.sim.fidelity"], None),
     "shadowing": (["-m", "tests.conformance.table"], "assets/shadowing.md"),
 }
-"""Name → (arguments of Python, the file its output goes to). The last two take minutes."""
+"""The Python arguments and the output file (or None) of each generator. The last two take minutes."""
 
 
 def main(names: list[str]) -> int:
-    """Renew what is named, or all of it; the number of programs that failed."""
-    if unknown := [name for name in names if name not in GENERATED]:
-        print(f"there is no {unknown[0]}; use {', '.join(GENERATED)}", file=sys.stderr)
+    """Run the named generators, or all of them, and return the number that failed."""
+    if unknown := [name for name in names if name not in GENERATORS]:
+        print(f"there is no {unknown[0]}; use {', '.join(GENERATORS)}", file=sys.stderr)
         return 2
     failed = 0
-    for name in names or GENERATED:
-        arguments, file = GENERATED[name]
+    for name in names or GENERATORS:
+        arguments, file = GENERATORS[name]
         print(f"· {name}", file=sys.stderr)
-        done = subprocess.run(
+        result = subprocess.run(
             [sys.executable, *arguments],
             cwd=ROOT,
             env=os.environ | {"UPDATE_GOLDEN": "1"},
             stdout=subprocess.PIPE if file else None,
             check=False,
         )
-        if file and done.returncode == 0:
-            (ROOT / file).write_bytes(done.stdout)
-        failed += done.returncode != 0
+        if file and result.returncode == 0:
+            (ROOT / file).write_bytes(result.stdout)
+        failed += result.returncode != 0
     return failed
 
 

@@ -1,4 +1,4 @@
-"""``python -m totemviz``."""
+"""Entry point for `python -m totemviz`."""
 
 from totemviz.cli import main
 

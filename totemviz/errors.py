@@ -1,4 +1,4 @@
-"""What a user can cause and mend. Every room's errors about something from outside derive from ``UserError``."""
+"""The base class for errors that are caused by user input, and helpers for their messages."""
 
 from __future__ import annotations
 
@@ -7,19 +7,24 @@ from difflib import get_close_matches
 
 
 class UserError(ValueError):
-    """Something a user gave cannot be used: one line that names it, says what is wrong and ends with the mend.
+    """An error in the input that the user can fix.
 
-    The command line prints it and ends with exit code 2; the cockpit shows it and goes on.
+    The message is one line that names the input, states the problem, and ends with the fix. The command line prints the
+    message and exits with code 2. The TUI shows the message and keeps running.
     """
 
 
-FEW = 16
-"""So many names are a list that one reads."""
+MAX_LISTED_NAMES = 16
+"""Maximum number of valid names that an error message lists in full."""
 
 
-def use_one_of(names: Iterable[str], wrong: str = "") -> str:
-    """The mend for a name that does not exist: all there are if they are few, else those that look like it."""
-    known = [*names]
-    if len(known) > FEW:
-        known = get_close_matches(wrong, known, 3, 0.5) or known
-    return f"use {known[0]}" if len(known) == 1 else f"use one of {', '.join(known)}"
+def suggest_names(names: Iterable[str], unknown_name: str = "") -> str:
+    """Return a hint such as "use one of a, b" for an error about an unknown name.
+
+    If there are more than `MAX_LISTED_NAMES` valid names, the hint lists only those that resemble `unknown_name`, or
+    all of them if none does.
+    """
+    candidates = [*names]
+    if len(candidates) > MAX_LISTED_NAMES:
+        candidates = get_close_matches(unknown_name, candidates, 3, 0.5) or candidates
+    return f"use {candidates[0]}" if len(candidates) == 1 else f"use one of {', '.join(candidates)}"

@@ -1,11 +1,11 @@
-r"""Nothing raw reaches the terminal: control characters of what came from outside are shown, never sent.
+"""Escaping of control characters, so that untrusted text never reaches the terminal raw.
 
-A terminal takes orders from what it is told to print: a node's name can move the cursor, set the clipboard or write
-over the line above. So every character that a terminal obeys or hides is written as JSON writes it: ``\u001b``,
-``\u202e``, ``\n``. JSON stays the JSON it was.
+Terminals interpret escape sequences, so a crafted node name could move the cursor, set the clipboard, or overwrite the
+previous line. This module replaces every control character and invisible character with its JSON escape sequence, which
+also keeps valid JSON valid.
 
-Here is the one place. ``guard`` puts it before standard output and standard error, whoever writes to them; on the
-screen ``tui.plain_lines`` puts it behind everything that is drawn.
+`install_sanitizer` applies the escaping to standard output and standard error. In the TUI,
+`totemviz.tui.terminal.line_filters` applies it to every line that is drawn.
 """
 
 from __future__ import annotations
@@ -15,42 +15,48 @@ import re
 import sys
 from typing import TextIO
 
-_OBEYED = r"\x00-\x1f\x7f-\x9f\u2028\u2029\ufff9-\ufffb\ud800-\udfff"
-"""C0, DEL, C1, line separators, annotations, and halves of characters, which no terminal can be sent."""
+_CONTROL_CHARS = r"\x00-\x1f\x7f-\x9f\u2028\u2029\ufff9-\ufffb\ud800-\udfff"
+"""C0 and C1 controls, DEL, line separators, annotation marks, and surrogates (which can't be encoded)."""
 
-_HIDDEN = (
+_INVISIBLE_CHARS = (
     r"\xad\u034f\u061c\u115f\u1160\u17b4\u17b5\u180b-\u180f\u200b-\u200f\u202a-\u202e\u2060-\u206f\u3164\ufe00-\ufe0f"
     r"\ufeff\uffa0\U0001bca0-\U0001bca3\U0001d173-\U0001d17a\U000e0000-\U000e0fff"
 )
-"""What Unicode calls default ignorable: without looks of its own it turns text round, or makes two names look alike."""
+"""Unicode's default-ignorable code points, which can reverse text or make two names look the same."""
 
-_ANY = re.compile(f"[{_OBEYED}{_HIDDEN}]")
-_BUT_LINES = re.compile(f"(?![\t\n])[{_OBEYED}{_HIDDEN}]")
-
-
-def _stand_in(found: re.Match[str]) -> str:
-    import json  # noqa: PLC0415 - hardly ever
-
-    return json.dumps(found[0])[1:-1]
+_UNSAFE = re.compile(f"[{_CONTROL_CHARS}{_INVISIBLE_CHARS}]")
+_UNSAFE_IN_MULTILINE = re.compile(f"(?![\t\n])[{_CONTROL_CHARS}{_INVISIBLE_CHARS}]")
 
 
-def shown(text: str) -> str:
-    """The text on one line, fit for a terminal. Shown twice is the same as shown once."""
-    return text if text.isascii() and text.isprintable() else _ANY.sub(_stand_in, text)
+def _escape_match(match: re.Match[str]) -> str:
+    import json  # noqa: PLC0415 - rarely needed
+
+    return json.dumps(match[0])[1:-1]
 
 
-def shown_lines(text: str) -> str:
-    """As ``shown``, for text that has lines of its own: line breaks and tabs stay."""
-    return text if text.isascii() and text.isprintable() else _BUT_LINES.sub(_stand_in, text)
+def escape_controls(text: str) -> str:
+    """Escape all control and invisible characters in `text`, including newlines and tabs.
+
+    Escaping the result again doesn't change it.
+    """
+    return text if text.isascii() and text.isprintable() else _UNSAFE.sub(_escape_match, text)
 
 
-def typed(text: str) -> str:
-    """What was pasted, as if it had been typed on one line: without control characters, breaks become spaces."""
-    return _ANY.sub(lambda found: " " if found[0] in "\t\n\r" else "", text.strip())
+def escape_controls_multiline(text: str) -> str:
+    """Escape the control and invisible characters in `text`, but keep newlines and tabs."""
+    return text if text.isascii() and text.isprintable() else _UNSAFE_IN_MULTILINE.sub(_escape_match, text)
 
 
-class PlainStream(io.TextIOBase):
-    """A text stream before another one. Bytes written to its ``buffer`` take the same way."""
+def sanitize_paste(text: str) -> str:
+    """Convert pasted text to a single line.
+
+    Newlines and tabs become spaces. Other control and invisible characters, and surrounding whitespace, are removed.
+    """
+    return _UNSAFE.sub(lambda match: " " if match[0] in "\t\n\r" else "", text.strip())
+
+
+class SanitizingStream(io.TextIOBase):
+    """A text stream that escapes control characters before it writes to another stream."""
 
     def __init__(self, stream: TextIO) -> None:
         self._stream = stream
@@ -59,21 +65,21 @@ class PlainStream(io.TextIOBase):
 
     @property
     def encoding(self) -> str:  # type: ignore[override]
-        """That of the stream behind."""
+        """The encoding of the underlying stream."""
         return self._stream.encoding
 
     @property
     def errors(self) -> str | None:  # type: ignore[override]
-        """That of the stream behind."""
+        """The error handler of the underlying stream."""
         return self._stream.errors
 
     @property
     def buffer(self) -> io.RawIOBase:
-        """For whoever writes bytes."""
-        return _Bytes(self)
+        """A binary interface to this stream. Bytes are decoded as UTF-8 and escaped like text."""
+        return _SanitizingBuffer(self)
 
     def write(self, text: str) -> int:
-        self._stream.write(shown_lines(text))
+        self._stream.write(escape_controls_multiline(text))
         return len(text)
 
     def flush(self) -> None:
@@ -83,8 +89,8 @@ class PlainStream(io.TextIOBase):
         return True
 
     @property
-    def behind(self) -> TextIO:
-        """For colours, around text that is ``shown``."""
+    def unfiltered(self) -> TextIO:
+        """The underlying stream, for writing color codes around text that is already escaped."""
         return self._stream
 
     def isatty(self) -> bool:
@@ -94,8 +100,10 @@ class PlainStream(io.TextIOBase):
         return self._stream.fileno()
 
 
-class _Bytes(io.RawIOBase):
-    def __init__(self, stream: PlainStream) -> None:
+class _SanitizingBuffer(io.RawIOBase):
+    """A binary stream that decodes its input and writes it to a `SanitizingStream`."""
+
+    def __init__(self, stream: SanitizingStream) -> None:
         self._stream = stream
 
     def writable(self) -> bool:
@@ -106,9 +114,12 @@ class _Bytes(io.RawIOBase):
         return len(data)
 
 
-def guard() -> None:
-    """Put a ``PlainStream`` before standard output and standard error; tracebacks and other people's code included."""
-    if not isinstance(sys.stdout, PlainStream):
-        sys.stdout = PlainStream(sys.stdout)
-    if not isinstance(sys.stderr, PlainStream):
-        sys.stderr = PlainStream(sys.stderr)
+def install_sanitizer() -> None:
+    """Wrap standard output and standard error in a `SanitizingStream`, unless they already are.
+
+    This also covers tracebacks and the output of third-party code.
+    """
+    if not isinstance(sys.stdout, SanitizingStream):
+        sys.stdout = SanitizingStream(sys.stdout)
+    if not isinstance(sys.stderr, SanitizingStream):
+        sys.stderr = SanitizingStream(sys.stderr)

@@ -1,4 +1,7 @@
-"""Virtual time as people write it: ``50us``, ``250ms``, ``6s``, ``2min``; inside, integer nanoseconds."""
+"""Parsing and formatting of durations such as `50us`, `250ms`, `6s`, and `2min`.
+
+All durations are stored as integer nanoseconds.
+"""
 
 from __future__ import annotations
 
@@ -10,17 +13,23 @@ MS = 1_000_000
 SECOND = 1_000_000_000
 
 UNITS_NS = {"ns": 1, "us": US, "µs": US, "ms": MS, "s": SECOND, "min": 60 * SECOND, "h": 3600 * SECOND}
-UNITS_NS["m"] = UNITS_NS["min"]  # some write 5m
-_PATTERN = re.compile(r"(\d+(?:\.\d+)?)\s*(ns|us|µs|ms|s|min|m|h)((?<=s)ec(ond)?s?|(?<=min)utes?|(?<=h)ours?)?")
+UNITS_NS["m"] = UNITS_NS["min"]  # Also accept "5m".
+_DURATION_PATTERN = re.compile(
+    r"(\d+(?:\.\d+)?)\s*(ns|us|µs|ms|s|min|m|h)((?<=s)ec(ond)?s?|(?<=min)utes?|(?<=h)ours?)?"
+)
 
 
 class Duration(int):
-    """Nanoseconds that print and parse with a unit."""
+    """A number of nanoseconds that is parsed and printed with a unit, such as `250ms`."""
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """Raises ValueError that says how a duration is written."""
-        match = _PATTERN.fullmatch(text.strip())
+        """Parse a number followed by a unit, such as `250ms` or `1.5 seconds`.
+
+        Raises:
+            ValueError: The text isn't a duration. The message shows the expected format.
+        """
+        match = _DURATION_PATTERN.fullmatch(text.strip())
         if match is None:
             raise ValueError(f"{text[:60]!r} is not a duration; write a number and a unit, e.g. 250ms, 6s or 2min")
         try:
@@ -37,22 +46,26 @@ class Duration(int):
     __repr__ = __str__
 
 
-CLOCK = r"(?:[01]?\d|2[0-3]):[0-5]\d(?::[0-5]\d(?:\.\d+)?)?"
-"""A time of day."""
+TIME_OF_DAY_PATTERN = r"(?:[01]?\d|2[0-3]):[0-5]\d(?::[0-5]\d(?:\.\d+)?)?"
+"""A regular expression for a time of day, such as `14:05` or `14:05:30.25`."""
 
 
-def clock_ns(text: str) -> int:
-    """The nanoseconds since midnight at a time of day, which matches ``CLOCK``."""
+def parse_time_of_day(text: str) -> int:
+    """Convert a time of day that matches `TIME_OF_DAY_PATTERN` to nanoseconds since midnight."""
     hours, minutes, seconds = (*text.split(":"), "0")[:3]
     return (int(hours) * 60 + int(minutes)) * 60 * SECOND + round(float(seconds) * SECOND)
 
 
-class Offset(Duration):
-    """A duration with a sign: ``5min`` ahead, ``-70s`` behind."""
+class SignedDuration(Duration):
+    """A duration that can be negative, such as a clock offset of `5min` (ahead) or `-70s` (behind)."""
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """Raises ValueError that says how an offset is written."""
-        sign, digits = re.fullmatch(r"\s*([+-]?)(.*)", text, re.DOTALL).groups()  # type: ignore[union-attr] # fits all
+        """Parse a duration with an optional `+` or `-` sign.
+
+        Raises:
+            ValueError: The text isn't a duration. The message shows the expected format.
+        """
+        sign, digits = re.fullmatch(r"\s*([+-]?)(.*)", text, re.DOTALL).groups()  # type: ignore[union-attr] # always matches
         length = Duration.parse(digits)
         return cls(-length if sign == "-" else length)

@@ -1,7 +1,7 @@
-"""Why something happened: the sentences of its stories, and the rules behind them.
+"""Tests for causal chains: their text, and the rules that select the causes.
 
-``UPDATE_GOLDEN=1 pytest tests/analysis/test_causal_chain.py`` writes the stories anew. Their times are cut to
-tenths of a second, so that a microsecond more in some model of delays does not change them.
+To update the golden files, run `UPDATE_GOLDEN=1 pytest tests/analysis/test_causal_chain.py`. Their times are truncated
+to tenths of a second, so that small changes to a delay model don't affect them.
 """
 
 from __future__ import annotations
@@ -14,121 +14,122 @@ from pathlib import Path
 import pytest
 
 from tests.sim.runs import SCENARIOS, run_file
-from totemviz.analysis.causal_chain import Story, lines, story
-from totemviz.analysis.causal_graph import Causes
+from totemviz.analysis.causal_chain import CausalChain, build_causal_chain, format_chain
+from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.debugger.cursor import Cursor
 from totemviz.pmxcfs.effects import ChangeApplied
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.interventions import Cut, DropMessage, Heal, Loss, StallDisk, Write
+from totemviz.sim.interventions import CutLinks, DropMessage, RestoreLinks, SetPacketLoss, StallDisk, WriteFile
 from totemviz.sim.interventions.base import Intervention
-from totemviz.sim.scenario import Scenario, cluster_conf, load_scenario
+from totemviz.sim.scenario import Scenario, build_cluster_conf, load_scenario
 from totemviz.sim.world import World
 from totemviz.trace import events as ev
-from totemviz.trace.events import Event, kind_of
+from totemviz.trace.events import Event, get_event_kind
 from totemviz.trace.timeline import Timeline
 from totemviz.units import MS, SECOND, Duration
 
 GOLDEN = Path(__file__).parent / "golden"
 
 
-def at(seconds: float) -> Duration:
+def to_duration(seconds: float) -> Duration:
     return Duration(round(seconds * SECOND))
 
 
-def ran(*actions: Intervention, seconds: float, host_model: HostModel = HostModel.MEASURED) -> Timeline:
+def simulate(*actions: Intervention, seconds: float, host_model: HostModel = HostModel.MEASURED) -> Timeline:
     scenario = Scenario(interventions=actions, host_model=host_model)  # type: ignore[arg-type]
-    world = World(scenario, cluster_conf(scenario))
+    world = World(scenario, build_cluster_conf(scenario))
     world.run_until(round(seconds * SECOND))
     return world.timeline
 
 
-def last(timeline: Timeline, wanted: Callable[[Event], bool]) -> int:
-    return next(event.id for event in reversed(timeline) if wanted(event))
+def find_last(timeline: Timeline, predicate: Callable[[Event], bool]) -> int:
+    return next(event.id for event in reversed(timeline) if predicate(event))
 
 
-def of_kind(kind: str, node: int = 0) -> Callable[[Event], bool]:
-    return lambda event: kind_of(event.body) == kind and node in (0, event.node)
+def match_kind(kind: str, node: int = 0) -> Callable[[Event], bool]:
+    return lambda event: get_event_kind(event.body) == kind and node in (0, event.node)
 
 
-def domino() -> tuple[Timeline, int]:
+def run_domino() -> tuple[Timeline, int]:
     scenario, conf = load_scenario(SCENARIOS / "domino-article.toml")
     world = World(scenario, conf)
     world.run_until(16 * SECOND)
-    return world.timeline, last(world.timeline, of_kind("membership_installed"))
+    return world.timeline, find_last(world.timeline, match_kind("membership_installed"))
 
 
-def lost_message() -> tuple[Timeline, int]:
-    timeline = ran(DropMessage(target=2, at=at(5)), Write(node=1, at=at(5)), seconds=6)
-    return timeline, last(timeline, of_kind("change_applied", 2))
+def run_lost_message() -> tuple[Timeline, int]:
+    timeline = simulate(DropMessage(target=2, at=to_duration(5)), WriteFile(node=1, at=to_duration(5)), seconds=6)
+    return timeline, find_last(timeline, match_kind("change_applied", 2))
 
 
-def saved() -> tuple[Timeline, int]:
-    timeline = ran(Write(node=3, at=at(5)), seconds=5.1)
-    return timeline, last(timeline, of_kind("change_applied", 3))
+def run_write() -> tuple[Timeline, int]:
+    timeline = simulate(WriteFile(node=3, at=to_duration(5)), seconds=5.1)
+    return timeline, find_last(timeline, match_kind("change_applied", 3))
 
 
-def partition() -> tuple[Timeline, int]:
-    timeline = ran(Cut(nodes=(3,), at=at(5)), Cut(nodes=(1, 2), at=at(5)), seconds=14)  # the second cuts nothing
-    return timeline, last(timeline, of_kind("quorum_changed", 3))
+def run_partition() -> tuple[Timeline, int]:
+    # The second cut changes nothing.
+    timeline = simulate(CutLinks(nodes=(3,), at=to_duration(5)), CutLinks(nodes=(1, 2), at=to_duration(5)), seconds=14)
+    return timeline, find_last(timeline, match_kind("quorum_changed", 3))
 
 
-def merge() -> tuple[Timeline, int]:
-    timeline = ran(Cut(nodes=(3,), at=at(5)), Heal(at=at(15)), seconds=20)
-    return timeline, last(timeline, of_kind("quorum_changed", 3))
+def run_merge() -> tuple[Timeline, int]:
+    timeline = simulate(CutLinks(nodes=(3,), at=to_duration(5)), RestoreLinks(at=to_duration(15)), seconds=20)
+    return timeline, find_last(timeline, match_kind("quorum_changed", 3))
 
 
-def woken() -> tuple[Timeline, int]:
-    stall = StallDisk(node=3, duration=at(12), at=at(5))
-    timeline = ran(stall, Write(node=1, at=at(6)), seconds=20, host_model=HostModel.ARTICLE)
-    return timeline, last(timeline, of_kind("membership_installed", 1))
+def run_disk_stall() -> tuple[Timeline, int]:
+    stall = StallDisk(node=3, duration=to_duration(12), at=to_duration(5))
+    timeline = simulate(stall, WriteFile(node=1, at=to_duration(6)), seconds=20, host_model=HostModel.ARTICLE)
+    return timeline, find_last(timeline, match_kind("membership_installed", 1))
 
 
-def clock_and_watchdog() -> tuple[Timeline, int]:
+def run_clock_skew_watchdog() -> tuple[Timeline, int]:
     timeline = run_file("clock-ahead").timeline
-    return timeline, last(timeline, of_kind("membership_installed"))
+    return timeline, find_last(timeline, match_kind("membership_installed"))
 
 
-def clock_and_lock() -> tuple[Timeline, int]:
+def run_clock_skew_lock() -> tuple[Timeline, int]:
     timeline = run_file("clock-lock").timeline
-    return timeline, last(
+    return timeline, find_last(
         timeline, lambda event: isinstance(event.body, ChangeApplied) and event.body.operation == "unlock"
     )
 
 
-def cascade(name: str, kind: str) -> tuple[Timeline, int]:
+def run_cascade(name: str, kind: str) -> tuple[Timeline, int]:
     timeline = run_file(f"cascade-{name}").timeline
-    return timeline, last(timeline, of_kind(kind))
+    return timeline, find_last(timeline, match_kind(kind))
 
 
-STORIES = {
-    "cascade-article": lambda: cascade("article", "node_fenced"),
-    "cascade-ring": lambda: cascade("ring", "membership_installed"),
-    "cascade-watchdog": lambda: cascade("watchdog", "node_fenced"),
-    "domino": domino,
-    "lost-message": lost_message,
-    "saved": saved,
-    "partition": partition,
-    "merge": merge,
-    "woken": woken,
-    "clock-watchdog": clock_and_watchdog,
-    "clock-lock": clock_and_lock,
+CASES = {
+    "cascade-article": lambda: run_cascade("article", "node_fenced"),
+    "cascade-ring": lambda: run_cascade("ring", "membership_installed"),
+    "cascade-watchdog": lambda: run_cascade("watchdog", "node_fenced"),
+    "domino": run_domino,
+    "lost-message": run_lost_message,
+    "saved": run_write,
+    "partition": run_partition,
+    "merge": run_merge,
+    "woken": run_disk_stall,
+    "clock-watchdog": run_clock_skew_watchdog,
+    "clock-lock": run_clock_skew_lock,
 }
 
 
-def tell(timeline: Timeline, event_id: int) -> tuple[Story, str]:
+def explain(timeline: Timeline, event_id: int) -> tuple[CausalChain, str]:
     cursor = Cursor(timeline)
     cursor.move_to(event_id)
-    tale = story(Causes(timeline), event_id)
-    told = "\n".join(line.rstrip() for line in lines(tale, cursor.view)) + "\n"
-    return tale, re.sub(r"^( *\d+\.\d)\d{5} s", r"\1 s", told, flags=re.MULTILINE)
+    chain = build_causal_chain(CausalGraph(timeline), event_id)
+    text = "\n".join(line.rstrip() for line in format_chain(chain, cursor.state)) + "\n"
+    return chain, re.sub(r"^( *\d+\.\d)\d{5} s", r"\1 s", text, flags=re.MULTILINE)
 
 
-@pytest.mark.parametrize("name", STORIES)
-def test_the_sentences(name: str) -> None:
-    tale, text = tell(*STORIES[name]())
-    assert tale.begin == "done"
-    assert isinstance(tale.first.body, ev.Intervened)
-    times = [link.event.time_ns for link in tale.links]
+@pytest.mark.parametrize("name", CASES)
+def test_chain_text_matches_golden_file(name: str) -> None:
+    chain, text = explain(*CASES[name]())
+    assert chain.root_kind == "done"
+    assert isinstance(chain.first.body, ev.Intervened)
+    times = [step.event.time_ns for step in chain.steps]
     assert times == sorted(times)
     golden = GOLDEN / f"why-{name}.txt"
     if os.environ.get("UPDATE_GOLDEN"):
@@ -136,13 +137,21 @@ def test_the_sentences(name: str) -> None:
     assert text == golden.read_text(encoding="utf-8")
 
 
-def test_chance_is_a_beginning() -> None:
-    """A message that the dice took: nobody did that, though somebody set the percentage."""
-    timeline = ran(Loss(percent=20, at=at(3)), Write(node=1, count=30, every=Duration(20 * MS), at=at(3)), seconds=8)
-    causes = Causes(timeline)
-    resent = [e.id for e in timeline if isinstance(e.body, ev.TimerExpired) and e.body.timer == "token retransmit"]
-    assert "chance" in {story(causes, event_id).begin for event_id in resent}
-    lost = last(timeline, lambda event: isinstance(event.body, ev.DatagramDropped))
-    tale, text = tell(timeline, lost)
-    assert (tale.begin, len(tale.links)) == ("chance", 1)
+def test_random_packet_loss_is_a_root_cause() -> None:
+    """The chain stops at the random loss, and not at the intervention that set the loss rate."""
+    timeline = simulate(
+        SetPacketLoss(percent=20, at=to_duration(3)),
+        WriteFile(node=1, count=30, every=Duration(20 * MS), at=to_duration(3)),
+        seconds=8,
+    )
+    graph = CausalGraph(timeline)
+    resent = [
+        event.id
+        for event in timeline
+        if isinstance(event.body, ev.TimerExpired) and event.body.timer == "token retransmit"
+    ]
+    assert "chance" in {build_causal_chain(graph, event_id).root_kind for event_id in resent}
+    lost = find_last(timeline, lambda event: isinstance(event.body, ev.DatagramDropped))
+    chain, text = explain(timeline, lost)
+    assert (chain.root_kind, len(chain.steps)) == ("chance", 1)
     assert "that was chance" in text

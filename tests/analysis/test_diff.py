@@ -1,13 +1,13 @@
-"""Two runs side by side."""
+"""Tests for the comparison of two runs and of two nodes."""
 
 from __future__ import annotations
 
 import pytest
 
-from totemviz.analysis.diff import compare_nodes, compare_runs, first_difference
+from totemviz.analysis.diff import compare_nodes, compare_runs, find_first_difference
 from totemviz.session.session import Simulation
-from totemviz.sim.interventions import PowerCut, Write
-from totemviz.sim.scenario import HaSpec, Scenario, cluster_conf
+from totemviz.sim.interventions import CutPower, WriteFile
+from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
@@ -15,27 +15,27 @@ from totemviz.units import SECOND
 @pytest.fixture(scope="module")
 def session() -> Simulation:
     scenario = Scenario(ha=HaSpec((1, 2, 3)))
-    session = Simulation(scenario, cluster_conf(scenario))
+    session = Simulation(scenario, build_cluster_conf(scenario))
     session.advance(3 * SECOND)
-    session.intervene(Write(node=1))
+    session.intervene(WriteFile(node=1))
     session.advance(12 * SECOND)
-    session.retreat(11 * SECOND)
-    session.intervene(Write(node=3, path="never.cfg"))
-    session.intervene(PowerCut(node=3))
+    session.rewind(11 * SECOND)
+    session.intervene(WriteFile(node=3, path="never.cfg"))
+    session.intervene(CutPower(node=3))
     session.advance(11 * SECOND)
     return session
 
 
-def test_two_runs(session: Simulation) -> None:
-    main, branch = session.family.branches
-    at = first_difference(main.timeline, branch.timeline)
-    assert at == branch.forked_at + 1
-    places = (main.cursor.position, branch.cursor.position)
-    found = compare_runs(main.cursor, branch.cursor, 15 * SECOND)
-    assert (main.cursor.position, branch.cursor.position) == places
-    assert found.first_difference is not None
-    assert isinstance(found.first_difference[1].body, ev.Intervened)  # type: ignore[union-attr]
-    rows = {row.what: row for row in found.rows}
+def test_compare_runs_reports_differences_between_branches(session: Simulation) -> None:
+    main, branch = session.branch_tree.branches
+    diverged_id = find_first_difference(main.timeline, branch.timeline)
+    assert diverged_id == branch.forked_at + 1
+    positions = (main.cursor.position, branch.cursor.position)
+    comparison = compare_runs(main.cursor, branch.cursor, 15 * SECOND)
+    assert (main.cursor.position, branch.cursor.position) == positions
+    assert comparison.first_difference is not None
+    assert isinstance(comparison.first_difference[1].body, ev.Intervened)  # type: ignore[union-attr]
+    rows = {row.label: row for row in comparison.rows}
     assert (rows["writes"].first, rows["writes"].second) == ("1 of 1 done", "1 of 2 done, 1 failed")
     rings = rows["rings installed"]
     assert int(rings.second) == int(rings.first) + 1, "one ring, on however many nodes"
@@ -44,19 +44,19 @@ def test_two_runs(session: Simulation) -> None:
     assert rows["A"].second.endswith("of A and B, quorum")
     assert (rows["VM 130 was off"].first, rows["VM 130 was off"].second) == ("never", "11.0 s so far")
     assert "VM 110 was off" not in rows
-    early = {row.what: row for row in compare_runs(main.cursor, branch.cursor, 9 * SECOND).rows}
+    early = {row.label: row for row in compare_runs(main.cursor, branch.cursor, 9 * SECOND).rows}
     assert early["longest time without a token"].differs, "it is missing still"
 
 
-def test_before_they_part_they_are_the_same(session: Simulation) -> None:
-    main, branch = session.family.branches
-    found = compare_runs(main.cursor, branch.cursor, 3 * SECOND)
-    assert not any(row.differs for row in found.rows)
-    assert first_difference(main.timeline, main.timeline) is None
+def test_runs_are_equal_before_they_diverge(session: Simulation) -> None:
+    main, branch = session.branch_tree.branches
+    comparison = compare_runs(main.cursor, branch.cursor, 3 * SECOND)
+    assert not any(row.differs for row in comparison.rows)
+    assert find_first_difference(main.timeline, main.timeline) is None
 
 
-def test_two_nodes(session: Simulation) -> None:
-    rows = {row.what: row for row in compare_nodes(session.cursor.view, 1, 3)}
+def test_compare_nodes_reports_state_members_and_disk(session: Simulation) -> None:
+    rows = {row.label: row for row in compare_nodes(session.cursor.state, 1, 3)}
     assert (rows["state"].first, rows["state"].second) == ("operational", "down")
     assert rows["members"].first == "A and B"
     assert rows["disk"].first == rows["disk"].second

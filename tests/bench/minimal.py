@@ -1,4 +1,4 @@
-"""The least that a Textual program can be, to measure the cockpit beside it: one line of text that a key changes."""
+"""A minimal Textual app that serves as the baseline for the TUI benchmarks."""
 
 from typing import ClassVar
 
@@ -6,7 +6,7 @@ from textual.app import App, ComposeResult
 from textual.widgets import Footer, Static
 
 
-class Minimal(App[None]):
+class MinimalApp(App[None]):
     BINDINGS: ClassVar = [("full_stop", "count", "one more"), ("q", "quit", "leave")]
     count = 0
 
@@ -20,4 +20,4 @@ class Minimal(App[None]):
 
 
 if __name__ == "__main__":
-    Minimal().run()
+    MinimalApp().run()

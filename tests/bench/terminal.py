@@ -1,4 +1,4 @@
-"""A terminal for the program that notes when something was painted."""
+"""A pseudoterminal that measures when the app paints its output."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from pathlib import Path
 from tests.untrusted_input import terminal
 
 QUIET_S = 0.04
-LIMIT_S = 60.0
+TIMEOUT_S = 60.0
 
 
-class Terminal(terminal.Terminal):
-    """The program in a terminal of a size (columns, rows), from its start to its end."""
+class TimedPtyProcess(terminal.PtyProcess):
+    """A Python module running on a pseudoterminal of `size` (columns, rows), with timing helpers."""
 
     def __init__(
         self, arguments: Sequence[str], size: tuple[int, int], environment: Mapping[str, str], module: str = "totemviz"
@@ -23,32 +23,32 @@ class Terminal(terminal.Terminal):
         self.PROGRAM = (sys.executable, "-m", module)
         super().__init__(*arguments, columns=size[0], rows=size[1], env=environment)
 
-    def read_until(self, words: str) -> float:
-        """Wait until these words are painted; returns when, in seconds since the start."""
-        while words.encode() not in self.output:
-            assert self.read_once(LIMIT_S), f"{words!r} was never painted"
+    def read_until(self, text: str) -> float:
+        """Wait until `text` is painted, and return the seconds since the process started."""
+        while text.encode() not in self.output:
+            assert self.read_once(TIMEOUT_S), f"{text!r} was never painted"
         return self.painted_s - self.started_s
 
-    def settle(self, quiet_s: float = QUIET_S) -> None:
-        """Wait until nothing more is painted for so long."""
+    def wait_until_quiet(self, quiet_s: float = QUIET_S) -> None:
+        """Wait until there has been no output for `quiet_s`."""
         while self.read_once(quiet_s):
             pass
 
-    def timed(self, key: str) -> float:
-        """Press a key and wait for what it paints; returns the seconds until the last of it was painted."""
+    def measure_key(self, key: str) -> float:
+        """Press a key, and return the seconds until the resulting output is complete."""
         pressed_s = time.perf_counter()
         os.write(self._file, key.encode())
-        assert self.read_once(LIMIT_S), "the key painted nothing"
-        self.settle()
+        assert self.read_once(TIMEOUT_S), "the key painted nothing"
+        self.wait_until_quiet()
         return self.painted_s - pressed_s
 
-    def cpu_s(self) -> float:
-        """CPU seconds the program's main thread has used; others do what nobody waits for."""
+    def read_cpu_s(self) -> float:
+        """Return the CPU time of the main thread. Other threads do only background work."""
         return int(Path(f"/proc/{self.pid}/schedstat").read_text(encoding="ascii").split()[0]) / 1e9
 
     def close(self) -> None:
-        """End the program with its own key."""
+        """Quit the app with `q` and close the terminal."""
         if self.status is None:
             os.write(self._file, b"q")
-            self.ended(LIMIT_S)
+            self.wait_for_exit(TIMEOUT_S)
         super().close()

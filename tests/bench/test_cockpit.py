@@ -1,6 +1,6 @@
-"""How fast the cockpit answers: as a person has it, the program in a terminal of 120 × 40.
+"""Benchmarks of the app's startup time, key latency, and idle load in a 120×40 terminal.
 
-``pytest tests/bench/test_cockpit.py --benchmark-only --benchmark-json=FILE``: its ``extra_info`` has what is asked.
+Run `pytest tests/bench/test_app.py --benchmark-only --benchmark-json=FILE`. The results are in `extra_info`.
 """
 
 from __future__ import annotations
@@ -12,15 +12,15 @@ from typing import Any
 
 import pytest
 
-from tests.bench.terminal import Terminal
+from tests.bench.terminal import TimedPtyProcess
 
 SIZE = (120, 40)
-KEYS = 100
+KEY_PRESSES = 100
 IDLE_S = 5.0
-BOOTED_S = 0.6
-"""Between two frames of a boot there is less."""
-FIRST, BOOTED, ASKED = " of ", "3/3", "brings you here"
-"""``event 0 of 0`` in the header: a frame with all panels; votes: the cluster is up; a newcomer's question."""
+BOOT_QUIET_S = 0.6
+"""A pause in the output that is longer than the gap between two frames during the boot."""
+FIRST_FRAME_TEXT, BOOTED_TEXT, FIRST_RUN_TEXT = " of ", "3/3", "brings you here"
+"""Text that identifies the first full frame, a booted cluster, and the first-run prompt."""
 
 
 @pytest.fixture(autouse=True)
@@ -31,57 +31,71 @@ def only_to_measure(request: pytest.FixtureRequest) -> None:
 
 @pytest.fixture
 def environment(tmp_path: Path) -> dict[str, str]:
-    """A newcomer's, who has seen the tour."""
-    own = {"TOTEMVIZ_TOUR": "false", "TERM": "xterm-256color", "COLORTERM": "truecolor", "PYTHONDONTWRITEBYTECODE": ""}
-    own["TOTEMVIZ_STATE_DIR"], own["TOTEMVIZ_CONFIG"] = str(tmp_path / "state"), str(tmp_path / "config.toml")
-    return own
+    """Return the environment of a user with no saved state and the tour disabled."""
+    variables = {
+        "TOTEMVIZ_TOUR": "false",
+        "TERM": "xterm-256color",
+        "COLORTERM": "truecolor",
+        "PYTHONDONTWRITEBYTECODE": "",
+    }
+    variables["TOTEMVIZ_STATE_DIR"], variables["TOTEMVIZ_CONFIG"] = (
+        str(tmp_path / "state"),
+        str(tmp_path / "config.toml"),
+    )
+    return variables
 
 
-def cluster(nodes: int, folder: Path) -> str:
-    """A scenario file."""
-    path = folder / f"{nodes}.toml"
+def write_scenario(nodes: int, directory: Path) -> str:
+    """Write a scenario with the given number of nodes, and return its path."""
+    path = directory / f"{nodes}.toml"
     path.write_text(f"[cluster]\nnodes = {nodes}\n", encoding="utf-8")
     return str(path)
 
 
-def test_beside_a_minimal_program(benchmark: Any, environment: dict[str, str], tmp_path: Path) -> None:
-    """How many times as long our first frame takes, and a key: a busy machine changes CPU time least."""
+def test_startup_and_key_latency_against_minimal_app(
+    benchmark: Any, environment: dict[str, str], tmp_path: Path
+) -> None:
+    """Measure the first frame and a key press as multiples of the times of a minimal app."""
     times: dict[str, list[tuple[float, ...]]] = {}
-    asked: list[float] = []
+    first_run_cpu_s: list[float] = []
 
-    def both() -> None:
-        for module, arguments in (("tests.bench.minimal", []), ("totemviz", ["run", cluster(3, tmp_path)])):
-            terminal = Terminal(arguments, SIZE, environment, module)
-            first = terminal.read_until(FIRST), terminal.cpu_s()
+    def measure_both_apps() -> None:
+        for module, arguments in (("tests.bench.minimal", []), ("totemviz", ["run", write_scenario(3, tmp_path)])):
+            terminal = TimedPtyProcess(arguments, SIZE, environment, module)
+            first = terminal.read_until(FIRST_FRAME_TEXT), terminal.read_cpu_s()
             if arguments:
-                terminal.read_until(BOOTED)
-            terminal.settle(BOOTED_S)
-            before = terminal.cpu_s()
-            keys = [terminal.timed(".") for _ in range(KEYS)]
-            took = (*first, statistics.median(keys), (terminal.cpu_s() - before) / KEYS)
+                terminal.read_until(BOOTED_TEXT)
+            terminal.wait_until_quiet(BOOT_QUIET_S)
+            before = terminal.read_cpu_s()
+            keys = [terminal.measure_key(".") for _ in range(KEY_PRESSES)]
+            took = (*first, statistics.median(keys), (terminal.read_cpu_s() - before) / KEY_PRESSES)
             terminal.close()
             times.setdefault(module, []).append(took)
-        newcomer = Terminal([], SIZE, environment | {"TOTEMVIZ_TOUR": "true"})
-        newcomer.read_until(ASKED)
-        asked.append(newcomer.cpu_s())
+        newcomer = TimedPtyProcess([], SIZE, environment | {"TOTEMVIZ_TOUR": "true"})
+        newcomer.read_until(FIRST_RUN_TEXT)
+        first_run_cpu_s.append(newcomer.read_cpu_s())
         newcomer.close()
 
-    benchmark.pedantic(both, rounds=5, iterations=1, warmup_rounds=1)
-    least, ours = (list(map(min, zip(*times[module][1:], strict=True))) for module in times)
-    for what, one, other in zip(("first frame", "first frame, CPU", "key", "key, CPU"), least, ours, strict=True):
-        benchmark.extra_info[what] = f"{other / one:.2f} × {one * 1000:.1f} ms"
-    benchmark.extra_info["first question, CPU"] = f"{min(asked) / least[1]:.2f} × {least[1] * 1000:.1f} ms"
+    benchmark.pedantic(measure_both_apps, rounds=5, iterations=1, warmup_rounds=1)
+    baseline, measured = (list(map(min, zip(*times[module][1:], strict=True))) for module in times)
+    for metric, baseline_s, measured_s in zip(
+        ("first frame", "first frame, CPU", "key", "key, CPU"), baseline, measured, strict=True
+    ):
+        benchmark.extra_info[metric] = f"{measured_s / baseline_s:.2f} × {baseline_s * 1000:.1f} ms"
+    benchmark.extra_info["first question, CPU"] = (
+        f"{min(first_run_cpu_s) / baseline[1]:.2f} × {baseline[1] * 1000:.1f} ms"
+    )
 
 
-def test_idle(benchmark: Any, environment: dict[str, str], tmp_path: Path) -> None:
-    terminal = Terminal(["run", cluster(5, tmp_path)], SIZE, environment)
-    terminal.read_until(FIRST)
-    terminal.settle(BOOTED_S)
+def test_idle_cpu_usage(benchmark: Any, environment: dict[str, str], tmp_path: Path) -> None:
+    terminal = TimedPtyProcess(["run", write_scenario(5, tmp_path)], SIZE, environment)
+    terminal.read_until(FIRST_FRAME_TEXT)
+    terminal.wait_until_quiet(BOOT_QUIET_S)
 
     def rest() -> None:
         time.sleep(IDLE_S)
 
-    before = terminal.cpu_s()
+    before = terminal.read_cpu_s()
     benchmark.pedantic(rest, rounds=1, iterations=1)
-    benchmark.extra_info["cpu_percent"] = round((terminal.cpu_s() - before) / IDLE_S * 100, 2)
+    benchmark.extra_info["cpu_percent"] = round((terminal.read_cpu_s() - before) / IDLE_S * 100, 2)
     terminal.close()

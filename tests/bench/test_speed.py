@@ -1,8 +1,7 @@
-"""How fast a cluster runs: token hops per CPU second, in a ring that never rests.
+"""Benchmarks of simulation speed, in token hops per CPU second with a token that is never held.
 
-``pytest tests/bench --benchmark-only`` measures, up to 64 nodes. Compare the rows with each other (timeline against
-none, many nodes against few), not with another machine's. What a hop costs beyond the speed of the machine is the
-number of function calls it takes; that is the same everywhere, so an ordinary test watches it.
+`pytest tests/bench --benchmark-only` measures up to 64 nodes. Compare results only within one machine. The number of
+function calls per hop is independent of the machine, so regular tests check it.
 """
 
 from __future__ import annotations
@@ -17,9 +16,9 @@ import pytest
 from tests.replay.traces import DATA
 from totemviz.replay.loader import load_recording
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.scenario import ClusterSpec, Scenario, StartSpec, cluster_conf
+from totemviz.sim.scenario import ClusterSpec, Scenario, StartSpec, build_cluster_conf
 from totemviz.sim.world import World
-from totemviz.trace.timeline import NoTimeline, Timeline
+from totemviz.trace.timeline import NullTimeline, Timeline
 from totemviz.units import Duration
 
 HOPS = 3000
@@ -27,24 +26,25 @@ BOOT_NS = 500_000_000
 HOP_NS = 50_000
 
 
-def spinning(nodes: int, timeline: Timeline) -> World:
-    """A cluster whose representative never holds the token, after its boot."""
+def create_spinning_world(nodes: int, timeline: Timeline) -> World:
+    """Return a booted cluster whose representative never holds the token."""
     totem = {"seqno_unchanged_const": 1_000_000_000}
     cluster = ClusterSpec(nodes=nodes, totem=totem)
-    start = StartSpec(stagger=Duration(0), pmxcfs_after=Duration(3600 * 10**9))  # no pmxcfs joins meanwhile
+    # Keep pmxcfs from starting during the measurement.
+    start = StartSpec(stagger=Duration(0), pmxcfs_after=Duration(3600 * 10**9))
     scenario = Scenario(host_model=HostModel.MEASURED, cluster=cluster, start=start)
-    world = World(scenario, cluster_conf(scenario), timeline)
+    world = World(scenario, build_cluster_conf(scenario), timeline)
     world.run_until(BOOT_NS)
     return world
 
 
 @pytest.mark.benchmark(timer=time.process_time)
-@pytest.mark.parametrize("kind", [Timeline, NoTimeline])
+@pytest.mark.parametrize("kind", [Timeline, NullTimeline])
 @pytest.mark.parametrize("nodes", [3, 8, 16, 32, 64])
 def test_token_hops(benchmark: Any, nodes: int, kind: type[Timeline], request: pytest.FixtureRequest) -> None:
     if nodes > 3 and not request.config.getoption("--benchmark-only"):
         pytest.skip("booting so many takes seconds: --benchmark-only")
-    world = spinning(nodes, kind())
+    world = create_spinning_world(nodes, kind())
 
     def hops() -> int:
         before = world.token_hops
@@ -57,12 +57,12 @@ def test_token_hops(benchmark: Any, nodes: int, kind: type[Timeline], request: p
         benchmark.extra_info["hops_per_second"] = round(HOPS / benchmark.stats.stats.median)
 
 
-@pytest.mark.parametrize(("kind", "limit"), [(NoTimeline, 150), (Timeline, 165)])
+@pytest.mark.parametrize(("kind", "limit"), [(NullTimeline, 150), (Timeline, 165)])
 def test_calls_per_hop_do_not_grow_with_the_number_of_nodes(kind: type[Timeline], limit: int) -> None:
-    """136 and 148 calls when this was written, with three nodes and with 32."""
+    """When this test was written, a hop took 136 calls without a timeline and 148 calls with one."""
     calls = {}
     for nodes in (3, 16):
-        world = spinning(nodes, kind())
+        world = create_spinning_world(nodes, kind())
         before = world.token_hops
         with cProfile.Profile() as profile:
             world.run_until(world.now_ns + 1000 * HOP_NS)
@@ -74,7 +74,7 @@ def test_calls_per_hop_do_not_grow_with_the_number_of_nodes(kind: type[Timeline]
 
 
 def test_calls_per_frame_of_a_capture() -> None:
-    """72 when this was written, in a ring that breaks and syncs; one that is healthy takes half of them."""
+    """When this test was written, this partition took 72 calls per frame, twice as many as a healthy ring."""
     path = DATA / "partition-pmxcfs-pve3.pcap.gz"
     load_recording([path])
     with cProfile.Profile() as profile:

@@ -1,6 +1,7 @@
-"""How fast one goes anywhere in a long run, and changes its past.
+"""Benchmarks of seeking and branching in a long run.
 
-``pytest tests/bench --benchmark-only`` measures; ``TOTEMVIZ_SEARCH=deep`` on a run of a million events, and its memory.
+Run `pytest tests/bench --benchmark-only`. With `TOTEMVIZ_SEARCH=deep`, the run has a million events and its memory use
+is checked.
 """
 
 from __future__ import annotations
@@ -12,58 +13,58 @@ from random import Random
 from typing import Any
 
 from totemviz.session.session import Simulation
-from totemviz.sim.interventions import Kill, Write
-from totemviz.sim.scenario import Scenario, cluster_conf
+from totemviz.sim.interventions import KillProcess, WriteFile
+from totemviz.sim.scenario import Scenario, build_cluster_conf
 from totemviz.units import MS, SECOND, Duration
 
 DEEP = os.environ.get("TOTEMVIZ_SEARCH") == "deep"
 EVENTS = 1_000_000 if DEEP else 20_000
-PAST = 50_000 if DEEP else 10_000
-EVENT_BYTES_MAX = 300
+BRANCH_POSITION = 50_000 if DEEP else 10_000
+MAX_BYTES_PER_EVENT = 300
 
 
-def memory_bytes() -> int:
-    """What this process holds now."""
+def read_rss_bytes() -> int:
+    """Return the resident memory of this process."""
     pages = int(Path("/proc/self/statm").read_text(encoding="ascii").split()[1])
     return pages * os.sysconf("SC_PAGE_SIZE")
 
 
 @cache
-def long_run() -> tuple[Simulation, int]:
-    """A run of some length that writes now and then; with the memory it took."""
-    write = Write(node=1, path="qemu-server/{n}.conf", count=800, every=Duration(20 * MS), at=Duration(3 * SECOND))
+def create_long_run() -> tuple[Simulation, int]:
+    """Return a long simulation with periodic writes, and the bytes of memory that it uses."""
+    write = WriteFile(node=1, path="qemu-server/{n}.conf", count=800, every=Duration(20 * MS), at=Duration(3 * SECOND))
     scenario = Scenario(interventions=(write,))
-    session = Simulation(scenario, cluster_conf(scenario))
-    before = memory_bytes()
+    session = Simulation(scenario, build_cluster_conf(scenario))
+    before = read_rss_bytes()
     while len(session.timeline) < EVENTS:
         session.world.step()
     session.cursor.move_to(EVENTS - 1)
-    return session, memory_bytes() - before
+    return session, read_rss_bytes() - before
 
 
-def test_jump_anywhere(benchmark: Any) -> None:
-    session, taken = long_run()
-    chance = Random(1)
+def test_seek_to_random_event(benchmark: Any) -> None:
+    session, used_bytes = create_long_run()
+    rng = Random(1)
 
     def jump() -> int:
-        place = chance.randrange(EVENTS)
-        session.cursor.move_to(place)
-        return place - session.cursor.position
+        position = rng.randrange(EVENTS)
+        session.cursor.move_to(position)
+        return position - session.cursor.position
 
     assert benchmark.pedantic(jump, rounds=50, iterations=1) == 0
-    benchmark.extra_info["bytes_per_event"] = round(taken / EVENTS)
+    benchmark.extra_info["bytes_per_event"] = round(used_bytes / EVENTS)
     if DEEP:
-        assert taken / EVENTS < EVENT_BYTES_MAX
+        assert used_bytes / EVENTS < MAX_BYTES_PER_EVENT
 
 
-def test_change_the_past(benchmark: Any) -> None:
-    session, _ = long_run()
-    main = session.family.branches[0]
+def test_branch_from_earlier_event(benchmark: Any) -> None:
+    session, _ = create_long_run()
+    main = session.branch_tree.branches[0]
 
     def change() -> int:
-        session.switch(main)
-        session.cursor.move_to(PAST)
-        session.intervene(Kill(node=2))
-        return session.family.current.forked_at
+        session.switch_branch(main)
+        session.cursor.move_to(BRANCH_POSITION)
+        session.intervene(KillProcess(node=2))
+        return session.branch_tree.current.forked_at
 
-    assert benchmark.pedantic(change, rounds=3, iterations=1) >= PAST
+    assert benchmark.pedantic(change, rounds=3, iterations=1) >= BRANCH_POSITION

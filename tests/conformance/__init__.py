@@ -1,6 +1,9 @@
-"""Shadowing: our machines in the place of one recorded node, fed what it received, compared with what it sent.
+"""Conformance tests that check our protocol code against captures of real corosync nodes.
 
-``compare`` leads through it: ``record`` says what the capture shows of the node, ``start`` how a life of its daemon
-begins. On the ``stage`` our ring machine, the ``actor``, then plays it with the recording's cues; ``services`` does the
-same for sync, CPG, votequorum and cmap. ``table`` writes how every recording compares to assets/shadowing.md.
+The technique is called shadowing: our state machine takes the place of one recorded node, receives the same packets,
+and must send the same packets.
+
+`compare` drives the comparison. It extracts the node's traffic from a capture, determines the state in which each
+corosync process starts, and replays the inputs to our Totem implementation. `services` does the same for sync, CPG,
+votequorum, and cmap. `table` generates the table of results for all recordings.
 """

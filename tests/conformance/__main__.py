@@ -1,4 +1,4 @@
-"""``python -m tests.conformance CAPTURE``: our machines in the place of a recorded node, and how they compare."""
+"""The `python -m tests.conformance CAPTURE` command, which compares our code with a recorded node."""
 
 from __future__ import annotations
 
@@ -8,15 +8,15 @@ from pathlib import Path
 import click
 import msgspec
 
-from tests.commands import serve
-from tests.conformance.table import captures_in, shadowed
+from tests.commands import run_as_main
+from tests.conformance.table import find_captures, shadow_capture
 from totemviz.cli.output import authkey_option, say, say_json
 from totemviz.errors import UserError
-from totemviz.replay.capture.crypto import Keys
+from totemviz.replay.capture.crypto import Keyring
 
-SHOWN_DIFFERENCES = 20
-WANTED_PERCENT = 99.5
-"""A machine that is busy leaves some things open; below this ours went another way."""
+MAX_LISTED_DIFFERENCES = 20
+MIN_MATCH_PERCENT = 99.5
+"""The lowest acceptable match rate. A capture of a busy host leaves some timing ambiguous."""
 
 
 @click.command()
@@ -24,56 +24,67 @@ WANTED_PERCENT = 99.5
 @authkey_option
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON object for each capture.")
 def shadow(paths: tuple[str, ...], authkeys: tuple[str, ...], as_json: bool) -> None:
-    """Put our ring and our services in the place of the node that made CAPTURE, and compare what both sent.
+    """Replay the node that made CAPTURE through our ring and services, and compare what both sent.
 
-    Of a folder all captures are taken, each with the key and the corosync.conf that lie beside it.
+    If CAPTURE is a directory, every capture in it is compared, using the authkey and corosync.conf in the same
+    directory.
     """
-    keys = Keys.load(authkeys) if authkeys else None
-    files = [file for path in map(Path, paths) for file in (captures_in(path) if path.is_dir() else [path])]
+    keys = Keyring.load(authkeys) if authkeys else None
+    files = [file for path in map(Path, paths) for file in (find_captures(path) if path.is_dir() else [path])]
     if len(files) == 1:
-        _tell(files[0], keys, as_json)
+        _print_comparison(files[0], keys, as_json)
     else:
-        _tell_all(files, keys)
+        _print_summary(files, keys)
 
 
-def _tell(capture: Path, keys: Keys | None, as_json: bool) -> None:
-    ring, services = shadowed(capture, keys)
+def _print_comparison(capture: Path, keys: Keyring | None, as_json: bool) -> None:
+    ring, services = shadow_capture(capture, keys)
     if as_json:
         say_json(msgspec.to_builtins(ring) | {"services": msgspec.to_builtins(services)})
         return
     say(f"node {ring.node}: {ring.matched} of {ring.outbound} datagrams match, {ring.off_time} of them off time")
     if ring.not_compared:
         say(f"  {ring.not_compared} not compared: sent before the capture shows enough")
-    if ring.taken_up:
-        say(f"  {ring.taken_up}× ours lost the way, as if something was not captured, and took up the real state")
+    if ring.resync_count:
+        say(f"  {ring.resync_count}× ours lost the way, as if something was not captured, and took up the real state")
     say(f"services: {services.matched} of {services.total} messages match")
-    shown = [f"{d.time_ns / 1e9:.6f} s, {d.type} {d.field}: {d.expected}, ours {d.got}" for d in ring.mismatches]
-    shown += [f"ring {d.ring_id} seq {d.seq:x}, {d.type}: {d.expected}, ours {d.got}" for d in services.mismatches]
-    for line in shown[:SHOWN_DIFFERENCES]:
+    differences = [
+        f"{difference.time_ns / 1e9:.6f} s, {difference.type} {difference.field}: {difference.expected}, ours {difference.got}"
+        for difference in ring.mismatches
+    ]
+    differences += [
+        f"ring {difference.ring_id} seq {difference.seq:x}, {difference.type}: {difference.expected}, ours {difference.got}"
+        for difference in services.mismatches
+    ]
+    for line in differences[:MAX_LISTED_DIFFERENCES]:
         say(line)
-    if len(shown) > SHOWN_DIFFERENCES:
-        say(f"… and {len(shown) - SHOWN_DIFFERENCES} more; --json has them all")
+    if len(differences) > MAX_LISTED_DIFFERENCES:
+        say(f"… and {len(differences) - MAX_LISTED_DIFFERENCES} more; --json has them all")
 
 
-def _tell_all(captures: list[Path], keys: Keys | None) -> None:
-    """A line for each, and the sum; the exit code is 1 if one agrees too little."""
-    matched = total = few = 0
+def _print_summary(captures: list[Path], keys: Keyring | None) -> None:
+    """Print one line for each capture and a total. Exit with code 1 if any match rate is too low."""
+    matched = total = failures = 0
     for capture in captures:
         name = f"{capture.parent.name}/{capture.name}"
         try:
-            ring, services = shadowed(capture, keys)
+            ring, services = shadow_capture(capture, keys)
         except UserError as error:
             say(f"{'':8}{name}: {error}")
             continue
-        same, all_ = ring.matched + services.matched, ring.outbound + services.total
-        percent = 100 * same / all_
-        matched, total, few = matched + same, total + all_, few + (percent < WANTED_PERCENT)
-        told = f"{ring.matched}/{ring.outbound} datagrams, {services.matched}/{services.total} messages"
-        say(f"{percent:6.2f}% {name}: {told}")
+        capture_matched, capture_total = ring.matched + services.matched, ring.outbound + services.total
+        percent = 100 * capture_matched / capture_total
+        matched, total, failures = (
+            matched + capture_matched,
+            total + capture_total,
+            failures + (percent < MIN_MATCH_PERCENT),
+        )
+        counts = f"{ring.matched}/{ring.outbound} datagrams, {services.matched}/{services.total} messages"
+        say(f"{percent:6.2f}% {name}: {counts}")
     say(f"{100 * matched / max(total, 1):6.2f}% all: {matched}/{total}")
-    if few:
+    if failures:
         sys.exit(1)
 
 
 if __name__ == "__main__":
-    serve(shadow)
+    run_as_main(shadow)

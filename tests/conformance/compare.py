@@ -1,13 +1,17 @@
-"""Shadowing: our ring machine in the place of one recorded node, compared with what the real node sent.
+"""Comparison of our Totem state machine with the packets that one recorded node sent.
 
-The machine is fed exactly the datagrams the node received, at the recorded times, plus its own multicasts. What only
-the real node's programs knew is taken from the recording: a message is submitted at the token visit at which the real
-node multicast it, a hold is cancelled when the real node cancelled one (it had something to send), a leave is sent
-when the real node said goodbye. A process that the recording shows not running (it answers late, all at once) gets
-its inputs late, too. Everything else the machine must find out itself.
+The state machine receives exactly the datagrams that the node received, at the recorded times, plus its own multicasts.
+Only the decisions of the node's clients come from the recording:
 
-Not compared, because the protocol does not determine it (``EXCLUDED``): target ids on UDP and UDPU, which senders leave
-uninitialised, and the token's backlog, which counts a queue that cannot be seen.
+- A message is submitted at the token visit at which the real node multicast it.
+- A hold is canceled when the real node canceled one.
+- A leave message is sent when the real node sent one.
+
+If the recording shows that the process was paused, its inputs are delayed too. The state machine must work out
+everything else.
+
+Two fields aren't compared, because the protocol doesn't determine them: the target ID on UDP and UDPU, which is
+uninitialized, and the token's backlog, which counts an invisible queue.
 """
 
 from __future__ import annotations
@@ -20,10 +24,10 @@ from typing import Any, TypeAlias
 
 import msgspec
 
-from tests.conformance.links import Links, links_of, unplugged
-from tests.conformance.record import EXCLUDED, Life, NothingToShadow, Outbound, Record
-from tests.conformance.stage import Stage
-from tests.conformance.start import Start, Visit, best_start, quiet_visits
+from tests.conformance.links import Reachability, infer_knet_reachability, infer_udp_reachability
+from tests.conformance.record import EXCLUDED_FIELDS, CannotShadowError, NodeTraffic, ProcessLifetime, SentDatagram
+from tests.conformance.stage import ProcessReplay
+from tests.conformance.start import RecordedVisit, StartupConditions, find_best_startup, iter_quiet_visits
 from totemviz.totem.config import TotemConfig, Transport
 from totemviz.totem.effects import RingId
 from totemviz.totem.wire import Mcast, Token
@@ -31,17 +35,20 @@ from totemviz.trace.events import DatagramReceived, DatagramSent, RunStarted
 from totemviz.trace.timeline import Timeline
 from totemviz.units import MS
 
-_Pair: TypeAlias = tuple[Outbound | None, Outbound | None]
+_Pair: TypeAlias = tuple[SentDatagram | None, SentDatagram | None]
 
-NUMBERED = ("orf_token", "mcast")
-"""Types whose messages are numbered in their ring."""
+NUMBERED_TYPES = ("orf_token", "mcast")
+"""The message types that have a sequence number in their ring."""
 
-OFF_TIME_NS = 50 * MS
-"""A datagram sent further than this from the recorded moment is counted, although its content agrees."""
+MAX_TIME_ERROR_NS = 50 * MS
+"""A matching datagram counts as mistimed if it is sent further than this from the recorded time."""
 
 
-class Difference(msgspec.Struct, frozen=True):
-    """One datagram that does not agree: expected (recorded), got (ours). ``field`` is empty if one is missing."""
+class DatagramMismatch(msgspec.Struct, frozen=True):
+    """A difference between a recorded datagram (`expected`) and ours (`got`).
+
+    `field` is empty if one of the two datagrams is missing.
+    """
 
     time_ns: int
     type: str
@@ -51,16 +58,20 @@ class Difference(msgspec.Struct, frozen=True):
 
 
 class TypeCount(msgspec.Struct):
-    """Datagrams of one type the real node sent, and how many of them ours sent too."""
+    """The number of datagrams of one type that the real node sent, and how many of them we matched."""
 
     outbound: int = 0
     matched: int = 0
 
 
 class ShadowResult(msgspec.Struct, frozen=True):
-    """How one node compares. ``outbound`` counts a multicast once; ``off_time``: matched datagrams that ours sent more
-    than ``OFF_TIME_NS`` earlier or later; ``taken_up``: how often ours had lost the real node's way and went on from
-    its state; ``not_compared``: sent before the capture shows enough of the node's state.
+    """The result of the comparison for one node.
+
+    Attributes:
+        outbound: The number of compared datagrams, counting each multicast once.
+        off_time: The number of matching datagrams whose time was off by more than `MAX_TIME_ERROR_NS`.
+        resync_count: How often our state machine diverged and was reset to the real node's state.
+        not_compared: The number of datagrams sent before the capture reveals enough of the node's state.
     """
 
     node: int
@@ -68,157 +79,173 @@ class ShadowResult(msgspec.Struct, frozen=True):
     matched: int
     off_time: int
     by_type: dict[str, TypeCount]
-    mismatches: list[Difference]
-    taken_up: int = 0
+    mismatches: list[DatagramMismatch]
+    resync_count: int = 0
     not_compared: int = 0
 
 
-def owner(timeline: Timeline, named: int = 0) -> int:
-    """The node whose capture this is: the one seen both sending and receiving.
+def find_capturing_node(timeline: Timeline, hint: int = 0) -> int:
+    """Return the node that made a capture, which is the node that is seen both sending and receiving.
 
-    With two nodes that is true of both, or of a node and the one that took its place: then it is the one ``named`` by
-    whoever has the file. Raises NothingToShadow if no node can be told.
+    If two nodes qualify, `hint` decides. This happens in a two-node cluster, and when one node replaces another.
+
+    Raises:
+        CannotShadowError: The node can't be determined.
     """
     senders = {event.node for event in timeline if isinstance(event.body, DatagramSent) and not event.inferred}
     receivers = {event.node for event in timeline if isinstance(event.body, DatagramReceived) and not event.inferred}
     both = sorted(senders & receivers)
     two = senders if len(senders) == 2 else set[int]()
-    if named in (both or two):
-        return named
+    if hint in (both or two):
+        return hint
     if len(both) != 1:
         nodes = ", ".join(map(str, sorted(senders | receivers)))
-        raise NothingToShadow(f"the recording shows several nodes or none whole: {nodes}")
+        raise CannotShadowError(f"the recording shows several nodes or none whole: {nodes}")
     return both[0]
 
 
-def shadow(timeline: Timeline, nodeid: int, configs: Sequence[TotemConfig] = ()) -> ShadowResult:
-    """Put our machine in the place of node ``nodeid`` of a recorded (or simulated) timeline.
+def shadow_ring(timeline: Timeline, nodeid: int, configs: Sequence[TotemConfig] = ()) -> ShadowResult:
+    """Replay node `nodeid` of a recorded or simulated timeline through our state machine, and compare.
 
-    ``configs``: at the beginning, and after each reload of corosync.conf; derived from the number of nodes if not
-    given. Raises NothingToShadow if no life of the node can be followed.
+    `configs` holds the initial configuration and the one after each reload of corosync.conf. By default, it is derived
+    from the number of nodes.
+
+    Raises:
+        CannotShadowError: The recording doesn't reveal a starting state for any process of the node.
     """
     run = next((event.body for event in timeline if isinstance(event.body, RunStarted)), None)
     transport = Transport(run.transport) if run is not None and run.transport else Transport.UDPU
     configs = configs or [TotemConfig.derive(len(run.nodes) if run is not None else 1, transport=transport)]
-    record = Record(timeline, nodeid, configs[0].transport)
-    ours: list[Outbound] = []
-    theirs: list[Outbound] = []
-    taken_up = 0
-    for life in record.lives():
+    traffic = NodeTraffic(timeline, nodeid, configs[0].transport)
+    ours: list[SentDatagram] = []
+    theirs: list[SentDatagram] = []
+    resync_count = 0
+    for lifetime in traffic.iter_lifetimes():
         is_knet = configs[0].transport is Transport.KNET
-        links = links_of(timeline, nodeid, life.older) if is_knet else unplugged(record, configs)
-        stages = list(_played(record, configs, life, links))
-        taken_up += max(0, len(stages) - 1)
-        for stage in stages:
-            ours += stage.sent
-        if stages:
-            theirs += record.sent_between(stages[0].first_ns, life.end_ns)
+        links = (
+            infer_knet_reachability(timeline, nodeid, lifetime.predates_capture)
+            if is_knet
+            else infer_udp_reachability(traffic, configs)
+        )
+        replays = list(_replay_lifetime(traffic, configs, lifetime, links))
+        resync_count += max(0, len(replays) - 1)
+        for replay in replays:
+            ours += replay.sent
+        if replays:
+            theirs += traffic.get_sent_between(replays[0].first_ns, lifetime.end_ns)
     if not theirs:
-        raise NothingToShadow(
+        raise CannotShadowError(
             f"node {nodeid}: neither its start nor a quiet visit of its token is in the recording; "
             "begin the capture before corosync, or let it run longer"
         )
-    result = _compare(record, theirs, ours)
-    return msgspec.structs.replace(result, taken_up=taken_up, not_compared=len(record.sent) - len(theirs))
+    result = _compare(traffic, theirs, ours)
+    return msgspec.structs.replace(result, resync_count=resync_count, not_compared=len(traffic.sent) - len(theirs))
 
 
-def _played(record: Record, configs: Sequence[TotemConfig], life: Life, links: Links) -> Iterator[Stage]:
-    """A life of the node, played to its end: none if it began before the capture and no moment of it tells enough.
+def _replay_lifetime(
+    traffic: NodeTraffic, configs: Sequence[TotemConfig], lifetime: ProcessLifetime, links: Reachability
+) -> Iterator[ProcessReplay]:
+    """Replay one corosync process to its end, and yield each replay segment.
 
-    Over a datagram that the capture missed our machine may go another way than the real one; at the next quiet visit
-    of the token another one takes up the real one's state.
+    If the capture missed a datagram, our state machine can diverge. A new segment then starts from the real node's
+    state at the next quiet token visit. Nothing is yielded if the process started before the capture and has no quiet
+    visit.
     """
-    visits = quiet_visits(record, life)
-    visit: Visit | None = None
-    start = Start()
+    visits = iter_quiet_visits(traffic, lifetime)
+    visit: RecordedVisit | None = None
+    start = StartupConditions()
 
-    def sent_until(start: Start, end_ns: int) -> list[Outbound]:
-        stage = Stage(record, configs, life, links, start)
-        stage.run(end_ns)
-        return stage.sent
+    def simulate_until(start: StartupConditions, end_ns: int) -> list[SentDatagram]:
+        replay = ProcessReplay(traffic, configs, lifetime, links, start)
+        replay.run(end_ns)
+        return replay.sent
 
-    if life.older:
+    if lifetime.predates_capture:
         visit = next(visits, None)
         if visit is None:
             return
-    elif life.unseen_packets < 0:
-        start = best_start(record, life, sent_until)
+    elif lifetime.unseen_packets < 0:
+        start = find_best_startup(traffic, lifetime, simulate_until)
     while True:
-        stage = Stage(record, configs, life, links, start, visit)
-        visit = stage.run(life.end_ns, visits)
-        yield stage
+        replay = ProcessReplay(traffic, configs, lifetime, links, start, visit)
+        visit = replay.run(lifetime.end_ns, visits)
+        yield replay
         if visit is None:
             return
 
 
-def _compare(record: Record, theirs: list[Outbound], ours: list[Outbound]) -> ShadowResult:
-    """Pair what both sent, type by type, and count what agrees."""
+def _compare(traffic: NodeTraffic, theirs: list[SentDatagram], ours: list[SentDatagram]) -> ShadowResult:
+    """Pair the recorded datagrams with ours, type by type, and count the matches."""
     by_type: dict[str, TypeCount] = {}
-    mismatches: list[Difference] = []
+    mismatches: list[DatagramMismatch] = []
     off_time = 0
     for kind in sorted({outbound.kind for outbound in theirs + ours}):
         real = [outbound for outbound in theirs if outbound.kind == kind]
-        made = [outbound for outbound in ours if outbound.kind == kind]
+        simulated = [outbound for outbound in ours if outbound.kind == kind]
         count = by_type[kind] = TypeCount(len(real))
-        pairs = _numbered(real, made) if kind in NUMBERED else _aligned(real, made)
+        pairs = _pair_by_number(real, simulated) if kind in NUMBERED_TYPES else _pair_by_position(real, simulated)
         for expected, got in pairs:
-            if expected is not None and got is not None and expected.determined == got.determined:
+            if expected is not None and got is not None and expected.compared_fields == got.compared_fields:
                 count.matched += 1
-                off_time += abs(expected.time_ns - got.time_ns) > OFF_TIME_NS
+                off_time += abs(expected.time_ns - got.time_ns) > MAX_TIME_ERROR_NS
             else:
-                mismatches += _difference(kind, expected, got)
+                mismatches += _iter_mismatches(kind, expected, got)
     mismatches.sort(key=lambda difference: difference.time_ns)
     matched = sum(count.matched for count in by_type.values())
-    return ShadowResult(record.nodeid, len(theirs), matched, off_time, by_type, mismatches)
+    return ShadowResult(traffic.nodeid, len(theirs), matched, off_time, by_type, mismatches)
 
 
-def _numbered(real: list[Outbound], made: list[Outbound]) -> Iterator[_Pair]:
-    """Tokens and messages have numbers in their ring; of several with one number the first belongs to the first."""
-    left: dict[tuple[RingId, int], deque[Outbound]] = {}
-    for got in made:
-        left.setdefault(_number(got), deque()).append(got)
+def _pair_by_number(real: list[SentDatagram], simulated: list[SentDatagram]) -> Iterator[_Pair]:
+    """Pair tokens or multicasts by their sequence number, and repeats of a number in order."""
+    unpaired: dict[tuple[RingId, int], deque[SentDatagram]] = {}
+    for got in simulated:
+        unpaired.setdefault(_get_sequence_key(got), deque()).append(got)
     for expected in real:
-        same = left.get(_number(expected))
+        same = unpaired.get(_get_sequence_key(expected))
         yield expected, same.popleft() if same else None
-    for rest in left.values():
+    for rest in unpaired.values():
         yield from ((None, got) for got in rest)
 
 
-def _number(outbound: Outbound) -> tuple[RingId, int]:
+def _get_sequence_key(outbound: SentDatagram) -> tuple[RingId, int]:
     message = outbound.message
     assert isinstance(message, Mcast | Token)
     return message.ring_id, message.seq if isinstance(message, Mcast) else message.token_seq
 
 
-def _aligned(real: list[Outbound], made: list[Outbound]) -> Iterator[_Pair]:
-    """What has no number is paired by its place among its likes."""
-    contents = [outbound.determined for outbound in real], [outbound.determined for outbound in made]
+def _pair_by_position(real: list[SentDatagram], simulated: list[SentDatagram]) -> Iterator[_Pair]:
+    """Pair messages that have no sequence number by aligning the two lists."""
+    contents = [outbound.compared_fields for outbound in real], [outbound.compared_fields for outbound in simulated]
     for _, i1, i2, j1, j2 in SequenceMatcher(None, *contents, autojunk=False).get_opcodes():
-        yield from zip_longest(real[i1:i2], made[j1:j2])
+        yield from zip_longest(real[i1:i2], simulated[j1:j2])
 
 
-def _difference(kind: str, real: Outbound | None, made: Outbound | None) -> Iterator[Difference]:
-    if real is None or made is None:
-        one = real or made
-        assert one is not None
-        shown = _short(one)
-        yield Difference(one.time_ns, kind, "", shown if real else "nothing", shown if made else "nothing")
+def _iter_mismatches(
+    kind: str, real: SentDatagram | None, simulated: SentDatagram | None
+) -> Iterator[DatagramMismatch]:
+    if real is None or simulated is None:
+        present = real or simulated
+        assert present is not None
+        description = _format_message(present)
+        yield DatagramMismatch(
+            present.time_ns, kind, "", description if real else "nothing", description if simulated else "nothing"
+        )
         return
     for field in real.message.__struct_fields__:
-        expected, got = getattr(real.message, field), getattr(made.message, field)
-        if expected != got and field not in EXCLUDED:
-            yield Difference(real.time_ns, kind, field, _text(expected), _text(got))
+        expected, got = getattr(real.message, field), getattr(simulated.message, field)
+        if expected != got and field not in EXCLUDED_FIELDS:
+            yield DatagramMismatch(real.time_ns, kind, field, _format_value(expected), _format_value(got))
 
 
-def _short(outbound: Outbound) -> str:
+def _format_message(outbound: SentDatagram) -> str:
     message = outbound.message
-    fields = (field for field in message.__struct_fields__ if field not in (*EXCLUDED, "payload", "little"))
-    return " ".join(f"{field} {_text(getattr(message, field))}" for field in fields)
+    fields = (field for field in message.__struct_fields__ if field not in (*EXCLUDED_FIELDS, "payload", "little"))
+    return " ".join(f"{field} {_format_value(getattr(message, field))}" for field in fields)
 
 
-def _text(value: Any) -> str:
+def _format_value(value: Any) -> str:
     if isinstance(value, bytes):
         return f"{len(value)} bytes"
     if isinstance(value, tuple) and not isinstance(value, RingId):
-        return "[" + " ".join(map(_text, value)) + "]"
+        return "[" + " ".join(map(_format_value, value)) + "]"
     return str(value)

@@ -1,6 +1,6 @@
-"""Our corosync daemon above a recorded ring: it is told what the ring delivered, and what it sends is kept.
+"""Our corosync daemon on top of a recorded ring, for the service and pmxcfs comparisons.
 
-``services`` leads it and compares; ``export`` lets pmxcfs live on it.
+The daemon receives what the real ring delivered, and the messages that it sends are collected.
 """
 
 from __future__ import annotations
@@ -8,23 +8,23 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 
 from totemviz.corosync.conf import CorosyncConf, parse
-from totemviz.corosync.daemon import Daemon
-from totemviz.corosync.qdevice import QuorumDevice
+from totemviz.corosync.daemon import CorosyncDaemon
+from totemviz.corosync.qdevice import QdeviceState
 from totemviz.totem.config import TotemConfig
-from totemviz.totem.effects import ConfigurationChange, Deliver, Output, RingId, TokenSent, TotemTimer
+from totemviz.totem.effects import ConfigurationChange, DeliverPacket, Output, RingId, TokenSent, TotemTimer
 from totemviz.totem.ring import Ring
 from totemviz.totem.totempg import PacketError, Reassembler
 
-TOKENS = 16
-"""Token visits that a service gets between two messages to finish its part of a synchronisation."""
+MAX_SYNC_TOKENS = 16
+"""Number of token visits that a service gets between two messages to finish its synchronization."""
 
 
-class _StandInRing(Ring):
-    """Stands in for the ring: says what was recorded, and keeps what the services send."""
+class _FakeRing(Ring):
+    """A ring that returns recorded deliveries and collects the messages that the services submit."""
 
     def __init__(self, nodeid: int, config: TotemConfig) -> None:
         super().__init__(nodeid, config)
-        self.said: list[bytes] = []
+        self.sent_messages: list[bytes] = []
         self.pending: list[Output] = []
 
     def start(self, now_ns: int) -> list[Output]:
@@ -38,26 +38,26 @@ class _StandInRing(Ring):
         return []
 
     def submit(self, now_ns: int, *parts: bytes) -> list[Output]:
-        self.said.append(b"".join(parts))
+        self.sent_messages.append(b"".join(parts))
         return []
 
 
-class _WholeMessages(Reassembler):
-    """totempg for the daemon: its packets are unpacked before, so that each message can be looked at."""
+class _PassThroughReassembler(Reassembler):
+    """A totempg layer that passes messages through, so that the test can unpack and inspect them first."""
 
     def receive(self, source: int, payload: bytes) -> list[bytes]:
-        """The message as it is."""
+        """Return the payload unchanged, as one message."""
         return [payload]
 
-    def unpacked(self, source: int, payload: bytes) -> list[bytes]:
-        """The messages that a packet completes."""
+    def unpack(self, source: int, payload: bytes) -> list[bytes]:
+        """Return the messages that a packet completes."""
         return super().receive(source, payload)
 
 
 class RecordedDaemon:
-    """One life of a node's daemon. ``sent`` is what it wanted to say, oldest first: whoever leads it empties it.
+    """One corosync process that is driven by recorded deliveries.
 
-    ``listen`` is told what the daemon does.
+    `listen` is called with each output of the daemon.
     """
 
     def __init__(
@@ -68,73 +68,74 @@ class RecordedDaemon:
         read_conf: Callable[[], CorosyncConf] | None = None,
     ) -> None:
         self._listen = listen
-        self._ring = _StandInRing(nodeid, conf.totem)
-        self._whole = _WholeMessages()
+        self._ring = _FakeRing(nodeid, conf.totem)
+        self._reassembler = _PassThroughReassembler()
         self._last_client = 0
-        self._daemon = Daemon(nodeid, conf, self._ring, read_conf=read_conf)
-        self._daemon.packets = self._whole
+        self._daemon = CorosyncDaemon(nodeid, conf, self._ring, read_conf=read_conf)
+        self._daemon.reassembler = self._reassembler
         self.cpg = self._daemon.cpg
 
     def start(self) -> None:
-        """It begins to run."""
+        """Start the daemon."""
         for output in [*self._daemon.start(0), *self._daemon.expire(0, TotemTimer.STARTUP)]:
             self._listen(output)
 
     @property
     def sent(self) -> list[bytes]:
-        """The messages it sent since somebody emptied this."""
-        return self._ring.said
+        """The messages that the daemon submitted, oldest first. The caller removes those that it has handled."""
+        return self._ring.sent_messages
 
     @property
     def ring_id(self) -> RingId:
-        """The ring it synchronises in."""
+        """The ring that the daemon is synchronizing in."""
         return self._daemon.sync.ring_id
 
     @property
-    def device(self) -> QuorumDevice:
-        """The quorum device as it sees it: its requests are those of a local client."""
+    def device(self) -> QdeviceState:
+        """The daemon's QDevice state, which accepts the requests of a local client."""
         return self._daemon.votequorum.device
 
     @property
     def flags(self) -> int:
-        """What it says of itself in votequorum's messages."""
+        """The node flags that the daemon sends in votequorum messages."""
         return self._daemon.votequorum.us.flags
 
     @property
     def quorate(self) -> bool:
-        """Whether it has quorum."""
+        """Whether the daemon is quorate."""
         return self._daemon.votequorum.quorate
 
     @property
-    def synchronises(self) -> bool:
-        """Whether a service waits for the token to go on with its synchronisation."""
-        return self._daemon.sync.work_waiting
+    def is_synchronizing(self) -> bool:
+        """Whether a service is waiting for the token to continue its synchronization."""
+        return self._daemon.sync.has_pending_work
 
-    def messages(self, delivery: Deliver) -> list[bytes]:
-        """The messages in a packet, and those of which it holds the last part."""
+    def unpack_messages(self, delivery: DeliverPacket) -> list[bytes]:
+        """Return the messages that a delivered packet contains or completes."""
         try:
-            return self._whole.unpacked(delivery.source, delivery.payload)
+            return self._reassembler.unpack(delivery.source, delivery.payload)
         except PacketError:
             return []
 
-    def hear(self, said: ConfigurationChange | Deliver | TokenSent) -> None:
-        """The ring says something."""
-        self._ring.pending.append(said)
+    def feed(self, ring_output: ConfigurationChange | DeliverPacket | TokenSent) -> None:
+        """Pass one output of the ring to the daemon."""
+        self._ring.pending.append(ring_output)
         for output in self._daemon.receive(0, b""):
             self._listen(output)
 
     def join(self, pid: int, group: bytes) -> int:
-        """A new client connects and joins a group; its number."""
+        """Connect a new client, join it to a group, and return the client number."""
         self._last_client += 1
         self.cpg.connect(self._last_client)
         self.cpg.join(self._last_client, pid, group)
         return self._last_client
 
 
-def recorded_conf(nodeids: Iterable[int], votes: Mapping[int, int], version: int = 0) -> CorosyncConf:
-    """A corosync.conf as the recorded messages tell: nodes, votes (one if unknown), config_version if there is one.
+def build_conf(nodeids: Iterable[int], votes: Mapping[int, int], version: int = 0) -> CorosyncConf:
+    """Build a corosync.conf from node IDs, votes (1 by default), and a config_version (0 for none).
 
-    Raises ConfError if no cluster can have it.
+    Raises:
+        ConfError: The configuration is invalid.
     """
     nodes = "".join(
         f"node {{\nnodeid: {node}\nname: n{node}\n"

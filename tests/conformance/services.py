@@ -1,13 +1,12 @@
-"""Shadowing the services: our daemon above a recorded ring, compared with what the real one sent through it.
+"""Comparison of our corosync services with the messages that a recorded node sent.
 
-The daemon is told the configurations and messages that the node's ring delivered, in their order (``order``);
-its clients join, leave and send when the recorded node's did. What it sends then, sync, CPG, votequorum and cmap alike,
-must be what the real node sent, byte for byte. Left out: bytes in gaps that nobody initialised, and the address of a
-connection in the daemon's memory.
+Our daemon receives the configuration changes and messages that the node's ring delivered, in order. Its clients join,
+leave, and send when the real clients did. Its sync, CPG, votequorum, and cmap messages must then match the real ones
+byte for byte, except for uninitialized padding and the memory address of a connection.
 
-Where the capture is silent, so is the comparison: in a ring of one on knet the daemon hears itself; of a life that was
-going on when the capture began, it is put into the first ring, with everybody there; its clients are those that the
-next joinlist names.
+Periods that the capture doesn't show aren't compared. In a single-node knet ring, the daemon receives only its own
+messages. A process that started before the capture is placed in the first ring with all its members, and its clients
+are taken from the next joinlist.
 """
 
 from __future__ import annotations
@@ -17,8 +16,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 import msgspec
 
-from tests.conformance.daemon import TOKENS, RecordedDaemon, recorded_conf
-from tests.conformance.order import DaemonLife, daemon_lives
+from tests.conformance.daemon import MAX_SYNC_TOKENS, RecordedDaemon, build_conf
+from tests.conformance.order import DaemonHistory, collect_daemon_histories
 from totemviz.corosync.cmap import CONFIG_VERSION
 from totemviz.corosync.conf import ConfError, CorosyncConf
 from totemviz.corosync.vote_table import NodeFlag
@@ -30,7 +29,7 @@ from totemviz.corosync.wire import (
     DownList,
     JoinList,
     NodeInfo,
-    Opaque,
+    OpaqueMessage,
     ProcJoin,
     ProcLeave,
     QdeviceRegister,
@@ -41,21 +40,21 @@ from totemviz.corosync.wire import (
     Shutdown,
     decode_message,
 )
-from totemviz.totem.effects import ConfigurationChange, Deliver, Output, RingId, TokenSent
-from totemviz.totem.seq import U32
+from totemviz.totem.effects import ConfigurationChange, DeliverPacket, Output, RingId, TokenSent
+from totemviz.totem.seq import U32_MASK
 from totemviz.totem.totempg import PacketError, Reassembler
 from totemviz.trace.events import RunStarted
 from totemviz.trace.timeline import Timeline
 
-LEFT = 2
-"""The reason of a procleave that the client asked for."""
+LEAVE_REASON_REQUESTED = 2
+"""The reason code of a procleave that the client requested."""
 
-OPERATORS = (Shutdown, ReloadConfig, CryptoReconfig, Reconfigure)
-"""What only an operator makes a daemon say, with a command or with other files on its disk."""
+OPERATOR_MESSAGES = (Shutdown, ReloadConfig, CryptoReconfig, Reconfigure)
+"""The messages that a daemon sends only because of an operator's command or configuration change."""
 
 
 class ServiceDifference(msgspec.Struct, frozen=True):
-    """A message of the real node that ours did not send: where it stood, and the two contents."""
+    """A service message of the real node that ours didn't match, with its position and both contents."""
 
     ring_id: str
     seq: int
@@ -65,15 +64,17 @@ class ServiceDifference(msgspec.Struct, frozen=True):
 
 
 class ServiceCount(msgspec.Struct):
-    """Messages of one type the real node sent, and how many of them ours sent too."""
+    """The number of messages of one type that the real node sent, and how many of them we matched."""
 
     total: int = 0
     matched: int = 0
 
 
 class ServiceResult(msgspec.Struct):
-    """How the services of one node compare. Not counted: what an operator asked for, what was said in a ring that was
-    up when the capture began, and clients that nobody saw join.
+    """The result of the service comparison for one node.
+
+    The counts exclude operator commands, messages in a ring that formed before the capture, and messages from clients
+    whose join wasn't captured.
     """
 
     total: int = 0
@@ -83,10 +84,10 @@ class ServiceResult(msgspec.Struct):
 
 
 def shadow_services(timeline: Timeline, nodeid: int, confs: Sequence[CorosyncConf] = ()) -> ServiceResult:
-    """Put our daemon in the place of node ``nodeid`` of a recorded timeline.
+    """Replay node `nodeid` of a recorded timeline through our services, and compare the messages.
 
-    ``confs``: the cluster's corosync.conf at the beginning, and after each reload; without it nodes, votes and
-    config_version are taken from the messages.
+    `confs` holds the initial corosync.conf and the one after each reload. By default, the nodes, votes, and
+    config_version are derived from the messages.
     """
     result, files = ServiceResult(), deque(confs)
 
@@ -99,110 +100,110 @@ def shadow_services(timeline: Timeline, nodeid: int, confs: Sequence[CorosyncCon
     if not isinstance(started, RunStarted):
         return result
     nodeids = [node.nodeid for node in started.nodes]
-    for life in daemon_lives(timeline, nodeid):
+    for history in collect_daemon_histories(timeline, nodeid):
         if files:
-            ServicesShadow(nodeid, files[0], life, result, next_conf).play()
-        elif (told := _conf(life, nodeid, nodeids)) is not None:
-            ServicesShadow(nodeid, told, life, result).play()
+            ServicesShadow(nodeid, files[0], history, result, next_conf).play()
+        elif (derived_conf := _derive_conf(history, nodeid, nodeids)) is not None:
+            ServicesShadow(nodeid, derived_conf, history, result).play()
     return result
 
 
 class ServicesShadow:
-    """One life of the node's daemon."""
+    """A replay of one corosync process through our services."""
 
     def __init__(
         self,
         nodeid: int,
         conf: CorosyncConf,
-        life: DaemonLife,
+        history: DaemonHistory,
         result: ServiceResult,
         read_conf: Callable[[], CorosyncConf] | None = None,
     ) -> None:
         self._nodeid = nodeid
-        self._life = life
+        self._life = history
         self._result = result
         self._daemon = RecordedDaemon(nodeid, conf, self._listen, read_conf)
         self._clients: dict[tuple[int, bytes], int] = {}
-        self._heard_only = False
-        self._heard = 0
+        self._is_ring_unobserved = False
+        self._last_delivered_seq = 0
         self._daemon.start()
 
     def play(self) -> None:
-        """From the first ring to the last message."""
+        """Replay the process from its first ring to its last message."""
         first = True
-        for step in self._life.steps():
-            if isinstance(step, Deliver):
-                self._packet(step)
+        for step in self._life.iter_ring_outputs():
+            if isinstance(step, DeliverPacket):
+                self._handle_packet(step)
                 continue
             if step.transitional:
-                self._pass_token(U32)
-                if self._heard_only:
-                    self._reconcile(step.ring_id)
+                self._pass_token(U32_MASK)
+                if self._is_ring_unobserved:
+                    self._reconcile_clients(step.ring_id)
             else:
                 alone = step.members == (self._nodeid,)
-                begun_before = first and self._begun_before(step.ring_id, alone)
+                predates_capture = first and self._predates_ring(step.ring_id, alone)
                 silent = alone and 1 not in self._life.mcasts.get(step.ring_id, {})
-                self._heard_only = begun_before or (silent and not self._late(step.ring_id))
-                first, self._heard = False, 0
+                self._is_ring_unobserved = predates_capture or (silent and not self._has_deferred_sync(step.ring_id))
+                first, self._last_delivered_seq = False, 0
             self._push(step)
-            if self._heard_only and not step.transitional:
+            if self._is_ring_unobserved and not step.transitional:
                 self._loop_back(step.members)
 
-    def _packet(self, delivery: Deliver) -> None:
+    def _handle_packet(self, delivery: DeliverPacket) -> None:
         self._pass_token(delivery.seq)
-        self._heard = delivery.seq
-        for message in self._daemon.messages(delivery):
-            if self._heard_only:
+        self._last_delivered_seq = delivery.seq
+        for message in self._daemon.unpack_messages(delivery):
+            if self._is_ring_unobserved:
                 continue
             if delivery.source == self._nodeid:
                 self._compare(delivery, message)
-            self._push(Deliver(delivery.ring_id, delivery.seq, delivery.source, message))
+            self._push(DeliverPacket(delivery.ring_id, delivery.seq, delivery.source, message))
 
     def _pass_token(self, until: int) -> None:
-        """Let a token leave if one did between the message heard last and another."""
-        if self._life.passed_between(self._daemon.ring_id, self._heard, until):
-            self._daemon.hear(TokenSent())
+        """Signal a token pass if the real node passed the token between the last delivery and `until`."""
+        if self._life.has_passed_token_between(self._daemon.ring_id, self._last_delivered_seq, until):
+            self._daemon.feed(TokenSent())
 
-    def _compare(self, delivery: Deliver, message: bytes) -> None:
-        """The real node sent this: so must ours have, now that its client did what the message tells."""
-        body = _decoded(message)
-        if not self._act(body):
+    def _compare(self, delivery: DeliverPacket, message: bytes) -> None:
+        """Reproduce the client action behind a real message, and check that our daemon sends the message too."""
+        body = _decode(message)
+        if not self._replay_client_action(body):
             return
         kind = str(body.__struct_config__.tag)
         count = self._result.by_type.setdefault(kind, ServiceCount())
         count.total += 1
         self._result.total += 1
-        expected = plain(body)
-        for _ in range(TOKENS):
-            sent = [plain(_decoded(ours)) for ours in self._daemon.sent]
+        expected = normalize_message(body)
+        for _ in range(MAX_SYNC_TOKENS):
+            sent = [normalize_message(_decode(ours)) for ours in self._daemon.sent]
             if expected in sent:
                 del self._daemon.sent[sent.index(expected)]
                 count.matched += 1
                 self._result.matched += 1
                 return
-            if not self._daemon.synchronises:
+            if not self._daemon.is_synchronizing:
                 break
-            self._daemon.hear(TokenSent())
+            self._daemon.feed(TokenSent())
         similar = [index for index, ours in enumerate(sent) if type(ours) is type(expected)]
         got = repr(sent[similar[0]]) if similar else "nothing"
         if similar:
             del self._daemon.sent[similar[0]]
-        place = str(delivery.ring_id), delivery.seq, kind
-        self._result.mismatches.append(ServiceDifference(*place, repr(expected), got))
+        position = str(delivery.ring_id), delivery.seq, kind
+        self._result.mismatches.append(ServiceDifference(*position, repr(expected), got))
 
-    # ----------------------------------------------------------------------------------------------------- clients
+    # Clients
 
-    def _act(self, body: ServiceMessage) -> bool:
-        """Let a client do what this message shows that it did; False if it is not known, or an operator."""
+    def _replay_client_action(self, body: ServiceMessage) -> bool:
+        """Perform the client action that a message implies. Return False for operators and unknown clients."""
         cpg = self._daemon.cpg
-        if isinstance(body, OPERATORS):
+        if isinstance(body, OPERATOR_MESSAGES):
             return False
         if isinstance(body, QdeviceRegister):
-            if not self._daemon.device.registered and not self._daemon.synchronises:
+            if not self._daemon.device.registered and not self._daemon.is_synchronizing:
                 self._daemon.device.register(body.name.partition(b"\0")[0].decode("latin-1"))
         elif isinstance(body, NodeInfo) and body.nodeid == self._nodeid:
             self._poll(body.flags)
-        elif isinstance(body, Barrier) and self._daemon.synchronises and self._daemon.device.waiting_for_poll:
+        elif isinstance(body, Barrier) and self._daemon.is_synchronizing and self._daemon.device.waiting_for_poll:
             self._daemon.device.poll(bool(self._daemon.flags & NodeFlag.QDEVICE_CAST_VOTE))
         elif isinstance(body, ProcJoin):
             self._join(body.pid, body.group)
@@ -212,16 +213,16 @@ class ServicesShadow:
                 return False
             if isinstance(body, CpgMcast):
                 cpg.mcast(client, body.payload)
-            elif body.reason == LEFT:
+            elif body.reason == LEAVE_REASON_REQUESTED:
                 cpg.leave(client)
             else:
                 cpg.disconnect(client)
         return True
 
     def _poll(self, flags: int) -> None:
-        """Let the quorum device's daemon have said, or not have said in time, what the node tells of it."""
-        said = NodeFlag.QDEVICE_ALIVE | NodeFlag.QDEVICE_CAST_VOTE
-        if not self._daemon.device.registered or not (flags ^ self._daemon.flags) & said:
+        """Make the QDevice poll or time out, so that our node flags match the recorded ones."""
+        qdevice_flags = NodeFlag.QDEVICE_ALIVE | NodeFlag.QDEVICE_CAST_VOTE
+        if not self._daemon.device.registered or not (flags ^ self._daemon.flags) & qdevice_flags:
             return
         if flags & NodeFlag.QDEVICE_ALIVE:
             self._daemon.device.poll(bool(flags & NodeFlag.QDEVICE_CAST_VOTE))
@@ -231,13 +232,13 @@ class ServicesShadow:
     def _join(self, pid: int, group: bytes) -> None:
         cpg = self._daemon.cpg
         before = self._clients.get((pid, group))
-        if before in cpg.connections:  # it left, and its connection was closed
+        if before in cpg.connections:  # The client left earlier, and its connection was closed.
             cpg.connections.pop(before)
         self._clients[pid, group] = self._daemon.join(pid, group)
 
-    def _reconcile(self, ring_id: RingId) -> None:
-        """Clients that came or went where nobody saw it: the joinlist of the ring that begins names those there are."""
-        listed = self._join_list(ring_id)
+    def _reconcile_clients(self, ring_id: RingId) -> None:
+        """Add and remove clients whose joins and leaves weren't captured, using the new ring's joinlist."""
+        listed = self._find_join_list(ring_id)
         if listed is None:
             return
         for pid, group in [known for known in self._clients if known not in listed]:
@@ -249,100 +250,100 @@ class ServicesShadow:
                 self._join(pid, group)
         self._loop_back((self._nodeid,))
 
-    def _join_list(self, ring_id: RingId) -> list[tuple[int, bytes]] | None:
-        """The node's processes as it listed them in a ring; None if the ring was never synchronised."""
-        found: list[tuple[int, bytes]] | None = None
-        for body in own_messages(self._life, ring_id, self._nodeid):
+    def _find_join_list(self, ring_id: RingId) -> list[tuple[int, bytes]] | None:
+        """Return the (pid, group) pairs that the node listed in a ring, or None if it never synchronized."""
+        clients: list[tuple[int, bytes]] | None = None
+        for body in iter_sent_messages(self._life, ring_id, self._nodeid):
             if isinstance(body, ServiceBuild):
-                found = []
-            elif isinstance(body, JoinList) and found is not None:
+                clients = []
+            elif isinstance(body, JoinList) and clients is not None:
                 return [(entry.pid, entry.group) for entry in body.entries]
-        return found
+        return clients
 
-    def _late(self, ring_id: RingId) -> bool:
-        """Whether what was to be said in this ring was still waiting when it ended."""
+    def _has_deferred_sync(self, ring_id: RingId) -> bool:
+        """Return whether a ring's synchronization messages were still queued when the ring ended."""
         builds = (
             body
             for other in self._life.mcasts
             if other != ring_id
-            for body in own_messages(self._life, other, self._nodeid)
+            for body in iter_sent_messages(self._life, other, self._nodeid)
             if isinstance(body, ServiceBuild)
         )
         return any(build.ring_id == ring_id for build in builds)
 
-    def _begun_before(self, ring_id: RingId, alone: bool) -> bool:
-        """Whether the daemon lived before its first known ring: it was up already, or remembers another."""
-        own = own_messages(self._life, ring_id, self._nodeid)
+    def _predates_ring(self, ring_id: RingId, alone: bool) -> bool:
+        """Return whether the daemon was already running before its first known ring."""
+        own = iter_sent_messages(self._life, ring_id, self._nodeid)
         remembered = [body.old_members for body in own if isinstance(body, DownList)]
-        return any(remembered) if remembered else not (alone or self._life.begun)
+        return any(remembered) if remembered else not (alone or self._life.is_start_captured)
 
-    # -------------------------------------------------------------------------------------------------- the daemon
+    # The daemon
 
     def _listen(self, output: Output) -> None:
-        """What the daemon does, for those who live on it."""
+        """Handle an output of the daemon. Subclasses override this to attach clients."""
 
-    def _push(self, step: ConfigurationChange | Deliver) -> None:
-        """Give the daemon something its ring says; if nobody saw the node's tokens, one leaves after each message."""
-        self._daemon.hear(step)
+    def _push(self, step: ConfigurationChange | DeliverPacket) -> None:
+        """Pass a ring output to the daemon. If the node's tokens weren't captured, also pass a token."""
+        self._daemon.feed(step)
         if not self._life.passed.get(self._daemon.ring_id):
-            self._daemon.hear(TokenSent())
+            self._daemon.feed(TokenSent())
 
     def _loop_back(self, members: Iterable[int]) -> None:
-        """Nobody recorded what was said here: the daemon hears itself, and of the others what it says itself."""
-        for _ in range(100 * TOKENS):
-            if not self._daemon.sent and not self._daemon.synchronises:
+        """Simulate an unrecorded period by delivering the daemon's messages as if every member sent them."""
+        for _ in range(100 * MAX_SYNC_TOKENS):
+            if not self._daemon.sent and not self._daemon.is_synchronizing:
                 return
             sent = self._daemon.sent[:]
             self._daemon.sent.clear()
             for message in sent:
                 for source in members:
-                    echo = message if source == self._nodeid else _as_if_from(source, self._nodeid, message)
-                    self._daemon.hear(Deliver(self._daemon.ring_id, 0, source, echo))
-            self._daemon.hear(TokenSent())
+                    echo = message if source == self._nodeid else _rewrite_sender(source, self._nodeid, message)
+                    self._daemon.feed(DeliverPacket(self._daemon.ring_id, 0, source, echo))
+            self._daemon.feed(TokenSent())
 
 
-def plain(body: ServiceMessage) -> ServiceMessage:
-    """A message without what nobody determines: the address of a connection, and what stands behind a name's NUL."""
+def normalize_message(body: ServiceMessage) -> ServiceMessage:
+    """Clear the undetermined parts of a message: a connection address, and bytes after a name's NUL."""
     if isinstance(body, QdeviceRegister):
         return msgspec.structs.replace(body, name=body.name.partition(b"\0")[0])
     return msgspec.structs.replace(body, source=(body.source[0], 0)) if isinstance(body, CpgMcast) else body
 
 
-def _decoded(message: bytes) -> ServiceMessage:
+def _decode(message: bytes) -> ServiceMessage:
     try:
         return decode_message(message)[1]
     except ValueError:
-        return Opaque(message)
+        return OpaqueMessage(message)
 
 
-def _as_if_from(source: int, nodeid: int, message: bytes) -> bytes:
-    """A message of this node as another would have sent it; only a vote says who it is about."""
-    names = len(message) - len(_decoded(message).encode())
-    body = _decoded(message)
+def _rewrite_sender(source: int, nodeid: int, message: bytes) -> bytes:
+    """Return this node's message as `source` would have sent it. Only `NodeInfo` names its sender."""
+    header_size = len(message) - len(_decode(message).encode())
+    body = _decode(message)
     if isinstance(body, NodeInfo) and body.nodeid == nodeid:
         body = msgspec.structs.replace(body, nodeid=source)
-    return message[:names] + body.encode()
+    return message[:header_size] + body.encode()
 
 
-def own_messages(life: DaemonLife, ring_id: RingId, nodeid: int) -> Iterator[ServiceMessage]:
-    """What the node itself sent through a ring, in order."""
+def iter_sent_messages(history: DaemonHistory, ring_id: RingId, nodeid: int) -> Iterator[ServiceMessage]:
+    """Yield the service messages that a node sent in a ring, in order."""
     packets = Reassembler()
-    for _, mcast in sorted(life.mcasts.get(ring_id, {}).items()):
+    for _, mcast in sorted(history.mcasts.get(ring_id, {}).items()):
         if mcast.system_from == nodeid:
             try:
                 messages = packets.receive(nodeid, mcast.payload)
             except PacketError:
                 continue
-            yield from map(_decoded, messages)
+            yield from map(_decode, messages)
 
 
-def _conf(life: DaemonLife, nodeid: int, nodeids: list[int]) -> CorosyncConf | None:
-    """A corosync.conf with the votes and the version that the recorded messages tell; None if nobody can have it."""
+def _derive_conf(history: DaemonHistory, nodeid: int, nodeids: list[int]) -> CorosyncConf | None:
+    """Build a corosync.conf from the recorded votes and version, or return None if it is invalid."""
     votes: dict[int, int] = {}
     version = 0
-    for ring_id in life.mcasts:
+    for ring_id in history.mcasts:
         for source in nodeids:
-            for body in own_messages(life, ring_id, source):
+            for body in iter_sent_messages(history, ring_id, source):
                 if isinstance(body, NodeInfo) and body.nodeid == source:
                     votes.setdefault(source, body.votes)
                 elif isinstance(body, CmapMcast) and source == nodeid:
@@ -350,6 +351,6 @@ def _conf(life: DaemonLife, nodeid: int, nodeids: list[int]) -> CorosyncConf | N
                         (int.from_bytes(item.value, "little") for item in body.items if item.key == CONFIG_VERSION), 0
                     )
     try:
-        return recorded_conf(nodeids, votes, version)
+        return build_conf(nodeids, votes, version)
     except ConfError:
         return None

@@ -1,6 +1,7 @@
-"""The table of shadowed recordings: ``python -m tests.conformance.table > assets/shadowing.md``.
+"""Generation of the conformance table: `python -m tests.conformance.table > assets/shadowing.md`.
 
-Every capture in a folder ``shared/traces`` beside the repository, and every whole one in ``tests/replay/data``.
+The table covers the complete captures in `tests/replay/data`, and every capture in the directory `shared/traces` next
+to the repository.
 """
 
 from __future__ import annotations
@@ -11,11 +12,11 @@ from pathlib import Path
 
 import msgspec
 
-from tests.conformance.compare import ShadowResult, owner, shadow
+from tests.conformance.compare import ShadowResult, find_capturing_node, shadow_ring
 from tests.conformance.services import ServiceResult, shadow_services
 from tests.replay.traces import DATA, TRACES
 from totemviz.corosync.conf import load
-from totemviz.replay.capture.crypto import Keys
+from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.loader import load_recording
 
 TABLE = Path(__file__).parents[2] / "assets" / "shadowing.md"
@@ -28,14 +29,16 @@ RECORDINGS = (
     "loss-knet-pve2",
     "loss-knet-pve3",
 )
-"""Whole captures in tests/replay/data. delay-kill: corosync 3.1.7, 50 ms one way, every node sends, node 2 dies and
-comes back, node 1 says goodbye. loss-knet: the network loses 8 % (pve2) or 15 % of all packets, pmxcfs writes on every
-node; at 15 % both links go down twice.
+"""The complete captures in `tests/replay/data`.
+
+In `delay-kill` (corosync 3.1.7), the one-way delay is 50 ms, every node sends messages, node 2 is killed and restarted,
+and node 1 shuts down cleanly. In `loss-knet`, pmxcfs writes on every node while the network loses 8% (pve2) or 15%
+(pve3) of all packets. At 15%, both links go down twice.
 """
 
-TYPES = ("orf_token", "mcast", "memb_join", "memb_commit_token", "memb_merge_detect", "token_hold_cancel")
+MESSAGE_TYPES = ("orf_token", "mcast", "memb_join", "memb_commit_token", "memb_merge_detect", "token_hold_cancel")
 
-HEAD = """# Shadowing
+TABLE_HEADER = """# Shadowing
 
 Our machine in the place of each recorded node of real clusters (corosync 3.1.7, libknet 1.25): it is fed what the node
 received, and what it sends is compared with what the real node sent, datagram by datagram and field by field; a
@@ -57,62 +60,65 @@ cannot be seen); in service messages the gaps between fields and the address of 
 """
 
 
-def shadowed(path: Path, keys: Keys | None = None) -> tuple[ShadowResult, ServiceResult]:
-    """Both comparisons for the node that made a capture: ``pve2.pcap`` is node 2's.
+def shadow_capture(path: Path, keys: Keyring | None = None) -> tuple[ShadowResult, ServiceResult]:
+    """Run the ring and service comparisons for the node that made a capture.
 
-    The cluster's authkey may lie beside it, and its corosync.conf: as it was first, and ``corosync.conf.2`` and so on
-    after each reload.
+    A number at the end of the file name, as in `pve2.pcap`, suggests the node. The directory can also hold the
+    cluster's `authkey`, its initial `corosync.conf`, and `corosync.conf.2` and so on for each reload.
     """
     if keys is None and (key := path.parent / "authkey").is_file():
-        keys = Keys.load([key])
+        keys = Keyring.load([key])
     confs = [load(file) for file in sorted(path.parent.glob("corosync.conf*"), key=lambda file: (len(file.name), file))]
     timeline = load_recording([path], keys=keys).timeline
     number = re.search(r"\d+$", path.name.partition(".")[0])
-    node = owner(timeline, int(number[0]) if number else 0)
+    node = find_capturing_node(timeline, int(number[0]) if number else 0)
     confs = [conf for conf in confs if any(member.nodeid == node for member in conf.nodes)]
-    ring = shadow(timeline, node, [conf.totem for conf in confs])
+    ring = shadow_ring(timeline, node, [conf.totem for conf in confs])
     return ring, shadow_services(timeline, node, confs)
 
 
-def row(name: str, ring: ShadowResult, services: ServiceResult) -> str:
-    """One line of the table."""
-    counts = [ring.by_type.get(kind) for kind in TYPES]
+def format_row(name: str, ring: ShadowResult, services: ServiceResult) -> str:
+    """Format one row of the Markdown table."""
+    counts = [ring.by_type.get(kind) for kind in MESSAGE_TYPES]
     cells = [f"{count.matched} / {count.outbound}" if count else "–" for count in counts]
-    whole = f"{ring.matched} / {ring.outbound}"
-    return f"| {' | '.join([name, str(ring.node), whole, *cells, f'{services.matched} / {services.total}'])} |"
+    totals = f"{ring.matched} / {ring.outbound}"
+    return f"| {' | '.join([name, str(ring.node), totals, *cells, f'{services.matched} / {services.total}'])} |"
 
 
-def captures_in(folder: Path) -> list[Path]:
-    """The captures below a folder."""
+def find_captures(folder: Path) -> list[Path]:
+    """Return the captures in a directory and its subdirectories."""
     return sorted(folder.glob("**/*.pcap*"))
 
 
-def captures() -> dict[str, Path]:
-    """Name in the table → file."""
-    found = {name: DATA / f"{name}.pcap.gz" for name in RECORDINGS}
-    for path in captures_in(TRACES):
-        found[f"{path.parent.name} {path.name.partition('.')[0]}"] = path
-    return found
+def list_all_captures() -> dict[str, Path]:
+    """Return the path of each capture, by its name in the table."""
+    paths = {name: DATA / f"{name}.pcap.gz" for name in RECORDINGS}
+    for path in find_captures(TRACES):
+        paths[f"{path.parent.name} {path.name.partition('.')[0]}"] = path
+    return paths
 
 
 def main() -> None:
-    """Print the table, with progress on standard error."""
+    """Print the table, and report progress on standard error."""
     rows, rings, services = [], ShadowResult(0, 0, 0, 0, {}, []), ServiceResult()
     notes = []
-    for name, path in captures().items():
+    for name, path in list_all_captures().items():
         print(name, file=sys.stderr)
-        ring, service = shadowed(path)
-        rows.append(row(name, ring, service))
+        ring, service = shadow_capture(path)
+        rows.append(format_row(name, ring, service))
         rings = msgspec.structs.replace(
             rings, outbound=rings.outbound + ring.outbound, matched=rings.matched + ring.matched
         )
         services.total += service.total
         services.matched += service.matched
-        left = ring.outbound - ring.matched
-        notes += [f"- {name}: {left}, from {one.time_ns / 1e9:.3f} s on ({one.type})" for one in ring.mismatches[:1]]
+        unmatched = ring.outbound - ring.matched
+        notes += [
+            f"- {name}: {unmatched}, from {mismatch.time_ns / 1e9:.3f} s on ({mismatch.type})"
+            for mismatch in ring.mismatches[:1]
+        ]
     total = f"All: {rings.matched} of {rings.outbound} datagrams, {services.matched} of {services.total} messages."
     rest = "\n".join(["Where they differ:", "", *notes]) if notes else "Nothing differs."
-    print(HEAD + "\n".join(rows) + f"\n\n{total}\n\n{rest}")
+    print(TABLE_HEADER + "\n".join(rows) + f"\n\n{total}\n\n{rest}")
 
 
 if __name__ == "__main__":

@@ -1,7 +1,8 @@
-"""A deterministic stand-in for the ring: one total order among N daemons, formed and broken by hand.
+"""A deterministic fake of the Totem ring, for testing corosync's services.
 
-It keeps the ring's two send queues and its order of events at a token visit (others receive, the token leaves, own
-messages are delivered, then the token-sent callback), and nothing else of Totem.
+Tests form and break memberships explicitly. The fake models only the ring's two send queues and the order of events in
+a token visit: the other nodes receive the messages, the token is sent, the node delivers its own messages, and the
+token-sent callback runs.
 """
 
 from __future__ import annotations
@@ -9,11 +10,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from totemviz.corosync.conf import CorosyncConf
-from totemviz.corosync.daemon import Daemon
+from totemviz.corosync.daemon import CorosyncDaemon
 from totemviz.totem.effects import (
     CancelTimer,
     ConfigurationChange,
-    Deliver,
+    DeliverPacket,
     Log,
     MembershipInstalled,
     Output,
@@ -24,8 +25,8 @@ from totemviz.totem.effects import (
 )
 
 
-class StandInRing:
-    """Hands out what the bus has put into ``pending``."""
+class FakeRing:
+    """A fake `Ring` whose `receive` method returns the outputs that the bus has put in `pending`."""
 
     def __init__(self, nodeid: int, queue_size: int = 64) -> None:
         self.nodeid = nodeid
@@ -67,8 +68,8 @@ class StandInRing:
         self.waiting_trans_ack = False
 
 
-class Bus:
-    """All nodes of a corosync.conf; ``outputs[nodeid]`` collects everything a daemon said."""
+class CorosyncBus:
+    """The daemons of a corosync.conf, connected by fake rings. `outputs` has their outputs by node ID."""
 
     def __init__(self, conf: CorosyncConf, nodeids: Iterable[int] | None = None) -> None:
         self.conf = conf
@@ -76,15 +77,15 @@ class Bus:
         self.seq = 0
         self.now_ns = 0
         self.outputs: dict[int, list[Output]] = {}
-        self.rings: dict[int, StandInRing] = {}
-        self.daemons: dict[int, Daemon] = {}
+        self.rings: dict[int, FakeRing] = {}
+        self.daemons: dict[int, CorosyncDaemon] = {}
         for nodeid in nodeids if nodeids is not None else [node.nodeid for node in conf.nodes]:
             self.boot(nodeid)
 
     def boot(self, nodeid: int) -> None:
-        ring = StandInRing(nodeid)
-        daemon = Daemon(nodeid, self.conf, ring)
-        daemon.packets.receive = lambda _, payload: [payload]  # every packet holds exactly one message
+        ring = FakeRing(nodeid)
+        daemon = CorosyncDaemon(nodeid, self.conf, ring)
+        daemon.reassembler.receive = lambda _, payload: [payload]  # Every packet holds exactly one message.
         self.rings[nodeid], self.daemons[nodeid] = ring, daemon
         self.outputs.setdefault(nodeid, []).extend(daemon.start(self.now_ns))
         self.outputs[nodeid].extend(daemon.expire(self.now_ns, TotemTimer.STARTUP))
@@ -93,12 +94,12 @@ class Bus:
         del self.rings[nodeid], self.daemons[nodeid]
 
     def push(self, nodeid: int, *outputs: Output) -> None:
-        """The ring of one node reports these, in one step."""
+        """Pass `outputs` to a node's daemon as if its ring had returned them in one step."""
         self.rings[nodeid].pending.extend(outputs)
         self.outputs[nodeid].extend(self.daemons[nodeid].receive(self.now_ns, b""))
 
     def form(self, *members: int) -> RingId:
-        """A new ring of these nodes becomes operational; sync has begun when this returns."""
+        """Install a new ring with `members` and return its ID. The sync has started, but not finished."""
         members = tuple(sorted(members))
         self.ring_seq += 4
         ring_id = RingId(members[0], self.ring_seq)
@@ -117,14 +118,14 @@ class Bus:
             )
         return ring_id
 
-    def hop(self, nodeid: int) -> bool:
-        """The token visits a node; True if it sent anything."""
+    def visit(self, nodeid: int) -> bool:
+        """Simulate a token visit at a node, and return whether the node sent any messages."""
         ring = self.rings[nodeid]
         queue = ring.trans_queue if ring.waiting_trans_ack else ring.new_queue
         deliveries: list[Output] = []
         for message in queue:
             self.seq += 1
-            deliveries.append(Deliver(ring.ring_id, self.seq, nodeid, message))
+            deliveries.append(DeliverPacket(ring.ring_id, self.seq, nodeid, message))
         queue.clear()
         for other in ring.members:
             if other != nodeid and other in self.rings and self.rings[other].ring_id == ring.ring_id and deliveries:
@@ -133,40 +134,43 @@ class Bus:
         return bool(deliveries)
 
     def rotate(self, *members: int) -> int:
-        """Turn the token of a ring until nothing is left to send; returns the rotations. Starts behind the rep."""
+        """Rotate the token until nothing is left to send, and return the number of rotations.
+
+        Each rotation starts at the node after the representative.
+        """
         order = [*sorted(members)[1:], sorted(members)[0]]
         for rotations in range(1, 100):
-            work = [self.hop(node) for node in order]
-            if not any(work) and not any(self.daemons[node].sync.work_waiting for node in order):
+            work = [self.visit(node) for node in order]
+            if not any(work) and not any(self.daemons[node].sync.has_pending_work for node in order):
                 return rotations
         raise AssertionError("the ring never comes to rest")
 
-    def settle(self, *members: int) -> RingId:
-        """Form a ring and run its sync to the end."""
+    def form_and_sync(self, *members: int) -> RingId:
+        """Install a new ring with `members`, complete its sync, and return its ID."""
         ring_id = self.form(*members)
         self.rotate(*members)
         return ring_id
 
     def expire(self, timer: str, *nodeids: int) -> None:
-        """A timer of these daemons runs out; it must be running."""
+        """Assert that `timer` is running on each of the nodes, and make it expire."""
         for nodeid in nodeids:
-            named = [out for out in self.outputs[nodeid] if isinstance(out, SetTimer | CancelTimer)]
-            assert isinstance([out for out in named if out.timer == timer][-1], SetTimer)
+            timer_effects = [output for output in self.outputs[nodeid] if isinstance(output, SetTimer | CancelTimer)]
+            assert isinstance([output for output in timer_effects if output.timer == timer][-1], SetTimer)
             self.outputs[nodeid].extend(self.daemons[nodeid].expire(self.now_ns, timer))
 
-    def of(self, nodeid: int, kind: type) -> list[Output]:
-        """All outputs of one type, in order."""
+    def outputs_of(self, nodeid: int, kind: type) -> list[Output]:
+        """Return a node's outputs of type `kind`, in order."""
         return [output for output in self.outputs[nodeid] if isinstance(output, kind)]
 
-    def lines(self, nodeid: int, *subsystems: str) -> list[str]:
-        """Log lines of some subsystems, as ``level tag text``."""
+    def log_lines(self, nodeid: int, *subsystems: str) -> list[str]:
+        """Return a node's log as `level subsystem text` lines, optionally only for some subsystems."""
         return [
             f"{line.level} {line.subsystem} {line.text}"
             for line in self.outputs[nodeid]
             if isinstance(line, Log) and (not subsystems or line.subsystem in subsystems)
         ]
 
-    def forget(self) -> None:
-        """Drop the outputs collected so far."""
+    def clear_outputs(self) -> None:
+        """Discard the outputs that have been collected so far."""
         for collected in self.outputs.values():
             collected.clear()

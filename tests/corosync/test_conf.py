@@ -1,4 +1,4 @@
-"""corosync.conf: what is read, what is refused and how it is said, and that nothing else can happen."""
+"""Tests for parsing and validating corosync.conf, including error messages and fuzzing."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from totemviz.corosync.conf import KEYS, ConfError, dump, load, parse, parse_as_meant
+from totemviz.corosync.conf import CONF_SCHEMA, ConfError, dump, load, parse, parse_leniently
 from totemviz.totem.config import Transport
 
 DATA = Path(__file__).parent / "data"
-FIVE_TEXT = (DATA / "proxmox-5-nodes.conf").read_text()
+FIVE_NODE_CONF = (DATA / "proxmox-5-nodes.conf").read_text()
 
-SMALL = """\
+TWO_NODE_CONF = """\
 totem {
     version: 2
     token: 3000
@@ -38,7 +38,7 @@ quorum {
 """
 
 
-def test_proxmox_file() -> None:
+def test_loads_proxmox_conf() -> None:
     conf = load(DATA / "proxmox-5-nodes.conf")
     assert (conf.cluster_name, conf.config_version, conf.transport) == ("homelab", 9, Transport.KNET)
     assert [(node.nodeid, node.name, node.votes) for node in conf.nodes] == [
@@ -57,7 +57,7 @@ def test_proxmox_file() -> None:
     assert conf.warnings == ()
 
 
-def test_lab_file() -> None:
+def test_loads_udpu_conf() -> None:
     conf = load(DATA / "lab-3-nodes-udpu.conf")
     assert conf.transport is Transport.UDPU
     assert (conf.totem.token_ms, conf.totem.hold_ms, conf.totem.net_mtu) == (3650, 685, 1410)
@@ -65,40 +65,40 @@ def test_lab_file() -> None:
     assert conf.warnings == ()
 
 
-def test_dump_is_proxmox_form() -> None:
-    assert dump(load(DATA / "proxmox-5-nodes.conf")) == FIVE_TEXT
+def test_dump_matches_proxmox_format() -> None:
+    assert dump(load(DATA / "proxmox-5-nodes.conf")) == FIVE_NODE_CONF
 
 
 @pytest.mark.parametrize("name", ["proxmox-5-nodes.conf", "lab-3-nodes-udpu.conf"])
-def test_dump_keeps_the_meaning(name: str) -> None:
+def test_dump_round_trips(name: str) -> None:
     conf = load(DATA / name)
-    again = parse(dump(conf), conf.path)
-    assert dump(again) == dump(conf)
-    assert (again.totem, again.quorum, again.expected_votes) == (conf.totem, conf.quorum, conf.expected_votes)
-    assert {node.nodeid for node in again.nodes} == {node.nodeid for node in conf.nodes}
+    reparsed = parse(dump(conf), conf.path)
+    assert dump(reparsed) == dump(conf)
+    assert (reparsed.totem, reparsed.quorum, reparsed.expected_votes) == (conf.totem, conf.quorum, conf.expected_votes)
+    assert {node.nodeid for node in reparsed.nodes} == {node.nodeid for node in conf.nodes}
 
 
 def test_transport_defaults_to_knet_and_sections_may_repeat() -> None:
-    conf = parse(SMALL + "totem {\n    token_warning: 50\n    cluster_name: x\n}\n", "c")
+    conf = parse(TWO_NODE_CONF + "totem {\n    token_warning: 50\n    cluster_name: x\n}\n", "c")
     assert conf.transport is Transport.KNET
     assert (conf.totem.token_warning_ms, conf.cluster_name) == (1500, "x")
 
 
-def test_the_last_of_two_values_counts_and_is_told() -> None:
-    conf = parse(SMALL.replace("token: 3000", "token: 3000\n    token: 5000"), "c")
+def test_duplicate_key_uses_last_value_and_warns() -> None:
+    conf = parse(TWO_NODE_CONF.replace("token: 3000", "token: 3000\n    token: 5000"), "c")
     assert conf.totem.token_ms == 5000
     assert conf.warnings == ("c:4: totem.token again (line 3); the last one counts",)
 
 
 def test_unknown_keys_are_kept_and_listed() -> None:
-    conf = parse(SMALL.replace("token: 3000", "tokn: 3000") + "resources {\n    memory_used: x\n}\n", "c")
+    conf = parse(TWO_NODE_CONF.replace("token: 3000", "tokn: 3000") + "resources {\n    memory_used: x\n}\n", "c")
     assert conf.warnings == ("c:3: unknown key totem.tokn; corosync ignores it",)
     assert "tokn: 3000" in dump(conf)
     assert "memory_used: x" in dump(conf)
 
 
-def test_keys_outside_a_section_and_odd_sections_are_ignored() -> None:
-    conf = parse("token: 9\nto tem {\n}\n" + SMALL, "c")
+def test_top_level_keys_and_unknown_sections_are_ignored() -> None:
+    conf = parse("token: 9\nto tem {\n}\n" + TWO_NODE_CONF, "c")
     assert conf.warnings == (
         "c:1: key token outside a section; corosync ignores it",
         "c:2: unknown section to tem; corosync ignores it",
@@ -110,23 +110,23 @@ def test_keys_outside_a_section_and_odd_sections_are_ignored() -> None:
     ("key", "value", "taken_as"),
     [("secauth", "true", "off"), ("block_unlisted_ips", "off", "yes"), ("clear_node_high_bit", "1", "no")],
 )
-def test_words_that_corosync_takes_for_the_opposite(key: str, value: str, taken_as: str) -> None:
-    conf = parse(SMALL.replace("token: 3000", f"{key}: {value}"), "c")
+def test_unrecognized_switch_value_warns_about_fallback(key: str, value: str, taken_as: str) -> None:
+    conf = parse(TWO_NODE_CONF.replace("token: 3000", f"{key}: {value}"), "c")
     (warning,) = conf.warnings
     assert warning.startswith(f"c:3: totem.{key}: '{value}' is not ")
     assert warning.endswith(f"corosync takes it as {taken_as}")
     assert not conf.encrypted
 
 
-def test_a_second_nodelist_changes_the_first_node_by_node() -> None:
-    conf = parse(SMALL + "nodelist {\n    node {\n        nodeid: 7\n        quorum_votes: 3\n    }\n}\n", "c")
+def test_second_nodelist_overrides_nodes_by_position() -> None:
+    conf = parse(TWO_NODE_CONF + "nodelist {\n    node {\n        nodeid: 7\n        quorum_votes: 3\n    }\n}\n", "c")
     assert [(node.nodeid, node.votes, node.addresses) for node in conf.nodes] == [(7, 3, ("a",)), (2, 1, ("b",))]
     assert conf.warnings[-1] == "c:19: a second nodelist changes the node of line 6, key by key"
     assert parse(dump(conf), "c").nodes[0].nodeid == 7
 
 
-def links(*numbers: int, count: int = 5, name: str = "name: n{n}\n") -> str:
-    """A cluster on these links."""
+def conf_with_links(*numbers: int, count: int = 5, name: str = "name: n{n}\n") -> str:
+    """Return a corosync.conf with `count` nodes that use the links in `numbers`."""
     nodes = "".join(
         f"node {{\nnodeid: {n}\n"
         + name.replace("{n}", str(n))
@@ -137,20 +137,24 @@ def links(*numbers: int, count: int = 5, name: str = "name: n{n}\n") -> str:
     return f"totem {{\nversion: 2\n}}\nnodelist {{\n{nodes}}}\nquorum {{\nprovider: corosync_votequorum\n}}\n"
 
 
-def test_links_may_have_gaps_and_without_link_0_the_token_does_not_grow() -> None:
-    assert parse(links(0), "c").totem.token_ms == 4950
-    gap = parse(links(0, 2), "c")
+def test_links_can_have_gaps_and_only_link_0_increases_token_timeout() -> None:
+    assert parse(conf_with_links(0), "c").totem.token_ms == 4950
+    gap = parse(conf_with_links(0, 2), "c")
     assert (gap.links, gap.totem.token_ms) == ((0, 2), 4950)
     assert gap.node(3).addresses == ("192.0.0.3", "192.0.2.3")
-    late = parse(links(1, 3), "c")
-    assert (late.links, late.totem.token_ms, late.totem.consensus_ms) == ((1, 3), 3000, 3600)
+    without_link_0 = parse(conf_with_links(1, 3), "c")
+    assert (without_link_0.links, without_link_0.totem.token_ms, without_link_0.totem.consensus_ms) == (
+        (1, 3),
+        3000,
+        3600,
+    )
 
 
 def test_several_links_need_names() -> None:
     with pytest.raises(ConfError, match=r"c:5: node 1 has no name, and not only ring0_addr; add 'name: NAME'"):
-        parse(links(0, 1, name=""), "c")
+        parse(conf_with_links(0, 1, name=""), "c")
     with pytest.raises(ConfError, match=r"c:5: node 1 has no name"):
-        parse(links(1, name=""), "c")
+        parse(conf_with_links(1, name=""), "c")
 
 
 @pytest.mark.parametrize(
@@ -161,8 +165,10 @@ def test_several_links_need_names() -> None:
         ("192.0.2.2", "ipv6", "c:9: ring0_addr: 192.0.2.1 is no IPv6 address; see totem.ip_version"),
     ],
 )
-def test_addresses_of_one_link_are_of_one_family(address: str, version: str, message: str) -> None:
-    text = SMALL.replace("ring0_addr: a", "ring0_addr: 192.0.2.1").replace("ring0_addr: b", f"ring0_addr: {address}")
+def test_addresses_of_a_link_must_use_one_ip_version(address: str, version: str, message: str) -> None:
+    text = TWO_NODE_CONF.replace("ring0_addr: a", "ring0_addr: 192.0.2.1").replace(
+        "ring0_addr: b", f"ring0_addr: {address}"
+    )
     if version:
         text = text.replace("token: 3000", f"token: 3000\n    ip_version: {version}")
     with pytest.raises(ConfError) as caught:
@@ -170,20 +176,20 @@ def test_addresses_of_one_link_are_of_one_family(address: str, version: str, mes
     assert str(caught.value) == message
 
 
-def test_the_frame_size_may_be_set() -> None:
-    assert parse(SMALL.replace("token: 3000", "netmtu: 9000"), "c").totem.net_mtu == 8910
+def test_netmtu_sets_frame_size() -> None:
+    assert parse(TWO_NODE_CONF.replace("token: 3000", "netmtu: 9000"), "c").totem.net_mtu == 8910
     with pytest.raises(ConfError, match="c:3: corosync cannot work with frames of 99 bytes; use 256 to 65536"):
-        parse(SMALL.replace("token: 3000", "netmtu: 99"), "c")
+        parse(TWO_NODE_CONF.replace("token: 3000", "netmtu: 99"), "c")
 
 
-def test_a_missing_node_id_is_made_of_the_address_over_udpu() -> None:
-    text = SMALL.replace("        nodeid: 2\n", "").replace("token: 3000", "transport: udpu")
-    assert [node.nodeid_made for node in parse(text, "c").nodes] == [False, True]
+def test_udpu_generates_missing_node_id() -> None:
+    text = TWO_NODE_CONF.replace("        nodeid: 2\n", "").replace("token: 3000", "transport: udpu")
+    assert [node.nodeid_generated for node in parse(text, "c").nodes] == [False, True]
 
 
 def test_comments_blank_lines_carriage_returns_and_no_final_newline() -> None:
-    text = "# a comment: {\n\n\t  # another }\n" + SMALL.rstrip("\n").replace("\n", "  \r\n")
-    assert parse(text, "c").totem == parse(SMALL, "c").totem
+    text = "# a comment: {\n\n\t  # another }\n" + TWO_NODE_CONF.rstrip("\n").replace("\n", "  \r\n")
+    assert parse(text, "c").totem == parse(TWO_NODE_CONF, "c").totem
 
 
 ERRORS = [
@@ -197,46 +203,46 @@ ERRORS = [
 
 
 @pytest.mark.parametrize(("old", "new", "line", "message"), ERRORS, ids=[new[:20] for _, new, _, _ in ERRORS])
-def test_errors_name_file_line_and_mend(old: str, new: str, line: int, message: str) -> None:
-    assert old in SMALL
+def test_error_message_has_file_line_and_fix(old: str, new: str, line: int, message: str) -> None:
+    assert old in TWO_NODE_CONF
     with pytest.raises(ConfError) as caught:
-        parse(SMALL.replace(old, new, 1), "/etc/corosync/corosync.conf")
+        parse(TWO_NODE_CONF.replace(old, new, 1), "/etc/corosync/corosync.conf")
     assert str(caught.value).startswith(f"/etc/corosync/corosync.conf:{line}: ")
     assert message in str(caught.value)
     assert caught.value.line == line
     assert "\n" not in str(caught.value)
 
 
-def test_of_one_address_corosync_makes_one_id() -> None:
+def test_nodes_without_ids_cannot_share_an_address() -> None:
     nodes = "node {\nring0_addr: 10.0.0.1\n}\n" * 2
     with pytest.raises(ConfError, match="no nodeid, and the address of the node in line 6"):
         parse(f"totem {{\nversion: 2\ntransport: udpu\n}}\nnodelist {{\n{nodes}}}\n", "c")
 
 
-def many_nodes(count: int) -> str:
+def conf_with_nodes(count: int) -> str:
     nodes = "".join(f"node {{\nnodeid: {number}\nring0_addr: h{number}\n}}\n" for number in range(1, count + 1))
     return f"totem {{\nversion: 2\n}}\nnodelist {{\n{nodes}}}\nquorum {{\nprovider: corosync_votequorum\n}}\n"
 
 
 def test_at_most_384_nodes() -> None:
-    assert len(parse(many_nodes(384), "c").nodes) == 384
+    assert len(parse(conf_with_nodes(384), "c").nodes) == 384
     with pytest.raises(ConfError, match=r"c:1541: more than 384 nodes"):
-        parse(many_nodes(385), "c")
+        parse(conf_with_nodes(385), "c")
 
 
-def quorum(*keys: str) -> str:
-    return SMALL.replace("provider: c", "\n    ".join([*keys, "provider: c"]), 1)
+def conf_with_quorum(*keys: str) -> str:
+    return TWO_NODE_CONF.replace("provider: c", "\n    ".join([*keys, "provider: c"]), 1)
 
 
 def test_two_node_implies_wait_for_all_unless_it_is_set() -> None:
-    assert parse(quorum("two_node: 1"), "c").quorum.wait_for_all
-    assert not parse(quorum("two_node: 1", "wait_for_all: 0"), "c").quorum.wait_for_all
+    assert parse(conf_with_quorum("two_node: 1"), "c").quorum.wait_for_all
+    assert not parse(conf_with_quorum("two_node: 1", "wait_for_all: 0"), "c").quorum.wait_for_all
 
 
-def test_tie_breaker_beats_two_node() -> None:
-    conf = parse(quorum("two_node: 1", "auto_tie_breaker: 1"), "c")
+def test_auto_tie_breaker_disables_two_node() -> None:
+    conf = parse(conf_with_quorum("two_node: 1", "auto_tie_breaker: 1"), "c")
     assert (conf.quorum.two_node, conf.quorum.auto_tie_breaker) == (False, True)
-    assert conf.quorum.wait_for_all  # it follows two_node before that is disabled
+    assert conf.quorum.wait_for_all  # It follows two_node before two_node is disabled.
     assert len(conf.warnings) == 1
 
 
@@ -254,64 +260,70 @@ def test_tie_breaker_beats_two_node() -> None:
     ],
 )
 def test_auto_tie_breaker_node(value: str, decides: str, warnings: int) -> None:
-    conf = parse(quorum("auto_tie_breaker: 1", f"auto_tie_breaker_node: {value}"), "c")
+    conf = parse(conf_with_quorum("auto_tie_breaker: 1", f"auto_tie_breaker_node: {value}"), "c")
     assert conf.quorum.auto_tie_breaker is bool(decides)
     assert conf.quorum.auto_tie_breaker_node == (decides or "lowest")
     assert len(conf.warnings) == warnings
 
 
-def device(*keys: str, options: str = "") -> str:
+def conf_with_qdevice(*keys: str, options: str = "") -> str:
     section = "\n        ".join(["device {", "model: net", *keys])
-    return quorum(f"{section}\n    }}", *filter(None, [options]))
+    return conf_with_quorum(f"{section}\n    }}", *filter(None, [options]))
 
 
-def test_device_votes_default_to_one_less_than_the_nodes() -> None:
-    conf = parse(device(), "c")
+def test_qdevice_votes_default_to_node_count_minus_one() -> None:
+    conf = parse(conf_with_qdevice(), "c")
     assert (conf.quorum.device, conf.expected_votes) == (1, 3)
-    given = parse(device("votes: 1", "timeout: 500", "sync_timeout: 600"), "c")
-    assert (given.quorum.device, given.expected_votes) == (1, 2)  # its votes are added when it is there
-    options = given.quorum
+    explicit = parse(conf_with_qdevice("votes: 1", "timeout: 500", "sync_timeout: 600"), "c")
+    # Explicit votes are added only when the QDevice is detected.
+    assert (explicit.quorum.device, explicit.expected_votes) == (1, 2)
+    options = explicit.quorum
     assert (options.device_timeout_ms, options.device_sync_timeout_ms) == (500, 600)
-    assert parse(device().replace("model: net", "model:"), "c").quorum.device is None
+    assert parse(conf_with_qdevice().replace("model: net", "model:"), "c").quorum.device is None
 
 
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        (device(options="two_node: 1"), "quorum.two_node and a quorum device exclude each other"),
-        (device(options="last_man_standing: 1"), "quorum.last_man_standing and a quorum device exclude"),
-        (device(options="auto_tie_breaker: 1"), "quorum.auto_tie_breaker and a quorum device exclude"),
-        (device(options="expected_votes: 3"), "quorum.expected_votes needs the device's votes"),
+        (conf_with_qdevice(options="two_node: 1"), "quorum.two_node and a quorum device exclude each other"),
+        (conf_with_qdevice(options="last_man_standing: 1"), "quorum.last_man_standing and a quorum device exclude"),
+        (conf_with_qdevice(options="auto_tie_breaker: 1"), "quorum.auto_tie_breaker and a quorum device exclude"),
+        (conf_with_qdevice(options="expected_votes: 3"), "quorum.expected_votes needs the device's votes"),
         (
-            device("votes: 2", options="expected_votes: 3"),
+            conf_with_qdevice("votes: 2", options="expected_votes: 3"),
             "the device's votes 2 leave too few of the 3 expected; use 0 to 1",
         ),
-        (device().replace("nodeid: 2", "nodeid: 2\n        quorum_votes: 2"), "beside nodes with uneven votes"),
+        (
+            conf_with_qdevice().replace("nodeid: 2", "nodeid: 2\n        quorum_votes: 2"),
+            "beside nodes with uneven votes",
+        ),
     ],
 )
-def test_what_a_device_excludes(text: str, message: str) -> None:
+def test_options_that_conflict_with_qdevice_are_rejected(text: str, message: str) -> None:
     with pytest.raises(ConfError, match=re.escape(message)):
         parse(text, "c")
 
 
-# ------------------------------------------------------------------------------------------------------------ fuzz
+# Fuzzing
 
-CASES = 3000 if os.environ.get("TOTEMVIZ_SEARCH") == "deep" else 150
-WORDS = sorted({key for keys in KEYS.values() for key in keys} | {"totem", "nodelist", "node", "quorum", "interface"})
+MAX_EXAMPLES = 3000 if os.environ.get("TOTEMVIZ_SEARCH") == "deep" else 150
+KEY_NAMES = sorted(
+    {key for keys in CONF_SCHEMA.values() for key in keys} | {"totem", "nodelist", "node", "quorum", "interface"}
+)
 VALUES = st.one_of(
     st.sampled_from(["2", "1", "0", "yes", "no", "on", "off", "knet", "udpu", "none", "sha256", "ipv4-6", ""]),
     st.integers(-(2**70), 2**70).map(str),
     st.text(max_size=12),
 )
 LINES = st.one_of(
-    st.tuples(st.sampled_from(WORDS), VALUES).map(lambda pair: f"{pair[0]}: {pair[1]}"),
-    st.sampled_from(WORDS).map(lambda word: f"{word} {{"),
+    st.tuples(st.sampled_from(KEY_NAMES), VALUES).map(lambda pair: f"{pair[0]}: {pair[1]}"),
+    st.sampled_from(KEY_NAMES).map(lambda word: f"{word} {{"),
     st.sampled_from(["}", "}", "# note", "", "{", ":", "} }", "a{b:c}"]),
     st.text(max_size=20),
 )
 
 
-def check_only_conf_errors(text: str) -> None:
+def assert_parses_or_raises_conf_error(text: str) -> None:
     try:
         conf = parse(text, "f")
     except ConfError as error:
@@ -323,78 +335,85 @@ def check_only_conf_errors(text: str) -> None:
         assert parse(dump(conf), "f").totem == conf.totem
 
 
-@settings(max_examples=CASES)
+@settings(max_examples=MAX_EXAMPLES)
 @given(st.lists(LINES, max_size=30).map("\n".join))
-def test_arbitrary_lines_give_a_conf_or_a_conf_error(text: str) -> None:
-    check_only_conf_errors(text)
+def test_arbitrary_lines_parse_or_raise_conf_error(text: str) -> None:
+    assert_parses_or_raises_conf_error(text)
 
 
-@settings(max_examples=CASES)
+@settings(max_examples=MAX_EXAMPLES)
 @given(st.data())
-def test_a_damaged_file_gives_a_conf_or_a_conf_error(data: st.DataObject) -> None:
-    lines = FIVE_TEXT.split("\n")
+def test_damaged_file_parses_or_raises_conf_error(data: st.DataObject) -> None:
+    lines = FIVE_NODE_CONF.split("\n")
     for _ in range(data.draw(st.integers(1, 4))):
-        place = data.draw(st.integers(0, len(lines) - 1))
+        index = data.draw(st.integers(0, len(lines) - 1))
         match data.draw(st.sampled_from(["drop", "insert", "value", "copy"])):
             case "drop":
-                del lines[place]
+                del lines[index]
             case "insert":
-                lines.insert(place, data.draw(LINES))
+                lines.insert(index, data.draw(LINES))
             case "value":
-                lines[place] = f"{lines[place].partition(':')[0]}: {data.draw(VALUES)}"
+                lines[index] = f"{lines[index].partition(':')[0]}: {data.draw(VALUES)}"
             case "copy":
-                lines.insert(place, lines[data.draw(st.integers(0, len(lines) - 1))])
-    check_only_conf_errors("\n".join(lines))
+                lines.insert(index, lines[data.draw(st.integers(0, len(lines) - 1))])
+    assert_parses_or_raises_conf_error("\n".join(lines))
 
 
-def test_a_refused_file_is_read_as_it_was_meant_and_every_reason_is_named() -> None:
-    text = SMALL.replace(
+def test_lenient_parsing_corrects_typos_and_reports_every_error() -> None:
+    text = TWO_NODE_CONF.replace(
         "token: 3000", "token:\u00a03000\n    transport: udpu\n    crypto_cipher: aes256\n    crypto_hash: md5"
     )
-    conf, faults = parse_as_meant(text.replace("nodeid: 1", "nodeid: 1 # one"), "c")
-    assert [fault.line for fault in faults] == [3, 10, 5]
+    conf, errors = parse_leniently(text.replace("nodeid: 1", "nodeid: 1 # one"), "c")
+    assert [error.line for error in errors] == [3, 10, 5]
     assert (conf.totem.token_ms, conf.nodes[0].nodeid) == (3000, 1)
-    text = SMALL.replace("        nodeid: 2\n", "").replace("ring0_addr: a", "ring0_addr: a\n        ring1_addr: c")
-    conf, faults = parse_as_meant(f"root@a:~# cat corosync.conf\n{text}", "c")
-    assert [fault.line for fault in faults] == [1, 12, 12]
-    assert [(node.nodeid, node.addresses, node.nodeid_made) for node in conf.nodes] == [
+    text = TWO_NODE_CONF.replace("        nodeid: 2\n", "").replace(
+        "ring0_addr: a", "ring0_addr: a\n        ring1_addr: c"
+    )
+    conf, errors = parse_leniently(f"root@a:~# cat corosync.conf\n{text}", "c")
+    assert [error.line for error in errors] == [1, 12, 12]
+    assert [(node.nodeid, node.addresses, node.nodeid_generated) for node in conf.nodes] == [
         (1, ("a",), False),
         (2, ("b",), False),
     ]
     lines = "totem { version: 2 }\nnodelist { node { nodeid: 1 name: a ring0_addr: fd00::1 }\nnode {\nnodeid: 1\n"
-    conf, faults = parse_as_meant(f"{lines}ring0_addr: fd00::2 }} }}\nquorum {{ provider: corosync_votequorum }}", "c")
-    assert [fault.line for fault in faults] == [1, 2, 5, 6, 4]
+    conf, errors = parse_leniently(f"{lines}ring0_addr: fd00::2 }} }}\nquorum {{ provider: corosync_votequorum }}", "c")
+    assert [error.line for error in errors] == [1, 2, 5, 6, 4]
     assert [(node.nodeid, node.addresses) for node in conf.nodes] == [(1, ("fd00::1",)), (2, ("fd00::2",))]
     assert conf.has_quorum
-    assert parse_as_meant(SMALL.replace("addr: a", "addr: 10.0.0.1/24"), "c")[0].nodes[0].addresses == ("10.0.0.1",)
-    wrong = SMALL.replace("corosync_votequorum", "votequorum").replace("token: 3000", "crypto_cipher: 3des")
-    assert [fault.line for fault in parse_as_meant(wrong, "c")[1]] == [3, 16]
-    assert parse_as_meant(wrong, "c")[0].has_quorum
+    assert parse_leniently(TWO_NODE_CONF.replace("addr: a", "addr: 10.0.0.1/24"), "c")[0].nodes[0].addresses == (
+        "10.0.0.1",
+    )
+    wrong = TWO_NODE_CONF.replace("corosync_votequorum", "votequorum").replace("token: 3000", "crypto_cipher: 3des")
+    assert [error.line for error in parse_leniently(wrong, "c")[1]] == [3, 16]
+    assert parse_leniently(wrong, "c")[0].has_quorum
     with pytest.raises(ConfError, match="c:4: no node in the nodelist"):
-        parse_as_meant("totem {\nversion: 2\n}\nnodelist {\n\n}", "c")
+        parse_leniently("totem {\nversion: 2\n}\nnodelist {\n\n}", "c")
 
 
-def nameless(nodes: int, nodeids: int = 0, more: str = "") -> str:
-    """A udpu cluster whose first nodes have ids, and the others only an address and ``more``."""
+def conf_without_names(nodes: int, nodeids: int = 0, extra_keys: str = "") -> str:
+    """Return a udpu corosync.conf in which only the first `nodeids` nodes have an ID.
+
+    The other nodes have only an address and `extra_keys`.
+    """
     listed = "".join(
-        f"node {{\nring0_addr: 10.0.0.{number}\n{f'nodeid: {number}' if number <= nodeids else more}\n}}\n"
+        f"node {{\nring0_addr: 10.0.0.{number}\n{f'nodeid: {number}' if number <= nodeids else extra_keys}\n}}\n"
         for number in range(1, nodes + 1)
     )
     return f"totem {{\nversion: 2\ntransport: udpu\n}}\nnodelist {{\n{listed}}}\n"
 
 
 @pytest.mark.parametrize(
-    ("text", "token_ms"),  # as corosync 3.1.7 had it in its map
+    ("text", "token_ms"),  # The values were read from the cmap of corosync 3.1.7.
     [
-        (nameless(2), 4300),
-        (nameless(3), 5600),
-        (nameless(3, nodeids=2), 4300),
-        (nameless(4, nodeids=1), 6250),
-        (nameless(3, more="name: x"), 3650),
-        (nameless(3, more="quorum_votes: 1"), 3650),
+        (conf_without_names(2), 4300),
+        (conf_without_names(3), 5600),
+        (conf_without_names(3, nodeids=2), 4300),
+        (conf_without_names(4, nodeids=1), 6250),
+        (conf_without_names(3, extra_keys="name: x"), 3650),
+        (conf_without_names(3, extra_keys="quorum_votes: 1"), 3650),
     ],
 )
-def test_a_node_with_nothing_but_an_address_counts_twice_for_the_token(text: str, token_ms: int) -> None:
+def test_address_only_node_counts_twice_for_token_timeout(text: str, token_ms: int) -> None:
     conf = parse(text, "c")
     assert conf.totem.token_ms == token_ms
     assert not conf.has_quorum

@@ -1,39 +1,39 @@
-"""The detector of a ring that does not come about."""
+"""Tests for the warning that corosync can't form a ring."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
-from tests.corosync.bus import Bus
+from tests.corosync.bus import CorosyncBus
 from totemviz.corosync.conf import load
-from totemviz.corosync.monitors import FORMATION_WATCH, NO_RING
-from totemviz.totem.effects import Level, Log, Output, RingId, SetTimer, StateEntered
-from totemviz.totem.states import Gather, State
+from totemviz.corosync.monitors import CONTINUOUS_GATHER_WARNING, GATHER_MONITOR_TIMER
+from totemviz.totem.effects import Log, LogLevel, Output, RingId, SetTimer, StateEntered
+from totemviz.totem.states import GatherReason, MembershipState
 
-LAB = load(Path(__file__).parent / "data" / "lab-3-nodes-udpu.conf")
+THREE_NODE_CONF = load(Path(__file__).parent / "data" / "lab-3-nodes-udpu.conf")
 MS = 1_000_000
 
 
-def enters(bus: Bus, now_ms: int, *entered: Gather | State) -> list[Output]:
-    """Node 1 enters GATHER for these reasons, or another state."""
+def enter_states(bus: CorosyncBus, now_ms: int, *entered: GatherReason | MembershipState) -> list[Output]:
+    """Make node 1 enter each state, or GATHER for each reason, and return the resulting outputs."""
     bus.rings[1].pending = [
-        StateEntered("GATHER", what, what.text, RingId(1, 1), (), ())
-        if isinstance(what, Gather)
-        else StateEntered(what, -1, "", RingId(1, 1), (), ())
-        for what in entered
+        StateEntered("GATHER", state_or_reason, state_or_reason.text, RingId(1, 1), (), ())
+        if isinstance(state_or_reason, GatherReason)
+        else StateEntered(state_or_reason, -1, "", RingId(1, 1), (), ())
+        for state_or_reason in entered
     ]
     outputs = bus.daemons[1].receive(now_ms * MS, b"")
-    return [out for out in outputs if not isinstance(out, StateEntered)]
+    return [output for output in outputs if not isinstance(output, StateEntered)]
 
 
-def test_no_ring_comes_about() -> None:
-    """Said every 1.5 s from the fourth agreement without a ring on, until a ring is being formed."""
-    bus, fruitless = Bus(LAB), Gather.CONSENSUS_EXPIRED
-    said = [Log(Level.WARNING, "MAIN", NO_RING), SetTimer(FORMATION_WATCH, 1500 * MS)]
-    assert enters(bus, 2000, fruitless, fruitless, fruitless) == []
-    assert enters(bus, 4000, Gather.MERGE_JOIN, fruitless) == [SetTimer(FORMATION_WATCH, 500 * MS)]
-    assert bus.daemons[1].expire(4500 * MS, FORMATION_WATCH) == said
-    assert enters(bus, 4600, fruitless) == []
-    assert bus.daemons[1].expire(6000 * MS, FORMATION_WATCH) == said
-    assert enters(bus, 6100, State.COMMIT, Gather.TOKEN_LOST_COMMIT, fruitless) == []
-    assert bus.daemons[1].expire(7500 * MS, FORMATION_WATCH) == []
+def test_repeated_failed_gathers_log_a_warning() -> None:
+    """The warning repeats every 1.5 seconds, from the fourth failed gather until COMMIT is entered."""
+    bus, failed = CorosyncBus(THREE_NODE_CONF), GatherReason.CONSENSUS_EXPIRED
+    warning = [Log(LogLevel.WARNING, "MAIN", CONTINUOUS_GATHER_WARNING), SetTimer(GATHER_MONITOR_TIMER, 1500 * MS)]
+    assert enter_states(bus, 2000, failed, failed, failed) == []
+    assert enter_states(bus, 4000, GatherReason.MERGE_JOIN, failed) == [SetTimer(GATHER_MONITOR_TIMER, 500 * MS)]
+    assert bus.daemons[1].expire(4500 * MS, GATHER_MONITOR_TIMER) == warning
+    assert enter_states(bus, 4600, failed) == []
+    assert bus.daemons[1].expire(6000 * MS, GATHER_MONITOR_TIMER) == warning
+    assert enter_states(bus, 6100, MembershipState.COMMIT, GatherReason.TOKEN_LOST_COMMIT, failed) == []
+    assert bus.daemons[1].expire(7500 * MS, GATHER_MONITOR_TIMER) == []

@@ -1,4 +1,4 @@
-"""Votes and majorities, by table: who is quorate when a cluster shrinks, splits and grows."""
+"""Tests for which nodes are quorate as a cluster shrinks, splits, and grows."""
 
 from __future__ import annotations
 
@@ -7,22 +7,22 @@ from pathlib import Path
 
 import pytest
 
-from tests.corosync.bus import Bus
+from tests.corosync.bus import CorosyncBus
 from totemviz.corosync.conf import CorosyncConf, load, parse
 from totemviz.corosync.effects import CpgError, QuorumChanged
-from totemviz.corosync.qdevice import TIMER as QDEVICE
-from totemviz.corosync.quorum import view_lines
+from totemviz.corosync.qdevice import QDEVICE_TIMER as QDEVICE
+from totemviz.corosync.quorum import format_member_list
 from totemviz.corosync.vote_table import majority
-from totemviz.corosync.votequorum import LAST_MAN_STANDING, Votequorum
+from totemviz.corosync.votequorum import LAST_MAN_STANDING_TIMER, Votequorum
 from totemviz.corosync.wire import NodeInfo, QdeviceRegister, decode_message
 from totemviz.totem.effects import SetTimer
 
 DATA = Path(__file__).parent / "data"
-LAB = load(DATA / "lab-3-nodes-udpu.conf")
-FIVE = load(DATA / "proxmox-5-nodes.conf")
+THREE_NODE_CONF = load(DATA / "lab-3-nodes-udpu.conf")
+FIVE_NODE_CONF = load(DATA / "proxmox-5-nodes.conf")
 
 
-def cluster(votes: list[int], *options: str) -> CorosyncConf:
+def make_conf(votes: list[int], *options: str) -> CorosyncConf:
     nodes = "".join(
         f"node {{\nnodeid: {number}\nring0_addr: n{number}\nquorum_votes: {count}\n}}\n"
         for number, count in enumerate(votes, 1)
@@ -36,7 +36,7 @@ def test_majority(votes: int, needed: int) -> None:
     assert majority(votes) == needed
 
 
-FIVE_SPLITS = [  # echo (7) has two of the six votes
+FIVE_SPLITS = [  # Node 7 has two of the six votes.
     ([1, 2, 3, 5, 7], True),
     ([1, 2, 3, 5], True),
     ([2, 3, 7], True),
@@ -48,23 +48,23 @@ FIVE_SPLITS = [  # echo (7) has two of the six votes
 
 @pytest.mark.parametrize(("members", "quorate"), FIVE_SPLITS)
 def test_uneven_votes(members: list[int], quorate: bool) -> None:
-    bus = Bus(FIVE)
-    bus.settle(1, 2, 3, 5, 7)
-    bus.forget()
+    bus = CorosyncBus(FIVE_NODE_CONF)
+    bus.form_and_sync(1, 2, 3, 5, 7)
+    bus.clear_outputs()
     rest = [node for node in (1, 2, 3, 5, 7) if node not in members]
-    bus.settle(*members)
+    bus.form_and_sync(*members)
     if rest:
-        bus.settle(*rest)
-    (change,) = bus.of(members[0], QuorumChanged)
+        bus.form_and_sync(*rest)
+    (change,) = bus.outputs_of(members[0], QuorumChanged)
     assert isinstance(change, QuorumChanged)
-    votes = sum(FIVE.node(node).votes for node in members)
+    votes = sum(FIVE_NODE_CONF.node(node).votes for node in members)
     assert (change.quorate, change.votes, change.expected_votes, change.quorum) == (quorate, votes, 6, 4)
     assert change.members == tuple(members)
 
 
-# ------------------------------------------------------------------------------ options, each as a list of memberships
+# Quorum options, each with a sequence of memberships
 
-OPTIONS = [  # all else is in data/votes.toml
+OPTIONS = [  # More cases are in data/votes.toml.
     ("two_node waits for all at boot", [1, 1], ["two_node: 1"], [([1], False), ([1, 2], True), ([1], True)]),
     ("two_node without waiting", [1, 1], ["two_node: 1", "wait_for_all: 0"], [([1], True), ([2], True)]),
     ("wait_for_all", [1, 1, 1], ["wait_for_all: 1"], [([1, 2], False), ([1, 2, 3], True), ([1, 2], True)]),
@@ -73,52 +73,54 @@ OPTIONS = [  # all else is in data/votes.toml
 
 
 @pytest.mark.parametrize(("votes", "options", "steps"), [row[1:] for row in OPTIONS], ids=[row[0] for row in OPTIONS])
-def test_options(votes: list[int], options: list[str], steps: list[tuple[list[int], bool]]) -> None:
-    bus = Bus(cluster(votes, *options))
+def test_quorum_options(votes: list[int], options: list[str], steps: list[tuple[list[int], bool]]) -> None:
+    bus = CorosyncBus(make_conf(votes, *options))
     for members, quorate in steps:
-        bus.settle(*members)
+        bus.form_and_sync(*members)
         assert [bus.daemons[node].votequorum.quorate for node in members] == [quorate] * len(members), members
         assert [bus.daemons[node].quorum.quorate for node in members] == [quorate] * len(members), members
 
 
-def test_waiting_for_all_is_said() -> None:
-    bus = Bus(cluster([1, 1, 1], "wait_for_all: 1"))
-    bus.settle(1, 2)
-    assert "notice VOTEQ Waiting for all cluster members. Current votes: 2 expected_votes: 3" in bus.lines(1, "VOTEQ")
+def test_wait_for_all_is_logged() -> None:
+    bus = CorosyncBus(make_conf([1, 1, 1], "wait_for_all: 1"))
+    bus.form_and_sync(1, 2)
+    assert "notice VOTEQ Waiting for all cluster members. Current votes: 2 expected_votes: 3" in bus.log_lines(
+        1, "VOTEQ"
+    )
 
 
 def test_an_inquorate_node_adopts_the_expected_votes_of_a_quorate_one() -> None:
-    bus = Bus(cluster([1, 1, 1]))
-    bus.settle(1, 2)
-    bus.conf = cluster([1, 1, 5])
+    bus = CorosyncBus(make_conf([1, 1, 1]))
+    bus.form_and_sync(1, 2)
+    bus.conf = make_conf([1, 1, 5])
     bus.kill(3)
     bus.boot(3)
     assert bus.daemons[3].votequorum.us.expected_votes == 7
-    bus.settle(1, 2, 3)
+    bus.form_and_sync(1, 2, 3)
     rows = [bus.daemons[node].votequorum for node in (1, 2, 3)]
     assert [row.total_votes for row in rows] == [7, 7, 7]
     assert {row.quorum for row in rows} == {4}
 
 
-def test_long_views_are_cut_as_corosync_cuts_them() -> None:
-    assert view_lines("Members", (1, 2, 3)) == ["Members[3]: 1 2 3"]
+def test_long_member_list_wraps_as_in_corosync() -> None:
+    assert format_member_list("Members", (1, 2, 3)) == ["Members[3]: 1 2 3"]
     nodes = tuple(range(1001, 1016))
-    first, second = view_lines("Sync members", nodes)
+    first, second = format_member_list("Sync members", nodes)
     text = "".join(f" {node}" for node in nodes)
     assert first == f"Sync members[15]:{text[:63]}\\"
     assert second == "Sync members[15]: 1013 1014 1015"
 
 
-# ------------------------------------------------------------------------------------- options that let quorum fall
+# Options that can lower the quorum
 
 
-def verdicts(bus: Bus, *nodes: int) -> list[tuple[bool, int, int]]:
-    """(quorate, expected votes, quorum) as each node sees it, which must be the same."""
+def quorum_states(bus: CorosyncBus, *nodes: int) -> list[tuple[bool, int, int]]:
+    """Return the distinct (quorate, expected votes, quorum) tuples of `nodes`, sorted."""
     rows = [bus.daemons[node].votequorum for node in nodes]
     return sorted({(row.quorate, row.us.expected_votes, row.quorum) for row in rows})
 
 
-SHRINKING = [  # members, and what they see after the window: quorate, expected votes, quorum
+SHRINKING_STEPS = [  # Each step has the members and their (quorate, expected votes, quorum) after the window.
     ([1, 2, 3, 4, 5], (True, 5, 3)),
     ([1, 2, 3, 4], (True, 4, 3)),
     ([1, 2, 3], (True, 3, 2)),
@@ -126,109 +128,109 @@ SHRINKING = [  # members, and what they see after the window: quorate, expected 
 ]
 
 
-def shrink(bus: Bus, steps: list[tuple[list[int], tuple[bool, int, int]]]) -> None:
-    for members, wanted in steps:
-        bus.settle(*members)
+def shrink(bus: CorosyncBus, steps: list[tuple[list[int], tuple[bool, int, int]]]) -> None:
+    for members, expected in steps:
+        bus.form_and_sync(*members)
         if len(members) < 5:
-            bus.expire(LAST_MAN_STANDING, *members)
-        assert verdicts(bus, *members) == [wanted]
+            bus.expire(LAST_MAN_STANDING_TIMER, *members)
+        assert quorum_states(bus, *members) == [expected]
 
 
 def test_last_man_standing_with_a_tie_breaker_shrinks_to_one() -> None:
-    bus = Bus(cluster([1] * 5, "last_man_standing: 1", "auto_tie_breaker: 1", "wait_for_all: 1"))
-    shrink(bus, SHRINKING)
-    bus.settle(1)
-    bus.expire(LAST_MAN_STANDING, 1)
-    assert verdicts(bus, 1) == [(True, 1, 1)]
+    bus = CorosyncBus(make_conf([1] * 5, "last_man_standing: 1", "auto_tie_breaker: 1", "wait_for_all: 1"))
+    shrink(bus, SHRINKING_STEPS)
+    bus.form_and_sync(1)
+    bus.expire(LAST_MAN_STANDING_TIMER, 1)
+    assert quorum_states(bus, 1) == [(True, 1, 1)]
 
 
 def test_last_man_standing_grows_again() -> None:
-    bus = Bus(cluster([1] * 5, "last_man_standing: 1", "wait_for_all: 1"))
-    shrink(bus, SHRINKING)
-    bus.settle(1, 2, 3, 4, 5)
-    assert verdicts(bus, 1, 2, 3, 4, 5) == [(True, 5, 3)]
+    bus = CorosyncBus(make_conf([1] * 5, "last_man_standing: 1", "wait_for_all: 1"))
+    shrink(bus, SHRINKING_STEPS)
+    bus.form_and_sync(1, 2, 3, 4, 5)
+    assert quorum_states(bus, 1, 2, 3, 4, 5) == [(True, 5, 3)]
 
 
-# ------------------------------------------------------------------------------------------------- the quorum device
+# QDevice
 
 
-def with_device(votes: list[int], *keys: str) -> Bus:
-    bus = Bus(cluster(votes, "device {", "model: net", "votes: 1", *keys, "}"))
-    everybody = range(1, len(votes) + 1)
-    bus.settle(*everybody)
-    for node in everybody:
-        assert ask(bus, node, lambda votequorum: votequorum.device.register("Qdevice")) is CpgError.OK
-    bus.rotate(*everybody)
-    grant(bus, True, *everybody)
+def cluster_with_qdevice(votes: list[int], *keys: str) -> CorosyncBus:
+    bus = CorosyncBus(make_conf(votes, "device {", "model: net", "votes: 1", *keys, "}"))
+    all_nodes = range(1, len(votes) + 1)
+    bus.form_and_sync(*all_nodes)
+    for node in all_nodes:
+        assert call_votequorum(bus, node, lambda votequorum: votequorum.device.register("Qdevice")) is CpgError.OK
+    bus.rotate(*all_nodes)
+    poll_qdevice(bus, True, *all_nodes)
     return bus
 
 
-def ask(bus: Bus, node: int, request: Callable[[Votequorum], CpgError]) -> CpgError:
-    error, outputs = bus.daemons[node].ask_votequorum(bus.now_ns, request)
+def call_votequorum(bus: CorosyncBus, node: int, request: Callable[[Votequorum], CpgError]) -> CpgError:
+    error, outputs = bus.daemons[node].call_votequorum(bus.now_ns, request)
     bus.outputs[node].extend(outputs)
     return error
 
 
-def grant(bus: Bus, cast_vote: bool, *nodes: int) -> None:
+def poll_qdevice(bus: CorosyncBus, cast_vote: bool, *nodes: int) -> None:
     for node in nodes:
-        assert ask(bus, node, lambda v: v.device.poll(cast_vote)) is CpgError.OK
+        assert call_votequorum(bus, node, lambda votequorum: votequorum.device.poll(cast_vote)) is CpgError.OK
     bus.rotate(*nodes)
 
 
-def test_without_a_device_daemon_its_votes_are_expected_and_missing() -> None:
-    bus = Bus(cluster([1, 1, 1, 1], "device {", "model: net", "votes: 1", "}"))
-    assert verdicts(bus, 1) == [(False, 4, 3)]  # at the start they are not in the sum
-    bus.settle(1, 2, 3, 4)
-    assert verdicts(bus, 1, 2, 3, 4) == [(True, 5, 3)]
+def test_qdevice_votes_are_expected_even_if_it_never_registers() -> None:
+    bus = CorosyncBus(make_conf([1, 1, 1, 1], "device {", "model: net", "votes: 1", "}"))
+    assert quorum_states(bus, 1) == [(False, 4, 3)]  # At startup, the QDevice's votes aren't expected yet.
+    bus.form_and_sync(1, 2, 3, 4)
+    assert quorum_states(bus, 1, 2, 3, 4) == [(True, 5, 3)]
     assert bus.daemons[1].votequorum.total_votes == 4
 
 
-def test_a_vote_that_is_withdrawn_and_granted_again() -> None:
-    bus = with_device([1, 1])
+def test_quorum_follows_qdevice_vote() -> None:
+    bus = cluster_with_qdevice([1, 1])
     bus.form(1)
-    grant(bus, True, 1)
-    grant(bus, False, 1)
-    assert verdicts(bus, 1) == [(False, 3, 2)]
-    grant(bus, True, 1)
-    assert verdicts(bus, 1) == [(True, 3, 2)]
+    poll_qdevice(bus, True, 1)
+    poll_qdevice(bus, False, 1)
+    assert quorum_states(bus, 1) == [(False, 3, 2)]
+    poll_qdevice(bus, True, 1)
+    assert quorum_states(bus, 1) == [(True, 3, 2)]
 
 
-def test_sync_waits_for_the_device_and_not_for_ever() -> None:
-    bus = with_device([1, 1], "sync_timeout: 7000")
-    bus.forget()
+def test_sync_waits_for_qdevice_until_timeout() -> None:
+    bus = cluster_with_qdevice([1, 1], "sync_timeout: 7000")
+    bus.clear_outputs()
     bus.form(1)
     for _ in range(20):
-        bus.hop(1)
+        bus.visit(1)
     assert bus.daemons[1].flow.in_sync
-    timers = [out.delay_ns for out in bus.of(1, SetTimer) if out.timer == QDEVICE]  # type: ignore[attr-defined]
+    timers = [output.delay_ns for output in bus.outputs_of(1, SetTimer) if output.timer == QDEVICE]  # type: ignore[attr-defined]
     assert timers == [7_000_000_000]
     bus.expire(QDEVICE, 1)
-    bus.hop(1)
+    bus.visit(1)
     bus.rotate(1)
     assert not bus.daemons[1].flow.in_sync
-    assert verdicts(bus, 1) == [(False, 3, 2)]  # a device that was not heard of has no votes
-    assert "info VOTEQ lost contact with quorum device Qdevice" in bus.lines(1, "VOTEQ")
+    assert quorum_states(bus, 1) == [(False, 3, 2)]  # A QDevice that didn't poll has no votes.
+    assert "info VOTEQ lost contact with quorum device Qdevice" in bus.log_lines(1, "VOTEQ")
 
 
-def test_the_rows_are_sent_before_the_wait_and_once() -> None:
-    bus = with_device([1, 1])
+def test_nodeinfo_is_sent_once_before_waiting_for_qdevice() -> None:
+    bus = cluster_with_qdevice([1, 1])
     bus.form(1)
     bus.rings[1].submitted.clear()
     for _ in range(20):
-        bus.hop(1)
+        bus.visit(1)
     sent = [decode_message(message)[1] for message in bus.rings[1].submitted]
-    rows = [one.nodeid for one in sent if isinstance(one, NodeInfo)]
+    rows = [message.nodeid for message in sent if isinstance(message, NodeInfo)]
     assert rows == [1, 0]
-    assert [one.operation for one in sent if isinstance(one, QdeviceRegister)] == [1]
+    assert [message.operation for message in sent if isinstance(message, QdeviceRegister)] == [1]
 
 
-def test_requests_of_a_device_that_do_not_fit() -> None:
-    bare = Bus(LAB).daemons[1].votequorum
+def test_unregistered_qdevice_can_register_but_not_poll() -> None:
+    bare = CorosyncBus(THREE_NODE_CONF).daemons[1].votequorum
     assert bare.device.poll(True) is CpgError.NOT_EXIST
     assert bare.device.register("Qdevice") is CpgError.OK
 
 
-# ------------------------------------------------------------------------------------- the operator's expected votes
+# Setting the expected votes manually
 
 
 @pytest.mark.parametrize(
@@ -236,52 +238,53 @@ def test_requests_of_a_device_that_do_not_fit() -> None:
     [
         ([1, 2], 2, CpgError.OK, (True, 2, 2)),
         ([1, 2], 3, CpgError.OK, (True, 3, 2)),
-        ([1, 2], 1, CpgError.INVALID_PARAM, (False, 5, 3)),  # fewer than are here
-        ([1, 2], 4, CpgError.OK, (False, 4, 3)),  # not enough to help, but it is not quorate anyhow
-        ([1, 2, 3], 6, CpgError.INVALID_PARAM, (True, 5, 3)),  # would cost quorum
+        ([1, 2], 1, CpgError.INVALID_PARAM, (False, 5, 3)),  # Fewer votes than are present.
+        # Too high for quorum, but accepted because the partition is already inquorate.
+        ([1, 2], 4, CpgError.OK, (False, 4, 3)),
+        ([1, 2, 3], 6, CpgError.INVALID_PARAM, (True, 5, 3)),  # The partition would lose quorum.
         ([1, 2, 3], 3, CpgError.OK, (True, 3, 2)),
     ],
 )
 def test_pvecm_expected(members: list[int], votes: int, error: CpgError, after: tuple[bool, int, int]) -> None:
-    bus = Bus(cluster([1] * 5))
-    bus.settle(1, 2, 3, 4, 5)
-    bus.settle(*members)
-    assert ask(bus, members[-1], lambda votequorum: votequorum.set_expected(votes)) is error
+    bus = CorosyncBus(make_conf([1] * 5))
+    bus.form_and_sync(1, 2, 3, 4, 5)
+    bus.form_and_sync(*members)
+    assert call_votequorum(bus, members[-1], lambda votequorum: votequorum.set_expected(votes)) is error
     bus.rotate(*members)
-    assert verdicts(bus, *members) == [after]
+    assert quorum_states(bus, *members) == [after]
 
 
-def test_a_lowered_expectation_rises_again_with_the_nodes() -> None:
-    bus = Bus(cluster([1] * 3))
-    bus.settle(1, 2, 3)
-    bus.settle(1)
-    assert ask(bus, 1, lambda votequorum: votequorum.set_expected(1)) is CpgError.OK
+def test_lowered_expected_votes_rise_when_nodes_rejoin() -> None:
+    bus = CorosyncBus(make_conf([1] * 3))
+    bus.form_and_sync(1, 2, 3)
+    bus.form_and_sync(1)
+    assert call_votequorum(bus, 1, lambda votequorum: votequorum.set_expected(1)) is CpgError.OK
     bus.rotate(1)
-    assert verdicts(bus, 1) == [(True, 1, 1)]
-    bus.settle(1, 2, 3)
-    assert verdicts(bus, 1, 2, 3) == [(True, 3, 2)]
+    assert quorum_states(bus, 1) == [(True, 1, 1)]
+    bus.form_and_sync(1, 2, 3)
+    assert quorum_states(bus, 1, 2, 3) == [(True, 3, 2)]
 
 
 def test_last_man_standing_with_more_than_one_vote_is_disabled() -> None:
-    bus = Bus(cluster([1, 1, 2], "last_man_standing: 1"))
-    bus.settle(1, 2, 3)
-    bus.forget()
-    bus.settle(1, 3)
-    assert not [out for out in bus.of(1, SetTimer) if out.timer == LAST_MAN_STANDING]  # type: ignore[attr-defined]
+    bus = CorosyncBus(make_conf([1, 1, 2], "last_man_standing: 1"))
+    bus.form_and_sync(1, 2, 3)
+    bus.clear_outputs()
+    bus.form_and_sync(1, 3)
+    assert not [output for output in bus.outputs_of(1, SetTimer) if output.timer == LAST_MAN_STANDING_TIMER]  # type: ignore[attr-defined]
 
 
-def test_last_man_standing_with_a_tie_breaker_looks_at_the_lowest_node_whatever_the_list_says() -> None:
-    bus = Bus(cluster([1] * 4, "last_man_standing: 1", "auto_tie_breaker: 1", "auto_tie_breaker_node: 4"))
-    bus.settle(1, 2, 3, 4)
-    bus.forget()
-    bus.settle(1, 2)
-    bus.settle(3, 4)
+def test_last_man_standing_uses_lowest_node_regardless_of_tie_breaker_list() -> None:
+    bus = CorosyncBus(make_conf([1] * 4, "last_man_standing: 1", "auto_tie_breaker: 1", "auto_tie_breaker_node: 4"))
+    bus.form_and_sync(1, 2, 3, 4)
+    bus.clear_outputs()
+    bus.form_and_sync(1, 2)
+    bus.form_and_sync(3, 4)
 
-    def counts_anew(node: int) -> bool:
-        return any(out.timer == LAST_MAN_STANDING for out in bus.of(node, SetTimer))  # type: ignore[attr-defined]
+    def has_started_timer(node: int) -> bool:
+        return any(output.timer == LAST_MAN_STANDING_TIMER for output in bus.outputs_of(node, SetTimer))  # type: ignore[attr-defined]
 
-    assert counts_anew(1)
-    assert not counts_anew(3)
+    assert has_started_timer(1)
+    assert not has_started_timer(3)
 
 
 @pytest.mark.parametrize(
@@ -292,29 +295,30 @@ def test_last_man_standing_with_a_tie_breaker_looks_at_the_lowest_node_whatever_
         (["allow_downscale: 1", "expected_votes: 3"], (True, 4, 4)),
     ],
 )
-def test_clean_leaves_under_allow_downscale(options: list[str], after: tuple[bool, int, int]) -> None:
-    """Seven nodes, three leave one after the other.
+def test_clean_shutdowns_with_allow_downscale(options: list[str], after: tuple[bool, int, int]) -> None:
+    """Shut down three of seven nodes, one at a time.
 
-    Fewer votes are expected, but quorum stays at the majority of the nodelist: allow_downscale implies
-    expected_votes_tracking, and that makes quorum.expected_votes, which should be the floor, count for nothing.
+    The expected votes fall, but the quorum stays at the majority of the nodelist. `allow_downscale` implies
+    `expected_votes_tracking`, which makes corosync ignore `quorum.expected_votes`, although that is meant to be the
+    lower limit.
     """
-    bus = Bus(cluster([1] * 7, *options))
-    leave(bus, 7, 6, 5)
-    assert verdicts(bus, 1, 2, 3, 4) == [after]
+    bus = CorosyncBus(make_conf([1] * 7, *options))
+    shut_down_nodes(bus, 7, 6, 5)
+    assert quorum_states(bus, 1, 2, 3, 4) == [after]
 
 
-def leave(bus: Bus, *leavers: int) -> None:
-    """The last nodes leave, one after the other."""
-    bus.settle(*range(1, leavers[0] + 1))
+def shut_down_nodes(bus: CorosyncBus, *leavers: int) -> None:
+    """Form a ring, and shut down its highest nodes one at a time. `leavers` is in descending order."""
+    bus.form_and_sync(*range(1, leavers[0] + 1))
     for leaver in leavers:
         bus.outputs[leaver].extend(bus.daemons[leaver].shutdown(0))
         bus.rotate(*range(1, leaver + 1))
         assert bus.daemons[leaver].exited
-        bus.settle(*range(1, leaver))
+        bus.form_and_sync(*range(1, leaver))
 
 
 def test_a_crash_does_not_downscale() -> None:
-    bus = Bus(cluster([1] * 5, "allow_downscale: 1", "expected_votes: 3"))
-    bus.settle(1, 2, 3, 4, 5)
-    bus.settle(1, 2, 3, 4)
-    assert verdicts(bus, 1, 2, 3, 4) == [(True, 5, 3)]
+    bus = CorosyncBus(make_conf([1] * 5, "allow_downscale: 1", "expected_votes: 3"))
+    bus.form_and_sync(1, 2, 3, 4, 5)
+    bus.form_and_sync(1, 2, 3, 4)
+    assert quorum_states(bus, 1, 2, 3, 4) == [(True, 5, 3)]

@@ -1,9 +1,11 @@
-"""votequorum by table (``data/votes.toml``), and beside corosync's own simulator of it, where that is installed.
+"""Tests that run the cases in `data/votes.toml` on votequorum and, if installed, corosync-vqsim.
 
-``corosync-vqsim`` reads only /etc/corosync/corosync.conf, so it runs in a mount namespace of its own with a small /etc
-and its own /var/lib/corosync. It cannot leave a ring cleanly and knows no operator's commands. It activates a new view
-before the messages of that view have come, so that a node that lost quorum under wait_for_all takes its own older
-message as proof that it need not wait; no case here goes on from there with some of the nodes.
+`corosync-vqsim` is corosync's own votequorum simulator. It reads only /etc/corosync/corosync.conf, so it runs in a
+mount namespace with its own /etc and /var/lib/corosync. It doesn't support clean shutdowns or administrator commands.
+
+It also activates a new view before that view's messages have arrived. As a result, a node that lost quorum with
+`wait_for_all` stops waiting when it receives its own earlier message. No case continues from that state with only some
+of the nodes.
 """
 
 from __future__ import annotations
@@ -21,23 +23,23 @@ from typing import Any
 
 import pytest
 
-from tests.corosync.bus import Bus
+from tests.corosync.bus import CorosyncBus
 from totemviz.corosync.conf import CorosyncConf, parse
-from totemviz.corosync.qdevice import TIMER as QDEVICE
-from totemviz.corosync.votequorum import LAST_MAN_STANDING
+from totemviz.corosync.qdevice import QDEVICE_TIMER as QDEVICE
+from totemviz.corosync.votequorum import LAST_MAN_STANDING_TIMER
 from totemviz.totem.effects import CancelTimer, SetTimer
 
-STATUS = re.compile(r"[0-9]+:([0-9]+): q=([01]) ring=\[\S+\] nodes=\[([0-9 ]+)\]")
-NAMESPACE = ["unshare", "--mount", "--map-root-user"]
-PATIENCE_S = 4.0
+STATUS_LINE = re.compile(r"[0-9]+:([0-9]+): q=([01]) ring=\[\S+\] nodes=\[([0-9 ]+)\]")
+UNSHARE_COMMAND = ["unshare", "--mount", "--map-root-user"]
+TIMEOUT_S = 4.0
 
 
-def _missing() -> str:
+def _skip_reason() -> str:
     if shutil.which("corosync-vqsim") is None:
         return "corosync-vqsim is not installed (Debian package corosync-vqsim)"
     if shutil.which("unshare") is None:
         return "unshare is not installed"
-    if subprocess.run([*NAMESPACE, "true"], check=False, capture_output=True).returncode:
+    if subprocess.run([*UNSHARE_COMMAND, "true"], check=False, capture_output=True).returncode:
         return "no mount namespace of its own for corosync-vqsim (unshare --mount --map-root-user)"
     return ""
 
@@ -51,41 +53,41 @@ def conf_text(votes: list[int], options: list[str]) -> str:
     return f"totem {{\nversion: 2\n}}\nnodelist {{\n{listed}}}\nquorum {{\n{quorum}\n}}\n"
 
 
-Verdicts = dict[int, tuple[tuple[int, ...], bool]]
-"""What each node that is up was told: the members of its partition, and whether they are quorate."""
+QuorumByNode = dict[int, tuple[tuple[int, ...], bool]]
+"""The (members of its partition, quorate) tuple of each running node, by node ID."""
 
 
 class Vqsim:
-    """The program, with all nodes of the file up in partition 0."""
+    """A corosync-vqsim process, which starts with all configured nodes in partition 0."""
 
-    def __init__(self, conf: str, folder: Path) -> None:
+    def __init__(self, conf: str, directory: Path) -> None:
         for name in ("etc/corosync", "lib"):
-            (folder / name).mkdir(parents=True)
-        (folder / "etc" / "corosync" / "corosync.conf").write_text(conf)
-        binds = f"mount --bind '{folder}/lib' /var/lib/corosync; mount --bind '{folder}/etc' /etc"
+            (directory / name).mkdir(parents=True)
+        (directory / "etc" / "corosync" / "corosync.conf").write_text(conf)
+        binds = f"mount --bind '{directory}/lib' /var/lib/corosync; mount --bind '{directory}/etc' /etc"
         self.process = subprocess.Popen(
-            [*NAMESPACE, "sh", "-c", f"{binds} && exec corosync-vqsim"],
+            [*UNSHARE_COMMAND, "sh", "-c", f"{binds} && exec corosync-vqsim"],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             start_new_session=True,
         )
-        self.verdicts: Verdicts = {}
+        self.verdicts: QuorumByNode = {}
 
-    def say(self, command: str) -> None:
+    def send_command(self, command: str) -> None:
         assert self.process.stdin is not None
         self.process.stdin.write(f"{command}\n".encode())
         self.process.stdin.flush()
 
-    def wait_for(self, wanted: Verdicts) -> Verdicts:
-        """Ask until every node says what is wanted, or patience is over; what they say then."""
-        end = time.monotonic() + PATIENCE_S
+    def wait_for(self, expected: QuorumByNode) -> QuorumByNode:
+        """Poll until the nodes report `expected` or the timeout expires, and return the last report."""
+        end = time.monotonic() + TIMEOUT_S
         while time.monotonic() < end:
             self._read(0.1)
-            seen = {node: verdict for node, verdict in self.verdicts.items() if node in wanted}
-            if seen == wanted:
+            seen = {node: verdict for node, verdict in self.verdicts.items() if node in expected}
+            if seen == expected:
                 break
-            self.say("show")
+            self.send_command("show")
         return seen
 
     def _read(self, wait_s: float) -> None:
@@ -94,101 +96,108 @@ class Vqsim:
             chunk = self.process.stdout.read1(65536)  # type: ignore[attr-defined]
             if not chunk:
                 return
-            for match in STATUS.finditer(chunk.decode(errors="replace")):
+            for match in STATUS_LINE.finditer(chunk.decode(errors="replace")):
                 members = tuple(sorted(map(int, match[3].split())))
                 self.verdicts[int(match[1])] = (members, match[2] == "1")
 
     def close(self) -> None:
-        os.killpg(self.process.pid, signal.SIGKILL)  # it has a process for every node
+        os.killpg(self.process.pid, signal.SIGKILL)  # vqsim starts a process for each node.
         self.process.wait()
 
 
-class Ours:
-    """The same commands, on daemons of ours."""
+class SimulatedVqsim:
+    """An interpreter of vqsim commands that runs them on simulated corosync daemons."""
 
     def __init__(self, conf: CorosyncConf) -> None:
-        self.bus = Bus(conf)
-        self.part = dict.fromkeys(self.bus.daemons, 0)
+        self.bus = CorosyncBus(conf)
+        self.partition_by_node = dict.fromkeys(self.bus.daemons, 0)
         self.polling: set[int] = set()
-        for node in self.part:
-            self._settle(node)
-        self._settle(*self.part)
+        for node in self.partition_by_node:
+            self._form_and_sync(node)
+        self._form_and_sync(*self.partition_by_node)
 
-    def do(self, command: str) -> None:
-        """One command of vqsim's language, or ``wait SECONDS``."""
-        verb, *words = command.split()
-        before = self._parts()
+    def execute(self, command: str) -> None:
+        """Execute one vqsim command, or `wait SECONDS`."""
+        verb, *arguments = command.split()
+        before = self._partitions()
         if verb == "split":
-            part, _, nodes = words[0].partition(":")
-            self.part.update(dict.fromkeys(map(int, nodes.split(",")), int(part)))
+            partition, _, nodes = arguments[0].partition(":")
+            self.partition_by_node.update(dict.fromkeys(map(int, nodes.split(",")), int(partition)))
         elif verb == "join":
-            self.part = {node: int(words[0]) if str(part) in words else part for node, part in self.part.items()}
+            self.partition_by_node = {
+                node: int(arguments[0]) if str(partition) in arguments else partition
+                for node, partition in self.partition_by_node.items()
+            }
         elif verb == "down":
-            self.bus.kill(int(words[0]))
-            del self.part[int(words[0])]
+            self.bus.kill(int(arguments[0]))
+            del self.partition_by_node[int(arguments[0])]
         elif verb == "up":
-            self.bus.boot(int(words[0]))
-            self._settle(int(words[0]))
-            self.part[int(words[0])] = 0
+            self.bus.boot(int(arguments[0]))
+            self._form_and_sync(int(arguments[0]))
+            self.partition_by_node[int(arguments[0])] = 0
         elif verb == "qdevice":
-            self._device(words[0] == "on", [int(node) for node in words[1].split(",")])
+            self._switch_qdevice(arguments[0] == "on", [int(node) for node in arguments[1].split(",")])
         else:
-            self._wait()
-        for members in self._parts():
+            self._expire_last_man_standing_timers()
+        for members in self._partitions():
             if members not in before:
-                self._settle(*members)
+                self._form_and_sync(*members)
 
-    def verdicts(self) -> Verdicts:
-        """What each node was told."""
+    def quorum_by_node(self) -> QuorumByNode:
+        """Return each node's partition members and whether it is quorate."""
         return {
-            node: (members, self.bus.daemons[node].votequorum.quorate) for members in self._parts() for node in members
+            node: (members, self.bus.daemons[node].votequorum.quorate)
+            for members in self._partitions()
+            for node in members
         }
 
-    def _parts(self) -> list[tuple[int, ...]]:
+    def _partitions(self) -> list[tuple[int, ...]]:
         return [
-            tuple(sorted(node for node, other in self.part.items() if other == part))
-            for part in sorted(set(self.part.values()))
+            tuple(sorted(node for node, other in self.partition_by_node.items() if other == partition))
+            for partition in sorted(set(self.partition_by_node.values()))
         ]
 
-    def _settle(self, *members: int) -> None:
+    def _form_and_sync(self, *members: int) -> None:
         self.bus.form(*members)
-        for _ in range(12):  # as far as sync gets without the device
+        for _ in range(12):  # Run the sync as far as it gets without a QDevice poll.
             for node in members:
-                self.bus.hop(node)
+                self.bus.visit(node)
         for node in self.polling.intersection(members):
             self._poll(node, True)
         self.bus.rotate(*members)
 
     def _poll(self, node: int, cast_vote: bool) -> None:
-        _, outputs = self.bus.daemons[node].ask_votequorum(0, lambda v: v.device.poll(cast_vote))
+        _, outputs = self.bus.daemons[node].call_votequorum(0, lambda votequorum: votequorum.device.poll(cast_vote))
         self.bus.outputs[node].extend(outputs)
 
-    def _device(self, on: bool, nodes: list[int]) -> None:
+    def _switch_qdevice(self, on: bool, nodes: list[int]) -> None:
         for node in nodes:
             if on and not self.bus.daemons[node].votequorum.device.registered:
-                _, outputs = self.bus.daemons[node].ask_votequorum(0, lambda v: v.device.register("VQsim_qdevice"))
+                _, outputs = self.bus.daemons[node].call_votequorum(
+                    0, lambda votequorum: votequorum.device.register("VQsim_qdevice")
+                )
                 self.bus.outputs[node].extend(outputs)
         self._rotate()
         for node in nodes:
             self._poll(node, on)
             (self.polling.add if on else self.polling.discard)(node)
         self._rotate()
-        if not on:  # it does not poll any more and is soon lost
+        if not on:  # The QDevice stops polling and times out.
             self.bus.expire(QDEVICE, *nodes)
             self._rotate()
 
-    def _wait(self) -> None:
-        """The windows of last_man_standing that are open run out."""
-        for node in self.part:
-            timers = [out for out in self.bus.outputs[node] if isinstance(out, SetTimer | CancelTimer)]
-            last = [out for out in timers if out.timer == LAST_MAN_STANDING]
+    def _expire_last_man_standing_timers(self) -> None:
+        """Make all running last man standing timers expire."""
+        for node in self.partition_by_node:
+            timers = [output for output in self.bus.outputs[node] if isinstance(output, SetTimer | CancelTimer)]
+            last = [output for output in timers if output.timer == LAST_MAN_STANDING_TIMER]
             if last and isinstance(last[-1], SetTimer):
-                self.bus.expire(LAST_MAN_STANDING, node)
-                self.bus.outputs[node] = [out for out in self.bus.outputs[node] if out is not last[-1]]
+                self.bus.expire(LAST_MAN_STANDING_TIMER, node)
+                self.bus.outputs[node] = [output for output in self.bus.outputs[node] if output is not last[-1]]
         self._rotate()
 
     def _rotate(self) -> None:
-        for members in self._parts():
+        for members in self._partitions():
             self.bus.rotate(*members)
 
 
@@ -198,34 +207,36 @@ each_case = pytest.mark.parametrize(
 )
 
 
-def told(verdicts: Verdicts) -> str:
-    """The same for people: ``1,2 quorate; 3 not``."""
-    parts = sorted(set(verdicts.values()))
-    return "; ".join(f"{','.join(map(str, members))} {'quorate' if quorate else 'not'}" for members, quorate in parts)
+def format_quorum(verdicts: QuorumByNode) -> str:
+    """Format the quorum of each partition, such as `1,2 quorate; 3 not`."""
+    partitions = sorted(set(verdicts.values()))
+    return "; ".join(
+        f"{','.join(map(str, members))} {'quorate' if quorate else 'not'}" for members, quorate in partitions
+    )
 
 
 @each_case
-def test_verdicts(case: dict[str, Any]) -> None:
-    ours = Ours(parse(conf_text(case["votes"], case["options"]), "case"))
+def test_quorum_matches_expected_results(case: dict[str, Any]) -> None:
+    simulated = SimulatedVqsim(parse(conf_text(case["votes"], case["options"]), "case"))
     for command, verdict in case["steps"]:
         if command != "start":
-            ours.do(command)
-        assert told(ours.verdicts()) == verdict, command
+            simulated.execute(command)
+        assert format_quorum(simulated.quorum_by_node()) == verdict, command
 
 
-@pytest.mark.skipif(bool(_missing()), reason=_missing() or "-")
+@pytest.mark.skipif(bool(_skip_reason()), reason=_skip_reason() or "-")
 @each_case
-def test_the_real_one_says_the_same(case: dict[str, Any], tmp_path: Path) -> None:
+def test_quorum_matches_corosync_vqsim(case: dict[str, Any], tmp_path: Path) -> None:
     text = conf_text(case["votes"], case["options"])
-    program, ours = Vqsim(text, tmp_path), Ours(parse(text, "case"))
+    vqsim, simulated = Vqsim(text, tmp_path), SimulatedVqsim(parse(text, "case"))
     try:
         for command, _ in case["steps"]:
             if command.startswith("wait"):
                 time.sleep(float(command.split()[1]))
             elif command != "start":
-                program.say(command)
+                vqsim.send_command(command)
             if command != "start":
-                ours.do(command)
-            assert program.wait_for(ours.verdicts()) == ours.verdicts(), command
+                simulated.execute(command)
+            assert vqsim.wait_for(simulated.quorum_by_node()) == simulated.quorum_by_node(), command
     finally:
-        program.close()
+        vqsim.close()

@@ -1,4 +1,4 @@
-"""Service messages: sizes, byte examples, real recordings, and encode(decode(x)) = x but for gaps."""
+"""Tests for the wire format of service messages: sizes, exact bytes, recordings, and round trips."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ from totemviz.corosync.wire import (
     DownList,
     JoinEntry,
     JoinList,
-    Message,
+    KnownMessage,
     NodeInfo,
-    Opaque,
+    OpaqueMessage,
     PartialMcast,
     ProcJoin,
     ProcLeave,
@@ -37,7 +37,7 @@ RECORDED = Path(__file__).parent / "data" / "messages.hex"
 RING = RingId(1, 9)
 VERSION = CmapItem(b"totem.config_version", 8, (9).to_bytes(8, "little"))
 
-SIZES: list[tuple[Message, int]] = [
+SIZES: list[tuple[KnownMessage, int]] = [
     (ProcJoin(b"pve_dcdb_v1\0", 4711, 1), 168),
     (ProcLeave(b"x", 1, 5), 168),
     (JoinList(()), 24),
@@ -56,14 +56,14 @@ SIZES: list[tuple[Message, int]] = [
 ]
 
 
-def same_but_for_gaps(decoded: Message | Opaque, message: bytes) -> bool:
-    """Whether a message encodes to the end of these bytes, zeros in the place of what nobody reads."""
+def matches_except_padding(decoded: KnownMessage | OpaqueMessage, message: bytes) -> bool:
+    """Return whether `decoded` encodes to the end of `message`, allowing zeros in place of padding."""
     body = decoded.encode()
-    return all(ours in (theirs, 0) for ours, theirs in zip(body, message[-len(body) :], strict=True))
+    return all(encoded in (original, 0) for encoded, original in zip(body, message[-len(body) :], strict=True))
 
 
 @pytest.mark.parametrize(("message", "size"), SIZES, ids=[type(message).__name__ for message, _ in SIZES])
-def test_sizes_and_round_trip(message: Message, size: int) -> None:
+def test_sizes_and_round_trip(message: KnownMessage, size: int) -> None:
     body = message.encode()
     assert len(body) == size
     decoder = decode_sync if isinstance(message, Barrier | ServiceBuild) else decode
@@ -90,47 +90,47 @@ def test_offsets_of_an_mcast() -> None:
     assert body[184:] == b"hello"
 
 
-def recorded() -> list[tuple[str, bytes]]:
+def load_recorded_messages() -> list[tuple[str, bytes]]:
     rows = [line.split() for line in RECORDED.read_text().splitlines() if not line.startswith("#")]
     return [(name, bytes.fromhex(text.split("*")[0]) + bytes(int(text.split("*")[1]))) for name, text in rows]
 
 
-@pytest.mark.parametrize(("name", "message"), recorded())
-def test_recorded_messages_decode_to_names_and_back(name: str, message: bytes) -> None:
+@pytest.mark.parametrize(("name", "message"), load_recorded_messages())
+def test_recorded_messages_round_trip(name: str, message: bytes) -> None:
     group, decoded = decode_message(message)
     assert type(decoded).__name__ == name
-    assert same_but_for_gaps(decoded, message)
+    assert matches_except_padding(decoded, message)
     assert (
         decode_message({b"a": wire.PREFIX_SERVICES, b"sync": wire.PREFIX_SYNC}[group] + decoded.encode())[1] == decoded
     )
 
 
 def test_recorded_fields() -> None:
-    decoded = [decode_message(message)[1] for _, message in recorded()]
+    decoded = [decode_message(message)[1] for _, message in load_recorded_messages()]
     assert ServiceBuild(RingId(1, 5), (0, 2, 3, 5)) in decoded
     assert NodeInfo(1, 1, 3, 8) in decoded
     assert DownList(3, 1, (1,)) in decoded
     assert DownList(0, 0, ()) in decoded
     assert CmapMcast(0, (CmapItem(b"totem.config_version", 0, b""),)) in decoded
     lists = [message for message in decoded if isinstance(message, JoinList)]
-    assert [[entry.group for entry in each.entries] for each in lists] == [
+    assert [[entry.group for entry in join_list.entries] for join_list in lists] == [
         [b"pve_dcdb_v1\0", b"pve_kvstore_v1\0", b"totemviz-test"],
         [b"pve_dcdb_v1\0", b"pve_kvstore_v1\0"],
     ]
 
 
 @given(st.sampled_from(SIZES), st.data())
-def test_any_change_of_a_message_survives(pair: tuple[Message, int], data: st.DataObject) -> None:
+def test_corrupted_message_round_trips(pair: tuple[KnownMessage, int], data: st.DataObject) -> None:
     body = bytearray(pair[0].encode())
     for _ in range(data.draw(st.integers(1, 4))):
         body[data.draw(st.integers(0, len(body) - 1))] = data.draw(st.integers(0, 255))
     cut = bytes(body[: data.draw(st.sampled_from([len(body), len(body), len(body) // 2, 3]))])
     for decoder in (decode, decode_sync):
-        assert same_but_for_gaps(decoder(cut), cut)
+        assert matches_except_padding(decoder(cut), cut)
 
 
 @given(st.binary(max_size=40))
-def test_any_message_is_decoded_or_refused(message: bytes) -> None:
+def test_arbitrary_bytes_decode_or_raise_value_error(message: bytes) -> None:
     try:
         _, decoded = decode_message(message)
     except ValueError:

@@ -10,12 +10,20 @@ from pathlib import Path
 
 import pytest
 
-from totemviz.debugger.breakpoints import Halt, walk
-from totemviz.debugger.conditions import NODE, PLAIN, TOKEN, WORDS, Condition, ConditionError, compile_condition
+from totemviz.debugger.breakpoints import PauseReason, run_to_breakpoint
+from totemviz.debugger.conditions import (
+    CLUSTER_ATTRIBUTES,
+    ENUM_VALUES,
+    NODE_ATTRIBUTES,
+    TOKEN_ATTRIBUTES,
+    Condition,
+    ConditionError,
+    compile_condition,
+)
 from totemviz.debugger.cursor import Cursor
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.interventions import Kill, StallDisk, Write
-from totemviz.sim.scenario import Scenario, cluster_conf
+from totemviz.sim.interventions import KillProcess, StallDisk, WriteFile
+from totemviz.sim.scenario import Scenario, build_cluster_conf
 from totemviz.sim.world import World
 from totemviz.trace.events import NodeInfo
 from totemviz.trace.timeline import Timeline
@@ -28,21 +36,21 @@ NODES = [NodeInfo(1, "pve1", letter="A"), NodeInfo(2, "pve2", letter="B"), NodeI
 @pytest.fixture(scope="module")
 def timeline() -> Timeline:
     actions = (
-        Write(node=1, at=Duration(2 * SECOND)),
+        WriteFile(node=1, at=Duration(2 * SECOND)),
         StallDisk(node=3, duration=Duration(900 * MS), at=Duration(2500 * MS)),
-        Write(node=1, path="x.conf", at=Duration(2600 * MS)),
-        Kill(node=2, at=Duration(5 * SECOND)),
+        WriteFile(node=1, path="x.conf", at=Duration(2600 * MS)),
+        KillProcess(node=2, at=Duration(5 * SECOND)),
     )
     scenario = Scenario(interventions=actions, host_model=HostModel.ARTICLE)
-    world = World(scenario, cluster_conf(scenario))
+    world = World(scenario, build_cluster_conf(scenario))
     world.run_until(16 * SECOND)
     return world.timeline
 
 
-def first(timeline: Timeline, text: str, begin_ns: int = 0) -> tuple[Halt | None, Cursor]:
+def first(timeline: Timeline, text: str, begin_ns: int = 0) -> tuple[PauseReason | None, Cursor]:
     cursor = Cursor(timeline)
     cursor.seek_time(begin_ns)
-    return walk({text: compile_condition(text, NODES)}, cursor, len(timeline) - 1, begin_ns), cursor
+    return run_to_breakpoint({text: compile_condition(text, NODES)}, cursor, len(timeline) - 1, begin_ns), cursor
 
 
 @pytest.mark.parametrize(("text", "when"), TABLE["means"].items())
@@ -53,27 +61,27 @@ def test_what_conditions_mean(timeline: Timeline, text: str, when: list[int]) ->
         assert halt is None
         return
     assert halt is not None
-    assert halt.why == text
+    assert halt.text == text
     if expected_ms:
         assert halt.time_ns == pytest.approx(expected_ms[0] * MS, abs=2 * MS)
-    assert cursor.view.time_ns <= halt.time_ns
+    assert cursor.state.time_ns <= halt.time_ns
 
 
 def test_time_alone_is_found_to_the_nanosecond(timeline: Timeline) -> None:
     halt, cursor = first(timeline, "token.age > 2s", 5 * SECOND)
     assert halt is not None
-    assert cursor.view.visit is not None
-    assert halt.time_ns == cursor.view.visit.started_ns + 2 * SECOND + 1
+    assert cursor.state.visit is not None
+    assert halt.time_ns == cursor.state.visit.started_ns + 2 * SECOND + 1
     later = next(event for event in timeline if event.id == cursor.position + 1)
-    assert cursor.view.time_ns < halt.time_ns < later.time_ns
+    assert cursor.state.time_ns < halt.time_ns < later.time_ns
 
 
 def test_a_stop_holds_where_it_becomes_true_and_not_again(timeline: Timeline) -> None:
     cursor = Cursor(timeline)
     cursor.seek_time(4 * SECOND)
     stops = {"a": compile_condition("node(2).state == DOWN", NODES)}
-    assert walk(stops, cursor, len(timeline) - 1, 4 * SECOND) is not None
-    assert walk(stops, cursor, len(timeline) - 1, cursor.view.time_ns) is None
+    assert run_to_breakpoint(stops, cursor, len(timeline) - 1, 4 * SECOND) is not None
+    assert run_to_breakpoint(stops, cursor, len(timeline) - 1, cursor.state.time_ns) is None
     assert cursor.at_end
 
 
@@ -87,8 +95,15 @@ def test_mistakes_are_one_line_with_the_place(text: str, words: str) -> None:
 
 def test_no_condition_is_true_at_every_moment(timeline: Timeline) -> None:
     """Whatever stands alone can be false, or is refused: nobody waits for what holds anyway."""
-    words = [word for words in WORDS.values() for word in words] + ["A", "3", "5s", "'x'", *PLAIN, *NODE]
-    words += [f"node(3).{part}" for part in NODE] + [f"token.{part}" for part in TOKEN]
+    words = [word for words in ENUM_VALUES.values() for word in words] + [
+        "A",
+        "3",
+        "5s",
+        "'x'",
+        *CLUSTER_ATTRIBUTES,
+        *NODE_ATTRIBUTES,
+    ]
+    words += [f"node(3).{part}" for part in NODE_ATTRIBUTES] + [f"token.{part}" for part in TOKEN_ATTRIBUTES]
     left = []
     for text in [form.format(word) for word in words for form in ("{}", "some({})", "every({})")]:
         with suppress(ConditionError):
@@ -97,7 +112,7 @@ def test_no_condition_is_true_at_every_moment(timeline: Timeline) -> None:
     cursor = Cursor(timeline)
     for position in range(0, len(timeline), 7):
         cursor.move_to(position)
-        left = [condition for condition in left if condition.holds(cursor.view, cursor.event, cursor.view.time_ns)]
+        left = [condition for condition in left if condition.is_true(cursor.state, cursor.event, cursor.state.time_ns)]
     assert [condition.text for condition in left] == []
 
 
@@ -132,7 +147,7 @@ def test_nonsense_never_does_more_than_complain(timeline: Timeline) -> None:
             continue
         good += 1
         assert isinstance(condition, Condition)
-        condition.holds(cursor.view, cursor.event, cursor.view.time_ns)
+        condition.is_true(cursor.state, cursor.event, cursor.state.time_ns)
     assert good > 20
     with pytest.raises(ConditionError):
         compile_condition("not " * 5000 + "True", NODES)

@@ -7,30 +7,32 @@ from random import Random
 import pytest
 
 from totemviz.debugger import cursor as cursor_module
-from totemviz.debugger.cursor import Cursor, Step
-from totemviz.sim.interventions import Kill, Write
-from totemviz.sim.scenario import NetworkSpec, Scenario, cluster_conf
+from totemviz.debugger.cursor import Cursor, StepUnit
+from totemviz.sim.interventions import KillProcess, WriteFile
+from totemviz.sim.scenario import NetworkSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import World
-from totemviz.state.cluster import ClusterView
+from totemviz.state.cluster import ClusterState
 from totemviz.totem.effects import MembershipInstalled, PacketDelivered
-from totemviz.totem.states import State
+from totemviz.totem.states import MembershipState
 from totemviz.trace.timeline import Timeline
 from totemviz.units import MS, SECOND, Duration
 
 
-def state(view: ClusterView) -> dict[str, object]:
+def state(view: ClusterState) -> dict[str, object]:
     """Everything a view says, down to the journeys."""
     hidden = {"journeys", "messages", "nodes"}
     said: dict[str, object] = {key: repr(value) for key, value in vars(view).items() if key not in hidden}
-    messages = view.messages.copy()  # they change with the view
-    said["messages"] = messages.known, messages.hops
+    messages = view.multicasts.copy()  # they change with the view
+    said["messages"] = messages.messages, messages.hops
     said["nodes"] = repr(view.nodes)
-    said["journeys"] = repr({key: value for key, value in vars(view.journeys).items() if key != "_own"})
+    said["journeys"] = repr(
+        {key: value for key, value in vars(view.write_tracker).items() if key != "_unshared_writes"}
+    )
     return said
 
 
-def folded(timeline: Timeline, position: int) -> ClusterView:
-    view = ClusterView()
+def folded(timeline: Timeline, position: int) -> ClusterState:
+    view = ClusterState()
     for index in range(position + 1):
         view.apply(timeline[index])
     return view
@@ -38,16 +40,16 @@ def folded(timeline: Timeline, position: int) -> ClusterView:
 
 @pytest.fixture(scope="module")
 def timeline() -> Timeline:
-    write = Write(node=1, path="qemu-server/{n}.conf", count=20, every=Duration(40 * MS), at=Duration(2 * SECOND))
-    scenario = Scenario(interventions=(write, Kill(node=2, at=Duration(2 * SECOND + 500 * MS))))
-    world = World(scenario, cluster_conf(scenario))
+    write = WriteFile(node=1, path="qemu-server/{n}.conf", count=20, every=Duration(40 * MS), at=Duration(2 * SECOND))
+    scenario = Scenario(interventions=(write, KillProcess(node=2, at=Duration(2 * SECOND + 500 * MS))))
+    world = World(scenario, build_cluster_conf(scenario))
     world.run_until(9 * SECOND)
     return world.timeline
 
 
 def test_anywhere_as_from_the_beginning(timeline: Timeline, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(cursor_module, "COARSE_EVENTS", 400)
-    monkeypatch.setattr(cursor_module, "FINE_EVENTS", 50)
+    monkeypatch.setattr(cursor_module, "COARSE_CHECKPOINT_INTERVAL", 400)
+    monkeypatch.setattr(cursor_module, "FINE_CHECKPOINT_INTERVAL", 50)
     cursor = Cursor(timeline)
     chance = Random(4)
     position = -1
@@ -56,26 +58,26 @@ def test_anywhere_as_from_the_beginning(timeline: Timeline, monkeypatch: pytest.
         position = max(-1, min(len(timeline) - 1, position + leap))
         cursor.move_to(position)
         assert cursor.position == position
-        assert state(cursor.view) == state(folded(timeline, position))
+        assert state(cursor.state) == state(folded(timeline, position))
 
 
 def test_a_fork_sees_the_same_and_disturbs_nothing(timeline: Timeline, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(cursor_module, "COARSE_EVENTS", 400)
+    monkeypatch.setattr(cursor_module, "COARSE_CHECKPOINT_INTERVAL", 400)
     cursor = Cursor(timeline)
     cursor.move_to(len(timeline) - 1)
-    before = state(cursor.view)
+    before = state(cursor.state)
     middle = len(timeline) // 2
-    fork = cursor.forked(timeline.forked(middle + 1), middle)
+    fork = cursor.fork(timeline.fork(middle + 1), middle)
     assert fork.at_end
-    assert state(fork.view) == state(folded(timeline, middle))
-    assert state(cursor.view) == before
+    assert state(fork.state) == state(folded(timeline, middle))
+    assert state(cursor.state) == before
 
 
 def test_delivered_everywhere_is_the_last_delivery_of_a_packet(timeline: Timeline) -> None:
     cursor = Cursor(timeline)
     cursor.seek_time(2 * SECOND)
     ends = []
-    while (found := cursor.find(Step.DELIVERED)) is not None:
+    while (found := cursor.find_step(StepUnit.DELIVERED)) is not None:
         ends.append(found)
         cursor.move_to(found)
     members: dict[object, int] = {}
@@ -92,23 +94,23 @@ def test_delivered_everywhere_is_the_last_delivery_of_a_packet(timeline: Timelin
     assert len(expected) > 20
     assert ends == expected
     for end in reversed(ends[:-1]):
-        found = cursor.find(Step.DELIVERED, backward=True)
+        found = cursor.find_step(StepUnit.DELIVERED, backward=True)
         assert found == end
         cursor.move_to(found)
 
 
 def test_the_view_knows_the_aru_of_every_node_at_every_moment() -> None:
-    write = Write(node=1, path="f{n}", count=40, every=Duration(5 * MS), at=Duration(2 * SECOND))
+    write = WriteFile(node=1, path="f{n}", count=40, every=Duration(5 * MS), at=Duration(2 * SECOND))
     loss = NetworkSpec(loss_percent=3.0)
     scenario = Scenario(seed=3, network=loss, interventions=(write,))
-    world = World(scenario, cluster_conf(scenario))
-    view, compared = ClusterView(), 0
+    world = World(scenario, build_cluster_conf(scenario))
+    view, compared = ClusterState(), 0
     while (next_ns := world.next_ns) is not None and next_ns < 3 * SECOND and world.step():
         for index in range(view.event_id + 1, len(world.timeline)):
             view.apply(world.timeline[index])
         for nodeid, host in world.hosts.items():
             node = view.nodes[nodeid]
-            if host.ring is not None and host.ring.state is State.OPERATIONAL and node.aru >= 0:
+            if host.ring is not None and host.ring.state is MembershipState.OPERATIONAL and node.aru >= 0:
                 assert node.aru == host.ring.aru, (world.now_ns, nodeid)
                 compared += 1
     assert compared > 3_000

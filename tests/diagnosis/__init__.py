@@ -1,15 +1,15 @@
-"""What is said about an admin's files."""
+"""Tests for the analysis of logs, configuration files, and databases."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
-from totemviz.diagnosis.incident import Account, settle
-from totemviz.fileio.streams import Source
+from totemviz.diagnosis.incident import Diagnosis, diagnose
+from totemviz.fileio.streams import InputSource
 from totemviz.replay.logs import read_logs
-from totemviz.replay.logs.combine import evidence
+from totemviz.replay.logs.combine import combine_evidence
 
 
-def explained(*logs: Path | Source) -> Account:
-    """What these logs tell."""
-    return settle(evidence(read_logs(logs)))
+def diagnose_logs(*logs: Path | InputSource) -> Diagnosis:
+    """Read log files and return their diagnosis."""
+    return diagnose(combine_evidence(read_logs(logs)))

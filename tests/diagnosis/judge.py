@@ -1,14 +1,16 @@
-"""Judge what is told of cases: what strangers brought, and what a right answer says.
+"""Checks the reports for real-world cases against their expected results.
 
-    python -m tests.diagnosis.judge [FOLDER]
+    python -m tests.diagnosis.judge [DIRECTORY]
 
-A case is a folder with a ``case.toml``, and a ``corosync.conf`` or a ``journal.txt``: a log, an output, a whole post.
+A case is a directory with a `case.toml` and either a `corosync.conf` or a `journal.txt`, which can hold a log, command
+output, or a whole forum post. `case.toml` has these keys:
 
-``findings``, ``no_findings``   kinds that must be told, with their nodes, and kinds that would be wrong
-``node_names``                  host names by node id: both names of a node are equal
-``says``, ``never_says``        regular expressions, in any case, for the text that people read
+- `findings`: the kinds that must be reported, with their nodes.
+- `no_findings`: the kinds that must not be reported.
+- `node_names`: host names by node ID, so that both forms compare equal.
+- `says`, `never_says`: case-insensitive regular expressions for the report's text.
 
-All else in it says where the case is from, and what settled it.
+All other keys document the case's origin and resolution.
 """
 
 from __future__ import annotations
@@ -20,54 +22,62 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from totemviz.diagnosis.report import Report, as_text
+from totemviz.diagnosis.report import Report, render_text
 from totemviz.errors import UserError
-from totemviz.session.inputs import Opener
+from totemviz.session.inputs import InputOpener
 
 CASES = Path(__file__).with_name("cases")
 
 
-def explained(folder: Path) -> Report:
-    """What a case's file tells, read alone; of a file that is refused, why."""
-    (file,) = (folder / name for name in ("corosync.conf", "journal.txt") if (folder / name).exists())
+def build_case_report(directory: Path) -> Report:
+    """Return the report for a case's input file. If the file is rejected, the headline is the error."""
+    (file,) = (directory / name for name in ("corosync.conf", "journal.txt") if (directory / name).exists())
     try:
-        with Opener() as opener:
-            return opener.files([str(file)]).report()
+        with InputOpener() as opener:
+            return opener.open_inputs([str(file)]).build_report()
     except UserError as error:
-        return Report(headline=str(error), sections=(), data={"findings": []}, private={})
+        return Report(headline=str(error), sections=(), json_fields={"findings": []}, pseudonyms={})
 
 
-def _nodes(findings: list[dict[str, Any]], kind: str, names: dict[str, str]) -> set[str]:
-    """All nodes that this happened to, each by one name."""
-    nodes = (str(node).lower() for one in findings if one["kind"] == kind for node in one.get("nodes") or ())
+def _collect_nodes(findings: list[dict[str, Any]], kind: str, names: dict[str, str]) -> set[str]:
+    """Return the nodes in all findings of a kind, by host name where it is known."""
+    nodes = (
+        str(node).lower() for finding in findings if finding["kind"] == kind for node in finding.get("nodes") or ()
+    )
     return {names.get(node, node) for node in nodes}
 
 
-def faults(case: dict[str, Any], found: Report) -> Iterator[str]:
-    """What is missing, wrong, or names others."""
+def find_mismatches(case: dict[str, Any], report: Report) -> Iterator[str]:
+    """Yield a message for each way in which a report differs from the case's expectations."""
     names = {node: name.lower() for node, name in case.get("node_names", {}).items()}
-    findings = found.data["findings"]
-    kinds = {one["kind"] for one in findings}
-    for kind in dict.fromkeys(one["kind"] for one in case.get("findings", ())):
-        wanted, told = (_nodes(every, kind, names) for every in (case["findings"], findings))
+    findings = report.json_fields["findings"]
+    kinds = {finding["kind"] for finding in findings}
+    for kind in dict.fromkeys(finding["kind"] for finding in case.get("findings", ())):
+        expected, reported = (_collect_nodes(source, kind, names) for source in (case["findings"], findings))
         if kind not in kinds:
             yield f"no {kind}"
-        elif wanted and told and wanted != told:
-            yield f"{kind} names {' '.join(sorted(told))}, not {' '.join(sorted(wanted))}"
+        elif expected and reported and expected != reported:
+            yield f"{kind} names {' '.join(sorted(reported))}, not {' '.join(sorted(expected))}"
     yield from (f"falsely {kind}" for kind in case.get("no_findings", ()) if kind in kinds)
-    text = " ".join(" ".join(as_text(found)).split()).replace("`", "")  # which mark what is to be typed
-    yield from (f"does not say {words}" for words in case.get("says", ()) if not re.search(words, text, re.IGNORECASE))
-    yield from (f"says {words}" for words in case.get("never_says", ()) if re.search(words, text, re.IGNORECASE))
+    text = " ".join(" ".join(render_text(report)).split()).replace("`", "")  # Backticks only mark commands.
+    yield from (
+        f"does not say {pattern}" for pattern in case.get("says", ()) if not re.search(pattern, text, re.IGNORECASE)
+    )
+    yield from (f"says {pattern}" for pattern in case.get("never_says", ()) if re.search(pattern, text, re.IGNORECASE))
 
 
 def main(arguments: list[str]) -> int:
-    """Judge every case of a folder; 1 if one is told wrongly."""
+    """Check every case in a directory. Return 1 if any report is wrong, or else 0."""
     wrong = 0
     cases = sorted(Path(*arguments or [CASES]).glob("*/case.toml"))
     for path in cases:
-        found = list(faults(tomllib.loads(path.read_text(encoding="utf-8")), explained(path.parent)))
-        wrong += bool(found)
-        print(f"{'wrong' if found else 'right'}  {path.parent.name}{': ' if found else ''}{'; '.join(found)}")
+        mismatches = list(
+            find_mismatches(tomllib.loads(path.read_text(encoding="utf-8")), build_case_report(path.parent))
+        )
+        wrong += bool(mismatches)
+        print(
+            f"{'wrong' if mismatches else 'right'}  {path.parent.name}{': ' if mismatches else ''}{'; '.join(mismatches)}"
+        )
     print(f"{len(cases) - wrong} of {len(cases)} cases are told rightly")
     return int(wrong > 0)
 

@@ -1,8 +1,11 @@
-"""Nights of a simulated cluster, told by their logs alone: ``python -m tests.diagnosis.nights [N]``
+"""Checks `explain` on the logs of random simulated incidents.
 
-Each seed draws a cluster, its guests, what happens to it, and which logs somebody brings, in which form. ``explain``
-must name what broke and where, never say falsely that nothing did, and know how long each guest was off: the simulation
-knows that. Printed are the seeds where it does not; ``SEED…`` after ``--`` plays and explains those.
+    python -m tests.diagnosis.nights [COUNT]
+    python -m tests.diagnosis.nights -- SEED...
+
+Each seed determines a cluster, its guests, a fault, and which logs are available in which format. The diagnosis must
+name the failure and its node, must not claim that nothing failed, and must match the simulated downtime of each guest.
+The first form prints the seeds that fail. The second form prints the full reports for the given seeds.
 """
 
 from __future__ import annotations
@@ -14,42 +17,46 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 
-from tests.diagnosis import explained
-from totemviz.diagnosis.incident import Account
-from totemviz.diagnosis.incident.report import report
-from totemviz.diagnosis.report import as_text
-from totemviz.export.logfiles import LogLine, log_lines, text
-from totemviz.fileio.streams import Source
-from totemviz.replay.logs.guest_outages import Outage, outages
+from tests.diagnosis import diagnose_logs
+from totemviz.diagnosis.incident import Diagnosis
+from totemviz.diagnosis.incident.report import build_incident_report
+from totemviz.diagnosis.report import render_text
+from totemviz.export.logfiles import LogLine, format_log_line, iter_log_lines
+from totemviz.fileio.streams import InputSource
+from totemviz.replay.logs.guest_outages import GuestOutage, find_guest_outages
 from totemviz.sim import interventions as do
-from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, cluster_conf
+from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import World
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND, Duration
 
 EPOCH_S = 1_790_000_000
-LASTS_S = 330
-"""From the fault to the end of the logs: the slowest recovery takes three and a half minutes."""
+DURATION_AFTER_FAULT_S = 330
+"""The time from the fault to the end of the logs. The slowest recovery takes 3.5 minutes."""
 HARMLESS = {"nothing_broke", "cannot_tell"}
-GONE = {"node_vanished", "node_fenced"}
-CUT_OFF = {"split", "nic_down"}
+NODE_LOST_KINDS = {"node_vanished", "node_fenced"}
+ISOLATION_KINDS = {"split", "nic_down"}
 
 
-class Cause(NamedTuple):
-    """What happens to ``node`` at ``at_s``. One of ``told`` must be found, none of ``wrong``.
+class FaultCase(NamedTuple):
+    """A type of fault, and the findings that it must and must not produce.
 
-    ``seen_by_others``: their logs tell of it, and of its guests, without its own.
+    Attributes:
+        make_interventions: Yields the interventions for a random generator, a node, a time, and all node IDs.
+        expected: Kinds of findings, at least one of which must be reported.
+        forbidden: Kinds of findings that must not be reported.
+        seen_by_others: Whether the other nodes' logs are enough to diagnose the fault and the guests' downtime.
     """
 
-    deeds: Callable[[random.Random, int, float, Sequence[int]], Iterator[do.AnyIntervention]]
-    told: set[str]
-    wrong: set[str]
+    make_interventions: Callable[[random.Random, int, float, Sequence[int]], Iterator[do.AnyIntervention]]
+    expected: set[str]
+    forbidden: set[str]
     seen_by_others: bool = True
 
 
-class Night(NamedTuple):
-    """A night that was drawn: what to run, what caused it, and to whom it happened."""
+class RandomIncident(NamedTuple):
+    """A randomly generated incident: its scenario, the name of its fault, and the affected node."""
 
     seed: int
     cause: str
@@ -58,168 +65,176 @@ class Night(NamedTuple):
     scenario: Scenario
 
 
-def _s(value: float) -> Duration:
+def _seconds(value: float) -> Duration:
     return Duration(round(value * SECOND))
 
 
-def _power_cut(dice: random.Random, node: int, at_s: float, _: Sequence[int]) -> Iterator[do.AnyIntervention]:
-    yield do.PowerCut(at=_s(at_s), node=node)
-    if dice.random() < 0.5:
-        yield do.Restart(at=_s(at_s + dice.uniform(30, 200)), node=node)
+def _cut_power(rng: random.Random, node: int, at_s: float, _: Sequence[int]) -> Iterator[do.AnyIntervention]:
+    yield do.CutPower(at=_seconds(at_s), node=node)
+    if rng.random() < 0.5:
+        yield do.StartNode(at=_seconds(at_s + rng.uniform(30, 200)), node=node)
 
 
-def _cut_off(dice: random.Random, node: int, at_s: float, _: Sequence[int]) -> Iterator[do.AnyIntervention]:
-    yield do.Cut(at=_s(at_s), nodes=(node,))
-    if dice.random() < 0.5:
-        yield do.Heal(at=_s(at_s + dice.uniform(100, 250)))
+def _isolate_node(rng: random.Random, node: int, at_s: float, _: Sequence[int]) -> Iterator[do.AnyIntervention]:
+    yield do.CutLinks(at=_seconds(at_s), nodes=(node,))
+    if rng.random() < 0.5:
+        yield do.RestoreLinks(at=_seconds(at_s + rng.uniform(100, 250)))
 
 
-def _blip(dice: random.Random, node: int, at_s: float, _: Sequence[int]) -> Iterator[do.AnyIntervention]:
-    yield do.Cut(at=_s(at_s), nodes=(node,))
-    yield do.Heal(at=_s(at_s + dice.uniform(15, 45)))
+def _isolate_node_briefly(rng: random.Random, node: int, at_s: float, _: Sequence[int]) -> Iterator[do.AnyIntervention]:
+    yield do.CutLinks(at=_seconds(at_s), nodes=(node,))
+    yield do.RestoreLinks(at=_seconds(at_s + rng.uniform(15, 45)))
 
 
-def _switch(dice: random.Random, _: int, at_s: float, nodes: Sequence[int]) -> Iterator[do.AnyIntervention]:
-    yield from (do.Cut(at=_s(at_s), nodes=(node,)) for node in nodes)
-    yield do.Heal(at=_s(at_s + dice.uniform(90, 120)))
+def _fail_switch(rng: random.Random, _: int, at_s: float, nodes: Sequence[int]) -> Iterator[do.AnyIntervention]:
+    yield from (do.CutLinks(at=_seconds(at_s), nodes=(node,)) for node in nodes)
+    yield do.RestoreLinks(at=_seconds(at_s + rng.uniform(90, 120)))
 
 
-def _told(command: str) -> Callable[[random.Random, int, float, Sequence[int]], Iterator[do.AnyIntervention]]:
-    def deeds(_: random.Random, node: int, at_s: float, nodes: Sequence[int]) -> Iterator[do.AnyIntervention]:
-        yield do.HaManager(at=_s(at_s), node=nodes[0], command=command.format(node=f"pve{node}"))
+def _run_ha_command(command: str) -> Callable[[random.Random, int, float, Sequence[int]], Iterator[do.AnyIntervention]]:
+    def make_interventions(
+        _: random.Random, node: int, at_s: float, nodes: Sequence[int]
+    ) -> Iterator[do.AnyIntervention]:
+        yield do.RunHaManager(at=_seconds(at_s), node=nodes[0], command=command.format(node=f"pve{node}"))
 
-    return deeds
+    return make_interventions
 
 
-CAUSES: dict[str, Cause] = {
-    "power cut": Cause(_power_cut, GONE, {"fenced_by_watchdog", "quorum_lost", "split", "node_left_in_order"}),
-    "cut off": Cause(_cut_off, GONE | CUT_OFF, {"node_left_in_order"}),
-    "cut off for moments": Cause(
-        _blip, GONE | CUT_OFF, {"node_left_in_order", "fenced_by_watchdog", "guest_recovered", "guest_failed"}
+FAULT_CASES: dict[str, FaultCase] = {
+    "power cut": FaultCase(
+        _cut_power, NODE_LOST_KINDS, {"fenced_by_watchdog", "quorum_lost", "split", "node_left_in_order"}
     ),
-    "switch": Cause(_switch, {"split"}, {"node_left_in_order", "guest_failed"}, seen_by_others=False),
-    "hung disk": Cause(
-        lambda _, node, at_s, __: iter([do.DiskFault(at=_s(at_s), node=node, fault="stuck")]),
-        {"fenced_by_watchdog", *GONE},
+    "cut off": FaultCase(_isolate_node, NODE_LOST_KINDS | ISOLATION_KINDS, {"node_left_in_order"}),
+    "cut off for moments": FaultCase(
+        _isolate_node_briefly,
+        NODE_LOST_KINDS | ISOLATION_KINDS,
+        {"node_left_in_order", "fenced_by_watchdog", "guest_recovered", "guest_failed"},
+    ),
+    "switch": FaultCase(_fail_switch, {"split"}, {"node_left_in_order", "guest_failed"}, seen_by_others=False),
+    "hung disk": FaultCase(
+        lambda _, node, at_s, __: iter([do.InjectDiskFault(at=_seconds(at_s), node=node, fault="stuck")]),
+        {"fenced_by_watchdog", *NODE_LOST_KINDS},
         {"split", "quorum_lost", "node_left_in_order"},
     ),
-    "killed HA daemon": Cause(
-        lambda _, node, at_s, __: iter([do.Kill(at=_s(at_s), node=node, process="pve-ha-lrm")]),
-        {"fenced_by_watchdog", *GONE},
+    "killed HA daemon": FaultCase(
+        lambda _, node, at_s, __: iter([do.KillProcess(at=_seconds(at_s), node=node, process="pve-ha-lrm")]),
+        {"fenced_by_watchdog", *NODE_LOST_KINDS},
         {"split", "quorum_lost", "node_left_in_order"},
     ),
-    "reboot": Cause(
-        lambda _, node, at_s, __: iter([do.ShutDown(at=_s(at_s), node=node, reboot=True)]),
+    "reboot": FaultCase(
+        lambda _, node, at_s, __: iter([do.ShutDownNode(at=_seconds(at_s), node=node, reboot=True)]),
         {"node_left_in_order"},
         {"node_fenced", "fenced_by_watchdog", "quorum_lost", "cause_outside_the_log", "guest_failed"},
     ),
-    "shutdown": Cause(
-        lambda _, node, at_s, __: iter([do.ShutDown(at=_s(at_s), node=node)]),
+    "shutdown": FaultCase(
+        lambda _, node, at_s, __: iter([do.ShutDownNode(at=_seconds(at_s), node=node)]),
         {"node_left_in_order"},
         {"node_fenced", "fenced_by_watchdog", "quorum_lost", "cause_outside_the_log", "guest_failed"},
     ),
-    "maintenance": Cause(
-        _told("crm-command node-maintenance enable {node}"),
+    "maintenance": FaultCase(
+        _run_ha_command("crm-command node-maintenance enable {node}"),
         HARMLESS,
         {"node_fenced", "fenced_by_watchdog", "cause_outside_the_log", "guest_failed", "node_vanished"},
     ),
-    "paused": Cause(
-        lambda dice, node, at_s, __: iter([do.Pause(at=_s(at_s), node=node, duration=_s(dice.uniform(9, 15)))]),
-        {"process_not_scheduled", *GONE},
+    "paused": FaultCase(
+        lambda rng, node, at_s, __: iter(
+            [do.PauseProcess(at=_seconds(at_s), node=node, duration=_seconds(rng.uniform(9, 15)))]
+        ),
+        {"process_not_scheduled", *NODE_LOST_KINDS},
         {"fenced_by_watchdog", "node_left_in_order", "split", "guest_failed"},
     ),
-    "tokens lost": Cause(
-        lambda dice, _, at_s, __: iter([do.DropToken(at=_s(at_s), count=dice.randint(1, 3))]),
+    "tokens lost": FaultCase(
+        lambda rng, _, at_s, __: iter([do.DropToken(at=_seconds(at_s), count=rng.randint(1, 3))]),
         {"nothing_broke"},
         {"node_vanished", "quorum_lost", "cannot_tell"},
         seen_by_others=False,
     ),
-    "guest crashes": Cause(
-        lambda _, node, at_s, __: iter([do.CrashGuest(at=_s(at_s), node=node)]),
+    "guest crashes": FaultCase(
+        lambda _, node, at_s, __: iter([do.CrashGuest(at=_seconds(at_s), node=node)]),
         HARMLESS,
         {"node_fenced", "fenced_by_watchdog", "guest_failed", "node_vanished"},
         seen_by_others=False,
     ),
-    "guest starts nowhere": Cause(
-        lambda _, node, at_s, __: iter([do.CrashGuest(at=_s(at_s), node=node, starts="nowhere")]),
+    "guest starts nowhere": FaultCase(
+        lambda _, node, at_s, __: iter([do.CrashGuest(at=_seconds(at_s), node=node, starts="nowhere")]),
         {"guest_failed"},
         {"node_fenced", "fenced_by_watchdog", "node_vanished", *HARMLESS},
         seen_by_others=False,
     ),
-    "quiet": Cause(
+    "quiet": FaultCase(
         lambda *_: iter(()), {"nothing_broke"}, {"cause_outside_the_log", "cannot_tell", "node_vanished"}, False
     ),
 }
 
 
-def draw(seed: int) -> Night:
-    """The night of this number: always the same."""
-    dice = random.Random(seed)
-    nodes = range(1, dice.choice((3, 3, 3, 4, 5)) + 1)
-    cause = dice.choice(sorted(CAUSES))
-    node, at_s = dice.choice(nodes), dice.uniform(50, 90)
-    guests = {f"{dice.choice(('vm', 'ct'))}:{100 + number}": dice.choice(nodes) for number in range(dice.randint(1, 4))}
-    guests["vm:200"] = node  # it has something to lose
+def generate_incident(seed: int) -> RandomIncident:
+    """Generate the incident for a seed. The same seed always gives the same incident."""
+    rng = random.Random(seed)
+    nodes = range(1, rng.choice((3, 3, 3, 4, 5)) + 1)
+    cause = rng.choice(sorted(FAULT_CASES))
+    node, at_s = rng.choice(nodes), rng.uniform(50, 90)
+    guests = {f"{rng.choice(('vm', 'ct'))}:{100 + number}": rng.choice(nodes) for number in range(rng.randint(1, 4))}
+    guests["vm:200"] = node  # Make sure that the affected node has a guest.
     scenario = Scenario(
         seed=seed,
         cluster=ClusterSpec(nodes=len(nodes)),
-        ha=HaSpec(guests=guests, boot=_s(dice.choice((40, 90)))),
-        interventions=tuple(CAUSES[cause].deeds(dice, node, at_s, nodes)),
+        ha=HaSpec(guests=guests, boot=_seconds(rng.choice((40, 90)))),
+        interventions=tuple(FAULT_CASES[cause].make_interventions(rng, node, at_s, nodes)),
     )
-    return Night(seed, cause, node, at_s, scenario)
+    return RandomIncident(seed, cause, node, at_s, scenario)
 
 
-def play(night: Night) -> Timeline:
-    """What happened."""
-    world = World(night.scenario, cluster_conf(night.scenario))
-    world.run_until(int(_s(night.at_s + LASTS_S)))
+def simulate_incident(incident: RandomIncident) -> Timeline:
+    """Simulate an incident and return its timeline."""
+    world = World(incident.scenario, build_cluster_conf(incident.scenario))
+    world.run_until(int(_seconds(incident.at_s + DURATION_AFTER_FAULT_S)))
     return world.timeline
 
 
-# -------------------------------------------------------------------------------------------- what somebody brings
+# Collecting logs
 
 
-def _iso(line: LogLine) -> str:
+def _format_journal_line(line: LogLine) -> str:
     when = datetime.fromtimestamp(EPOCH_S, UTC) + timedelta(microseconds=(line.time_ns + line.ahead_ns) // 1000)
-    words = line.log.text
+    message = line.log.text
     if line.process == "corosync":
-        words = f"  [{line.log.subsystem:<6}] {words}"
+        message = f"  [{line.log.subsystem:<6}] {message}"
     elif line.process == "pmxcfs":
-        words = f"[{line.log.subsystem}] {line.log.level}: {words}"
-    return f"{when.isoformat(timespec='microseconds')} {line.node} {line.process}[{line.pid}]: {words}"
+        message = f"[{line.log.subsystem}] {line.log.level}: {message}"
+    return f"{when.isoformat(timespec='microseconds')} {line.node} {line.process}[{line.pid}]: {message}"
 
 
-def brought(night: Night, timeline: Timeline) -> list[Source]:
-    """Logs as an admin collects them: of all nodes or without the one in question, a file each, or one per daemon.
+def collect_logs(incident: RandomIncident, timeline: Timeline) -> list[InputSource]:
+    """Return logs as an admin might collect them, with one file per node or per daemon.
 
-    They may begin long after the cluster did.
+    The affected node's log can be missing, and the logs can start shortly before the fault.
     """
-    dice = random.Random(-night.seed)
-    seen = CAUSES[night.cause].seen_by_others
-    journal, without = dice.random() < 0.5, seen and dice.random() < 0.4
-    since_s = night.at_s - dice.uniform(5, 20) if seen and dice.random() < 0.4 else 0
+    rng = random.Random(-incident.seed)
+    seen = FAULT_CASES[incident.cause].seen_by_others
+    journal, without = rng.random() < 0.5, seen and rng.random() < 0.4
+    since_s = incident.at_s - rng.uniform(5, 20) if seen and rng.random() < 0.4 else 0
     files: dict[str, list[str]] = {}
-    for line in log_lines(timeline):
-        if line.time_ns >= since_s * SECOND and not (without and line.node == f"pve{night.node}"):
+    for line in iter_log_lines(timeline):
+        if line.time_ns >= since_s * SECOND and not (without and line.node == f"pve{incident.node}"):
             name = f"{line.node}.log" if journal else f"{line.process}-{line.node}.log"
-            files.setdefault(name, []).append(_iso(line) if journal else text(line, EPOCH_S))
-    written_s = EPOCH_S + night.at_s + LASTS_S
-    return [Source(name, name, written_s, "\n".join(lines).encode()) for name, lines in files.items()]
+            files.setdefault(name, []).append(_format_journal_line(line) if journal else format_log_line(line, EPOCH_S))
+    written_s = EPOCH_S + incident.at_s + DURATION_AFTER_FAULT_S
+    return [InputSource(name, name, written_s, "\n".join(lines).encode()) for name, lines in files.items()]
 
 
-# ------------------------------------------------------------------------------------------------------- judgement
+# Checking the diagnosis
 
 
-class Off(NamedTuple):
-    """A guest that truly did not run."""
+class Downtime(NamedTuple):
+    """A period in which a guest really was down."""
 
     guest: str
     since_s: float
     off_s: float
 
 
-def truth(timeline: Timeline) -> Iterator[Off]:
-    """Every time off that ended, and was longer than the moment of a live migration."""
+def find_real_downtimes(timeline: Timeline) -> Iterator[Downtime]:
+    """Yield each completed downtime that was longer than the pause of a live migration."""
     since: dict[str, float] = {}
     for event in timeline:
         if isinstance(event.body, ev.GuestStopped):
@@ -227,66 +242,84 @@ def truth(timeline: Timeline) -> Iterator[Off]:
         elif isinstance(event.body, ev.GuestStarted) and event.body.guest in since:
             begun_s = since.pop(event.body.guest)
             if (off_s := event.time_ns / SECOND - begun_s) > 1:
-                yield Off(event.body.guest, begun_s, off_s)
+                yield Downtime(event.body.guest, begun_s, off_s)
 
 
-def _fits(off: Off, told: Outage) -> bool:
-    """The same time off: exact to the ring's seconds, or, where it is told as the most, not shorter than it was."""
-    more_s = told.off_ns / SECOND - off.off_s
-    if off.guest != told.guest or told.until_ns < 0:
+def _matches(actual: Downtime, reported: GuestOutage) -> bool:
+    """Return whether a reported outage matches the real one. An upper bound gets a wider tolerance."""
+    more_s = reported.duration_ns / SECOND - actual.off_s
+    if actual.guest != reported.guest or reported.until_ns < 0:
         return False
-    return abs(more_s) < 3 if told.sure and told.until_ns != told.taken_ns else -15 < more_s < 80
+    return (
+        abs(more_s) < 3
+        if reported.is_start_certain and reported.until_ns != reported.recovered_ns
+        else -15 < more_s < 80
+    )
 
 
-def faults(night: Night, truly_off: Iterable[Off], account: Account) -> Iterator[str]:
-    """What ``explain`` got wrong."""
-    cause = CAUSES[night.cause]
-    kinds = {finding.kind for finding in account.findings} | {account.verdict}
-    if not kinds & cause.told:
-        yield f"none of {' '.join(sorted(cause.told))}"
-    yield from (f"falsely {kind}" for kind in sorted(kinds & cause.wrong))
-    if cause.told.isdisjoint(HARMLESS | {"node_left_in_order"}) and kinds & HARMLESS:
-        yield f"falsely {account.verdict}"
-    if night.cause not in ("switch", "quiet", "tokens lost"):
+def find_mismatches(
+    incident: RandomIncident, real_downtimes: Iterable[Downtime], diagnosis: Diagnosis
+) -> Iterator[str]:
+    """Yield a message for each mistake in the diagnosis."""
+    cause = FAULT_CASES[incident.cause]
+    kinds = {finding.kind for finding in diagnosis.findings} | {diagnosis.verdict}
+    if not kinds & cause.expected:
+        yield f"none of {' '.join(sorted(cause.expected))}"
+    yield from (f"falsely {kind}" for kind in sorted(kinds & cause.forbidden))
+    if cause.expected.isdisjoint(HARMLESS | {"node_left_in_order"}) and kinds & HARMLESS:
+        yield f"falsely {diagnosis.verdict}"
+    if incident.cause not in ("switch", "quiet", "tokens lost"):
         named = {
-            account.history.names.get(node, node)
-            for finding in account.findings
-            if finding.kind in cause.told
+            diagnosis.history.names.get(node, node)
+            for finding in diagnosis.findings
+            if finding.kind in cause.expected
             for node in finding.nodes
         }
-        if named - {f"pve{night.node}"} and named != {str(night.node)}:  # no line may have its name
+        # The logs might not contain the node's name.
+        if named - {f"pve{incident.node}"} and named != {str(incident.node)}:
             yield f"names {' '.join(sorted(named))}"
-    told = [one for one in outages(account.history) if one.until_ns > 0 or not one.node]
-    known = {one.guest for one in outages(account.history)} - {one.guest for one in told}  # until when is not
-    named = {entry.values[0] for entry in account.history.logs.entries if entry.values and ":" in entry.values[0]}
-    for off in (off for off in truly_off if off.guest in named - known):
-        if (fits := next((one for one in told if _fits(off, one)), None)) is None:
-            yield f"{off.guest} was off for {off.off_s:.1f} s"
+    reported = [outage for outage in find_guest_outages(diagnosis.history) if outage.until_ns > 0 or not outage.node]
+    # The end of these outages is unknown.
+    known = {outage.guest for outage in find_guest_outages(diagnosis.history)} - {outage.guest for outage in reported}
+    named = {entry.values[0] for entry in diagnosis.history.logs.entries if entry.values and ":" in entry.values[0]}
+    for downtime in (downtime for downtime in real_downtimes if downtime.guest in named - known):
+        if (match := next((outage for outage in reported if _matches(downtime, outage)), None)) is None:
+            yield f"{downtime.guest} was off for {downtime.off_s:.1f} s"
         else:
-            told = [one for one in told if one is not fits]
-    yield from (f"{one.guest} was not off for {one.off_ns / SECOND:.1f} s" for one in told if one.until_ns > 0)
+            reported = [outage for outage in reported if outage is not match]
+    yield from (
+        f"{outage.guest} was not off for {outage.duration_ns / SECOND:.1f} s"
+        for outage in reported
+        if outage.until_ns > 0
+    )
 
 
-def judge(seed: int) -> tuple[Night, list[str], Account]:
-    """Play a night, let it be explained, and see what is wrong."""
-    night = draw(seed)
-    timeline = play(night)
-    account = explained(*brought(night, timeline))
-    return night, list(faults(night, truth(timeline), account)), account
+def check_incident(seed: int) -> tuple[RandomIncident, list[str], Diagnosis]:
+    """Simulate and diagnose the incident for a seed. Return it with the mismatches and the diagnosis."""
+    incident = generate_incident(seed)
+    timeline = simulate_incident(incident)
+    diagnosis = diagnose_logs(*collect_logs(incident, timeline))
+    return incident, list(find_mismatches(incident, find_real_downtimes(timeline), diagnosis)), diagnosis
 
 
 def main(arguments: list[str]) -> int:
-    """Judge so many nights, or those behind ``--`` with what is said of them; 1 if one is told wrongly."""
-    some = "--" in arguments
-    seeds = [int(one) for one in arguments if one != "--"] if some else range(int((arguments or ["200"])[0]))
+    """Check the requested incidents. Return 1 if any diagnosis is wrong, or else 0."""
+    has_seeds = "--" in arguments
+    seeds = (
+        [int(argument) for argument in arguments if argument != "--"]
+        if has_seeds
+        else range(int((arguments or ["200"])[0]))
+    )
     wrong: Counter[str] = Counter()
     for seed in seeds:
-        night, found, account = judge(seed)
-        if found or some:
-            print(f"{seed}: {night.cause}, pve{night.node}, at {night.at_s:.0f} s: {'; '.join(found) or 'right'}")
-        if some:
-            print(*as_text(report(account)), "", sep="\n")
-        wrong[night.cause] += bool(found)
+        incident, mismatches, diagnosis = check_incident(seed)
+        if mismatches or has_seeds:
+            print(
+                f"{seed}: {incident.cause}, pve{incident.node}, at {incident.at_s:.0f} s: {'; '.join(mismatches) or 'right'}"
+            )
+        if has_seeds:
+            print(*render_text(build_incident_report(diagnosis)), "", sep="\n")
+        wrong[incident.cause] += bool(mismatches)
     print(f"{len(seeds) - wrong.total()} of {len(seeds)} nights told rightly", *(+wrong).items())
     return int(wrong.total() > 0)
 

@@ -1,4 +1,4 @@
-"""What strangers brought, and what is told of it; and that no word of ours decides anything."""
+"""Tests the reports for real-world cases, and that no result depends on the report's wording."""
 
 from __future__ import annotations
 
@@ -9,44 +9,48 @@ from typing import Any
 
 import pytest
 
-from tests.diagnosis.judge import CASES, explained, faults
+from tests.diagnosis.judge import CASES, build_case_report, find_mismatches
 from totemviz.diagnosis.incident import templates
-from totemviz.session.inputs import Opener
+from totemviz.session.inputs import InputOpener
 
-FOLDERS = sorted(path.parent for path in CASES.glob("*/case.toml"))
-BROUGHT = sorted(CASES.glob("*/journal.txt")) + sorted(Path("tests/session/posts").glob("*.txt"))
+CASE_DIRECTORIES = sorted(path.parent for path in CASES.glob("*/case.toml"))
+USER_INPUTS = sorted(CASES.glob("*/journal.txt")) + sorted(Path("tests/session/posts").glob("*.txt"))
 _WORD = re.compile(r"\{\{.*?\}\}|\{%.*?%\}|[A-Za-z]+")
 
 
-@pytest.mark.parametrize("folder", FOLDERS, ids=lambda folder: folder.name)
-def test_what_a_stranger_brought_is_told_rightly(folder: Path) -> None:
-    assert not list(faults(tomllib.loads((folder / "case.toml").read_text(encoding="utf-8")), explained(folder)))
+@pytest.mark.parametrize("folder", CASE_DIRECTORIES, ids=lambda folder: folder.name)
+def test_real_world_case_is_diagnosed_correctly(folder: Path) -> None:
+    assert not list(
+        find_mismatches(tomllib.loads((folder / "case.toml").read_text(encoding="utf-8")), build_case_report(folder))
+    )
 
 
-def _nonsense(text: str) -> str:
-    """The same with another word for each of its own; values, recipes and conditions stay."""
+def _scramble_words(text: str) -> str:
+    """Replace every word of a template with nonsense, keeping its values, runbooks, and conditions."""
     return _WORD.sub(lambda word: word[0] if word[0][0] == "{" else "blub", text)
 
 
-def _decided(file: Path) -> tuple[Any, ...]:
-    """All that is not words."""
-    with Opener() as opener:
-        files = opener.files([str(file)])
-        data = files.report().data
-        findings = [(one["kind"], one["nodes"], one["at"]) for one in data["findings"]]
-        return findings, data.get("verdict"), data.get("recipes"), files.account.state
+def _collect_results(file: Path) -> tuple[Any, ...]:
+    """Return all results of a diagnosis that aren't text."""
+    with InputOpener() as opener:
+        files = opener.open_inputs([str(file)])
+        data = files.build_report().json_fields
+        findings = [(finding["kind"], finding["nodes"], finding["at"]) for finding in data["findings"]]
+        return findings, data.get("verdict"), data.get("recipes"), files.diagnosis.health
 
 
-def test_no_word_decides_anything(monkeypatch: pytest.MonkeyPatch) -> None:
-    files = [file for file in BROUGHT if explained_as_account(file)]
-    before = {file: _decided(file) for file in files}
-    pages = {key: templates.Page(*map(_nonsense, page)) for key, page in templates.load_finding_texts().items()}
+def test_results_do_not_depend_on_wording(monkeypatch: pytest.MonkeyPatch) -> None:
+    files = [file for file in USER_INPUTS if has_logs_or_output(file)]
+    before = {file: _collect_results(file) for file in files}
+    pages = {
+        key: templates.FindingText(*map(_scramble_words, page)) for key, page in templates.load_finding_texts().items()
+    }
     monkeypatch.setattr(templates, "load_finding_texts", lambda: pages)
-    assert {file: _decided(file) for file in files} == before
+    assert {file: _collect_results(file) for file in files} == before
     assert len(before) > 60
 
 
-def explained_as_account(file: Path) -> bool:
-    """Are there logs or outputs in it?"""
-    with Opener() as opener:
-        return opener.files([str(file)]).command == "explain"
+def has_logs_or_output(file: Path) -> bool:
+    """Return whether a file contains logs or command output."""
+    with InputOpener() as opener:
+        return opener.open_inputs([str(file)]).command == "explain"

@@ -1,4 +1,4 @@
-"""The report on a corosync.conf: golden texts of two real files, the formulae's table, and each piece of advice."""
+"""Tests for the corosync.conf report: golden files, timeout formulas, votes, and each lint rule."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from random import Random
 
 import pytest
 
-from totemviz.corosync.conf import ConfError, CorosyncConf, parse, parse_as_meant, read_text
-from totemviz.diagnosis.lint.fault_tolerance import verdicts
-from totemviz.diagnosis.lint.quorum_rules import quorum_arithmetic
-from totemviz.diagnosis.lint.report import all_advice, report, timeouts_of
-from totemviz.diagnosis.report import as_text
-from totemviz.sim.interventions import PowerCut
+from totemviz.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently, read_text
+from totemviz.diagnosis.lint.fault_tolerance import describe_fault_tolerance
+from totemviz.diagnosis.lint.quorum_rules import calculate_votes
+from totemviz.diagnosis.lint.report import build_lint_report, lint_conf, list_timeouts
+from totemviz.diagnosis.report import render_text
+from totemviz.sim.interventions import CutPower
 from totemviz.sim.scenario import Scenario, StartSpec
 from totemviz.sim.world import World
 from totemviz.units import SECOND, Duration
@@ -27,13 +27,16 @@ DEVICE = "device {;model: net;votes: %s;net {;algorithm: %s;};}"
 LMS = "device {;model: net;net {;algorithm: lms;};}"
 
 
-def cluster(votes: list[int], totem: str = "", quorum: str = "", links: int = 2) -> CorosyncConf:
-    """What ``written`` is for corosync."""
-    return parse(written(votes, totem, quorum, links), "c")
+def make_conf(votes: list[int], totem: str = "", quorum: str = "", links: int = 2) -> CorosyncConf:
+    """Return the parsed form of `make_conf_text`."""
+    return parse(make_conf_text(votes, totem, quorum, links), "c")
 
 
-def written(votes: list[int], totem: str = "", quorum: str = "", links: int = 2) -> str:
-    """A knet cluster of nodes n1, n2, … with these votes and further lines in its sections (``;`` between lines)."""
+def make_conf_text(votes: list[int], totem: str = "", quorum: str = "", links: int = 2) -> str:
+    """Return a corosync.conf for nodes n1, n2, and so on, with the given votes.
+
+    `totem` and `quorum` are extra lines for those sections, separated by semicolons.
+    """
     nodes = "".join(
         f"node {{\nname: n{number}\nnodeid: {number}\nquorum_votes: {count}\n"
         + "".join(f"ring{link}_addr: 10.0.{link}.{number}\n" for link in range(links))
@@ -46,10 +49,10 @@ def written(votes: list[int], totem: str = "", quorum: str = "", links: int = 2)
 
 
 @pytest.mark.parametrize("name", FILES)
-def test_text(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_report_matches_golden_file(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(DATA)
-    conf, faults = parse_as_meant(read_text(f"{name}.conf"), f"{name}.conf")
-    text = "\n".join(as_text(report(conf, faults))) + "\n"
+    conf, errors = parse_leniently(read_text(f"{name}.conf"), f"{name}.conf")
+    text = "\n".join(render_text(build_lint_report(conf, errors))) + "\n"
     golden = DATA / f"{name}.report.txt"
     if os.environ.get("UPDATE_GOLDEN"):
         golden.write_text(text, encoding="utf-8")
@@ -75,9 +78,9 @@ def test_text(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
         ("interface {;knet_ping_interval: 200;knet_ping_timeout: 999;}", "link 0 is down after", 999, "as set"),
     ],
 )
-def test_how_each_value_is_computed(totem: str, name: str, value: int, how: str) -> None:
-    (found,) = [one[1:] for one in timeouts_of(cluster([1, 1, 1], totem)) if one[0] == name]
-    assert (found[0], found[1].partition(" (line")[0]) == (value, how)
+def test_timeout_value_and_formula(totem: str, name: str, value: int, how: str) -> None:
+    (actual,) = [timeout[1:] for timeout in list_timeouts(make_conf([1, 1, 1], totem)) if timeout[0] == name]
+    assert (actual[0], actual[1].partition(" (line")[0]) == (value, how)
 
 
 @pytest.mark.parametrize(
@@ -98,62 +101,62 @@ def test_how_each_value_is_computed(totem: str, name: str, value: int, how: str)
         ([1, 1, 1], "expected_votes: 7", 4, 0),
     ],
 )
-def test_how_many_may_fail(votes: list[int], quorum: str, needed: int, may_fail: int) -> None:
-    found = quorum_arithmetic(cluster(votes, quorum=quorum))
-    assert (found.quorum, found.may_fail) == (needed, may_fail)
+def test_quorum_and_tolerated_failures(votes: list[int], quorum: str, needed: int, may_fail: int) -> None:
+    summary = calculate_votes(make_conf(votes, quorum=quorum))
+    assert (summary.quorum, summary.may_fail) == (needed, may_fail)
 
 
-NEW = "token_coefficient: 125"
-ADVICE = [
+NEW_COEFFICIENT = "token_coefficient: 125"
+WARNING_CASES = [
     ([*map(int, votes.split())], totem, quorum, wanted)
     for line in (Path(__file__).with_name("advice.txt")).read_text(encoding="utf-8").splitlines()[2:]
     for votes, totem, quorum, *wanted in [map(str.strip, line.split("|"))]
 ]
 
 
-@pytest.mark.parametrize(("votes", "totem", "quorum", "wanted"), ADVICE)
-def test_advice(votes: list[int], totem: str, quorum: str, wanted: list[str]) -> None:
-    given = list(all_advice(cluster(votes, totem, quorum)))
+@pytest.mark.parametrize(("votes", "totem", "quorum", "wanted"), WARNING_CASES)
+def test_lint_warning(votes: list[int], totem: str, quorum: str, wanted: list[str]) -> None:
+    warnings = list(lint_conf(make_conf(votes, totem, quorum)))
     if wanted == [""]:
-        assert {one.topic for one in given} <= {"token"}
+        assert {warning.topic for warning in warnings} <= {"token"}
         return
-    topic, weight, words = wanted
-    (found,) = [one for one in given if one.topic == topic]
-    assert found.weight == weight
-    assert words in found.text
+    topic, severity, phrase = wanted
+    (actual,) = [warning for warning in warnings if warning.topic == topic]
+    assert actual.severity == severity
+    assert phrase in actual.text
     if topic in totem + quorum:
-        assert found.line > 0
+        assert actual.line > 0
 
 
-def told(conf: CorosyncConf, faults: list[ConfError] | None = None) -> str:
-    return " ".join(" ".join(as_text(report(conf, faults or []))).split())
+def render_report(conf: CorosyncConf, errors: list[ConfError] | None = None) -> str:
+    return " ".join(" ".join(render_text(build_lint_report(conf, errors or []))).split())
 
 
 def test_without_link_0_the_coefficient_does_not_apply() -> None:
     text = (DATA / "proxmox-5-nodes.conf").read_text(encoding="utf-8")
     text = re.sub(r" *ring0_addr: .*\n", "", text)
     text = re.sub(r" *interface \{\n *linknumber: 0\n *\}\n", "", text)
-    assert next(timeouts_of(parse(text, "c"))) == ("token", 3000, "no coefficient without ring0_addr")
+    assert next(list_timeouts(parse(text, "c"))) == ("token", 3000, "no coefficient without ring0_addr")
 
 
 def test_one_link_and_unknown_keys_are_mentioned() -> None:
-    conf = cluster([1, 1, 1], f"{NEW};tokn: 1", links=1)
-    assert [one.topic for one in all_advice(conf)] == ["misspelt", "one_link"]
-    assert "unknown key totem.tokn; corosync ignores it" in told(conf)
+    conf = make_conf([1, 1, 1], f"{NEW_COEFFICIENT};tokn: 1", links=1)
+    assert [warning.topic for warning in lint_conf(conf)] == ["misspelt", "one_link"]
+    assert "unknown key totem.tokn; corosync ignores it" in render_report(conf)
 
 
 def test_nodes_without_an_id_are_counted_twice() -> None:
-    """Seen with corosync 3.1.7: two such nodes wait as long as four."""
+    """With corosync 3.1.7, two nodes without IDs were observed to have the timeout of four nodes."""
     nodes = "".join(f"node {{\nring0_addr: 10.0.0.{number}\n}}\n" for number in (1, 2))
-    text = told(parse(f"totem {{\nversion: 2\ntransport: udpu\ntoken: 10000\n}}\nnodelist {{\n{nodes}}}", "c"))
+    text = render_report(parse(f"totem {{\nversion: 2\ntransport: udpu\ntoken: 10000\n}}\nnodelist {{\n{nodes}}}", "c"))
     assert "10.0.0.1 167772161, 10.0.0.2 167772162" in text
     assert "the token timeout is 11300 ms" in text
 
 
-def test_a_reason_for_several_lines_keeps_its_mend_whole() -> None:
+def test_error_on_several_lines_keeps_its_full_hint() -> None:
     nodes = "node {\nring0_addr: a\n}\n" * 2
-    conf, faults = parse_as_meant(f"totem {{\nversion: 2\n}}\nnodelist {{\n{nodes}}}", "c")
-    assert "lines 5, 8: node without nodeid; add 'nodeid: N', different for every node" in told(conf, faults)
+    conf, errors = parse_leniently(f"totem {{\nversion: 2\n}}\nnodelist {{\n{nodes}}}", "c")
+    assert "lines 5, 8: node without nodeid; add 'nodeid: N', different for every node" in render_report(conf, errors)
 
 
 @pytest.mark.parametrize(
@@ -181,9 +184,9 @@ def test_a_reason_for_several_lines_keeps_its_mend_whole() -> None:
         ([1], "device {;model: net;votes: 1;}", "If the quorum device is away, nobody has quorum"),
     ],
 )
-def test_runs_show_who_may_fail(votes: list[int], quorum: str, said: str) -> None:
-    conf = cluster(votes, quorum=quorum)
-    assert said in " ".join(verdicts(conf))
+def test_simulation_shows_tolerated_failures(votes: list[int], quorum: str, said: str) -> None:
+    conf = make_conf(votes, quorum=quorum)
+    assert said in " ".join(describe_fault_tolerance(conf))
 
 
 OPTIONS = (
@@ -192,30 +195,30 @@ OPTIONS = (
 )
 
 
-def test_as_many_nodes_may_fail_as_it_says() -> None:
-    """Of random files, by the runs and by the arithmetic that stands in for them in large clusters."""
-    chance = Random(40)
+def test_reported_fault_tolerance_matches_power_cuts() -> None:
+    """Check both the simulation and the vote arithmetic, which replaces it for large clusters."""
+    rng = Random(40)
     for _ in range(12):
-        quorum = chance.choice(OPTIONS)
-        votes = [1] * chance.randint(2, 4)
+        quorum = rng.choice(OPTIONS)
+        votes = [1] * rng.randint(2, 4)
         if "tie" not in quorum and "device" not in quorum:
-            votes[-1] = chance.choice((1, 1, 2))
-        conf = cluster(votes, "token: 1000;token_coefficient: 0", quorum)
+            votes[-1] = rng.choice((1, 1, 2))
+        conf = make_conf(votes, "token: 1000;token_coefficient: 0", quorum)
         order = sorted(conf.nodes, key=lambda node: (-node.votes, node.nodeid))
-        quorate = [is_quorate(conf, *(node.nodeid for node in order[:gone])) for gone in range(len(votes))]
+        quorate = [is_quorate(conf, *(node.nodeid for node in order[:failed])) for failed in range(len(votes))]
         may_fail = (*quorate, False).index(False) - 1
-        arithmetic = quorum_arithmetic(conf)
+        arithmetic = calculate_votes(conf)
         assert arithmetic.may_fail - (arithmetic.total < arithmetic.quorum) == may_fail, (votes, quorum)
-        told = " ".join(verdicts(conf))
-        assert (f"{may_fail} node" in told) == (may_fail > 0 and "Split" not in told), (votes, quorum, told)
+        text = " ".join(describe_fault_tolerance(conf))
+        assert (f"{may_fail} node" in text) == (may_fail > 0 and "Split" not in text), (votes, quorum, text)
 
 
 def is_quorate(conf: CorosyncConf, *dead: int) -> bool:
-    """Is any node, some time after these lost their power together?"""
+    """Return whether any node has quorum some time after the given nodes lose power together."""
     world = World(Scenario(start=StartSpec(pmxcfs_after=Duration(10**6 * SECOND))), conf)
     world.run_until(5 * SECOND)
     for node in dead:
-        world.intervene(PowerCut(node=node))
+        world.intervene(CutPower(node=node))
     world.run_until(40 * SECOND)
     return any(host.daemon is not None and host.daemon.votequorum.quorate for host in world.hosts.values())
 
@@ -249,16 +252,16 @@ NODE = "node {{\nname: {}\nnodeid: {}\nring0_addr: {}\nring1_addr: {}\n}}\n"
         ("", {"name": "pve"}, "same_name", "Give every node its own host name"),
     ],
 )
-def test_what_does_not_do_what_it_seems_to(totem: str, nodes: dict[str, str], topic: str, said: str) -> None:
+def test_misleading_link_settings_are_reported(totem: str, nodes: dict[str, str], topic: str, said: str) -> None:
     usual = {"name": "pve{}", "first": "10.0.0.{}", "second": "10.0.7.{}"} | nodes
     listed = "".join(
         NODE.format(usual["name"].format(n), n, usual["first"].format(n), usual["second"].format(n)) for n in (1, 2)
     )
     head, tail = f"totem {{\nversion: 2\n{totem}\n}}\n", "quorum {\nprovider: corosync_votequorum\n}\n"
-    found = {one.topic: one.text for one in all_advice(parse(f"{head}nodelist {{\n{listed}}}\n{tail}", "c"))}
-    assert said in found.get(topic, "")
-    plain = parse(f"totem {{\nversion: 2\n}}\nnodelist {{\n{PLAIN}}}\n{tail}", "c")
-    assert topic not in {one.topic for one in all_advice(plain)}
+    texts = {warning.topic: warning.text for warning in lint_conf(parse(f"{head}nodelist {{\n{listed}}}\n{tail}", "c"))}
+    assert said in texts.get(topic, "")
+    plain = parse(f"totem {{\nversion: 2\n}}\nnodelist {{\n{VALID_NODES}}}\n{tail}", "c")
+    assert topic not in {warning.topic for warning in lint_conf(plain)}
 
 
-PLAIN = "".join(NODE.format(f"pve{n}", n, f"10.0.0.{n}", f"10.0.7.{n}") for n in (1, 2))
+VALID_NODES = "".join(NODE.format(f"pve{n}", n, f"10.0.0.{n}", f"10.0.7.{n}") for n in (1, 2))

@@ -1,33 +1,33 @@
-"""How long guests were off, told by logs alone: of a recorded cluster, whose guests noted it, and of simulated ones."""
+"""Tests the guest downtimes that are derived from logs, for a recorded cluster and simulated ones."""
 
 from __future__ import annotations
 
 import pytest
 
-from tests.diagnosis import explained
-from tests.diagnosis.nights import draw, judge
-from tests.ha.recorded import FOLDER, read
-from totemviz.diagnosis.incident.report import report
-from totemviz.replay.logs.guest_outages import outages
+from tests.diagnosis import diagnose_logs
+from tests.diagnosis.nights import check_incident, generate_incident
+from tests.ha.recorded import RECORDINGS_DIRECTORY, load_recording
+from totemviz.diagnosis.incident.report import build_incident_report
+from totemviz.replay.logs.guest_outages import find_guest_outages
 from totemviz.units import SECOND
 
 
 @pytest.mark.parametrize(("logs", "sure"), [("*.log", True), ("pve1-*.log", False)])
-def test_a_recorded_night(logs, sure):
-    account = explained(*sorted((FOLDER / "a-cut-off").glob(logs)))
-    told = {one.guest: one for one in outages(account.history)}
-    guests = read(FOLDER / "a-cut-off").outcome.stays
+def test_downtime_matches_recorded_incident(logs, sure):
+    diagnosis = diagnose_logs(*sorted((RECORDINGS_DIRECTORY / "a-cut-off").glob(logs)))
+    reported = {outage.guest: outage for outage in find_guest_outages(diagnosis.history)}
+    guests = load_recording(RECORDINGS_DIRECTORY / "a-cut-off").outcome.guest_runs
     moved = {guest: stays for guest, stays in guests.items() if len(stays) > 1}
-    assert told.keys() == moved.keys() == {"vm:102", "ct:103"}
+    assert reported.keys() == moved.keys() == {"vm:102", "ct:103"}
     for guest, (before, after) in moved.items():
         off_s = after.start_s - before.end_s
-        more_s = told[guest].off_ns / SECOND - off_s
-        assert told[guest].sure is sure
+        more_s = reported[guest].duration_ns / SECOND - off_s
+        assert reported[guest].is_start_certain is sure
         assert abs(more_s) < 1 if sure else 0 < more_s < 72, "it may have run on until its watchdog's reset"
-    assert "a normal wait" in report(account).headline
+    assert "a normal wait" in build_incident_report(diagnosis).headline
 
 
-@pytest.mark.parametrize("seed", [10, 16, 44], ids=lambda seed: draw(seed).cause)
-def test_a_drawn_night(seed):
-    _, wrong, _ = judge(seed)
-    assert not wrong
+@pytest.mark.parametrize("seed", [10, 16, 44], ids=lambda seed: generate_incident(seed).cause)
+def test_random_incident_is_diagnosed_correctly(seed):
+    _, mismatches, _ = check_incident(seed)
+    assert not mismatches

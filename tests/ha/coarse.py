@@ -1,10 +1,10 @@
-"""A world as coarse as that of Proxmox' own tests: time in loops of 20 s, locks in one step, guests that obey at once.
+"""A test harness for the HA daemons that mirrors the one in Proxmox VE's own tests.
 
-Our HA daemons run in it as they are. Here is only what they ask for, and what is said by the world itself: the lines
-``got lock``, ``execute …``, ``killed by poweroff``, and what virtual guests say while they move. What the daemons say
-about their dealings with a real node is not told here (``Env/PVE2.pm``).
+Time advances in loops of 20 seconds, locks are acquired in one step, and guests start and stop immediately. The HA
+daemons run unmodified. The harness handles their calls and logs its own messages, such as `got lock`, `execute ...`,
+and `killed by poweroff`. Messages that come from `Env/PVE2.pm` on a real node are omitted.
 
-The folders' format, the commands and the clock are those of ``PVE/HA/Sim/Hardware.pm`` and ``TestHardware.pm``.
+The test case format, the commands, and the clock follow `PVE/HA/Sim/Hardware.pm` and `TestHardware.pm`.
 """
 
 from __future__ import annotations
@@ -15,120 +15,121 @@ from pathlib import Path
 from typing import Any
 
 from totemviz.ha import formats, syscalls
-from totemviz.ha.crm import ClusterManager
-from totemviz.ha.daemon import Daemon
-from totemviz.ha.lrm import LocalManager
-from totemviz.ha.syscalls import CallError, Cluster, Guest, Program
-from totemviz.logcatalog.matcher import read
+from totemviz.ha.crm import ClusterResourceManager
+from totemviz.ha.daemon import HaDaemon
+from totemviz.ha.lrm import LocalResourceManager
+from totemviz.ha.syscalls import ClusterSnapshot, GuestStatus, HaCoroutine, SyscallError
+from totemviz.logcatalog.matcher import match_line
 
-LOOP_S, LOOPS_PER_ROUND, AFTER_LAST_COMMAND_S, LONGEST_S = 20, 5, 500, 10_000
+LOOP_S, LOOPS_PER_ROUND, AFTER_LAST_COMMAND_S, MAX_DURATION_S = 20, 5, 500, 10_000
 LOCK_S, WATCHDOG_S = 120, 60
 NOT_MOUNTED = "cfs connection refused - not mounted?"
 DEFAULT_SERVICES = {f"vm:{100 + n}": {"node": f"node{(n - 1) % 3 + 1}"} for n in range(1, 7)}
 
-formats.FOLDERS["fa"] = "fa"  # guests that fail on purpose
+formats.CONFIG_DIRECTORIES["fa"] = "fa"  # Resources of type "fa" are guests that fail on purpose.
 
 
-class StoryError(Exception):
-    """The story asks for what the world does not have."""
+class HarnessError(Exception):
+    """A test case uses a node, service, or command that the harness doesn't have."""
 
 
-class Process:
-    """Where a daemon of a node runs, whichever life it is in: its clock and its place in the log."""
+class HarnessProcess:
+    """The `HaHost` of one daemon, with a clock and a log that persist across restarts of the daemon."""
 
-    def __init__(self, world: World, node: Node, kind: str) -> None:
+    def __init__(self, world: HaHarness, node: HarnessNode, kind: str) -> None:
         self.name, self.kind, self.pid = node.name, kind, 1
         self.now_s = 0
-        self.daemon: Daemon | None = None
+        self.daemon: HaDaemon | None = None
         self._world = world
         self._dropped: set[str] = set()
 
     def log(self, level: str, text: str) -> None:
-        row = read(f"pve-ha-{self.kind}", text)
-        if row is not None and row.meaning.source.startswith("Env/PVE2.pm"):
+        row = match_line(f"pve-ha-{self.kind}", text)
+        if row is not None and row.template.source.startswith("Env/PVE2.pm"):
             return
-        if text.startswith("Drop rule"):  # said again whenever resources.cfg changes, which this world has not
+        # The daemon repeats this whenever resources.cfg changes, but Proxmox VE's harness has no such file.
+        if text.startswith("Drop rule"):
             if text in self._dropped:
                 return
             self._dropped.add(text)
-        self._world.say(level, self.now_s, f"{self.name}/{self.kind}", text)
+        self._world.log(level, self.now_s, f"{self.name}/{self.kind}", text)
 
     def changed(self, what: str, name: str, old: str, new: str) -> None:
         if what == "daemon":
             self._dropped.clear()
 
     def notify(self, subject: str) -> None:
-        self._world.say("email", self.now_s, f"{self.name}/{self.kind}", subject)
+        self._world.log("email", self.now_s, f"{self.name}/{self.kind}", subject)
 
 
-class Node:
-    def __init__(self, world: World, name: str) -> None:
+class HarnessNode:
+    def __init__(self, world: HaHarness, name: str) -> None:
         self.name = name
         self.power = self.network = False
         self.works = {"rw": True, "update": True}
         self.job = ""
         self.restarts_lrm = self.stops_crm = False
         self.running: dict[str, bool] = {}
-        self.crm, self.lrm = Process(world, self, "crm"), Process(world, self, "lrm")
+        self.crm, self.lrm = HarnessProcess(world, self, "crm"), HarnessProcess(world, self, "lrm")
 
 
-class World:
-    """The nodes of a story's folder. ``play`` plays it, and leaves the log in ``lines``."""
+class HaHarness:
+    """The cluster that a test case directory describes. `play` runs it and logs to `lines`."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, directory: Path) -> None:
         def load(name: str, default: Any) -> Any:
-            path = folder / name
+            path = directory / name
             return json.loads(path.read_text()) if path.exists() else default
 
         self.now_s = 0
         self.lines: list[str] = []
         self.services: dict[str, dict[str, Any]] = load("service_config", DEFAULT_SERVICES)
         hardware = load("hardware_status", dict.fromkeys(("node1", "node2", "node3")))
-        self.nodes = {name: Node(self, name) for name in sorted(hardware)}
+        self.nodes = {name: HarnessNode(self, name) for name in sorted(hardware)}
         for name, node in self.nodes.items():
             state = hardware[name] or {}
             node.power, node.network = state.get("power") == "on", state.get("network") == "on"
             node.running = load(f"service_status_{name}", {})
-        rules = folder / "rules_config"
+        rules = directory / "rules_config"
         settings = load("datacenter.cfg", {}).get("ha", {})
         self.files = {
-            formats.MANAGER_STATUS: json.dumps(load("manager_status", {})).encode(),
-            formats.RULES: rules.read_bytes() if rules.exists() else b"",
-            formats.DATACENTER: f"ha: {','.join(f'{key}={value}' for key, value in settings.items())}\n".encode(),
+            formats.MANAGER_STATUS_PATH: json.dumps(load("manager_status", {})).encode(),
+            formats.RULES_PATH: rules.read_bytes() if rules.exists() else b"",
+            formats.DATACENTER_PATH: f"ha: {','.join(f'{key}={value}' for key, value in settings.items())}\n".encode(),
         }
         self._rounds: list[list[str]] = load("cmdlist", [])
         self._locks: dict[str, tuple[str, int]] = {}
-        self._watched: dict[Process, int] = {}
+        self._watched: dict[HarnessProcess, int] = {}
         self._tries: dict[tuple[str, str], int] = {}
         self._reported = False
 
-    # -------------------------------------------------------------------------------------------------------- the log
+    # Logging
 
-    def say(self, level: str, now_s: int, source: str, text: str) -> None:
+    def log(self, level: str, now_s: int, source: str, text: str) -> None:
         self.lines.append(f"{level[:4]:<5} {now_s:>5} {source:>12}: {text}")
 
-    def _hardware(self, text: str, source: str = "hardware") -> None:
-        self.say("info", self.now_s, source, text)
+    def _log_hardware(self, text: str, source: str = "hardware") -> None:
+        self.log("info", self.now_s, source, text)
 
-    # -------------------------------------------------------------------------------------------------------- the clock
+    # Main loop
 
     def play(self) -> None:
-        self._hardware("starting simulation")
+        self._log_hardware("starting simulation")
         try:
             self._run()
-        except (StoryError, CallError) as error:
-            self.say("err", self.now_s, "hardware", f"exit simulation - {error}")
+        except (HarnessError, SyscallError) as error:
+            self.log("err", self.now_s, "hardware", f"exit simulation - {error}")
         else:
-            self._hardware("exit simulation - done")
+            self._log_hardware("exit simulation - done")
 
     def _run(self) -> None:
         last_command_s = next_round_s = loops = 0
         skips = {"crm": 0, "lrm": 0}
-        while self.now_s <= LONGEST_S:
-            began_s = self.now_s
-            self._loop(skips)
+        while self.now_s <= MAX_DURATION_S:
+            start_s = self.now_s
+            self._run_all_daemons(skips)
             skips = {kind: max(left - 1, 0) for kind, left in skips.items()}
-            self.now_s = max(self.now_s, began_s + max(LOOP_S, 2 * len(self.nodes)))
+            self.now_s = max(self.now_s, start_s + max(LOOP_S, 2 * len(self.nodes)))
             for node in self.nodes.values():
                 node.crm.now_s = node.lrm.now_s = self.now_s
             if self.now_s < next_round_s:
@@ -140,81 +141,82 @@ class World:
                     last_command_s = self.now_s
                     match command.split():
                         case ["delay", seconds]:
-                            self._hardware(f"execute {command}", "cmdlist")
+                            self._log_hardware(f"execute {command}", "cmdlist")
                             next_round_s = self.now_s + int(seconds)
                         case ["skip-round", kind, *count]:
-                            self._hardware(f"execute {command}", "cmdlist")
+                            self._log_hardware(f"execute {command}", "cmdlist")
                             skips[kind] += int(count[0]) if count else 1
                         case _:
                             self.execute(command, "cmdlist")
             loops += 1
-        raise StoryError(f"simulation exceeded maximum time ({LONGEST_S}) - force end")
+        raise HarnessError(f"simulation exceeded maximum time ({MAX_DURATION_S}) - force end")
 
-    def _loop(self, skips: dict[str, int]) -> None:
-        """One round of every daemon, node by node."""
-        for place, node in enumerate(self.nodes.values()):
+    def _run_all_daemons(self, skips: dict[str, int]) -> None:
+        """Run one round of each daemon, node by node."""
+        for index, node in enumerate(self.nodes.values()):
             for process in (node.crm, node.lrm):
                 if process.daemon is None:
                     continue
-                ends = False
+                exited = False
                 if not skips[process.kind]:
                     process.now_s = self.now_s
-                    ends = not self._round(process, process.daemon)
+                    exited = not self._run_round(process, process.daemon)
                     process.now_s += 1
-                elif place == 0:
-                    self._hardware(f"skipping {process.kind.upper()} round", "run-loop")
+                elif index == 0:
+                    self._log_hardware(f"skipping {process.kind.upper()} round", "run-loop")
                 self.now_s = max(self.now_s, process.now_s)
-                if ends:
+                if exited:
                     process.log("info", "exit (loop end)")
                     process.daemon = None
                     (self._lrm_ended if process is node.lrm else self._crm_ended)(node)
-            self._look_at_watchdogs()
+            self._check_watchdogs()
 
-    def _round(self, process: Process, daemon: Daemon) -> bool:
-        if isinstance(daemon, LocalManager):  # the tests' LRMs share the note that one has written its status
-            daemon.reported |= self._reported
-        goes_on: bool = self.run(process, daemon.round())
-        if isinstance(daemon, LocalManager):
-            self._reported |= daemon.reported
-        return goes_on
+    def _run_round(self, process: HarnessProcess, daemon: HaDaemon) -> bool:
+        # In Proxmox VE's harness, all LRMs share the flag that the status has been written.
+        if isinstance(daemon, LocalResourceManager):
+            daemon.status_written |= self._reported
+        keep_running: bool = self.run(process, daemon.run_round())
+        if isinstance(daemon, LocalResourceManager):
+            self._reported |= daemon.status_written
+        return keep_running
 
-    def _crm_ended(self, node: Node) -> None:
+    def _crm_ended(self, node: HarnessNode) -> None:
         if node.job:
             job = node.job
             self.execute(f"power {node.name} off", job)
             if job == "reboot":
                 self.execute(f"power {node.name} on", job)
         elif not node.stops_crm:
-            raise StoryError("unexpected CRM exit - not implemented")
+            raise HarnessError("unexpected CRM exit - not implemented")
         node.stops_crm = False
 
-    def _lrm_ended(self, node: Node) -> None:
+    def _lrm_ended(self, node: HarnessNode) -> None:
         if node.restarts_lrm:
             node.restarts_lrm = False
             self._start(node.lrm)
         elif node.job:
             self.execute(f"crm {node.name} stop", node.job)
         else:
-            raise StoryError("unexpected LRM exit - not implemented")
+            raise HarnessError("unexpected LRM exit - not implemented")
 
-    def _look_at_watchdogs(self) -> None:
+    def _check_watchdogs(self) -> None:
         for name, node in self.nodes.items():
-            mine = [process for process in self._watched if process.name == name]
-            if expired := [process for process in mine if self.now_s - self._watched[process] > WATCHDOG_S]:
+            local = [process for process in self._watched if process.name == name]
+            if expired := [process for process in local if self.now_s - self._watched[process] > WATCHDOG_S]:
                 for process in expired:
                     del self._watched[process]
                 self.execute(f"power {name} off", "watchdog")
-                self._hardware(f"server '{name}' stopped by poweroff (watchdog)")
+                self._log_hardware(f"server '{name}' stopped by poweroff (watchdog)")
                 node.crm.daemon = node.lrm.daemon = None
 
-    # ------------------------------------------------------------------------------------------------------- commands
+    # Commands
 
     def execute(self, command: str, source: str) -> None:
-        """A command of the story, or of the world itself."""
+        """Execute a command from the test case or from the harness. `source` is shown in the log."""
         kind, name, *rest = command.split()
         if kind != "service" and name not in self.nodes:
-            raise StoryError(f"sim_hardware_cmd: no such node '{name}'")
-        self._hardware(f"execute {command}", source)
+            raise HarnessError(f"sim_hardware_cmd: no such node '{name}'")
+        self._log_hardware(f"execute {command}", source)
         if kind == "service":
             self._service(name, *rest)
             return
@@ -224,8 +226,8 @@ class World:
                 self._power(node, to == "on")
             case "network", ("on" | "off") as to:
                 node.network = to == "on"
-            case "cfs", ("rw" | "update") as what, ("work" | "fail") as how:
-                node.works[what] = how == "work"
+            case "cfs", ("rw" | "update") as feature, ("work" | "fail") as result:
+                node.works[feature] = result == "work"
             case (("reboot" | "shutdown") as job,):
                 node.job = job
                 self._end_lrm(node, job)
@@ -235,7 +237,7 @@ class World:
             case "crm", "stop":
                 if node.crm.daemon is not None:
                     node.stops_crm = True
-                    self.run(node.crm, node.crm.daemon.shut_down())
+                    self.run(node.crm, node.crm.daemon.request_shutdown())
             case "crm", "start":
                 if node.crm.daemon is None:
                     self._start(node.crm)
@@ -246,11 +248,11 @@ class World:
             case "crm", "arm-ha":
                 self._queue("arm-ha")
             case "pve-manager-version", "set", _:
-                pass  # matters to the conversion of old groups only
+                pass  # This affects only the migration of HA groups to rules.
             case _:
-                raise StoryError(f"sim_hardware_cmd: unknown command '{command}'")
+                raise HarnessError(f"sim_hardware_cmd: unknown command '{command}'")
 
-    def _power(self, node: Node, on: bool) -> None:
+    def _power(self, node: HarnessNode, on: bool) -> None:
         if node.power is not on:
             if on:
                 for process in (node.crm, node.lrm):
@@ -268,16 +270,18 @@ class World:
         node.power = node.network = on
         node.job = ""
 
-    def _start(self, process: Process) -> None:
-        process.daemon = ClusterManager(process) if process.kind == "crm" else LocalManager(process, forks=False)
-        process.daemon.begin()
+    def _start(self, process: HarnessProcess) -> None:
+        process.daemon = (
+            ClusterResourceManager(process) if process.kind == "crm" else LocalResourceManager(process, forks=False)
+        )
+        process.daemon.enter_initial_state()
 
-    def _end_lrm(self, node: Node, job: str) -> None:
-        if isinstance(node.lrm.daemon, LocalManager):
-            self.run(node.lrm, node.lrm.daemon.shut_down(job))
+    def _end_lrm(self, node: HarnessNode, job: str) -> None:
+        if isinstance(node.lrm.daemon, LocalResourceManager):
+            self.run(node.lrm, node.lrm.daemon.request_shutdown(job))
 
     def _queue(self, command: str) -> None:
-        self.files[formats.COMMANDS] = self.files.get(formats.COMMANDS, b"") + f"{command}\n".encode()
+        self.files[formats.CRM_COMMANDS_PATH] = self.files.get(formats.CRM_COMMANDS_PATH, b"") + f"{command}\n".encode()
 
     def _service(self, sid: str, action: str, *values: str) -> None:
         if action == "add":
@@ -289,7 +293,7 @@ class World:
             self._queue(" ".join((action, sid, *values)))
             return
         if sid not in self.services:
-            raise StoryError(f"no such service '{sid}'")
+            raise HarnessError(f"no such service '{sid}'")
         service = self.services[sid]
         match action, *values:
             case (("started" | "disabled" | "stopped" | "ignored"),):
@@ -304,50 +308,52 @@ class World:
                 if not lock or service.get("lock") == lock[0]:
                     service.pop("lock", None)
             case (("set-static-stats" | "set-dynamic-stats"), *_):
-                pass  # matter to the CPU/RAM scheduler only
+                pass  # These affect only the CPU and memory scheduler.
             case _:
-                raise StoryError(f"sim_hardware_cmd: unknown service action '{action}' - not implemented")
+                raise HarnessError(f"sim_hardware_cmd: unknown service action '{action}' - not implemented")
 
-    # ------------------------------------------------------------------------------------------------ what they ask for
+    # Handlers for the daemons' calls
 
-    def run(self, process: Process, program: Program[Any]) -> Any:
-        """Let a program run to its end in a moment."""
-        answer: Any = None
-        error: CallError | None = None
+    def run(self, process: HarnessProcess, program: HaCoroutine[Any]) -> Any:
+        """Run an HA coroutine to completion without advancing the clock, and return its result."""
+        result: Any = None
+        error: SyscallError | None = None
         while True:
             try:
-                call = program.send(answer) if error is None else program.throw(error)
+                call = program.send(result) if error is None else program.throw(error)
             except StopIteration as end:
                 return end.value
-            answer = error = None
+            result = error = None
             try:
-                answer = ANSWERS[type(call)](self, self.nodes[process.name], process, call)
-            except CallError as refused:
-                error = refused
+                result = CALL_HANDLERS[type(call)](self, self.nodes[process.name], process, call)
+            except SyscallError as failure:
+                error = failure
 
     @property
     def _online(self) -> dict[str, bool]:
         online = {name: node.power and node.network for name, node in self.nodes.items()}
         return online if sum(online.values()) > len(online) // 2 else dict.fromkeys(online, False)
 
-    def _refresh(self, node: Node, _: Process, __: syscalls.Refresh) -> Cluster:
-        guests = {sid: Guest(service["node"], False) for sid, service in self.services.items()}
-        return Cluster(self._online, guests, "" if node.works["update"] else NOT_MOUNTED)
+    def _refresh(self, node: HarnessNode, _: HarnessProcess, __: syscalls.RefreshCluster) -> ClusterSnapshot:
+        guests = {sid: GuestStatus(service["node"], False) for sid, service in self.services.items()}
+        return ClusterSnapshot(self._online, guests, "" if node.works["update"] else NOT_MOUNTED)
 
-    def _quorate(self, node: Node, _: Process, __: syscalls.Quorate) -> bool:
+    def _quorate(self, node: HarnessNode, _: HarnessProcess, __: syscalls.CheckQuorum) -> bool:
         return self._online[node.name]
 
     def _guest_at(self, path: str) -> dict[str, Any] | None:
-        """The guest whose configuration has this path."""
-        found = [sid for sid, service in self.services.items() if formats.config_path(sid, service["node"]) == path]
-        return self.services[found[0]] if found else None
+        """Return the guest whose configuration is at `path`, or None."""
+        matches = [
+            sid for sid, service in self.services.items() if formats.guest_config_path(sid, service["node"]) == path
+        ]
+        return self.services[matches[0]] if matches else None
 
-    def _read(self, node: Node, _: Process, call: syscalls.Read) -> bytes | None:
+    def _read(self, node: HarnessNode, _: HarnessProcess, call: syscalls.ReadFileCall) -> bytes | None:
         if (guest := self._guest_at(call.path)) is not None:
             return f"lock: {guest['lock']}\n".encode() if "lock" in guest else b""
-        if call.path != formats.DATACENTER and not node.works["rw"]:
-            raise CallError(NOT_MOUNTED)
-        if call.path == formats.RESOURCES:
+        if call.path != formats.DATACENTER_PATH and not node.works["rw"]:
+            raise SyscallError(NOT_MOUNTED)
+        if call.path == formats.RESOURCES_PATH:
             return b"".join(map(self._section, self.services))
         return self.files.get(call.path, b"{}" if call.path.endswith("lrm_status") else None)
 
@@ -356,71 +362,75 @@ class World:
         lines = [f"{sid.replace(':', ': ')}", *(f"\t{key} {value}" for key, value in options.items()), "", ""]
         return "\n".join(lines).encode()
 
-    def _write(self, node: Node, _: Process, call: syscalls.Write) -> None:
+    def _write(self, node: HarnessNode, _: HarnessProcess, call: syscalls.WriteFileCall) -> None:
         if (guest := self._guest_at(call.path)) is not None:
             guest.pop("lock", None)
             return
         if not node.works["rw"]:
-            raise CallError(NOT_MOUNTED)
-        if call.path == formats.RESOURCES:
-            for sid, resource in formats.resources_of(call.content).items():
+            raise SyscallError(NOT_MOUNTED)
+        if call.path == formats.RESOURCES_PATH:
+            for sid, resource in formats.parse_resources(call.content).items():
                 self.services[sid]["state"] = resource.state
         self.files[call.path] = call.content
 
-    def _change(self, node: Node, process: Process, call: syscalls.Change) -> None:
+    def _change(self, node: HarnessNode, process: HarnessProcess, call: syscalls.FileOperation) -> None:
         name = call.path.rpartition("/")[2]
         if call.operation in ("lock", "unlock"):
             return
         if call.operation == "rename":
             if not node.works["rw"]:
-                raise CallError(NOT_MOUNTED)
+                raise SyscallError(NOT_MOUNTED)
             guest = self._guest_at(call.path)
             assert guest is not None
             guest["node"] = call.to.split("/")[1]
         elif not self._online[node.name]:
-            raise CallError("Permission denied")
+            raise SyscallError("Permission denied")
         elif call.operation == "rmdir":
             owner, since_s = self._locks.get(name, ("", process.now_s))
             expired = process.now_s - since_s > LOCK_S
             if owner != node.name and not expired:
-                raise CallError("Permission denied")
+                raise SyscallError("Permission denied")
             if not expired:
                 del self._locks[name]
         elif call.operation == "mkdir" or call.time_s:
             self._lock(process, name)
 
-    def _lock(self, process: Process, name: str) -> None:
+    def _lock(self, process: HarnessProcess, name: str) -> None:
         owner, since_s = self._locks.get(name, ("", -LOCK_S - 1))
         if process.now_s - since_s > LOCK_S:
-            self.say("info", process.now_s, f"{process.name}/{process.kind}", f"got lock '{name}'")
+            self.log("info", process.now_s, f"{process.name}/{process.kind}", f"got lock '{name}'")
         elif owner != process.name:
-            raise CallError("File exists")
+            raise SyscallError("File exists")
         self._locks[name] = process.name, process.now_s
 
-    def _watchdog(self, _: Node, process: Process, call: syscalls.Watchdog) -> None:
+    def _watchdog(self, _: HarnessNode, process: HarnessProcess, call: syscalls.WatchdogCall) -> None:
         if call.action == "close":
             del self._watched[process]
         else:
             self._watched[process] = self.now_s
 
-    def _nothing(self, _: Node, __: Process, ___: syscalls.Call) -> None: ...
+    def _ignore(self, _: HarnessNode, __: HarnessProcess, ___: syscalls.Syscall) -> None: ...
 
-    # --------------------------------------------------------------------------------------------------- virtual guests
+    # Virtual guests
 
-    def _agent(self, node: Node, process: Process, call: syscalls.Agent) -> bool:
-        if call.action != "running" and not self._obeys(node, call):
+    def _agent(self, node: HarnessNode, process: HarnessProcess, call: syscalls.GuestOperation) -> bool:
+        if call.action != "running" and not self._succeeds(node, call):
             return False
-        done = {"running": self._running, "start": self._start_guest, "stop": self._stop_guest, "move": self._move}
-        return done[call.action](node, process, call)
+        handlers = {"running": self._running, "start": self._start_guest, "stop": self._stop_guest, "move": self._move}
+        return handlers[call.action](node, process, call)
 
-    def _obeys(self, node: Node, call: syscalls.Agent) -> bool:
-        """Guests of the kind ``fa`` fail as their digits say: how often to start, to move, whether never to stop."""
+    def _succeeds(self, node: HarnessNode, call: syscalls.GuestOperation) -> bool:
+        """Return whether a guest operation succeeds.
+
+        The digits in the ID of an `fa` guest encode how many starts and moves fail, whether it never stops, and the
+        only node on which it fails.
+        """
         kind, _, digits = call.service.partition(":")
         if kind != "fa":
             return True
-        _, starts, moves, stubborn, _, only_on, *_ = (*map(int, digits), 0, 0, 0, 0, 0, 0)
+        _, starts, moves, never_stops, _, only_on, *_ = (*map(int, digits), 0, 0, 0, 0, 0, 0)
         if call.action == "stop":
-            return not stubborn
+            return not never_stops
         if only_on and node.name != f"node{only_on}":
             return True
         key = call.action, call.service
@@ -430,53 +440,53 @@ class World:
         self._tries[key] = 0
         return True
 
-    def _is_locked(self, process: Process, call: syscalls.Agent, what: str) -> bool:
+    def _is_locked(self, process: HarnessProcess, call: syscalls.GuestOperation, action: str) -> bool:
         lock = self.services[call.service].get("lock")
         if lock is not None:
-            process.log("err", f"service '{call.service}' locked ({lock}), unable to {what}!")
+            process.log("err", f"service '{call.service}' locked ({lock}), unable to {action}!")
         return lock is not None
 
-    def _running(self, node: Node, _: Process, call: syscalls.Agent) -> bool:
+    def _running(self, node: HarnessNode, _: HarnessProcess, call: syscalls.GuestOperation) -> bool:
         return bool(node.running.get(call.service))
 
-    def _start_guest(self, node: Node, process: Process, call: syscalls.Agent) -> bool:
+    def _start_guest(self, node: HarnessNode, process: HarnessProcess, call: syscalls.GuestOperation) -> bool:
         if not self._is_locked(process, call, "start"):
             node.running[call.service] = True
         return True
 
-    def _stop_guest(self, node: Node, process: Process, call: syscalls.Agent) -> bool:
+    def _stop_guest(self, node: HarnessNode, process: HarnessProcess, call: syscalls.GuestOperation) -> bool:
         if not self._is_locked(process, call, "shutdown"):
             node.running[call.service] = False
         return True
 
-    def _move(self, node: Node, process: Process, call: syscalls.Agent) -> bool:
-        sid, live, runs = call.service, call.live, node.running.get(call.service)
-        if live and runs and sid.startswith("ct:"):
+    def _move(self, node: HarnessNode, process: HarnessProcess, call: syscalls.GuestOperation) -> bool:
+        sid, live, is_running = call.service, call.live, node.running.get(call.service)
+        if live and is_running and sid.startswith("ct:"):
             process.log("warning", "unable to live migrate running container, fallback to relocate")
             live = False
-        how = "migrate" if live else "relocate"
-        process.log("info", f"service {sid} - start {how} to node '{call.target}'")
-        if self._is_locked(process, call, how):
+        action = "migrate" if live else "relocate"
+        process.log("info", f"service {sid} - start {action} to node '{call.target}'")
+        if self._is_locked(process, call, action):
             return False
-        if runs and not live:
+        if is_running and not live:
             process.log("info", f"stopping service {sid} (relocate)")
-            if self._obeys(node, call._replace(action="stop")):
+            if self._succeeds(node, call._replace(action="stop")):
                 self._stop_guest(node, process, call)
             process.log("info", f"service status {sid} stopped")
         self.services[sid]["node"] = call.target
-        process.log("info", f"service {sid} - end {how} to node '{call.target}'")
+        process.log("info", f"service {sid} - end {action} to node '{call.target}'")
         node.running.pop(sid, None)
         return True
 
 
-ANSWERS: dict[type, Callable[..., Any]] = {
-    syscalls.Refresh: World._refresh,
-    syscalls.Quorate: World._quorate,
-    syscalls.Read: World._read,
-    syscalls.Write: World._write,
-    syscalls.Change: World._change,
-    syscalls.Sleep: World._nothing,
-    syscalls.SleepUntil: World._nothing,
-    syscalls.Watchdog: World._watchdog,
-    syscalls.Agent: World._agent,
+CALL_HANDLERS: dict[type, Callable[..., Any]] = {
+    syscalls.RefreshCluster: HaHarness._refresh,
+    syscalls.CheckQuorum: HaHarness._quorate,
+    syscalls.ReadFileCall: HaHarness._read,
+    syscalls.WriteFileCall: HaHarness._write,
+    syscalls.FileOperation: HaHarness._change,
+    syscalls.Sleep: HaHarness._ignore,
+    syscalls.SleepUntil: HaHarness._ignore,
+    syscalls.WatchdogCall: HaHarness._watchdog,
+    syscalls.GuestOperation: HaHarness._agent,
 }

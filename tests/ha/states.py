@@ -1,11 +1,14 @@
-"""The states of HA as a document, written from the tables that the program runs on: ``python -m tests.ha.states``."""
+"""A generator of the HA states document, based on the tables that the simulator uses.
+
+Usage: `python -m tests.ha.states`
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
-from totemviz.ha.crm import ClusterManager
-from totemviz.ha.lrm import LocalManager
+from totemviz.ha.crm import ClusterResourceManager
+from totemviz.ha.lrm import LocalResourceManager
 from totemviz.ha.service_transitions import SERVICE_STATES
 from totemviz.ha.states import NODE_STATES
 
@@ -17,36 +20,41 @@ FENCING = """A guest that must be recovered brings its node into **fence**, from
 node's lock, which is free two minutes after its last renewal; then the node is **unknown** again."""
 
 
-def _table(title: str, head: str, rows: Iterable[tuple[str, ...]]) -> list[str]:
+def _format_table(title: str, head: str, rows: Iterable[tuple[str, ...]]) -> list[str]:
     columns = head.split(" | ")
     lines = [columns, ["---"] * len(columns), *rows]
     return ["", f"## {title}", "", *(f"| {' | '.join(line)} |" for line in lines)]
 
 
-def document() -> str:
-    """All four tables, in Markdown."""
+def render_document() -> str:
+    """Return the document with all four state tables as Markdown."""
     services = [
         (state, row.text, ", ".join(row.to), "yes" if row.active else "no") for state, row in SERVICE_STATES.items()
     ]
     nodes = [
-        (state, row.text, "; ".join(f"{seen}: **{new}**" for seen, new in row.next.items()) or "–")
+        (state, row.text, "; ".join(f"{presence}: **{new}**" for presence, new in row.next.items()) or "–")
         for state, row in NODE_STATES.items()
     ]
     daemons = [
         (title, [(state, row.text, ", ".join(row.to)) for state, row in daemon.STATES.items()])
-        for title, daemon in (("pve-ha-lrm, on each node", LocalManager), ("pve-ha-crm, on each node", ClusterManager))
+        for title, daemon in (
+            ("pve-ha-lrm, on each node", LocalResourceManager),
+            ("pve-ha-crm, on each node", ClusterResourceManager),
+        )
     ]
     lines = [
         INTRODUCTION,
-        *_table("A guest, as the master sees it", "state | means | leads to | its node must hold its lock", services),
-        *_table("A node, as the master sees it", "state | means | changes when", nodes),
+        *_format_table(
+            "A guest, as the master sees it", "state | means | leads to | its node must hold its lock", services
+        ),
+        *_format_table("A node, as the master sees it", "state | means | changes when", nodes),
         "",
         FENCING,
     ]
     for title, rows in daemons:
-        lines += _table(title, "state | means | leads to", rows)
+        lines += _format_table(title, "state | means | leads to", rows)
     return "\n".join(lines) + "\n"
 
 
 if __name__ == "__main__":
-    print(document(), end="")
+    print(render_document(), end="")

@@ -1,7 +1,10 @@
-"""Stories that Proxmox' own HA manager has played, played by ours: ``python -m tests.ha.stories FOLDER…``
+"""A runner for test cases in the format of Proxmox VE's HA manager tests.
 
-A folder holds a start state, commands, and ``log.expect``, the original's log (``coarse`` tells the format). Printed
-are our log and, for each daemon, where its text or order differs; times are left to the recordings of real clusters.
+Usage: `python -m tests.ha.stories DIRECTORY...`
+
+Each directory holds an initial state, a list of commands, and `log.expect`, which is the log of the real HA manager.
+The runner prints the simulated log and any differences in each daemon's messages or their order. It ignores times,
+which `tests.ha.recorded` checks against real clusters.
 """
 
 from __future__ import annotations
@@ -12,57 +15,57 @@ from collections.abc import Iterable
 from difflib import SequenceMatcher
 from pathlib import Path
 
-from tests.ha.coarse import World
+from tests.ha.coarse import HaHarness
 
 _LINE = re.compile(r"(\S*)\s+\d+\s+(\S+): (.*)")
-"""Level, time, source and text."""
+"""A log line with its level, time, source, and text."""
 
 
-def play(folder: Path) -> list[str]:
-    """The log of a story."""
-    world = World(folder)
-    world.play()
-    return world.lines
+def run_case(directory: Path) -> list[str]:
+    """Run the test case in `directory` and return its log."""
+    harness = HaHarness(directory)
+    harness.play()
+    return harness.lines
 
 
-def by_source(log: Iterable[str]) -> dict[str, list[str]]:
-    """What each daemon said, with its level and without times."""
-    said: dict[str, list[str]] = {}
-    for level, source, text in (found.groups() for found in map(_LINE.match, log) if found is not None):
-        said.setdefault(source, []).append(f"{level:<5} {text}")
-    return said
+def group_by_source(log: Iterable[str]) -> dict[str, list[str]]:
+    """Return each daemon's log messages with their levels, but without times."""
+    messages: dict[str, list[str]] = {}
+    for level, source, text in (match.groups() for match in map(_LINE.match, log) if match is not None):
+        messages.setdefault(source, []).append(f"{level:<5} {text}")
+    return messages
 
 
-def differences(ours: list[str], expected: list[str]) -> list[str]:
-    """Line by line: what the original said (-), and what we said instead (+)."""
-    mine, theirs = by_source(ours), by_source(expected)
-    found = []
-    for source in sorted(mine.keys() | theirs.keys()):
-        old, new = theirs.get(source, []), mine.get(source, [])
+def diff_logs(actual: list[str], expected: list[str]) -> list[str]:
+    """Return the lines that are only in `expected` (marked `-`) or only in `actual` (marked `+`)."""
+    actual_by_source, expected_by_source = group_by_source(actual), group_by_source(expected)
+    differences = []
+    for source in sorted(actual_by_source.keys() | expected_by_source.keys()):
+        old, new = expected_by_source.get(source, []), actual_by_source.get(source, [])
         for tag, a, b, c, d in SequenceMatcher(None, old, new, autojunk=False).get_opcodes():
             if tag != "equal":
-                found += [f"{source} line {n + 1}: - {old[n]}" for n in range(a, b)]
-                found += [f"{source} line {n + 1}: + {new[n]}" for n in range(c, d)]
-    return found
+                differences += [f"{source} line {n + 1}: - {old[n]}" for n in range(a, b)]
+                differences += [f"{source} line {n + 1}: + {new[n]}" for n in range(c, d)]
+    return differences
 
 
-def main(folders: list[Path]) -> int:
-    """Play the stories; 1 if one differs, 2 if one cannot be played."""
-    if not folders:
-        print(f"usage: {(__doc__ or '').splitlines()[0].partition('``')[2].strip('`')}", file=sys.stderr)
+def main(directories: list[Path]) -> int:
+    """Run the test cases, and return 0 if all match, 1 if any differ, or 2 for invalid input."""
+    if not directories:
+        print("usage: python -m tests.ha.stories DIRECTORY...", file=sys.stderr)
         return 2
-    for folder in folders:
-        if missing := [name for name in ("cmdlist", "log.expect") if not (folder / name).is_file()]:
-            print(f"{folder}: no story, it has no {missing[0]}", file=sys.stderr)
+    for directory in directories:
+        if missing := [name for name in ("cmdlist", "log.expect") if not (directory / name).is_file()]:
+            print(f"{directory}: no story, it has no {missing[0]}", file=sys.stderr)
             return 2
     equal = 0
-    for folder in folders:
-        log = play(folder)
-        differ = differences(log, (folder / "log.expect").read_text(encoding="utf-8").splitlines())
-        print(f"--- {folder.name}", *log, *(differ or ["equal"]), sep="\n")
-        equal += not differ
-    print(f"{equal} of {len(folders)} equal")
-    return int(equal < len(folders))
+    for directory in directories:
+        log = run_case(directory)
+        differences = diff_logs(log, (directory / "log.expect").read_text(encoding="utf-8").splitlines())
+        print(f"--- {directory.name}", *log, *(differences or ["equal"]), sep="\n")
+        equal += not differences
+    print(f"{equal} of {len(directories)} equal")
+    return int(equal < len(directories))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The daemons as programs that run side by side: forks, sleeps and watchdog-mux, which the coarse world leaves out."""
+"""Tests for the HA daemons running concurrently, with forks, sleeps, and watchdog-mux."""
 
 from __future__ import annotations
 
@@ -9,99 +9,103 @@ from itertools import count
 
 import pytest
 
-from tests.ha.coarse import ANSWERS, Process, World
+from tests.ha.coarse import CALL_HANDLERS, HaHarness, HarnessProcess
 from totemviz.ha import syscalls
-from totemviz.ha.crm import ClusterManager
-from totemviz.ha.lrm import LocalManager
+from totemviz.ha.crm import ClusterResourceManager
+from totemviz.ha.lrm import LocalResourceManager
 from totemviz.ha.watchdog_mux import DEVICE_TIMEOUT_S, WatchdogMux
 
 BOOT_S = 1_000
 
 
-class Fine(World):
-    """The same nodes with a clock that runs by itself, and real watchdogs."""
+class ConcurrentHarness(HaHarness):
+    """An HA harness in which the daemons run concurrently and watchdog-mux can reset a node."""
 
-    def __init__(self, folder) -> None:
-        super().__init__(folder)
+    def __init__(self, directory) -> None:
+        super().__init__(directory)
         self.heap, self.order, self.pids, self.returned = [], count(), count(100), {}
-        self.listening, self.inbox, self.reset_s, self.said = {}, {name: [] for name in self.nodes}, {}, []
+        self.listening, self.inbox, self.reset_s, self.messages = {}, {name: [] for name in self.nodes}, {}, []
         self.now_s = BOOT_S
         for node in self.nodes.values():
             node.power = node.network = True
             self.spawn(node, "mux", lambda host: WatchdogMux(host).run())
-            node.crm = self.spawn(node, "crm", lambda host: ClusterManager(host).run())
-            node.lrm = self.spawn(node, "lrm", lambda host: LocalManager(host).run())
+            node.crm = self.spawn(node, "crm", lambda host: ClusterResourceManager(host).run())
+            node.lrm = self.spawn(node, "lrm", lambda host: LocalResourceManager(host).run())
 
-    def spawn(self, node, kind, program) -> Process:
-        host = Process(self, node, kind)
+    def spawn(self, node, kind, program) -> HarnessProcess:
+        host = HarnessProcess(self, node, kind)
         host.pid = next(self.pids)
-        self.at(0, host, program(host), None)
+        self.schedule(0, host, program(host), None)
         return host
 
-    def at(self, delay_s, host, program, answer) -> None:
-        heapq.heappush(self.heap, (self.now_s + delay_s, next(self.order), host, program, answer))
+    def schedule(self, delay_s, host, program, result) -> None:
+        heapq.heappush(self.heap, (self.now_s + delay_s, next(self.order), host, program, result))
 
-    def until(self, seconds) -> None:
+    def run_until(self, seconds) -> None:
         while self.heap[0][0] <= BOOT_S + seconds:
-            self.now_s, _, host, program, answer = heapq.heappop(self.heap)
+            self.now_s, _, host, program, result = heapq.heappop(self.heap)
             node = self.nodes[host.name]
             if callable(program):
                 program()
             elif node.power and self.returned.get(host.pid) != "killed":
                 host.now_s = self.now_s
-                self.go_on(node, host, program, answer)
+                self.resume(node, host, program, result)
 
-    def go_on(self, node, host, program, answer) -> None:
+    def resume(self, node, host, program, result) -> None:
         while True:
             try:
-                call = program.throw(answer) if isinstance(answer, Exception) else program.send(answer)
+                call = program.throw(result) if isinstance(result, Exception) else program.send(result)
             except StopIteration as end:
                 self.returned[host.pid] = end.value
                 if host.kind == "mux":
-                    self.at(DEVICE_TIMEOUT_S, host, lambda: self.reset(node), None)
+                    self.schedule(DEVICE_TIMEOUT_S, host, lambda: self.reset(node), None)
                 return None
             match call:
                 case syscalls.Sleep(seconds):
-                    return self.at(seconds, host, program, None)
+                    return self.schedule(seconds, host, program, None)
                 case syscalls.SleepUntil(time_s):
-                    return self.at(max(time_s - self.now_s, 0), host, program, None)
-                case syscalls.Listen() if self.inbox[host.name]:
-                    answer = self.inbox[host.name].pop(0)
-                case syscalls.Listen():
-                    self.listening[host.name] = waits = host, program, next(self.order)
-                    return self.at(1, host, partial(self.hear, host.name, None, waits), None)
-                case syscalls.Fork(work):
-                    answer = self.spawn(node, "lrm", work).pid
-                case syscalls.Reap(pid):
-                    answer = self.returned.get(pid)
-                case syscalls.Watchdog(action):
-                    what = {"open": "connect", "feed": "alive", "close": "goodbye"}[action]
-                    answer = self.hear(host.name, syscalls.Heard(host.pid, what))
-                case syscalls.Ping():
-                    answer = None
+                    return self.schedule(max(time_s - self.now_s, 0), host, program, None)
+                case syscalls.PollWatchdogClients() if self.inbox[host.name]:
+                    result = self.inbox[host.name].pop(0)
+                case syscalls.PollWatchdogClients():
+                    self.listening[host.name] = poll = host, program, next(self.order)
+                    return self.schedule(1, host, partial(self.notify_mux, host.name, None, poll), None)
+                case syscalls.ForkProcess(work):
+                    result = self.spawn(node, "lrm", work).pid
+                case syscalls.ReapProcess(pid):
+                    result = self.returned.get(pid)
+                case syscalls.WatchdogCall(action):
+                    kind = {"open": "connect", "feed": "alive", "close": "goodbye"}[action]
+                    result = self.notify_mux(host.name, syscalls.WatchdogClientEvent(host.pid, kind))
+                case syscalls.PingWatchdogDevice():
+                    result = None
                 case _:
                     try:
-                        answer = ANSWERS[type(call)](self, node, host, call)
-                    except syscalls.CallError as error:
-                        answer = error
+                        result = CALL_HANDLERS[type(call)](self, node, host, call)
+                    except syscalls.SyscallError as error:
+                        result = error
 
-    def hear(self, name, heard, waits=None) -> None:
-        """Input of a node's watchdog-mux, or None: the second is over for which it ``waits``."""
-        if heard is not None:
-            self.inbox[name].append(heard)
-        if name in self.listening and waits in (None, self.listening[name]):
+    def notify_mux(self, name, event, poll=None) -> None:
+        """Pass `event` to a node's watchdog-mux or, if it is None, let the given `poll` time out."""
+        if event is not None:
+            self.inbox[name].append(event)
+        if name in self.listening and poll in (None, self.listening[name]):
             host, program, _ = self.listening.pop(name)
-            self.at(0, host, program, self.inbox[name].pop(0) if self.inbox[name] else None)
+            self.schedule(0, host, program, self.inbox[name].pop(0) if self.inbox[name] else None)
 
     def reset(self, node) -> None:
         self.reset_s[node.name] = self.now_s - BOOT_S
         node.power = False
 
-    def say(self, level, now_s, source, text) -> None:
-        self.said.append((now_s - BOOT_S, source, text))
+    def log(self, level, now_s, source, text) -> None:
+        self.messages.append((now_s - BOOT_S, source, text))
 
-    def when(self, source, text) -> int:
-        return next(now_s for now_s, said_by, said in self.said if said_by == source and said == text)
+    def time_of_message(self, source, text) -> int:
+        return next(
+            now_s
+            for now_s, logged_source, logged_text in self.messages
+            if logged_source == source and logged_text == text
+        )
 
 
 @pytest.fixture
@@ -109,25 +113,25 @@ def cluster(tmp_path):
     services = {"vm:100": {"node": "node1"}, "vm:101": {"node": "node3"}, "ct:102": {"node": "node3"}}
     services = {sid: service | {"state": "started"} for sid, service in services.items()}
     (tmp_path / "service_config").write_text(json.dumps(services))
-    world = Fine(tmp_path)
-    world.until(60)
+    world = ConcurrentHarness(tmp_path)
+    world.run_until(60)
     assert all(world.nodes[service["node"]].running[sid] for sid, service in services.items())
     return world
 
 
-def test_a_node_that_is_cut_off_is_reset_before_its_guests_start_elsewhere(cluster):
+def test_isolated_node_is_fenced_before_its_guests_are_recovered(cluster):
     cluster.nodes["node3"].network = False
-    cluster.until(300)
+    cluster.run_until(300)
     last_renewal_s = 60
     assert cluster.reset_s == {"node3": last_renewal_s + 61 + 1 + DEVICE_TIMEOUT_S}
-    taken_s = cluster.when("node1/crm", "fencing: acknowledged - got agent lock for node 'node3'")
-    assert last_renewal_s + 120 < taken_s <= last_renewal_s + 140
-    assert taken_s <= cluster.when("node2/lrm", "service status ct:102 started") <= taken_s + 15
+    acquired_s = cluster.time_of_message("node1/crm", "fencing: acknowledged - got agent lock for node 'node3'")
+    assert last_renewal_s + 120 < acquired_s <= last_renewal_s + 140
+    assert acquired_s <= cluster.time_of_message("node2/lrm", "service status ct:102 started") <= acquired_s + 15
 
 
-def test_a_killed_lrm_takes_its_node_with_it(cluster):
+def test_killing_lrm_fences_its_node(cluster):
     lrm = cluster.nodes["node3"].lrm
     cluster.returned[lrm.pid] = "killed"
-    cluster.hear("node3", syscalls.Heard(lrm.pid, "hangup"))
-    cluster.until(90)
+    cluster.notify_mux("node3", syscalls.WatchdogClientEvent(lrm.pid, "hangup"))
+    cluster.run_until(90)
     assert cluster.reset_s == {"node3": 60 + 1 + DEVICE_TIMEOUT_S}

@@ -1,22 +1,23 @@
-"""What only real daemons can say. They live in namespaces, networks and disks of their own, which end with the test.
+"""Tests against real daemons, which run in private namespaces that end with the test.
 
-Is one of our nodes a real one?
+Interoperability of a totemviz node with real corosync:
+    test_mixed_ring    Adds a totemviz node to a real ring and compares what the nodes see.
+    mixed_ring         The network, the nodes, and the sequence of failures.
+    corosync_node      A node that runs Debian's corosync.
+    totemviz_node      A node that runs totemviz's state machines on a UDP socket (see knet_link).
+    cpg_member         The CPG client that both types of node run.
 
-    test_among_real_ones   puts it into a ring of real corosync daemons, and compares what the nodes saw
-    cluster                the network, the nodes, and what happens to them
-    real, ours             a node: corosync as Debian ships it, and totemviz' machines on a UDP socket
-    member                 what both have to say in the ring, and how they tell what they hear
+Correctness of the advice that totemviz gives:
+    test_lint_advice   Applies the fixes from `totemviz lint` and checks them with real daemons.
+    validate_confs     Checks which corosync.conf files the real corosync accepts.
+    quorum_probe       Checks whether real clusters are quorate.
+    test_runbooks      Runs each runbook on emulated Proxmox VE nodes.
+    situations         The setup and expected outcome for each runbook (see script for the syntax).
+    runbook_runner     Runs one situation.
+    health_check       Finds what is wrong with the cluster afterward.
+    machines           The nodes, with their disks, cables, clocks, watchdogs, and power switches.
+    node               The files that a node needs in addition to the real programs.
+    runbook_results    The recorded results.
 
-Does our advice hold?
-
-    test_conf_advice       does what ``totemviz lint`` advises: taken gives each such file to corosync, votes has a
-                           cluster for it
-    test_recipes           plays a recipe of ``totemviz/recipes`` on nodes of Proxmox VE
-    situations             when each recipe is needed, and what must be true afterwards (script: its steps)
-    play, judge            does as the recipe says; finds what is not as it should be
-    machines               the nodes, with their disks, cables, clocks, watchdogs and power switches
-    node                   what a node has beside the real programs
-    played                 what came of it, kept and told
-
-apart begins a command in such namespaces.
+`qdevice_recorder` records the behavior of a real QDevice. `namespaces` starts commands in private namespaces.
 """

@@ -1,4 +1,4 @@
-"""Commands in namespaces of their own, which end with the test, and everything in them, even if it is killed."""
+"""Runs commands in private namespaces, whose processes all end with the test, even if it is killed."""
 
 from __future__ import annotations
 
@@ -9,22 +9,25 @@ from pathlib import Path
 
 import pytest
 
-SERVER = 99
-"""The place of a quorum device's server in a test's network."""
-TOOLS = "corosync", "corosync-qdevice", "corosync-qnetd", "ip", "setpriv", "unshare"
-APART = [
+QNETD_HOST_NUMBER = 99
+"""The last octet of the QNetd host's address in a test network."""
+REQUIRED_TOOLS = "corosync", "corosync-qdevice", "corosync-qnetd", "ip", "setpriv", "unshare"
+UNSHARE_COMMAND = [
     *("setpriv", "--pdeathsig", "KILL", "unshare", "--map-root-user", "--net", "--mount", "--pid", "--mount-proc"),
     *("--fork", "--kill-child"),
 ]
 
 
-def apart(module: str, folder: Path, timeout_s: float) -> str:
-    """What ``python -m module folder`` prints there. Skips the test where corosync or namespaces are missing."""
-    for tool in TOOLS:
+def run_in_namespaces(module: str, directory: Path, timeout_s: float) -> str:
+    """Run `python -m module directory` in new namespaces and return its output.
+
+    The test is skipped if corosync or user namespaces aren't available.
+    """
+    for tool in REQUIRED_TOOLS:
         if shutil.which(tool) is None:
             pytest.skip(f"{tool} is not installed, or not in the PATH")
-    if refused := subprocess.run([*APART, "true"], check=False, capture_output=True, text=True).stderr:
-        pytest.skip(f"no namespaces here: {refused.strip()}")
-    command = [*APART, sys.executable, "-m", module, folder]
-    here = Path(__file__).parents[2]
-    return subprocess.run(command, check=True, timeout=timeout_s, cwd=here, stdout=subprocess.PIPE, text=True).stdout
+    if error := subprocess.run([*UNSHARE_COMMAND, "true"], check=False, capture_output=True, text=True).stderr:
+        pytest.skip(f"no namespaces here: {error.strip()}")
+    command = [*UNSHARE_COMMAND, sys.executable, "-m", module, directory]
+    root = Path(__file__).parents[2]
+    return subprocess.run(command, check=True, timeout=timeout_s, cwd=root, stdout=subprocess.PIPE, text=True).stdout

@@ -1,6 +1,7 @@
-"""Two real nodes and one of ours, from the first ring to the last: ``unshare … python -m tests.interop.cluster FOLDER``.
+"""Runs a ring of two real corosync nodes and one totemviz node through joins, a crash, and a leave.
 
-To be run in namespaces of its own. What each node saw becomes a file of the folder, one for each life of a node.
+Run this module in private namespaces, with a directory as its argument. Each incarnation of a node writes the
+memberships and messages that it sees to a file in that directory.
 """
 
 from __future__ import annotations
@@ -11,12 +12,12 @@ import sys
 import time
 from pathlib import Path
 
-OURS = 2
+TOTEMVIZ_NODEID = 2
 
-NETWORK = f"""set -e
+NETWORK_SETUP = f"""set -e
 ip link set lo up
 ip link add net type bridge forward_delay 0
-ip addr add 10.77.0.{OURS}/24 dev net
+ip addr add 10.77.0.{TOTEMVIZ_NODEID}/24 dev net
 ip link set net up
 mount -t tmpfs none /run
 for node in 1 3; do
@@ -29,7 +30,7 @@ for node in 1 3; do
 done
 """
 
-MACHINE = """set -e
+NODE_SETUP = """set -e
 mount --bind "$0" /var/lib/corosync
 mount -t tmpfs none /run
 mount -t tmpfs none /dev/shm
@@ -74,49 +75,49 @@ logging {
 """
 
 
-class Node:
-    """One life of a node, and the file with what it saw."""
+class NodeProcess:
+    """One incarnation of a node, and the file that records what it sees."""
 
-    def __init__(self, folder: Path, nodeid: int) -> None:
-        conf, disk = folder / "corosync.conf", folder / f"disk{nodeid}"
+    def __init__(self, directory: Path, nodeid: int) -> None:
+        conf, disk = directory / "corosync.conf", directory / f"disk{nodeid}"
         disk.mkdir(exist_ok=True)
-        life = len(list(folder.glob(f"node{nodeid}-*.txt"))) + 1
-        self.file = folder / f"node{nodeid}-{life}.txt"
-        command = [sys.executable, "-m", "tests.interop.ours", str(nodeid), str(conf), str(folder / "authkey")]
-        if nodeid != OURS:
+        incarnation = len(list(directory.glob(f"node{nodeid}-*.txt"))) + 1
+        self.file = directory / f"node{nodeid}-{incarnation}.txt"
+        command = [sys.executable, "-m", "tests.interop.ours", str(nodeid), str(conf), str(directory / "authkey")]
+        if nodeid != TOTEMVIZ_NODEID:
             isolated = f"nsenter --net=/run/netns/node{nodeid} unshare --mount --pid --fork --kill-child sh -c".split()
-            command = [*isolated, MACHINE, str(disk), sys.executable, "-m", "tests.interop.real", str(conf)]
+            command = [*isolated, NODE_SETUP, str(disk), sys.executable, "-m", "tests.interop.real", str(conf)]
         with self.file.open("wb") as output, self.file.with_suffix(".log").open("wb") as log:
             self.process = subprocess.Popen(command, stdout=output, stderr=log)
 
-    def ring(self) -> tuple[str, int]:
-        """The members of its last ring, and how many messages it heard there."""
+    def read_last_ring(self) -> tuple[str, int]:
+        """Return the members of the node's latest ring, and the number of messages delivered in it."""
         _, _, last = self.file.read_text().rpartition("ring ")
         line, _, messages = last.partition("\n")
         return line.partition(" ")[2], messages.count("\n")
 
 
-def wait(members: str, messages: int, *nodes: Node) -> None:
-    """Until these nodes are in a ring of these members, and have heard so many messages there."""
-    while any(ring != members or heard < messages for ring, heard in (node.ring() for node in nodes)):
+def wait_for_ring(members: str, messages: int, *nodes: NodeProcess) -> None:
+    """Wait until all `nodes` are in a ring of `members` and have delivered `messages` messages in it."""
+    while any(ring != members or delivered < messages for ring, delivered in (node.read_last_ring() for node in nodes)):
         assert all(node.process.poll() is None for node in nodes), "a node ended; its .log says why"
         time.sleep(0.05)
 
 
-def main(folder: Path) -> None:
-    subprocess.run(["sh", "-c", NETWORK], check=True)
-    (folder / "authkey").write_bytes(os.urandom(256))
-    (folder / "corosync.conf").write_text(CONF.replace("{key}", str(folder / "authkey")))
-    first, ours = Node(folder, 1), Node(folder, OURS)
-    wait("1 2", 0, first, ours)
-    third = Node(folder, 3)
-    wait("1 2 3", 300, first, ours, third)
-    first.process.kill()  # as if its power went, and it was the representative
-    wait("2 3", 300, ours, third)
-    first = Node(folder, 1)
-    wait("1 2 3", 300, first, ours, third)
+def main(directory: Path) -> None:
+    subprocess.run(["sh", "-c", NETWORK_SETUP], check=True)
+    (directory / "authkey").write_bytes(os.urandom(256))
+    (directory / "corosync.conf").write_text(CONF.replace("{key}", str(directory / "authkey")))
+    first, ours = NodeProcess(directory, 1), NodeProcess(directory, TOTEMVIZ_NODEID)
+    wait_for_ring("1 2", 0, first, ours)
+    third = NodeProcess(directory, 3)
+    wait_for_ring("1 2 3", 300, first, ours, third)
+    first.process.kill()  # Simulate a power failure of the ring's representative.
+    wait_for_ring("2 3", 300, ours, third)
+    first = NodeProcess(directory, 1)
+    wait_for_ring("1 2 3", 300, first, ours, third)
     ours.process.terminate()
-    wait("1 3", 300, first, third)
+    wait_for_ring("1 3", 300, first, third)
 
 
 main(Path(sys.argv[1]))

@@ -1,7 +1,7 @@
-"""Proxmox VE nodes on one machine: each has a disk, two network cards, a clock, a watchdog and a power switch.
+"""Emulated Proxmox VE nodes, each with a disk, two NICs, a clock, a watchdog, and a power switch.
 
-What runs on them is real: corosync, pmxcfs, ``pvecm``, ``ha-manager``, the HA daemons, SSH. To be used in namespaces of
-its own, as ``test_recipes`` begins them: whatever happens, nothing is left behind.
+The nodes run the real corosync, pmxcfs, `pvecm`, `ha-manager`, HA daemons, and SSH. Use them only in private
+namespaces, so that nothing is left behind.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-NODE = Path(__file__).parent / "node"
-PVE = Path(os.environ.get("TOTEMVIZ_PVE", "/nowhere"))
-"""The directory that holds the Proxmox VE programs."""
+NODE_FILES = Path(__file__).parent / "node"
+PVE_DIR = Path(os.environ.get("TOTEMVIZ_PVE", "/nowhere"))
+"""The directory with the Proxmox VE programs, from `TOTEMVIZ_PVE`."""
 PATH = "PATH=/usr/sbin:/usr/bin:/sbin:/bin"
-WATCHDOG_S, OFF_S = 10, 15
-"""From the last sign of life to a reset, and from there until its programs start."""
+WATCHDOG_TIMEOUT_S, REBOOT_TIME_S = 10, 15
+"""The time from the last watchdog update to the reset, and from the reset until services start."""
 
 CONF = """logging {{
   debug: off
@@ -49,34 +49,44 @@ totem {{
   version: 2
 }}
 """
-"""As ``pvecm`` writes it."""
-SECTION = "  node {{\n    name: pve{0}\n    nodeid: {0}\n    quorum_votes: 1\n    ring0_addr: 10.77.0.{0}\n  }}\n"
+"""A corosync.conf template in the format that `pvecm` writes."""
+NODE_SECTION = "  node {{\n    name: pve{0}\n    nodeid: {0}\n    quorum_votes: 1\n    ring0_addr: 10.77.0.{0}\n  }}\n"
 
 
-def sh(command: str) -> str:
-    """Raises CalledProcessError, with what it said."""
+def run_shell(command: str) -> str:
+    """Run a shell script and return its output, or raise `CalledProcessError`."""
     return subprocess.run(["sh", "-ec", command], check=True, capture_output=True, text=True).stdout
 
 
-def versions() -> str:
-    """Of the programs that are played on."""
-    corosync = re.findall(r"version '([\d.]+)", sh("corosync -v"))[0]
-    changelogs = "".join(sh(f"head -1 {PVE}/{name}/debian/changelog") for name in ("pve-cluster", "pve-ha-manager"))
-    return ", ".join([f"corosync {corosync}", *(" ".join(one) for one in re.findall(r"(\S+) \((.*?)\)", changelogs))])
+def read_versions() -> str:
+    """Return the versions of corosync, pve-cluster, and pve-ha-manager as one line."""
+    corosync = re.findall(r"version '([\d.]+)", run_shell("corosync -v"))[0]
+    changelogs = "".join(
+        run_shell(f"head -1 {PVE_DIR}/{name}/debian/changelog") for name in ("pve-cluster", "pve-ha-manager")
+    )
+    return ", ".join(
+        [f"corosync {corosync}", *(" ".join(package) for package in re.findall(r"(\S+) \((.*?)\)", changelogs))]
+    )
 
 
-class Machine:
-    """One node, freshly installed. ``folder`` is the cluster's, ``say`` hears what happens to it."""
+class PveMachine:
+    """A freshly installed node.
 
-    def __init__(self, folder: Path, number: int, say: Callable[[str, str], None]) -> None:
+    Args:
+        directory: The cluster's working directory.
+        number: The node ID.
+        log_event: Called with the node's name and a message when its power state changes.
+    """
+
+    def __init__(self, directory: Path, number: int, log_event: Callable[[str, str], None]) -> None:
         self.name, self.number = f"pve{number}", number
-        self.disk = folder / self.name
-        self._folder, self._say = folder, say
+        self.disk = directory / self.name
+        self._directory, self._log_event = directory, log_event
         self._process: subprocess.Popen[bytes] | None = None
         self._starts_at_s = float("inf")
         self._is_plugged = True
         self.resets: list[float] = []
-        sh(f"""ip netns add {self.name}
+        run_shell(f"""ip netns add {self.name}
             for card in 0 1; do
                 ip link add port{number}.$card type veth peer name eth$card netns {self.name}
                 ip link set port{number}.$card master net$card
@@ -85,15 +95,15 @@ class Machine:
         self.install()
 
     def install(self) -> None:
-        """Proxmox VE on an empty disk, under the same name and address as ever."""
-        self.cut()
-        disk, upper = self.disk, self._folder / f"{self.name}.changes"
-        sh(f"""if mountpoint -q {disk}; then umount -l {disk}; umount -l {upper}; fi
+        """Reinstall the node on an empty disk, keeping its name and address."""
+        self.power_off()
+        disk, upper = self.disk, self._directory / f"{self.name}.changes"
+        run_shell(f"""if mountpoint -q {disk}; then umount -l {disk}; umount -l {upper}; fi
             mkdir -p {disk} {upper}; mount -t tmpfs tmpfs {upper}; mkdir {upper}/files {upper}/work
-            cp -a {PVE}/programs/. {upper}/files
+            cp -a {PVE_DIR}/programs/. {upper}/files
             mount -t overlay overlay -o lowerdir=/,upperdir={upper}/files,workdir={upper}/work {disk}
             cd {disk}; rm -rf etc/corosync etc/pve var/lib/pve-cluster var/lib/corosync root/.ssh etc/ssh/ssh_host*
-            cp -a --remove-destination {NODE}/disk/. .; cp {PVE}/bin/pmxcfs {PVE}/bin/watchdog-mux usr/bin
+            cp -a --remove-destination {NODE_FILES}/disk/. .; cp {PVE_DIR}/bin/pmxcfs {PVE_DIR}/bin/watchdog-mux usr/bin
             mkdir -p etc/corosync/qnetd etc/pve root/.ssh var/lib/corosync var/lib/rrdcached var/log/corosync
             mkdir -p -m 750 var/lib/pve-cluster
             echo {self.name} | tee etc/hostname etc/machine; sed -i s/NUMBER/{self.number}/ etc/network/interfaces
@@ -101,85 +111,108 @@ class Machine:
             ssh-keygen -q -t rsa -b 1024 -N '' -f root/.ssh/id_rsa
             grep -q ^sshd: etc/passwd || echo 'sshd:x:110:65534::/run/sshd:/usr/sbin/nologin' >> etc/passwd""")
 
-    # ----------------------------------------------------------------------------------------------------- power
+    # Power
 
     @property
     def is_on(self) -> bool:
         return self._process is not None and self._process.poll() is None
 
     def boot(self, masked: str = "") -> None:
-        """Power on. ``masked``: a unit that is not started this time, by the kernel's command line."""
+        """Power on the node. `masked` names a unit to skip for this boot."""
         self._starts_at_s = float("inf")
         if self.is_on:
             return
-        self._say(self.name, "power on")
-        apart = f"nsenter --net=/run/netns/{self.name} unshare --mount --uts --pid --fork --kill-child".split()
-        begin = [str(NODE / "boot"), str(self.disk), str(self._folder / "shared"), str(self.number), masked]
-        with (self._folder / f"{self.name}.boot").open("ab") as log:
-            self._process = subprocess.Popen([*apart, *begin], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        self._wire()
+        self._log_event(self.name, "power on")
+        unshare = f"nsenter --net=/run/netns/{self.name} unshare --mount --uts --pid --fork --kill-child".split()
+        boot_command = [
+            str(NODE_FILES / "boot"),
+            str(self.disk),
+            str(self._directory / "shared"),
+            str(self.number),
+            masked,
+        ]
+        with (self._directory / f"{self.name}.boot").open("ab") as log:
+            self._process = subprocess.Popen(
+                [*unshare, *boot_command], stdin=subprocess.DEVNULL, stdout=log, stderr=log
+            )
+        self._update_link_state()
 
-    def cut(self, why: str = "") -> None:
-        """Power off: everything on it ends at once, and nothing says goodbye."""
-        process = self._process  # look, which others call meanwhile, forgets it once it has ended
+    def power_off(self, reason: str = "") -> None:
+        """Cut the power, which kills all processes without a clean shutdown."""
+        process = self._process  # Use a local variable, because `poll` clears the attribute from another thread.
         if process is not None and self.is_on:
-            self._say(self.name, why or "power cut")
+            self._log_event(self.name, reason or "power cut")
             process.kill()
             process.wait()
-            self._wire()
+            self._update_link_state()
 
-    def plug(self, is_in: bool) -> None:
-        """Its network cables."""
-        self._is_plugged = is_in
-        self._wire()
+    def set_plugged(self, is_plugged: bool) -> None:
+        """Plug in or unplug the node's network cables."""
+        self._is_plugged = is_plugged
+        self._update_link_state()
 
-    def _wire(self) -> None:
-        """A machine that is off, or unplugged, has no link."""
+    def _update_link_state(self) -> None:
+        """Set the node's switch ports up if the node is on and plugged in, and down otherwise."""
         state = "up" if self.is_on and self._is_plugged else "down"
-        sh(f"ip link set port{self.number}.0 {state}; ip link set port{self.number}.1 {state}")
+        run_shell(f"ip link set port{self.number}.0 {state}; ip link set port{self.number}.1 {state}")
 
-    def look(self) -> None:
-        """What is due by now: a reset by the watchdog, a start after it or after a reboot."""
+    def poll(self) -> None:
+        """Carry out any watchdog reset or reboot that is due."""
         if self._process is not None and not self.is_on:
             code, self._process = self._process.returncode, None
             if code in (10, 11):
-                self._say(self.name, "went down in order")
-                self._wire()
+                self._log_event(self.name, "went down in order")
+                self._update_link_state()
             if code == 11:
-                self._starts_at_s = time.time() + OFF_S
-        if self.is_on and self._is_silent():
+                self._starts_at_s = time.time() + REBOOT_TIME_S
+        if self.is_on and self._is_watchdog_expired():
             self.resets.append(time.time())
-            self.cut("the watchdog resets it")
-            self._process, self._starts_at_s = None, time.time() + OFF_S
+            self.power_off("the watchdog resets it")
+            self._process, self._starts_at_s = None, time.time() + REBOOT_TIME_S
         if time.time() >= self._starts_at_s:
             self.boot()
 
-    def _is_silent(self) -> bool:
-        """Nobody has fed the watchdog for too long. A V in it means that it was closed in order."""
+    def _is_watchdog_expired(self) -> bool:
+        """Return whether the watchdog has timed out. A watchdog that was closed cleanly never does."""
         try:
-            with open(f"/proc/{self._first()}/root/dev/watchdog", "rb") as watchdog:
-                return watchdog.read(1) == b"k" and time.time() - os.fstat(watchdog.fileno()).st_mtime > WATCHDOG_S
-        except OSError:  # it is just starting, or ending
+            with open(f"/proc/{self._get_init_pid()}/root/dev/watchdog", "rb") as watchdog:
+                return (
+                    watchdog.read(1) == b"k" and time.time() - os.fstat(watchdog.fileno()).st_mtime > WATCHDOG_TIMEOUT_S
+                )
+        except OSError:  # The node is starting or stopping.
             return False
 
-    def _first(self) -> str:
-        """Its process 1, as this machine numbers it."""
+    def _get_init_pid(self) -> str:
+        """Return the host's PID of the node's init process."""
         assert self._process is not None
         return Path(f"/proc/{self._process.pid}/task/{self._process.pid}/children").read_text().strip() or "0"
 
-    # -------------------------------------------------------------------------------------------------- commands
+    # Commands
 
-    def typed(self, command: str, patience_s: float = 90) -> tuple[int, str]:
-        """A command as root types it there: its exit code, and what it said. 124: it hangs, and is left alone."""
+    def run_command(self, command: str, timeout_s: float = 90) -> tuple[int, str]:
+        """Run a command as root on the node, and return its exit code (124 on timeout) and output."""
         if not self.is_on:
             return 255, f"{self.name} is off"
-        inside = ["nsenter", "-t", self._first(), "-m", "-u", "-n", "-p", "env", "-i", "HOME=/root", "LANG=C", PATH]
+        inside = [
+            "nsenter",
+            "-t",
+            self._get_init_pid(),
+            "-m",
+            "-u",
+            "-n",
+            "-p",
+            "env",
+            "-i",
+            "HOME=/root",
+            "LANG=C",
+            PATH,
+        ]
         with tempfile.TemporaryFile("w+", errors="replace") as output:
             process = subprocess.Popen(
                 [*inside, "bash", "-c", f"cd; {command}"], stdin=subprocess.DEVNULL, stdout=output, stderr=output
             )
             try:
-                code = process.wait(patience_s)
+                code = process.wait(timeout_s)
             except subprocess.TimeoutExpired:
                 process.kill()
                 code = 124
@@ -187,22 +220,22 @@ class Machine:
             return code, output.read().strip()
 
 
-class Cluster:
-    """Machines in one network; the first ones are in a cluster already.
+class PveCluster:
+    """A network of `count` machines, of which `members` already form a cluster.
 
-    ``conf``: what to replace by what in the corosync.conf that ``pvecm`` would write.
+    `conf` maps text in the default corosync.conf to its replacement.
     """
 
-    def __init__(self, folder: Path, count: int, members: list[int], conf: Mapping[str, str]) -> None:
+    def __init__(self, directory: Path, count: int, members: list[int], conf: Mapping[str, str]) -> None:
         self.members = members
-        self.shared = folder / "shared"
+        self.shared = directory / "shared"
         (self.shared / "missing").mkdir(parents=True)
         self._logs = selectors.DefaultSelector()
-        self._ends = threading.Event()
-        sh("""mount --make-rprivate /; mount -t tmpfs tmpfs /run; ip link set lo up
+        self._stop_requested = threading.Event()
+        run_shell("""mount --make-rprivate /; mount -t tmpfs tmpfs /run; ip link set lo up
             for net in net0 net1; do ip link add $net type bridge forward_delay 0; ip link set $net up; done""")
-        self.machines = {number: Machine(folder, number, self.say) for number in range(1, count + 1)}
-        text = CONF.format(nodes="".join(SECTION.format(number) for number in members), version=len(members))
+        self.machines = {number: PveMachine(directory, number, self.log) for number in range(1, count + 1)}
+        text = CONF.format(nodes="".join(NODE_SECTION.format(number) for number in members), version=len(members))
         for old, new in conf.items():
             text = text.replace(old, new)
         key = os.urandom(256)
@@ -214,46 +247,48 @@ class Cluster:
                 (machine.disk / "etc/corosync/corosync.conf").write_text(text)
                 (machine.disk / "etc/corosync/authkey").write_bytes(key)
             machine.boot()
-        self._caretaker = threading.Thread(target=self._look, daemon=True)
-        self._caretaker.start()
+        self._monitor_thread = threading.Thread(target=self._monitor, daemon=True)
+        self._monitor_thread.start()
 
-    def say(self, who: str, text: str) -> None:
-        """For whoever reads the log of a play."""
-        print(f"{time.strftime('%H:%M:%S')} {who}: {text}", flush=True)
+    def log(self, source: str, text: str) -> None:
+        """Print a timestamped line to the test log."""
+        print(f"{time.strftime('%H:%M:%S')} {source}: {text}", flush=True)
 
-    def ask(self, number: int, command: str) -> str:
-        """What a command says on a node, without a word in the log."""
-        return self.machines[number].typed(command, 30)[1]
+    def query(self, number: int, command: str) -> str:
+        """Run a command on a node and return its output, without logging it."""
+        return self.machines[number].run_command(command, 30)[1]
 
-    def _look(self) -> None:
-        """Collect what the nodes log, and let their machines do what machines do."""
-        while not self._ends.is_set():
+    def _monitor(self) -> None:
+        """Collect the nodes' syslog messages and poll their watchdogs until the cluster is closed."""
+        while not self._stop_requested.is_set():
             for key, _ in self._logs.select(0.1):
                 text = key.fileobj.recv(65536).decode(errors="replace")  # type: ignore[union-attr] # a socket
-                self.say(key.data, re.sub(r"^<\d+>(\w{3} [ \d]\d [\d:]{8} )?", "", text).strip("\0\n "))
+                self.log(key.data, re.sub(r"^<\d+>(\w{3} [ \d]\d [\d:]{8} )?", "", text).strip("\0\n "))
             for machine in self.machines.values():
-                machine.look()
+                machine.poll()
 
     def close(self) -> None:
-        self._ends.set()
-        self._caretaker.join()
+        self._stop_requested.set()
+        self._monitor_thread.join()
         for machine in self.machines.values():
-            machine.cut("the play is over")
+            machine.power_off("the play is over")
 
     def block(self, number: int) -> None:
-        """A firewall that keeps corosync's packets from a node, and those of that node from all others."""
-        rules = "; ".join(f'{way}ifname "port{number}.0" udp dport 5405-5412 drop' for way in "io")
-        sh(f"nft 'table bridge wall {{ chain wall {{ type filter hook forward priority 0; {rules}; }}; }}'")
+        """Drop all corosync packets to and from a node."""
+        rules = "; ".join(f'{direction}ifname "port{number}.0" udp dport 5405-5412 drop' for direction in "io")
+        run_shell(f"nft 'table bridge wall {{ chain wall {{ type filter hook forward priority 0; {rules}; }}; }}'")
 
     def unblock(self) -> None:
-        sh("nft delete table bridge wall")
+        run_shell("nft delete table bridge wall")
 
-    def runs(self, vmid: str) -> list[int]:
-        """The nodes on which a guest runs."""
-        return [number for number, machine in self.machines.items() if not machine.typed(f"guest running {vmid}")[0]]
+    def find_guest_nodes(self, vmid: str) -> list[int]:
+        """Return the nodes on which a guest is running."""
+        return [
+            number for number, machine in self.machines.items() if not machine.run_command(f"guest running {vmid}")[0]
+        ]
 
-    def written(self, vmid: str) -> list[tuple[float, str, str]]:
-        """When a guest wrote to its disk, on which node, and in which of its lives."""
+    def read_guest_writes(self, vmid: str) -> list[tuple[float, str, str]]:
+        """Return (Unix time, node, incarnation) for each write of a guest to its disk."""
         disk = self.shared / f"disk{vmid}"
         lines = [line.split() for line in disk.read_text().splitlines()] if disk.exists() else []
         return [(float(line[0]), line[1], line[2]) for line in lines if len(line) == 3]

@@ -1,4 +1,4 @@
-"""A member of a CPG group, whichever daemon it is a client of: it talks, and writes down what it hears."""
+"""A CPG client for both real and totemviz nodes, which sends messages and prints what it receives."""
 
 from __future__ import annotations
 
@@ -8,34 +8,34 @@ import zlib
 from collections.abc import Iterable
 
 GROUP = "totemviz"
-PARTY = 3
-"""So many must be in the group before anybody speaks."""
+MIN_GROUP_SIZE = 3
+"""The number of members that must join the group before any of them sends."""
 
-PAUSE_S, BURST = 0.05, 10
+BURST_INTERVAL_S, BURST_SIZE = 0.05, 10
 
 
-class Member:
-    """One line on standard output for each ring and each message."""
+class CpgMember:
+    """A group member that prints one line for each new ring and each delivered message."""
 
     def __init__(self) -> None:
-        self._said = 0
-        self._talks = False
+        self._sent_count = 0
+        self._is_sending = False
         self._next_s = 0.0
 
-    def sees_ring(self, ring_id: str, members: Iterable[int]) -> None:
+    def on_ring(self, ring_id: str, members: Iterable[int]) -> None:
         print("ring", ring_id, *sorted(members), flush=True)
 
-    def sees_group(self, size: int) -> None:
-        self._talks = self._talks or size == PARTY
+    def on_group_change(self, size: int) -> None:
+        self._is_sending = self._is_sending or size == MIN_GROUP_SIZE
 
-    def hears(self, nodeid: int, message: bytes) -> None:
+    def on_message(self, nodeid: int, message: bytes) -> None:
         print("message", nodeid, f"{len(message)}:{zlib.crc32(message):08x}", flush=True)
 
-    def speaks(self) -> list[bytes]:
-        """A few messages now and then, of many sizes: several fit into a packet, or one needs several packets."""
-        if not self._talks or time.monotonic() < self._next_s:
+    def next_messages(self) -> list[bytes]:
+        """Return the next burst of messages if it is due. The sizes vary to test packing and fragmentation."""
+        if not self._is_sending or time.monotonic() < self._next_s:
             return []
-        self._next_s = time.monotonic() + PAUSE_S
-        numbers = range(self._said, self._said + BURST)
-        self._said += BURST
+        self._next_s = time.monotonic() + BURST_INTERVAL_S
+        numbers = range(self._sent_count, self._sent_count + BURST_SIZE)
+        self._sent_count += BURST_SIZE
         return [b"%d/%d " % (os.getpid(), number) * (1 + number**2 % 400) for number in numbers]

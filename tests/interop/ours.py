@@ -1,4 +1,4 @@
-"""One of our nodes: the machines of ``totemviz.totem`` and ``totemviz.corosync`` on a real socket, by a real clock."""
+"""A node that runs the state machines of `totemviz.totem` and `totemviz.corosync` on a real network."""
 
 from __future__ import annotations
 
@@ -13,72 +13,72 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from tests.interop.link import Link
-from tests.interop.member import GROUP, Member
+from tests.interop.link import KnetLink
+from tests.interop.member import GROUP, CpgMember
 from totemviz.corosync import effects as cs
 from totemviz.corosync.conf import load
-from totemviz.corosync.daemon import Daemon
+from totemviz.corosync.daemon import CorosyncDaemon
 from totemviz.totem import effects as tt
 from totemviz.totem.ring import Ring
 
 PORT, CLIENT = 5405, 1
 
 
-class Node:
-    """The daemon, its socket, its clock, and one client.
+class TotemvizNode:
+    """The corosync state machine with a UDP socket, real timers, and one CPG client.
 
-    The socket has room for few datagrams, so bursts lose some, and Totem has them sent again.
+    The socket's buffer is small, so bursts lose packets and exercise retransmission.
     """
 
     def __init__(self, nodeid: int, conf_file: str, key_file: str) -> None:
         conf = load(conf_file)
         self.nodeid = nodeid
-        self.daemon = Daemon(nodeid, conf, Ring(nodeid, conf.totem))
-        self.member = Member()
-        self.link = Link(nodeid, Path(key_file).read_bytes())
+        self.daemon = CorosyncDaemon(nodeid, conf, Ring(nodeid, conf.totem))
+        self.member = CpgMember()
+        self.link = KnetLink(nodeid, Path(key_file).read_bytes())
         self.members: tuple[int, ...] = ()
         self.addresses = {node.nodeid: (str(node.addresses[0]), PORT) for node in conf.nodes}
         self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self.socket.bind(self.addresses[nodeid])
         self.socket.setblocking(False)
         self.timers: dict[str, int] = {}
-        self.own_copies: deque[bytes] = deque()
-        self.leaves = False
+        self.loopback: deque[bytes] = deque()
+        self.should_leave = False
 
     def run(self) -> None:
-        """Until the daemon has left."""
+        """Run the event loop until the daemon exits."""
         daemon = self.daemon
-        self.do(daemon.start(time.monotonic_ns()))
+        self.apply_effects(daemon.start(time.monotonic_ns()))
         while not daemon.exited:
             now_ns = time.monotonic_ns()
-            if self.leaves:
-                self.do(daemon.shutdown(now_ns))
+            if self.should_leave:
+                self.apply_effects(daemon.shutdown(now_ns))
             timer = min(self.timers, key=self.timers.__getitem__)
             if self.timers[timer] <= now_ns:
                 del self.timers[timer]
-                self.do(daemon.expire(now_ns, timer))
+                self.apply_effects(daemon.expire(now_ns, timer))
             if daemon.connections_allowed and not daemon.flow.in_sync:
-                self.be_client(now_ns)
-            for _ in range(len(self.own_copies)):
-                self.do(daemon.receive(now_ns, self.own_copies.popleft()))
+                self.run_client(now_ns)
+            for _ in range(len(self.loopback)):
+                self.apply_effects(daemon.receive(now_ns, self.loopback.popleft()))
             if message := self.read():
-                self.do(daemon.receive(now_ns, message))
-            elif not self.own_copies:
+                self.apply_effects(daemon.receive(now_ns, message))
+            elif not self.loopback:
                 due_ns = min(self.timers.values(), default=now_ns) - time.monotonic_ns()
                 select.select([self.socket], [], [], min(0.01, max(0, due_ns) / 1e9))
 
-    def be_client(self, now_ns: int) -> None:
-        """Join the group, and talk."""
+    def run_client(self, now_ns: int) -> None:
+        """Join the CPG group if needed, and send any messages that are due."""
         daemon = self.daemon
         if CLIENT not in daemon.cpg.connections:
-            self.do(daemon.connect(now_ns, CLIENT)[1])
-            self.do(daemon.cpg_join(now_ns, CLIENT, os.getpid(), GROUP)[1])
-        for message in self.member.speaks():
-            self.do(daemon.cpg_mcast(now_ns, CLIENT, message)[1])
+            self.apply_effects(daemon.connect(now_ns, CLIENT)[1])
+            self.apply_effects(daemon.cpg_join(now_ns, CLIENT, os.getpid(), GROUP)[1])
+        for message in self.member.next_messages():
+            self.apply_effects(daemon.cpg_mcast(now_ns, CLIENT, message)[1])
 
     def read(self) -> bytes | None:
-        """The next message of another node, if there is one."""
-        with suppress(OSError):  # nothing there, or a neighbour's machine says that nobody listens
+        """Return the next message from another node, or None if there is none."""
+        with suppress(OSError):  # No packet is waiting, or a peer's port is unreachable.
             while True:
                 datagram, sender = self.socket.recvfrom(65536)
                 message, answer = self.link.receive(datagram)
@@ -89,20 +89,20 @@ class Node:
         return None
 
     def send(self, message: bytes, target: int) -> None:
-        """To one node, or to all of them (0)."""
+        """Send a message to the node `target`, or to all nodes if it is 0."""
         if target in (0, self.nodeid):
-            self.own_copies.append(message)
+            self.loopback.append(message)
         others = [target] if target else [node for node in self.addresses if node != self.nodeid]
-        for packet in self.link.packets(message, target) if target != self.nodeid else ():
+        for packet in self.link.encode(message, target) if target != self.nodeid else ():
             for other in others:
-                with suppress(OSError):  # lost, as on any network
+                with suppress(OSError):  # Treat a failed send as packet loss.
                     self.socket.sendto(packet, self.addresses[other])
 
-    def do(self, outputs: Iterable[object]) -> None:
-        """Carry out what the machines ask for, in order."""
+    def apply_effects(self, outputs: Iterable[object]) -> None:
+        """Carry out the effects that the state machines returned, in order."""
         for output in outputs:
             match output:
-                case tt.Send(target=target, datagram=datagram):
+                case tt.SendPacket(target=target, datagram=datagram):
                     self.send(datagram, target)
                 case tt.SetTimer(timer=timer, delay_ns=delay_ns):
                     self.timers[timer] = time.monotonic_ns() + delay_ns
@@ -114,13 +114,13 @@ class Node:
                 case tt.MembershipInstalled(members=members):
                     self.members = members
                 case cs.SyncCompleted(ring_id=ring_id):
-                    self.member.sees_ring(str(ring_id), self.members)
+                    self.member.on_ring(str(ring_id), self.members)
                 case cs.CpgConfchg(members=members):
-                    self.member.sees_group(len(members))
+                    self.member.on_group_change(len(members))
                 case cs.CpgDelivered(nodeid=nodeid, payload=payload):
-                    self.member.hears(nodeid, payload)
+                    self.member.on_message(nodeid, payload)
 
 
-node = Node(int(sys.argv[1]), *sys.argv[2:])
-signal.signal(signal.SIGTERM, lambda *_: setattr(node, "leaves", True))
+node = TotemvizNode(int(sys.argv[1]), *sys.argv[2:])
+signal.signal(signal.SIGTERM, lambda *_: setattr(node, "should_leave", True))
 node.run()

@@ -1,6 +1,7 @@
-"""Does as a recipe says, on real daemons, and judges what came of it: ``python -m tests.interop.play NAME FOLDER``.
+"""Runs a runbook on real daemons and checks the outcome.
 
-To be run in namespaces of its own. What was typed and logged goes to standard output, the result into the folder.
+Run this module in private namespaces, with the name of a situation and a directory as its arguments. Commands and logs
+go to standard output, and the result goes to `result.json` in the directory.
 """
 
 from __future__ import annotations
@@ -13,138 +14,143 @@ from pathlib import Path
 
 import msgspec
 
-from tests.interop.judge import Judge
-from tests.interop.machines import Cluster, versions
-from tests.interop.script import Happens, steps
-from tests.interop.situations import ANYWHERE, Result, Situation, situations, verdict
-from totemviz.diagnosis.runbooks import with_own
+from tests.interop.judge import HealthChecker
+from tests.interop.machines import PveCluster, read_versions
+from tests.interop.script import ExternalStep, parse_script
+from tests.interop.situations import ANY_NODE, RunbookResult, Situation, determine_verdict, load_situations
+from totemviz.diagnosis.runbooks import fill_placeholders
 
 
-class Play:
-    """One situation, from a healthy cluster on. ``faults``: what went wrong, each behind ``harms`` or ``fails``."""
+class RunbookRunner:
+    """A run of one situation, starting from a healthy cluster.
 
-    def __init__(self, situation: Situation, folder: Path) -> None:
-        self.wants, self.faults = situation, list[str]()
+    `problems` lists what went wrong. Each entry starts with `harms` or `fails`.
+    """
+
+    def __init__(self, situation: Situation, directory: Path) -> None:
+        self.situation, self.problems = situation, list[str]()
         members = list(range(1, (situation.members or situation.machines) + 1))
-        self.cluster = Cluster(folder, situation.machines, members, situation.conf)
-        self.judge = Judge(situation, self.cluster)
+        self.cluster = PveCluster(directory, situation.machines, members, situation.conf)
+        self.checker = HealthChecker(situation, self.cluster)
 
     def run(self) -> None:
-        """Stage the situation, do as advised, and wait until all is as it should be."""
-        wants, judge = self.wants, self.judge
+        """Set up the situation, follow the runbook, and wait for the expected outcome."""
+        situation, checker = self.situation, self.checker
         try:
-            self._stage()
-            self._do(wants.before, is_advice=False)
-            before = judge.seen()
-            self.cluster.say("play", "now as advised")
-            self._do(wants.do, is_advice=True)
-            end = time.time() + (wants.wait_s or 90)
-            time.sleep(10 if wants.ha else 3)
-            while (faults := list(judge.faults(before))) + judge.restless() and time.time() < end:
+            self._set_up()
+            self._run_script(situation.before, is_advice=False)
+            baseline = checker.take_baseline()
+            self.cluster.log("play", "now as advised")
+            self._run_script(situation.do, is_advice=True)
+            end = time.time() + (situation.wait_s or 90)
+            time.sleep(10 if situation.ha else 3)
+            while (
+                problems := list(checker.find_problems(baseline))
+            ) + checker.list_pending_ha_work() and time.time() < end:
                 time.sleep(5)
-            self.cluster.say("play", "\n    ".join(("what came of it", *faults)))
-            self.faults += faults
-            self._do(wants.then, is_advice=True)
+            self.cluster.log("play", "\n    ".join(("what came of it", *problems)))
+            self.problems += problems
+            self._run_script(situation.then, is_advice=True)
         finally:
             self.cluster.close()
 
-    def _stage(self) -> None:
-        """A cluster in service: files, guests, HA."""
-        wants, ask, members = self.wants, self.cluster.ask, self.cluster.members
-        self._until("healthy cluster", self.judge.is_healthy)
-        folders = " ".join(f"/etc/pve/nodes/pve{number}/qemu-server" for number in members)
-        ask(1, f"mkdir -p /etc/pve/ha /etc/pve/priv/lock {folders}")
-        ask(1, "printf 'dir: local\\n\\tpath /var/lib/vz\\n' > /etc/pve/storage.cfg")
-        resources = "".join(f"vm: {vmid}\\n\\tstate started\\n\\n" for vmid in wants.ha)
-        ask(1, f"printf '{resources}' > /etc/pve/ha/resources.cfg")
-        for vmid, number in (wants.guests | wants.ha).items():
-            ask(1, f"printf 'cores: 1\\nmemory: 512\\n' > /etc/pve/nodes/pve{number}/qemu-server/{vmid}.conf")
-        for vmid, number in wants.guests.items():
-            ask(number, f"qm start {vmid}")
-        self._do(wants.first, is_advice=False)
-        for number in members if wants.ha or wants.with_ha else ():
-            ask(number, "systemctl enable pve-ha-crm pve-ha-lrm; setsid -f systemctl start pve-ha-lrm")
-            time.sleep(3 if number == 1 else 0)  # so that pve1 becomes the master
-        self._until("cluster in service", self.judge.is_in_service)
+    def _set_up(self) -> None:
+        """Bring the cluster into service, with its files, guests, and HA."""
+        situation, query, members = self.situation, self.cluster.query, self.cluster.members
+        self._wait_for("healthy cluster", self.checker.is_healthy)
+        directories = " ".join(f"/etc/pve/nodes/pve{number}/qemu-server" for number in members)
+        query(1, f"mkdir -p /etc/pve/ha /etc/pve/priv/lock {directories}")
+        query(1, "printf 'dir: local\\n\\tpath /var/lib/vz\\n' > /etc/pve/storage.cfg")
+        resources = "".join(f"vm: {vmid}\\n\\tstate started\\n\\n" for vmid in situation.ha)
+        query(1, f"printf '{resources}' > /etc/pve/ha/resources.cfg")
+        for vmid, number in (situation.guests | situation.ha).items():
+            query(1, f"printf 'cores: 1\\nmemory: 512\\n' > /etc/pve/nodes/pve{number}/qemu-server/{vmid}.conf")
+        for vmid, number in situation.guests.items():
+            query(number, f"qm start {vmid}")
+        self._run_script(situation.first, is_advice=False)
+        for number in members if situation.ha or situation.with_ha else ():
+            query(number, "systemctl enable pve-ha-crm pve-ha-lrm; setsid -f systemctl start pve-ha-lrm")
+            time.sleep(3 if number == 1 else 0)  # Make pve1 the HA master.
+        self._wait_for("cluster in service", self.checker.is_in_service)
 
     @staticmethod
-    def _until(what: str, happens: Callable[[], bool]) -> None:
+    def _wait_for(description: str, condition: Callable[[], bool]) -> None:
         end = time.time() + 300
-        while not happens():
+        while not condition():
             if time.time() > end:
-                raise RuntimeError(f"no {what}")
+                raise RuntimeError(f"no {description}")
             time.sleep(1)
 
-    def _do(self, script: str, *, is_advice: bool) -> None:
-        """``is_advice``: a command that is refused, or hangs, is a fault."""
-        for step in steps(script, self.wants.commands()):
-            if isinstance(step, Happens):
-                self._outside(step.verb, *step.about)
+    def _run_script(self, script: str, *, is_advice: bool) -> None:
+        """Run a script. If `is_advice` is true, a failed command is a problem instead of a setup error."""
+        for step in parse_script(script, self.situation.list_commands()):
+            if isinstance(step, ExternalStep):
+                self._apply_external_action(step.verb, *step.arguments)
                 continue
-            own = {**self.wants.own, **step.own}
-            command = with_own(step.command, own) if step.advised else step.command
+            values = {**self.situation.own, **step.values}
+            command = fill_placeholders(step.command, values) if step.advised else step.command
             if step.until:
                 command = f"{command} | grep -E {shlex.quote(step.until)}"
-            for number in self._numbers(own.get(step.where, step.where)):
-                self._type(number, command, "?" if step.until else step.how, is_advice=is_advice)
+            for number in self._resolve_nodes(values.get(step.where, step.where)):
+                self._run_command(number, command, "?" if step.until else step.mode, is_advice=is_advice)
 
-    def _numbers(self, where: str) -> list[int]:
+    def _resolve_nodes(self, where: str) -> list[int]:
         if where == "all":
             return self.cluster.members
         return [1] if where == "one" else [int(number) for number in where[3:].split(",")]
 
-    def _type(self, number: int, command: str, how: str, *, is_advice: bool) -> None:
-        machine, patience_s = self.cluster.machines[number], self.wants.patience_s
-        time.sleep(0.5)  # nobody types faster
-        end = time.time() + patience_s
-        code, said = machine.typed(command, patience_s)
-        while how == "?" and code and time.time() < end:
+    def _run_command(self, number: int, command: str, mode: str, *, is_advice: bool) -> None:
+        machine, timeout_s = self.cluster.machines[number], self.situation.patience_s
+        time.sleep(0.5)  # Type no faster than a person would.
+        end = time.time() + timeout_s
+        code, output = machine.run_command(command, timeout_s)
+        while mode == "?" and code and time.time() < end:
             time.sleep(2)
-            code, said = machine.typed(command, patience_s)
-        told = [command, *said.splitlines()[-20:], *([f"exit code {code}"] if code else [])]
-        self.cluster.say(f"{machine.name}#", "\n    | ".join(told))
-        if code and how != "!":
-            why = "it hangs" if code == 124 else "never" if how == "?" else (said.splitlines() or ["refused"])[-1]
+            code, output = machine.run_command(command, timeout_s)
+        lines = [command, *output.splitlines()[-20:], *([f"exit code {code}"] if code else [])]
+        self.cluster.log(f"{machine.name}#", "\n    | ".join(lines))
+        if code and mode != "!":
+            reason = "it hangs" if code == 124 else "never" if mode == "?" else (output.splitlines() or ["refused"])[-1]
             if not is_advice:
-                raise RuntimeError(f"{machine.name}# {command}: {why}")
-            self.faults.append(f"fails: {machine.name}# {command}: {why}")
+                raise RuntimeError(f"{machine.name}# {command}: {reason}")
+            self.problems.append(f"fails: {machine.name}# {command}: {reason}")
 
-    def _outside(self, verb: str, *about: str) -> None:
-        """What happens to the machines, not on them."""
-        self.cluster.say("play", " ".join((verb, *about)))
+    def _apply_external_action(self, verb: str, *arguments: str) -> None:
+        """Apply an action from outside the machines, such as a power cut or an unplugged cable."""
+        self.cluster.log("play", " ".join((verb, *arguments)))
         if verb == "wait":
-            time.sleep(float(about[0]))
-        elif verb == "clock":  # NODE SECONDS: so many it is ahead
-            (self.cluster.machines[int(about[0])].disk / "etc/clock").write_text(about[1])
-        elif verb == "disk":  # VMID NODE: the guest's disk is there alone; 0: nowhere, 9: on all nodes
+            time.sleep(float(arguments[0]))
+        elif verb == "clock":  # Arguments: NODE SECONDS_AHEAD
+            (self.cluster.machines[int(arguments[0])].disk / "etc/clock").write_text(arguments[1])
+        elif verb == "disk":  # Arguments: VMID NODE. Only NODE has the guest's disk (0: no node, 9: all nodes).
             for number in self.cluster.machines:
-                missing = self.cluster.shared / "missing" / f"{about[0]}-pve{number}"
+                missing = self.cluster.shared / "missing" / f"{arguments[0]}-pve{number}"
                 missing.touch()
-                if int(about[1]) in (number, ANYWHERE):
+                if int(arguments[1]) in (number, ANY_NODE):
                     missing.unlink()
-        elif verb == "off":  # NODE: until it went down
-            self._until("node that goes down", lambda: not self.cluster.machines[int(about[0])].is_on)
+        elif verb == "off":  # Argument: NODE. Wait until it has shut down.
+            self._wait_for("node that goes down", lambda: not self.cluster.machines[int(arguments[0])].is_on)
         elif verb == "allow":
             self.cluster.unblock()
         else:
-            happens: dict[str, Callable[[int], None]] = {
-                "cut": lambda number: self.cluster.machines[number].cut(),
+            handlers: dict[str, Callable[[int], None]] = {
+                "cut": lambda number: self.cluster.machines[number].power_off(),
                 "boot": lambda number: self.cluster.machines[number].boot(),
                 "boot-without-corosync": lambda number: self.cluster.machines[number].boot("corosync"),
-                "plug": lambda number: self.cluster.machines[number].plug(True),
-                "unplug": lambda number: self.cluster.machines[number].plug(False),
+                "plug": lambda number: self.cluster.machines[number].set_plugged(True),
+                "unplug": lambda number: self.cluster.machines[number].set_plugged(False),
                 "install": lambda number: self.cluster.machines[number].install(),
                 "block": self.cluster.block,
             }
-            for number in map(int, about):
-                happens[verb](number)
+            for number in map(int, arguments):
+                handlers[verb](number)
 
 
-def main(name: str, folder: Path) -> None:
-    play = Play(situations()[name], folder)
+def main(name: str, directory: Path) -> None:
+    play = RunbookRunner(load_situations()[name], directory)
     play.run()
-    result = Result(verdict(play.faults), play.wants.checksum(), versions(), play.faults)
-    (folder / "result.json").write_bytes(msgspec.json.encode(result))
+    result = RunbookResult(determine_verdict(play.problems), play.situation.checksum(), read_versions(), play.problems)
+    (directory / "result.json").write_bytes(msgspec.json.encode(result))
 
 
 if __name__ == "__main__":

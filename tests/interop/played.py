@@ -1,4 +1,4 @@
-"""What came of each play, kept in ``played.toml``; ``python -m tests.interop.played`` makes a table of it for readers."""
+"""The recorded results of the runbook tests. Running this module prints them as a Markdown table."""
 
 from __future__ import annotations
 
@@ -9,30 +9,30 @@ from pathlib import Path
 import msgspec
 import tomlkit
 
-from tests.interop.situations import FOLDER, Result, situations
+from tests.interop.situations import SITUATIONS_DIR, RunbookResult, load_situations
 
-KEPT = Path(__file__).parent / "played.toml"
-
-
-def played() -> dict[str, Result]:
-    """By the name of the situation."""
-    return msgspec.convert(tomllib.loads(KEPT.read_text(encoding="utf-8")), dict[str, Result])
+RESULTS_FILE = Path(__file__).parent / "played.toml"
 
 
-def keep(name: str, result: Result) -> None:
-    """Put a new result in the place of the old one; others may do the same at this moment."""
-    with KEPT.open("r+", encoding="utf-8") as file:
+def load_results() -> dict[str, RunbookResult]:
+    """Return the recorded results, by situation name."""
+    return msgspec.convert(tomllib.loads(RESULTS_FILE.read_text(encoding="utf-8")), dict[str, RunbookResult])
+
+
+def save_result(name: str, result: RunbookResult) -> None:
+    """Replace the recorded result of a situation. This is safe to call from parallel tests."""
+    with RESULTS_FILE.open("r+", encoding="utf-8") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
-        kept = tomllib.loads(file.read()) | {name: msgspec.to_builtins(result)}
-        text = tomlkit.dumps({name: kept[name] for name in situations() if name in kept})
+        results = tomllib.loads(file.read()) | {name: msgspec.to_builtins(result)}
+        text = tomlkit.dumps({name: results[name] for name in load_situations() if name in results})
         file.seek(0)
         file.truncate()
         file.write(text)
 
 
-def table() -> str:
-    """For ``assets/recipes.md``."""
-    results = played()
+def format_results_table() -> str:
+    """Return the results as a Markdown document."""
+    results = load_results()
     lines = [
         "# Recipes, played on real daemons",
         "",
@@ -43,14 +43,14 @@ def table() -> str:
         "",
         f"Played on {', and '.join(sorted({result.on for result in results.values()}))}.",
     ]
-    for file in sorted(FOLDER.glob("*.toml")):
+    for file in sorted(SITUATIONS_DIR.glob("*.toml")):
         lines += ["", "| recipe | situation | result |", "|---|---|---|"]
         for name in tomllib.loads(file.read_text(encoding="utf-8")):
-            situation, result = situations()[name], results.get(name)
+            situation, result = load_situations()[name], results.get(name)
             verdict = result.verdict if result else "not played yet"
             lines.append(f"| `{'`, `'.join(situation.recipe.split())}` | {situation.title} | {verdict} |")
     return "\n".join(lines) + "\n"
 
 
 if __name__ == "__main__":
-    print(end=table())
+    print(end=format_results_table())

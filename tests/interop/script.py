@@ -1,4 +1,4 @@
-"""The lines of a situation's scripts (``situations`` says what they mean) as steps to take, one after the other."""
+"""The parser for the scripts in a situation. The `situations` package describes the syntax."""
 
 from __future__ import annotations
 
@@ -7,48 +7,56 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-BY_HAND = re.compile(r"(pve[\d,]+|all|one)([#?!]) (.*)")
+MANUAL_COMMAND = re.compile(r"(pve[\d,]+|all|one)([#?!]) (.*)")
 
 
-class Typed(NamedTuple):
-    """A command. ``how``: ``#`` once, ``!`` once, and it may be refused, ``?`` until it succeeds.
+class CommandStep(NamedTuple):
+    """A command to run on one or more nodes.
 
-    ``advised``: as the recipe has it, with ``own`` words to fill in, and ``until`` what it answers at last.
+    Attributes:
+        where: The nodes, such as "pve1,2", "all", or "one".
+        mode: "#" runs it once, "!" also allows it to fail, and "?" repeats it until it succeeds.
+        command: The command line.
+        advised: The runbook's (nodes, command) pair, or None if the step isn't from the runbook.
+        values: Values for the placeholders in the command.
+        until: A pattern that the output must eventually match, or "".
     """
 
     where: str
-    how: str
+    mode: str
     command: str
     advised: tuple[str, str] | None = None
-    own: Mapping[str, str] = {}
+    values: Mapping[str, str] = {}
     until: str = ""
 
 
-class Happens(NamedTuple):
-    """Something that happens to machines, not on them."""
+class ExternalStep(NamedTuple):
+    """An action from outside the machines, such as a power cut."""
 
     verb: str
-    about: list[str]
+    arguments: list[str]
 
 
-def steps(script: str, recipe: Sequence[tuple[str, str]] = ()) -> Iterator[Typed | Happens]:
-    """``recipe``: its commands, which the script types in their order, if it does not go back or skip one."""
-    at = 0
+def parse_script(script: str, runbook_commands: Sequence[tuple[str, str]] = ()) -> Iterator[CommandStep | ExternalStep]:
+    """Yield the steps of a script. Its `type` and `until` lines consume `runbook_commands` in order."""
+    index = 0
     for line in filter(None, (line.partition("  #")[0].strip() for line in script.splitlines())):
         verb, _, rest = line.partition(" ")
-        if by_hand := BY_HAND.fullmatch(line):
-            yield Typed(by_hand[1], by_hand[2], by_hand[3])
+        if manual := MANUAL_COMMAND.fullmatch(line):
+            yield CommandStep(manual[1], manual[2], manual[3])
         elif verb == "edit":
-            yield Typed("one", "#", f"edit-conf {rest}")
+            yield CommandStep("one", "#", f"edit-conf {rest}")
         elif verb in ("skip", "back"):
-            at += int(rest or 1) * (1 if verb == "skip" else -1)
+            index += int(rest or 1) * (1 if verb == "skip" else -1)
         elif verb in ("type", "until"):
             words = shlex.split(rest)
-            own = dict(word.split("=", 1) for word in words if re.match(r"\w+=", word))
-            about = [word for word in words if not re.match(r"\w+=", word)]
-            count = int(about[0]) if verb == "type" and about else 1
-            for where, command in recipe[at : at + count]:
-                yield Typed(where, "#", command, (where, command), own, about[0] if verb == "until" else "")
-            at += count
+            values = dict(word.split("=", 1) for word in words if re.match(r"\w+=", word))
+            arguments = [word for word in words if not re.match(r"\w+=", word)]
+            count = int(arguments[0]) if verb == "type" and arguments else 1
+            for where, command in runbook_commands[index : index + count]:
+                yield CommandStep(
+                    where, "#", command, (where, command), values, arguments[0] if verb == "until" else ""
+                )
+            index += count
         else:
-            yield Happens(verb, rest.split())
+            yield ExternalStep(verb, rest.split())

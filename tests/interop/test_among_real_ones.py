@@ -1,4 +1,4 @@
-"""The strongest proof there is that ours is a real node: the real ones take it for one of theirs."""
+"""Tests that real corosync daemons accept a totemviz node as a member of their ring."""
 
 from __future__ import annotations
 
@@ -6,43 +6,47 @@ from itertools import pairwise
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.interop.apart import apart
+from tests.interop.apart import run_in_namespaces
 
 
-class View(NamedTuple):
-    """What one node heard in one ring, and which ring it was in next."""
+class RingHistory(NamedTuple):
+    """The members and messages that a node saw in one ring, and the ID of its next ring."""
 
     members: str
     messages: list[str]
     next_ring: str
 
 
-def views(file: Path) -> dict[str, View]:
-    """A node's rings. In the first it joined the group halfway, so that one is left out."""
+def read_ring_histories(file: Path) -> dict[str, RingHistory]:
+    """Return a node's history by ring ID, except for the first ring, in which it joined the group late."""
     rings: list[tuple[str, str, list[str]]] = []
     for line in file.read_text().splitlines():
-        kind, what, rest = line.split(maxsplit=2)
+        kind, identifier, rest = line.split(maxsplit=2)
         if kind == "ring":
-            rings.append((what, rest, []))
+            rings.append((identifier, rest, []))
         else:
-            rings[-1][2].append(f"{what} {rest}")
+            rings[-1][2].append(f"{identifier} {rest}")
     rings.append(("", "", []))
-    return {ring: View(members, messages, after[0]) for (ring, members, messages), after in pairwise(rings[1:])}
+    return {ring: RingHistory(members, messages, after[0]) for (ring, members, messages), after in pairwise(rings[1:])}
 
 
-def test_one_of_ours_among_real_ones(tmp_path: Path) -> None:
-    """Rings, their members, and the order of messages, while nodes join, lose their power, return and leave."""
-    apart("tests.interop.cluster", tmp_path, 100)
-    ours, *real = (views(tmp_path / f"{life}.txt") for life in ("node2-1", "node1-1", "node1-2", "node3-1"))
+def test_totemviz_node_agrees_with_real_nodes(tmp_path: Path) -> None:
+    """Compare memberships and message order while nodes join, lose power, return, and leave."""
+    run_in_namespaces("tests.interop.cluster", tmp_path, 100)
+    ours, *real = (
+        read_ring_histories(tmp_path / f"{incarnation}.txt")
+        for incarnation in ("node2-1", "node1-1", "node1-2", "node3-1")
+    )
     compared: dict[str, int] = {}
     for theirs in real:
         for ring in ours.keys() & theirs.keys():
-            one, other = ours[ring], theirs[ring]
-            assert one.members == other.members
-            together = one.next_ring == other.next_ring
-            size = None if together else min(len(one.messages), len(other.messages))  # one of them ended in this ring
-            assert one.messages[:size] == other.messages[:size]
-            compared[ring] = max(compared.get(ring, 0), len(one.messages[:size]))
+            our_ring, their_ring = ours[ring], theirs[ring]
+            assert our_ring.members == their_ring.members
+            together = our_ring.next_ring == their_ring.next_ring
+            # One of the nodes stopped in this ring.
+            size = None if together else min(len(our_ring.messages), len(their_ring.messages))
+            assert our_ring.messages[:size] == their_ring.messages[:size]
+            compared[ring] = max(compared.get(ring, 0), len(our_ring.messages[:size]))
     print(f"at our node and at real ones the same: {len(compared)} rings, {sum(compared.values())} messages in order")
     assert len(compared) >= 3
     assert sum(compared.values()) >= 600

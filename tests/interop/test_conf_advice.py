@@ -1,4 +1,4 @@
-"""What ``totemviz lint`` advises is done, and real corosync daemons are asked whether it is as it promised."""
+"""Tests that apply the fixes from `totemviz lint` and verify them with real corosync daemons."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from random import Random
 
 import msgspec
 
-from tests.diagnosis.test_conf import ADVICE, DATA, written
-from tests.interop.apart import SERVER, apart
-from totemviz.corosync.conf import ConfError, CorosyncConf, parse, parse_as_meant, read_text
-from totemviz.corosync.conf_parser import Section, write_tree
-from totemviz.diagnosis.lint.fault_tolerance import rehearse
-from totemviz.diagnosis.lint.fixes import changed
-from totemviz.diagnosis.lint.quorum_rules import quorum_arithmetic
-from totemviz.diagnosis.lint.report import all_advice
-from totemviz.diagnosis.lint.rules import Advice
+from tests.diagnosis.test_conf import DATA, WARNING_CASES, make_conf_text
+from tests.interop.apart import QNETD_HOST_NUMBER, run_in_namespaces
+from totemviz.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently, read_text
+from totemviz.corosync.conf_parser import ConfSection, format_tree
+from totemviz.diagnosis.lint.fault_tolerance import simulate_failures
+from totemviz.diagnosis.lint.fixes import apply_edits
+from totemviz.diagnosis.lint.quorum_rules import calculate_votes
+from totemviz.diagnosis.lint.report import lint_conf
+from totemviz.diagnosis.lint.rules import LintWarning
 
 VOTES = [1], [1, 1], [1, 2], [1, 1, 1], [1, 1, 1, 1], [2, 1, 1, 1, 1]
 TOTEM = (
@@ -53,99 +53,108 @@ logging {
 """
 NODE = "node {{\nnodeid: {0}\nname: n{0}\nring0_addr: 10.0.0.{0}\nquorum_votes: {1}\n}}\n"
 VALUES = "0", "1", "2", "9", "300", "70000", "-1", "1.5", "on", "off", "yes", "no", "none", "knet", "udp", "udpu", "x"
-OWN = {"ADDRESS": "10.0.9.{}", "NAME": "n{}"}
-"""What only the admin knows."""
+PLACEHOLDER_VALUES = {"ADDRESS": "10.0.9.{}", "NAME": "n{}"}
+"""Values for the placeholders that an admin would fill in."""
 
 
-def followed(confs: dict[str, str]) -> Iterator[tuple[str, Advice, CorosyncConf]]:
-    """Each file as it is when one advice has been followed."""
+def apply_each_fix(confs: dict[str, str]) -> Iterator[tuple[str, LintWarning, CorosyncConf]]:
+    """Yield (name, advice, fixed configuration) for each fix that the linter suggests for each file."""
     for name, text in confs.items():
         try:
-            conf, faults = parse_as_meant(text, name)
-        except ConfError:  # it is refused, with a reason and no advice
+            conf, faults = parse_leniently(text, name)
+        except ConfError:  # The file is rejected with an error, so there is no advice.
             continue
-        for advice in all_advice(conf):
-            steps = enumerate(advice.changes, 1)
-            changes = [msgspec.structs.replace(one, value=OWN.get(one.value, one.value).format(n)) for n, one in steps]
+        for advice in lint_conf(conf):
+            steps = enumerate(advice.edits, 1)
+            changes = [
+                msgspec.structs.replace(change, value=PLACEHOLDER_VALUES.get(change.value, change.value).format(n))
+                for n, change in steps
+            ]
             if changes:
-                yield f"{name}: {advice.topic}", advice, changed(conf, changes, [] if faults else None)
+                yield f"{name}: {advice.topic}", advice, apply_edits(conf, changes, [] if faults else None)
 
 
-def known() -> dict[str, str]:
-    """Files of real clusters, and one for each advice there is."""
-    made = {f"{votes} {totem} {quorum}": written(votes, totem, quorum) for votes, totem, quorum, _ in ADVICE}
-    return {path.stem: read_text(path) for path in FILES} | made
-
-
-def test_what_is_advised_is_accepted_and_helps() -> None:
-    """Also where several things are wrong at once."""
-    pairs = [*combinations(QUORUM, 2), *((one, "") for one in QUORUM)]
-    rest = cycle(zip(TOTEM, cycle((1, 2))))
-    made = {
-        f"{votes} {totem} {one} {other} {links}": written(votes, totem, f"{one};{other}", links)
-        for ((one, other), votes), (totem, links) in zip(product(pairs, VOTES), rest, strict=False)
+def load_sample_confs() -> dict[str, str]:
+    """Return configurations from real clusters, and a generated one for each lint rule."""
+    generated = {
+        f"{votes} {totem} {quorum}": make_conf_text(votes, totem, quorum) for votes, totem, quorum, _ in WARNING_CASES
     }
-    for name, advice, after in followed(known() | made):
-        assert (advice.topic, advice.text) not in {(one.topic, one.text) for one in all_advice(after)}, name
+    return {path.stem: read_text(path) for path in FILES} | generated
+
+
+def test_each_fix_resolves_its_warning() -> None:
+    """This includes files that have several problems at once."""
+    pairs = [*combinations(QUORUM, 2), *((option, "") for option in QUORUM)]
+    rest = cycle(zip(TOTEM, cycle((1, 2))))
+    generated = {
+        f"{votes} {totem} {option} {other} {links}": make_conf_text(votes, totem, f"{option};{other}", links)
+        for ((option, other), votes), (totem, links) in zip(product(pairs, VOTES), rest, strict=False)
+    }
+    for name, advice, after in apply_each_fix(load_sample_confs() | generated):
+        assert (advice.topic, advice.text) not in {
+            (remaining.topic, remaining.text) for remaining in lint_conf(after)
+        }, name
         if advice.topic in ("two_nodes", "even_votes") and not after.quorum.expected_votes:
-            assert quorum_arithmetic(after).may_fail >= len(after.nodes) // 2, name
+            assert calculate_votes(after).may_fail >= len(after.nodes) // 2, name
 
 
-def test_the_real_corosync_takes_the_files(tmp_path: Path) -> None:
-    """As they were, and as they are after each advice, unless something else is wrong with them."""
-    texts = known() | {name: write_tree(after.tree) for name, _, after in followed(known())}
-    names = [name for name, text in texts.items() if not parse_as_meant(text, name)[1]]
+def test_real_corosync_accepts_original_and_fixed_files(tmp_path: Path) -> None:
+    """Files with unrelated errors are skipped."""
+    texts = load_sample_confs() | {
+        name: format_tree(after.tree) for name, _, after in apply_each_fix(load_sample_confs())
+    }
+    names = [name for name, text in texts.items() if not parse_leniently(text, name)[1]]
     for number, name in enumerate(names):
         (tmp_path / f"{number}.conf").write_text(texts[name])
-    refused = apart("tests.interop.taken", tmp_path, 100).splitlines()
-    assert not {names[int(line.split()[0])]: line for line in refused}
+    rejected = run_in_namespaces("tests.interop.taken", tmp_path, 100).splitlines()
+    assert not {names[int(line.split()[0])]: line for line in rejected}
 
 
-def test_the_real_corosync_refuses_what_we_refuse(tmp_path: Path) -> None:
-    """Real files with one value changed. Of some keys it looks at the machine, or does not look before it starts."""
-    elsewhere = re.compile(r"\s*(provider|netmtu|logfile|ring\d_addr|mcastaddr|#.*):")
-    chance, changes, ours = Random(7), [], set()
+def test_real_corosync_rejects_same_files_as_parser(tmp_path: Path) -> None:
+    """Change one value in real files, except for keys that depend on the host or are checked later."""
+    skipped_keys = re.compile(r"\s*(provider|netmtu|logfile|ring\d_addr|mcastaddr|#.*):")
+    rng, changes, ours = Random(7), [], set()
     for path in FILES:
         lines = path.read_text(encoding="utf-8").split("\n")
-        changes += [(lines, n) for n, line in enumerate(lines) if ":" in line and not elsewhere.match(line)]
-    for number, (lines, place) in enumerate(chance.sample(changes, 120)):
-        key, value = lines[place].split(":", 1)[0], chance.choice(VALUES)
-        text = "\n".join((*lines[:place], f"{key}: {value}", *lines[place + 1 :]))
+        changes += [(lines, n) for n, line in enumerate(lines) if ":" in line and not skipped_keys.match(line)]
+    for number, (lines, index) in enumerate(rng.sample(changes, 120)):
+        key, value = lines[index].split(":", 1)[0], rng.choice(VALUES)
+        text = "\n".join((*lines[:index], f"{key}: {value}", *lines[index + 1 :]))
         (tmp_path / f"{number}.conf").write_text(text)
         try:
             parse(text, f"{key.strip()}: {value}")
         except ConfError:
             ours.add(str(number))
-    refused = dict(line.split(" ", 1) for line in apart("tests.interop.taken", tmp_path, 100).splitlines())
+    rejected = dict(line.split(" ", 1) for line in run_in_namespaces("tests.interop.taken", tmp_path, 100).splitlines())
     assert len(ours) > 30
-    assert refused.keys() == ours, [refused.get(name) for name in refused.keys() ^ ours]
+    assert rejected.keys() == ours, [rejected.get(name) for name in rejected.keys() ^ ours]
 
 
-def alike(conf: CorosyncConf) -> str:
-    """The same votes and the same quorum section in a small network of fast nodes."""
+def build_test_conf(conf: CorosyncConf) -> str:
+    """Return a configuration with the same votes and quorum section, for a fast test network."""
     nodes = "".join(NODE.format(number, node.votes) for number, node in enumerate(conf.nodes, 1))
     tree = conf.tree
     if conf.quorum.device is not None:
-        for key, value in {"host": f"10.0.0.{SERVER}", "tls": "off"}.items():
-            tree = tree.changed(f"quorum.device.net.{key}", value)
-    return f"{HEAD}nodelist {{\n{nodes}}}\n{write_tree(Section('', 0, (), (tree.merged('quorum'),)))}"
+        for key, value in {"host": f"10.0.0.{QNETD_HOST_NUMBER}", "tls": "off"}.items():
+            tree = tree.with_value(f"quorum.device.net.{key}", value)
+    return f"{HEAD}nodelist {{\n{nodes}}}\n{format_tree(ConfSection('', 0, (), (tree.merged('quorum'),)))}"
 
 
-def test_real_daemons_have_quorum_as_promised(tmp_path: Path) -> None:
-    """After all advice about votes: with all nodes up, and with the last one dead."""
-    asked: dict[object, tuple[str, CorosyncConf]] = {}
-    for name, advice, after in followed(known()):
+def test_real_daemons_have_predicted_quorum(tmp_path: Path) -> None:
+    """After each fix that affects votes, check quorum with all nodes up and with the last node down."""
+    cases: dict[object, tuple[str, CorosyncConf]] = {}
+    for name, advice, after in apply_each_fix(load_sample_confs()):
         if (
             after.has_quorum
-            and not after.device_mends
-            and any(re.match(r"quorum\.|.*quorum_votes", change.key) for change in advice.changes)
+            and not after.qdevice_fixes
+            and any(re.match(r"quorum\.|.*quorum_votes", change.key) for change in advice.edits)
         ):
             votes = tuple(node.votes for node in after.nodes)
-            asked[votes, msgspec.structs.replace(after.quorum, wait_for_all_implied=False)] = name, after
-    for number, (_, after) in enumerate(asked.values()):
-        (tmp_path / f"{number}.conf").write_text(alike(after))
-    answers = dict(line.split(" ", 1) for line in apart("tests.interop.votes", tmp_path, 300).splitlines())
-    for number, (name, after) in enumerate(asked.values()):
-        trials = {trial.gone: trial.others_quorate for trial in rehearse(after)}
-        promised = [trials[gone] for gone in ((), (after.nodes[-1].nodeid,)) if gone in trials]
-        assert answers[str(number)] == " ".join(map(str, promised)), name
+            cases[votes, msgspec.structs.replace(after.quorum, wait_for_all_implied=False)] = name, after
+    for number, (_, after) in enumerate(cases.values()):
+        (tmp_path / f"{number}.conf").write_text(build_test_conf(after))
+    answers = dict(line.split(" ", 1) for line in run_in_namespaces("tests.interop.votes", tmp_path, 300).splitlines())
+    for number, (name, after) in enumerate(cases.values()):
+        trials = {trial.isolated: trial.others_quorate for trial in simulate_failures(after)}
+        predicted = [trials[gone] for gone in ((), (after.nodes[-1].nodeid,)) if gone in trials]
+        assert answers[str(number)] == " ".join(map(str, predicted)), name

@@ -1,7 +1,7 @@
-"""What the program tells an admin to type is typed, on real daemons: ``pytest -n 4 tests/interop -k NAME``.
+"""Tests that run each runbook on real daemons: `pytest -n 4 tests/interop -k NAME`.
 
-Two to fifteen minutes each. The tests need root, and the Proxmox VE programs that TOTEMVIZ_PVE points to.
-With UPDATE_GOLDEN=1 what came of it is kept in ``played.toml``.
+Each test takes 2 to 15 minutes. It needs root, and the Proxmox VE programs in the directory that `TOTEMVIZ_PVE` names.
+With `UPDATE_GOLDEN=1`, the result is recorded.
 """
 
 from __future__ import annotations
@@ -14,25 +14,27 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from tests.interop.apart import APART
-from tests.interop.machines import PVE
-from tests.interop.played import keep
-from tests.interop.situations import Result, situations
+from tests.interop.apart import UNSHARE_COMMAND
+from tests.interop.machines import PVE_DIR
+from tests.interop.played import save_result
+from tests.interop.situations import RunbookResult, load_situations
 
-AS_ROOT = [
+RESTRICTED_ROOT_COMMAND = [
     *("setpriv", "--bounding-set", "-sys_boot,-sys_module,-sys_nice,-sys_time"),
-    *(word for word in APART if word != "--map-root-user"),
+    *(word for word in UNSHARE_COMMAND if word != "--map-root-user"),
 ]
-"""Nothing that is typed in a play may reboot this machine, or set its clock, nor corosync take its processors."""
+"""Drops the capabilities to reboot the host, load modules, set its clock, or use real-time priority."""
 
 
-@pytest.mark.skipif(not PVE.exists(), reason="needs the Proxmox VE programs that TOTEMVIZ_PVE points to")
-@pytest.mark.parametrize("name", situations(), ids=[f"{name} {one.recipe}" for name, one in situations().items()])
-def test_recipe(name: str, tmp_path: Path) -> None:
+@pytest.mark.skipif(not PVE_DIR.exists(), reason="needs the Proxmox VE programs that TOTEMVIZ_PVE points to")
+@pytest.mark.parametrize(
+    "name", load_situations(), ids=[f"{name} {one.recipe}" for name, one in load_situations().items()]
+)
+def test_runbook(name: str, tmp_path: Path) -> None:
     with (tmp_path / "log").open("w") as log:
-        command = [*AS_ROOT, sys.executable, "-m", "tests.interop.play", name, str(tmp_path)]
+        command = [*RESTRICTED_ROOT_COMMAND, sys.executable, "-m", "tests.interop.play", name, str(tmp_path)]
         subprocess.run(command, check=True, stdout=log, stderr=log, cwd=Path(__file__).parents[2])
-    result = msgspec.json.decode((tmp_path / "result.json").read_bytes(), type=Result)
+    result = msgspec.json.decode((tmp_path / "result.json").read_bytes(), type=RunbookResult)
     if os.environ.get("UPDATE_GOLDEN"):
-        keep(name, result)
+        save_result(name, result)
     assert result.faults == [], f"{tmp_path}/log has all of it"

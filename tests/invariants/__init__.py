@@ -1,26 +1,27 @@
-"""The invariants as checkers: each looks at events and says where and why it is false.
+"""Checkers for the protocol invariants. Each one examines events and reports where and why it is violated.
 
-A checker reads a timeline and nothing else, so it judges a simulated run, a run from a file, or the run on screen while
-it grows. ``Facts`` gathers from the events what several checkers need (who is in which ring, what has reached whom);
-each ``Invariant`` names the kinds of events it looks at and keeps the little state its sentence needs:
+A checker reads only a timeline, so it works on a simulated run, a saved run, or a run that is still growing. `Facts`
+collects what several checkers need, such as who is in which ring and who has received what. Each `Invariant` registers
+for the event types that it needs and keeps its own state.
 
-* ``integrity``: what is delivered is what was sent, once, in order, without holes (1-5, 8)
-* ``order``: one order for all nodes, causality (6, 7)
-* ``synchrony``: who goes together from ring to ring, with what history (9-12, 34)
-* ``rings``: ring ids, representative, no client message before sync (13-15)
-* ``token``: one token from neighbour to neighbour, its numbers, the retransmit list (16, 17, 19, 22, 25, 26)
-* ``flow``, ``stability``, ``retransmission``, ``hold``: windows and sums (20, 21), aru (18), holes (23), hold (24)
-* ``membership``: agreement, commit token, common start, clean lists (27-29, 33)
-* ``liveness``: what must happen in the end, in time, or not at all (30-32); how quiet time is found is told there
-* ``sync``: barriers (35), equal groups (36)
-* ``services``: CPG views that add up (37), one quorate partition (38), a quorum that stays (39)
-* ``reassembly``: what was cut into packets (41); ``traffic`` is what those of the services compare with
-* ``replica``, ``exchange``: /etc/pve (103 to 135)
+- `integrity`: packets are delivered as sent, once, in order, and without gaps (1-5, 8).
+- `order`: total order and causality (6, 7).
+- `synchrony`: nodes that move to a new ring together have the same history (9-12, 34).
+- `rings`: ring IDs, the representative, and no client messages before sync (13-15).
+- `token`: a single token, its path, its numbers, and its retransmit list (16, 17, 19, 22, 25, 26).
+- `flow`, `stability`, `retransmission`, `hold`: flow control (20, 21), aru (18), gaps (23), and token hold (24).
+- `membership`: agreement, the commit token, and the start of a ring (27-29, 33).
+- `liveness`: what must happen eventually, in time, or never (30-32).
+- `sync`: barriers (35) and equal groups (36).
+- `services`: consistent CPG views (37), one quorate partition (38), and a stable quorum (39).
+- `reassembly`: fragmented messages (41). `traffic` provides the sent messages for comparison.
+- `replica`, `exchange`: /etc/pve (103-135).
 
-Use ``check(timeline)`` for a finished run; a ``Checker`` fed event by event for a growing one. Numbers 13 (after
-a power cut), 18, 29 and 36 are broken by the faithful machine: ``Violation.quirk`` names the quirk; ``unexpected``
-leaves them out, and what follows from them.
-A checker stays silent about what its timeline does not show: most have nothing to say on a recording.
+Use `check` for a finished run, or feed a `Checker` event by event. Real corosync violates invariants 13 (after a power
+failure), 18, 29, and 36, and so does the simulation. `Violation.quirk` names the responsible quirk, and
+`filter_unexpected` removes such violations and their consequences.
+
+A checker reports nothing that its timeline doesn't show, so most of them are silent on recordings.
 """
 
 from __future__ import annotations
@@ -50,9 +51,9 @@ from tests.invariants.base import Invariant, Violation
 from tests.invariants.facts import Facts
 from totemviz.trace.events import Event
 
-__all__ = ["CHECKERS", "Checker", "Invariant", "Violation", "check", "unexpected"]
+__all__ = ["CHECKERS", "Checker", "Invariant", "Violation", "check", "filter_unexpected"]
 
-_ALL: tuple[type[Invariant], ...] = (
+_INVARIANT_TYPES: tuple[type[Invariant], ...] = (
     integrity.NoInvention,
     integrity.NoDuplication,
     integrity.Agreement,
@@ -72,11 +73,11 @@ _ALL: tuple[type[Invariant], ...] = (
     token.SeqMonotonic,
     stability.AruSoundness,
     token.AruBelowSeq,
-    flow.Window,
-    flow.Conservation,
+    flow.SendWindow,
+    flow.FlowControlSums,
     token.RtrList,
     retransmission.MissDelay,
-    hold.Hold,
+    hold.TokenHold,
     token.Idempotence,
     token.DeliveryAfterForward,
     membership.CommitAgreement,
@@ -93,44 +94,44 @@ _ALL: tuple[type[Invariant], ...] = (
     services.OneQuoratePartition,
     services.QuorumStays,
     reassembly.Reassembly,
-    replica.VersionsCount,
+    replica.VersionIncrements,
     replica.SameResults,
     replica.AnswersAreApplied,
     replica.CountsRise,
     replica.AppliedWhenSynced,
     replica.AppliedWhenQuorate,
     exchange.OneLeader,
-    exchange.CommitsTheMaster,
-    exchange.OneOfEach,
+    exchange.CommitsLeaderVersion,
+    exchange.OneStatePerMember,
     replica.LocksAreKept,
 )
 
-CHECKERS: Mapping[int, type[Invariant]] = {invariant.number: invariant for invariant in _ALL}
-"""All checkers by the number of their invariant."""
+CHECKERS: Mapping[int, type[Invariant]] = {invariant.number: invariant for invariant in _INVARIANT_TYPES}
+"""All invariant classes, by number."""
 
 _FREED_EARLY = "token_copy_frees_messages"
 _MAY_FOLLOW_FROM_FREEING = frozenset({6, 9, 34})
-_MIX_UP = frozenset({"recovery_counters_survive", "ring_id_not_synced"})
+_RING_CONFUSING_QUIRKS = frozenset({"recovery_counters_survive", "ring_id_not_synced"})
 
 
 class Checker:
-    """Runs checkers over a timeline, event by event."""
+    """Checks invariants on a timeline, one event at a time."""
 
     def __init__(self, numbers: Iterable[int] | None = None) -> None:
-        """``numbers``: the invariants to check; None = all."""
+        """Create a checker for the invariants with the given numbers, or for all of them."""
         self.facts = Facts()
-        chosen = CHECKERS if numbers is None else numbers
-        self.invariants = tuple(CHECKERS[number](self.facts) for number in chosen)
-        self._found: list[Violation] = []
+        selected = CHECKERS if numbers is None else numbers
+        self.invariants = tuple(CHECKERS[number](self.facts) for number in selected)
+        self._violations: list[Violation] = []
         self._handlers: dict[type, list[Callable[[Event, Any], None]]] = {}
         for invariant in self.invariants:
-            invariant.found = self._found
-            for kind, handler in invariant.handlers().items():
+            invariant.violations = self._violations
+            for kind, handler in invariant.get_handlers().items():
                 self._handlers.setdefault(kind, []).append(handler)
         self._last: Event | None = None
 
     def feed(self, event: Event) -> list[Violation]:
-        """Look at the next event; returns what it shows to be false."""
+        """Process the next event, and return the violations that it reveals."""
         self._last = event
         self.facts.apply(event)
         body = event.body
@@ -139,10 +140,10 @@ class Checker:
             return []
         for handler in handlers:
             handler(event, body)
-        return self._collect() if self._found else []
+        return self._collect() if self._violations else []
 
     def finish(self, end_ns: int | None = None) -> list[Violation]:
-        """The timeline ends, at ``end_ns`` or with its last event: judge what needed an end to be judged."""
+        """Run the final checks and return their violations. `end_ns` defaults to the last event's time."""
         if self._last is None:
             return []
         for invariant in self.invariants:
@@ -150,35 +151,40 @@ class Checker:
         return self._collect()
 
     def _collect(self) -> list[Violation]:
-        found = self._found.copy()
-        self._found.clear()
-        return found
+        violations = self._violations.copy()
+        self._violations.clear()
+        return violations
 
 
 def check(
     timeline: Iterable[Event], *, end_ns: int | None = None, numbers: Iterable[int] | None = None
 ) -> list[Violation]:
-    """All violations in a finished timeline, in order; ``end_ns`` if the run went on after the last event."""
-    checker = Checker(numbers)
-    found: list[Violation] = []
-    for event in timeline:
-        found += checker.feed(event)
-    return found + checker.finish(end_ns)
+    """Return all violations in a finished timeline, in order.
 
-
-def unexpected(violations: Sequence[Violation]) -> list[Violation]:
-    """Those that are not known failures of the faithful machine, nor may follow from them.
-
-    A message freed too early may be missing in a recovery (6, 9, 34). After an ordinary message in RECOVERY, two rings'
-    messages are mixed up on some node; after a power cut two rings may have the same id. Nothing more can be expected
-    then.
+    Pass `end_ns` if the run continued after its last event, and `numbers` to check only some invariants.
     """
-    first_mixed = min((v.event_id for v in violations if v.quirk in _MIX_UP), default=None)
-    freed = any(v.quirk == _FREED_EARLY for v in violations)
+    checker = Checker(numbers)
+    violations: list[Violation] = []
+    for event in timeline:
+        violations += checker.feed(event)
+    return violations + checker.finish(end_ns)
+
+
+def filter_unexpected(violations: Sequence[Violation]) -> list[Violation]:
+    """Return the violations that are neither caused by a known quirk nor a possible consequence of one.
+
+    A message that was freed too early can be missing in a recovery (6, 9, 34). After a regular message in RECOVERY, or
+    after a ring ID is reused following a power failure, the messages of two rings can be confused. All later violations
+    are then ignored.
+    """
+    first_mixed = min(
+        (violation.event_id for violation in violations if violation.quirk in _RING_CONFUSING_QUIRKS), default=None
+    )
+    freed = any(violation.quirk == _FREED_EARLY for violation in violations)
     return [
-        v
-        for v in violations
-        if not v.quirk
-        and not (freed and v.invariant in _MAY_FOLLOW_FROM_FREEING)
-        and (first_mixed is None or v.event_id < first_mixed)
+        violation
+        for violation in violations
+        if not violation.quirk
+        and not (freed and violation.invariant in _MAY_FOLLOW_FROM_FREEING)
+        and (first_mixed is None or violation.event_id < first_mixed)
     ]

@@ -1,4 +1,4 @@
-"""``python -m tests.invariants SCENARIO``: run it to its end and say which invariants of the protocol it breaks."""
+"""Runs a scenario and reports violated invariants: `python -m tests.invariants SCENARIO`."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from pathlib import Path
 
 import click
 
-from tests.commands import serve
+from tests.commands import run_as_main
 from tests.invariants import check
 from totemviz.cli.output import VIOLATED, duration, say
-from totemviz.session.serialize import current_run
+from totemviz.session.serialize import extract_current_branch
 from totemviz.sim.scenario import load_scenario
 from totemviz.sim.world import World
 
@@ -18,10 +18,10 @@ from totemviz.sim.world import World
 @click.command()
 @click.argument("scenario")
 @click.option("--for", "for_ns", callback=duration, metavar="30s", help="Run so long; to its end if not given.")
-def checking(scenario: str, for_ns: int | None) -> None:
-    """Check the protocol's invariants on a run of SCENARIO; exit code 1 if one is false."""
+def check_scenario(scenario: str, for_ns: int | None) -> None:
+    """Check the protocol invariants on a run of SCENARIO. Exit with code 1 if any is violated."""
     loaded, conf = load_scenario(Path(scenario))
-    world = World(current_run(loaded), conf)
+    world = World(extract_current_branch(loaded), conf)
     world.run_until(int(loaded.stop_after) if for_ns is None else for_ns)
     violations = check(world.timeline, end_ns=world.now_ns)
     for violation in violations:
@@ -31,4 +31,4 @@ def checking(scenario: str, for_ns: int | None) -> None:
 
 
 if __name__ == "__main__":
-    serve(checking)
+    run_as_main(check_scenario)

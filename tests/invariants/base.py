@@ -1,4 +1,4 @@
-"""What a checker is: one invariant, fed event by event, that says where and why it is false."""
+"""The base class of the invariant checkers, and the violations that they report."""
 
 from __future__ import annotations
 
@@ -12,53 +12,57 @@ from totemviz.trace.events import Event
 
 
 class Violation(msgspec.Struct, frozen=True):
-    """An invariant is false: its number, the event at which that shows, and why, in plain words.
+    """A violation of an invariant, with the event that revealed it and an explanation.
 
-    ``quirk`` is the known quirk of the original that brings this about, empty where none does.
+    `quirk` names the known upstream quirk that causes it, or is empty.
     """
 
     invariant: int
     event_id: int
     time_ns: int
     node: int
-    why: str
+    reason: str
     quirk: str = ""
 
     def __str__(self) -> str:
         where = f"node {self.node}" if self.node else "the cluster"
-        return f"invariant {self.invariant}, event {self.event_id}, {self.time_ns / 1e9:.6f} s, {where}: {self.why}"
+        return f"invariant {self.invariant}, event {self.event_id}, {self.time_ns / 1e9:.6f} s, {where}: {self.reason}"
 
 
 Handler: TypeAlias = Callable[[Event, Any], None]
-"""Called with an event and its body; the type it is registered for is the body's."""
+"""A function that is called with an event and its body. It is registered for the body's type."""
 
 
 class Invariant:
-    """One invariant, known by its number.
+    """Base class for the checker of one numbered invariant.
 
-    ``known_failure`` names the quirk that makes the faithful machine break it; empty for all others. Subclasses say in
-    ``handlers`` which events they look at, and report with ``fail``. The facts are those *after* the event.
+    Subclasses register for events in `get_handlers` and report violations with `fail`. Handlers see the facts as they
+    are after the event.
+
+    Attributes:
+        description: The invariant in one sentence.
+        known_failure: The quirk through which real corosync violates the invariant, or "".
     """
 
     number: ClassVar[int] = 0
     name: ClassVar[str] = ""
-    sentence: ClassVar[str] = ""
+    description: ClassVar[str] = ""
     known_failure: ClassVar[str] = ""
 
     def __init__(self, facts: Facts) -> None:
         self.facts = facts
-        self.found: list[Violation] = []
-        """What ``fail`` reported and nobody has collected yet; a `Checker` gives all its invariants one list."""
+        self.violations: list[Violation] = []
+        """The violations that haven't been collected yet. All invariants of a `Checker` share one list."""
 
-    def handlers(self) -> Mapping[type, Handler]:
-        """Event body type → what to do with it."""
+    def get_handlers(self) -> Mapping[type, Handler]:
+        """Return the handler for each type of event body that the invariant examines."""
         raise NotImplementedError
 
     def finish(self, last: Event, end_ns: int) -> None:
-        """The timeline ends here; ``last`` is its last event."""
+        """Run any checks that need the end of the timeline. `last` is its last event."""
 
-    def fail(self, event: Event, why: str, node: int | None = None, *, known: bool = True) -> None:
-        """Report that the invariant is false at this event; ``known`` False: not by its known failure."""
-        at = event.node if node is None else node
+    def fail(self, event: Event, reason: str, node: int | None = None, *, known: bool = True) -> None:
+        """Report a violation at an event. Pass `known=False` if `known_failure` doesn't explain it."""
+        nodeid = event.node if node is None else node
         quirk = self.known_failure if known else ""
-        self.found.append(Violation(self.number, event.id, event.time_ns, at, why, quirk))
+        self.violations.append(Violation(self.number, event.id, event.time_ns, nodeid, reason, quirk))

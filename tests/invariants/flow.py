@@ -1,4 +1,4 @@
-"""Flow control: how much may be sent, and whether the token's two sums stay sums."""
+"""Invariants of flow control: the send limits, and the token's `fcc` and `backlog` sums."""
 
 from __future__ import annotations
 
@@ -8,53 +8,53 @@ from collections.abc import Mapping
 from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts
 from totemviz.totem.effects import MessagesMulticast, RetransmitChecked, RingId, TokenPassed
-from totemviz.totem.seq import U32
+from totemviz.totem.seq import U32_MASK
 from totemviz.trace.events import Event
 
 
-class _Sends(Invariant):
-    """Counts what each visit sends: resends and new messages."""
+class _SendCounter(Invariant):
+    """Base class that counts the retransmitted and new messages in each token visit."""
 
     def __init__(self, facts: Facts) -> None:
         super().__init__(facts)
         self._resent: dict[int, int] = {}
         self._new: dict[int, tuple[int, int]] = {}
 
-    def handlers(self) -> Mapping[type, Handler]:
+    def get_handlers(self) -> Mapping[type, Handler]:
         return {
-            RetransmitChecked: self._checked,
-            MessagesMulticast: self._multicast,
-            TokenPassed: self._token_passed,
+            RetransmitChecked: self._on_retransmit_checked,
+            MessagesMulticast: self._on_messages_multicast,
+            TokenPassed: self._on_token_passed,
         }
 
-    def _checked(self, event: Event, body: RetransmitChecked) -> None:
+    def _on_retransmit_checked(self, event: Event, body: RetransmitChecked) -> None:
         self._resent[event.node] = len(body.resent)
 
-    def _multicast(self, event: Event, body: MessagesMulticast) -> None:
+    def _on_messages_multicast(self, event: Event, body: MessagesMulticast) -> None:
         self._new[event.node] = (body.count, body.count + body.queued)
 
-    def _token_passed(self, event: Event, body: TokenPassed) -> None:
-        ring_id = self.facts.node(event.node).ring_id
+    def _on_token_passed(self, event: Event, body: TokenPassed) -> None:
+        ring_id = self.facts.get_node(event.node).ring_id
         count, backlog = self._new.get(event.node, (0, 0))
         if ring_id is not None:
-            self._visit(event, body, ring_id, self._resent.get(event.node, 0) + count, backlog)
+            self._check_visit(event, body, ring_id, self._resent.get(event.node, 0) + count, backlog)
 
-    def _visit(self, event: Event, body: TokenPassed, ring_id: RingId, sent: int, backlog: int) -> None:
+    def _check_visit(self, event: Event, body: TokenPassed, ring_id: RingId, sent: int, backlog: int) -> None:
         raise NotImplementedError
 
 
-class Window(_Sends):
-    """Invariant 20."""
+class SendWindow(_SendCounter):
+    """Invariant 20: visits respect `max_messages`, and rotations respect `window_size`."""
 
     number = 20
     name = "window"
-    sentence = "A visit sends at most max_messages, a rotation at most window_size, retransmissions included."
+    description = "A visit sends at most max_messages, a rotation at most window_size, retransmissions included."
 
     def __init__(self, facts: Facts) -> None:
         super().__init__(facts)
         self._rotation: dict[RingId, deque[int]] = {}
 
-    def _visit(self, event: Event, body: TokenPassed, ring_id: RingId, sent: int, backlog: int) -> None:
+    def _check_visit(self, event: Event, body: TokenPassed, ring_id: RingId, sent: int, backlog: int) -> None:
         limits = self.facts.limits
         if sent > limits["max_messages"]:
             self.fail(event, f"sends {sent} messages in one visit, {limits['max_messages']} are allowed")
@@ -65,23 +65,23 @@ class Window(_Sends):
             self.fail(event, f"{sum(rotation)} messages in one rotation, the window is {limits['window_size']}")
 
 
-class Conservation(_Sends):
-    """Invariant 21."""
+class FlowControlSums(_SendCounter):
+    """Invariant 21: the token's `fcc` and `backlog` are the sums of the members' contributions."""
 
     number = 21
     name = "fcc and backlog are conserved"
-    sentence = "The token's fcc and backlog are the sums of what every member last put in."
+    description = "The token's fcc and backlog are the sums of what every member last put in."
 
     def __init__(self, facts: Facts) -> None:
         super().__init__(facts)
         self._trc: dict[RingId, dict[int, int]] = {}
         self._pbl: dict[RingId, dict[int, int]] = {}
 
-    def _visit(self, event: Event, body: TokenPassed, ring_id: RingId, sent: int, backlog: int) -> None:
+    def _check_visit(self, event: Event, body: TokenPassed, ring_id: RingId, sent: int, backlog: int) -> None:
         trc = self._trc.setdefault(ring_id, {})
         pbl = self._pbl.setdefault(ring_id, {})
         trc[event.node], pbl[event.node] = sent, backlog
         for name, value, parts in (("fcc", body.fcc, trc), ("backlog", body.backlog, pbl)):
-            total = sum(parts.values()) & U32
+            total = sum(parts.values()) & U32_MASK
             if value != total:
                 self.fail(event, f"the token leaves with {name} {value}, but the members' shares add up to {total}")

@@ -1,11 +1,12 @@
-"""What must happen in the end, or in time, or not at all when nobody touches anything.
+"""Invariants about what must happen eventually, within a deadline, or never in an undisturbed cluster.
 
-These need to know when the cluster was last disturbed. That is read from the timeline itself (``Facts.disturbed_ns``):
-the latest intervention other than a write, link change, datagram lost by chance or by hand, daemon start or death, or
-time at which corosync's thread was blocked. Datagrams into a cut link or to a dead node are consequences, not
-disturbances. From there on the cluster has (token + consensus) per possible view, plus a second, to settle. A timeline
-that ends earlier proves nothing, and nothing is reported. So a scenario that wants liveness checked ends with quiet
-time: heal what is cut, stop losing datagrams, and wait.
+These depend on the time of the last disturbance (`Facts.disturbed_ns`). A disturbance is an intervention other than a
+write, a link change, a packet that is dropped randomly or manually, a daemon that starts or exits, or a blocked
+corosync thread. Packets that are lost on a cut link or sent to a dead node are only consequences.
+
+After the last disturbance, the cluster has `Facts.settle_ns` to settle. If the timeline ends earlier, nothing is
+reported. To have liveness checked, a scenario must therefore end by restoring all links, stopping packet loss, and
+waiting.
 """
 
 from __future__ import annotations
@@ -23,32 +24,32 @@ from totemviz.units import MS
 
 EPSILON_NS = 250 * MS
 ROTATIONS = 20
-"""Commit, recovery and what waits for them: some fixed time, and so many rotations of the slowest token seen."""
+"""The allowance for commit and recovery, in rotations of the slowest token. It is added to `EPSILON_NS`."""
 
 
 class Liveness(Invariant):
-    """Invariant 30."""
+    """Invariant 30: nodes that can all reach each other eventually form one ring."""
 
     number = 30
     name = "liveness"
-    sentence = (
+    description = (
         "Once nothing is lost any more, nodes that can all reach each other come to be in one ring, and it turns."
     )
 
-    def handlers(self) -> Mapping[type, Handler]:
+    def get_handlers(self) -> Mapping[type, Handler]:
         return {}
 
     def finish(self, last: Event, end_ns: int) -> None:
-        """Look at the state in which everything was left."""
+        """Check the final membership of each running node."""
         facts = self.facts
         if not facts.token_ms or end_ns < facts.disturbed_ns + facts.settle_ns:
             return
         running = [nodeid for nodeid, node in facts.nodes.items() if node.running]
         for nodeid in running:
-            component = self._component(nodeid, running)
+            component = self._find_component(nodeid, running)
             if component is None:
                 continue
-            node = facts.node(nodeid)
+            node = facts.get_node(nodeid)
             quiet_s = (end_ns - facts.disturbed_ns) / 1e9
             members = node.configuration.members if node.configuration is not None else ()
             if node.state != "OPERATIONAL":
@@ -57,11 +58,11 @@ class Liveness(Invariant):
                 self.fail(
                     last, f"is in a ring of {list(members)} after {quiet_s:g} s of quiet with {list(component)}", nodeid
                 )
-            elif any(facts.node(other).ring_id != node.ring_id for other in component):
+            elif any(facts.get_node(other).ring_id != node.ring_id for other in component):
                 self.fail(last, f"is in ring {node.ring_id}, and others of {list(component)} are not", nodeid)
 
-    def _component(self, nodeid: int, running: list[int]) -> tuple[int, ...] | None:
-        """Whom it reaches; None where reachability is not mutual and complete, so that no one ring is right."""
+    def _find_component(self, nodeid: int, running: list[int]) -> tuple[int, ...] | None:
+        """Return the nodes that a node can reach, or None if they aren't a fully connected, separate group."""
         cut = self.facts.cut
         reached = sorted(other for other in running if other == nodeid or (nodeid, other) not in cut)
         for a in reached:
@@ -72,16 +73,16 @@ class Liveness(Invariant):
 
 
 class Accuracy(Invariant):
-    """Invariant 31."""
+    """Invariant 31: the membership doesn't change without a disturbance."""
 
     number = 31
     name = "accuracy"
-    sentence = "With nothing lost, nobody stopped and nobody new, no membership changes."
+    description = "With nothing lost, nobody stopped and nobody new, no membership changes."
 
-    def handlers(self) -> Mapping[type, Handler]:
-        return {StateEntered: self._state_entered}
+    def get_handlers(self) -> Mapping[type, Handler]:
+        return {StateEntered: self._on_state_entered}
 
-    def _state_entered(self, event: Event, body: StateEntered) -> None:
+    def _on_state_entered(self, event: Event, body: StateEntered) -> None:
         quiet_ns = event.time_ns - self.facts.disturbed_ns
         if (
             body.state == "GATHER"
@@ -95,7 +96,7 @@ class Accuracy(Invariant):
 
 
 class _Departure(msgspec.Struct):
-    """Somebody is gone: ``waiting`` must be in a ring without it within ``bound_ns`` and some slack."""
+    """A node that has left. The `waiting` nodes must form a ring without it within about `bound_ns`."""
 
     nodeid: int
     clean: bool
@@ -105,11 +106,11 @@ class _Departure(msgspec.Struct):
 
 
 class CrashBound(Invariant):
-    """Invariant 32. Judged only where the cluster was whole before and nothing else happens meanwhile."""
+    """Invariant 32: a failed node is removed in time. Checked only in an otherwise healthy cluster."""
 
     number = 32
     name = "silent crash bound"
-    sentence = (
+    description = (
         "A ring without a silently dead node is there within token + consensus (and hold, and ε); without a node that "
         "left cleanly, within ε."
     )
@@ -119,72 +120,72 @@ class CrashBound(Invariant):
         self._departure: _Departure | None = None
         self._whole = False
 
-    def handlers(self) -> Mapping[type, Handler]:
+    def get_handlers(self) -> Mapping[type, Handler]:
         return {
-            ProcessKilled: self._process_killed,
-            DaemonExited: self._daemon_exited,
-            ConfigurationChange: self._configuration_change,
+            ProcessKilled: self._on_process_killed,
+            DaemonExited: self._on_daemon_exited,
+            ConfigurationChange: self._on_configuration_change,
         }
 
-    def _process_killed(self, event: Event, body: ProcessKilled) -> None:
+    def _on_process_killed(self, event: Event, body: ProcessKilled) -> None:
         if body.process == COROSYNC:
             hold_ms = self.facts.timeouts_ms.get("hold", 0)
             bound_ms = self.facts.token_ms + self.facts.timeouts_ms.get("consensus", 0) + hold_ms
-            self._departs(event, bound_ms * MS, clean=False)
+            self._start_departure(event, bound_ms * MS, clean=False)
 
-    def _daemon_exited(self, event: Event, body: DaemonExited) -> None:
+    def _on_daemon_exited(self, event: Event, body: DaemonExited) -> None:
         if body.reason == "signal":
-            self._departs(event, 0, clean=True)
+            self._start_departure(event, 0, clean=True)
 
-    def _departs(self, event: Event, bound_ns: int, *, clean: bool) -> None:
-        self._judge(event)
+    def _start_departure(self, event: Event, bound_ns: int, *, clean: bool) -> None:
+        self._check_departure(event)
         facts = self.facts
-        gone = facts.node(event.node)
+        departed = facts.get_node(event.node)
         survivors = {nodeid for nodeid, node in facts.nodes.items() if node.running}
-        everybody = survivors | {event.node}
-        whole = (
+        all_nodes = survivors | {event.node}
+        is_healthy = (
             bool(facts.token_ms and survivors)
             and not facts.cut
             and not facts.blocked
-            and all(facts.node(nodeid).state == "OPERATIONAL" for nodeid in everybody)
-            and all(facts.node(nodeid).ring_id == gone.ring_id for nodeid in survivors)
-            and gone.configuration is not None
-            and set(gone.configuration.members) == everybody
+            and all(facts.get_node(nodeid).state == "OPERATIONAL" for nodeid in all_nodes)
+            and all(facts.get_node(nodeid).ring_id == departed.ring_id for nodeid in survivors)
+            and departed.configuration is not None
+            and set(departed.configuration.members) == all_nodes
         )
         self._departure = None
-        if whole:
+        if is_healthy:
             self._departure = _Departure(event.node, clean, event, bound_ns, survivors)
 
-    def _deadline_ns(self, departure: _Departure) -> int:
-        """The network may have become slow only a moment before: what is known of it now counts."""
+    def _get_deadline_ns(self, departure: _Departure) -> int:
+        """Return the deadline for a departure, using the latest estimate of the network's delay."""
         slow_ns = ROTATIONS * len(self.facts.nodeids) * self.facts.transit_ns
         return departure.event.time_ns + departure.bound_ns + EPSILON_NS + slow_ns
 
-    def _configuration_change(self, event: Event, body: ConfigurationChange) -> None:
+    def _on_configuration_change(self, event: Event, body: ConfigurationChange) -> None:
         departure = self._departure
         if departure is None or body.transitional:
             return
-        deadline_ns = self._deadline_ns(departure)
+        deadline_ns = self._get_deadline_ns(departure)
         if event.time_ns > deadline_ns:
-            self._judge(event)
+            self._check_departure(event)
         elif departure.nodeid not in body.members:
             departure.waiting.discard(event.node)
 
-    def _judge(self, event: Event) -> None:
-        """The bound has passed, or something else happens: see what became of the last departure."""
+    def _check_departure(self, event: Event) -> None:
+        """Report the nodes that missed the deadline of the pending departure, if it has passed undisturbed."""
         departure, self._departure = self._departure, None
-        if departure is None or event.time_ns <= (deadline_ns := self._deadline_ns(departure)):
+        if departure is None or event.time_ns <= (deadline_ns := self._get_deadline_ns(departure)):
             return
-        if self.facts.disturbed_between(departure.event.id, deadline_ns):
+        if self.facts.was_disturbed_between(departure.event.id, deadline_ns):
             return
         for nodeid in sorted(departure.waiting):
-            how = "left cleanly" if departure.clean else "died"
+            verb = "left cleanly" if departure.clean else "died"
             bound_s = (deadline_ns - departure.event.time_ns) / 1e9
             self.fail(
-                departure.event, f"has no ring without node {departure.nodeid} {bound_s:g} s after that {how}", nodeid
+                departure.event, f"has no ring without node {departure.nodeid} {bound_s:g} s after that {verb}", nodeid
             )
 
     def finish(self, last: Event, end_ns: int) -> None:
-        """Judge what is still open if its time is up."""
-        if self._departure is not None and end_ns > self._deadline_ns(self._departure):
-            self._judge(msgspec.structs.replace(last, time_ns=end_ns))
+        """Check the pending departure if its deadline has passed."""
+        if self._departure is not None and end_ns > self._get_deadline_ns(self._departure):
+            self._check_departure(msgspec.structs.replace(last, time_ns=end_ns))

@@ -1,4 +1,4 @@
-"""How rings come to be: agreement, the commit token, the common start, and clean lists afterwards."""
+"""Invariants of forming a ring: agreement, the commit token, a common start, and clean lists."""
 
 from __future__ import annotations
 
@@ -12,20 +12,20 @@ from totemviz.trace.events import DatagramSent, Event
 
 
 class CommitAgreement(Invariant):
-    """Invariant 27."""
+    """Invariant 27: nodes that commit to the same ring have the same candidates."""
 
     number = 27
     name = "agreement"
-    sentence = "Nodes that enter COMMIT for the same ring have the same candidates at that moment."
+    description = "Nodes that enter COMMIT for the same ring have the same candidates at that moment."
 
     def __init__(self, facts: Facts) -> None:
         super().__init__(facts)
         self._candidates: dict[RingId, tuple[list[int], int]] = {}
 
-    def handlers(self) -> Mapping[type, Handler]:
-        return {StateEntered: self._state_entered}
+    def get_handlers(self) -> Mapping[type, Handler]:
+        return {StateEntered: self._on_state_entered}
 
-    def _state_entered(self, event: Event, body: StateEntered) -> None:
+    def _on_state_entered(self, event: Event, body: StateEntered) -> None:
         if body.state != "COMMIT":
             return
         candidates = sorted(set(body.proc) - set(body.failed))
@@ -35,20 +35,20 @@ class CommitAgreement(Invariant):
 
 
 class CompleteCommitToken(Invariant):
-    """Invariant 28."""
+    """Invariant 28: the commit token is complete and sorted when a node enters RECOVERY."""
 
     number = 28
     name = "commit token"
-    sentence = "At RECOVERY entry every entry of the commit token is filled, and its addresses are ascending."
+    description = "At RECOVERY entry every entry of the commit token is filled, and its addresses are ascending."
 
     def __init__(self, facts: Facts) -> None:
         super().__init__(facts)
         self._last: dict[int, CommitToken] = {}
 
-    def handlers(self) -> Mapping[type, Handler]:
-        return {DatagramSent: self._datagram_sent, StateEntered: self._state_entered}
+    def get_handlers(self) -> Mapping[type, Handler]:
+        return {DatagramSent: self._on_datagram_sent, StateEntered: self._on_state_entered}
 
-    def _datagram_sent(self, event: Event, body: DatagramSent) -> None:
+    def _on_datagram_sent(self, event: Event, body: DatagramSent) -> None:
         if body.kind == "memb_commit_token":
             try:
                 token = decode(body.data)
@@ -57,7 +57,7 @@ class CompleteCommitToken(Invariant):
             if isinstance(token, CommitToken):
                 self._last[event.node] = token
 
-    def _state_entered(self, event: Event, body: StateEntered) -> None:
+    def _on_state_entered(self, event: Event, body: StateEntered) -> None:
         if body.state != "RECOVERY":
             return
         token = self._last.get(event.node)
@@ -74,25 +74,28 @@ class CompleteCommitToken(Invariant):
 
 
 class Lockstep(Invariant):
-    """Invariant 29. The faithful machine breaks it after a failed recovery, whose counters it keeps."""
+    """Invariant 29: no regular message is sent until all members are OPERATIONAL.
+
+    Real corosync violates this after a failed recovery, because it keeps that recovery's counters.
+    """
 
     number = 29
     name = "lockstep install"
-    sentence = "No ordinary message of a ring is sent before every member of it is OPERATIONAL."
+    description = "No ordinary message of a ring is sent before every member of it is OPERATIONAL."
     known_failure = "recovery_counters_survive"
 
     def __init__(self, facts: Facts) -> None:
         super().__init__(facts)
         self._operational: dict[RingId, set[int]] = {}
 
-    def handlers(self) -> Mapping[type, Handler]:
-        return {StateEntered: self._state_entered, DatagramSent: self._datagram_sent}
+    def get_handlers(self) -> Mapping[type, Handler]:
+        return {StateEntered: self._on_state_entered, DatagramSent: self._on_datagram_sent}
 
-    def _state_entered(self, event: Event, body: StateEntered) -> None:
+    def _on_state_entered(self, event: Event, body: StateEntered) -> None:
         if body.state == "OPERATIONAL":
             self._operational.setdefault(body.ring_id, set()).add(event.node)
 
-    def _datagram_sent(self, event: Event, body: DatagramSent) -> None:
+    def _on_datagram_sent(self, event: Event, body: DatagramSent) -> None:
         packet = self.facts.packets.get(event.id)
         if packet is None or packet.encapsulated or packet.originator != event.node:
             return
@@ -103,19 +106,19 @@ class Lockstep(Invariant):
 
 
 class CleanLists(Invariant):
-    """Invariant 33."""
+    """Invariant 33: in an operational ring, `proc` equals the members and `failed` is empty."""
 
     number = 33
     name = "failed-list hygiene"
-    sentence = "When a ring is OPERATIONAL, proc is its members and failed is empty."
+    description = "When a ring is OPERATIONAL, proc is its members and failed is empty."
 
-    def handlers(self) -> Mapping[type, Handler]:
-        return {StateEntered: self._state_entered}
+    def get_handlers(self) -> Mapping[type, Handler]:
+        return {StateEntered: self._on_state_entered}
 
-    def _state_entered(self, event: Event, body: StateEntered) -> None:
+    def _on_state_entered(self, event: Event, body: StateEntered) -> None:
         if body.state != "OPERATIONAL":
             return
-        configuration: ConfigurationChange | None = self.facts.node(event.node).configuration
+        configuration: ConfigurationChange | None = self.facts.get_node(event.node).configuration
         members = configuration.members if configuration is not None else ()
         if body.failed or set(body.proc) != set(members):
             self.fail(

@@ -1,4 +1,4 @@
-"""Messages cut into packets and put together again: what a client gets is what somebody sent (41)."""
+"""The reassembly invariant: a client receives exactly the message that was sent (41)."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from totemviz.trace.events import Event
 
 
 class Reassembly(Invariant):
-    """Invariant 41, for the messages of CPG clients, whose bytes the timeline shows."""
+    """Invariant 41: fragments are reassembled correctly. Only CPG messages can be checked."""
 
     number = 41
     name = "reassembly"
-    sentence = (
+    description = (
         "Every message that is delivered was sent as it is by its originator, ending in that packet: no fragment of "
         "another message is in it."
     )
@@ -26,27 +26,29 @@ class Reassembly(Invariant):
         super().__init__(facts)
         self._ring: dict[int, RingId] = {}
 
-    def handlers(self) -> Mapping[type, Handler]:
+    def get_handlers(self) -> Mapping[type, Handler]:
         return {
-            PacketDelivered: self._packet,
-            CpgDelivered: self._delivered,
+            PacketDelivered: self._on_packet_delivered,
+            CpgDelivered: self._on_cpg_delivered,
         }
 
-    def _packet(self, event: Event, body: PacketDelivered) -> None:
+    def _on_packet_delivered(self, event: Event, body: PacketDelivered) -> None:
         self._ring[event.node] = body.ring_id
 
-    def _delivered(self, event: Event, body: CpgDelivered) -> None:
+    def _on_cpg_delivered(self, event: Event, body: CpgDelivered) -> None:
         ring_id = self._ring.get(event.node)
-        if ring_id is None or not self.facts.traffic.knows(ring_id, body.seq):
+        if ring_id is None or not self.facts.traffic.has_packet(ring_id, body.seq):
             return
         data = body.payload
-        for sent in self.facts.traffic.ending_in(ring_id, body.seq):
+        for sent in self.facts.traffic.get_completed_messages(ring_id, body.seq):
             if sent.source != body.nodeid or sent.service != CPG:
                 continue
-            message = sent.decoded()
+            message = sent.decode_body()
             if isinstance(message, CpgMcast) and (message.pid, message.payload) == (body.pid, data):
                 return
             if isinstance(message, PartialMcast) and message.pid == body.pid and data.endswith(message.fragment):
-                return  # the last part of a large one
-        what = f"delivers {len(data)} bytes of {body.nodeid}/{body.pid} with packet {body.seq:x} of ring {ring_id}"
-        self.fail(event, f"{what} that nobody sent so")
+                return  # This is the last fragment of a large message.
+        description = (
+            f"delivers {len(data)} bytes of {body.nodeid}/{body.pid} with packet {body.seq:x} of ring {ring_id}"
+        )
+        self.fail(event, f"{description} that nobody sent so")

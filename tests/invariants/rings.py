@@ -1,4 +1,4 @@
-"""Ring ids, and when a ring may be used by clients."""
+"""Invariants of ring IDs, and of when clients can use a ring."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ _CPG_MCAST = (2 << 16 | 3).to_bytes(4, "little")
 
 
 class RingIds(Invariant):
-    """Invariant 13, given that the ring-id file survives: a power cut may take it back to an older number."""
+    """Invariant 13: ring IDs are unique and increase, unless a power failure reverts the ring ID file."""
 
     number = 13
     name = "ring id agreement"
-    sentence = (
+    description = (
         "Equal ring ids mean equal member lists in equal order; on one node ring seqs strictly increase, restarts "
         "included."
     )
@@ -33,72 +33,72 @@ class RingIds(Invariant):
         self._installed: dict[int, RingId] = {}
         self._attempted: dict[int, RingId] = {}
 
-    def handlers(self) -> Mapping[type, Handler]:
+    def get_handlers(self) -> Mapping[type, Handler]:
         return {
-            Intervened: self._intervened,
-            ConfigurationChange: self._configuration_change,
-            StateEntered: self._state_entered,
+            Intervened: self._on_intervened,
+            ConfigurationChange: self._on_configuration_change,
+            StateEntered: self._on_state_entered,
         }
 
-    def _intervened(self, event: Event, body: Intervened) -> None:
+    def _on_intervened(self, event: Event, body: Intervened) -> None:
         if body.action == "power_cut":
             self._lost_power.add(event.node)
 
-    def _fail(self, event: Event, why: str, rep: int) -> None:
-        self.fail(event, why, known=bool(self._lost_power & {event.node, rep}))
+    def _fail(self, event: Event, reason: str, rep: int) -> None:
+        self.fail(event, reason, known=bool(self._lost_power & {event.node, rep}))
 
-    def _configuration_change(self, event: Event, body: ConfigurationChange) -> None:
+    def _on_configuration_change(self, event: Event, body: ConfigurationChange) -> None:
         if body.transitional:
             return
         members, first = self._members.setdefault(body.ring_id, (body.members, event.node))
         if members != body.members:
-            what = f"ring {body.ring_id} is {list(body.members)} here, but {list(members)} at node {first}"
-            self._fail(event, what, body.ring_id.rep)
+            description = f"ring {body.ring_id} is {list(body.members)} here, but {list(members)} at node {first}"
+            self._fail(event, description, body.ring_id.rep)
         last = self._installed.get(event.node)
         if last is not None and last.seq >= body.ring_id.seq:
             self._fail(event, f"ring {body.ring_id} follows ring {last}: the number does not grow", body.ring_id.rep)
         self._installed[event.node] = body.ring_id
 
-    def _state_entered(self, event: Event, body: StateEntered) -> None:
+    def _on_state_entered(self, event: Event, body: StateEntered) -> None:
         if body.state != "COMMIT":
             return
         last = self._attempted.get(event.node)
         if last is not None and last.seq >= body.ring_id.seq:
-            what = f"tries to form ring {body.ring_id} after ring {last}: the number does not grow"
-            self._fail(event, what, body.ring_id.rep)
+            description = f"tries to form ring {body.ring_id} after ring {last}: the number does not grow"
+            self._fail(event, description, body.ring_id.rep)
         self._attempted[event.node] = body.ring_id
 
 
 class Representative(Invariant):
-    """Invariant 14."""
+    """Invariant 14: the representative is the member with the lowest node ID."""
 
     number = 14
     name = "representative"
-    sentence = "The representative in the ring id is the lowest node id of the members."
+    description = "The representative in the ring id is the lowest node id of the members."
 
-    def handlers(self) -> Mapping[type, Handler]:
-        return {ConfigurationChange: self._configuration_change}
+    def get_handlers(self) -> Mapping[type, Handler]:
+        return {ConfigurationChange: self._on_configuration_change}
 
-    def _configuration_change(self, event: Event, body: ConfigurationChange) -> None:
+    def _on_configuration_change(self, event: Event, body: ConfigurationChange) -> None:
         if not body.transitional and body.ring_id.rep != min(body.members, default=0):
             self.fail(event, f"ring {body.ring_id} names node {body.ring_id.rep}, its members are {list(body.members)}")
 
 
 class ClientsWaitForSync(Invariant):
-    """Invariant 15: no CPG message of a client in a ring before its sender has synchronised in it."""
+    """Invariant 15: a node sends no client message in a ring before it has completed that ring's sync."""
 
     number = 15
     name = "clients wait for sync"
-    sentence = "No client message of a ring is sent before the ring's synchronisation is complete at its sender."
+    description = "No client message of a ring is sent before the ring's synchronisation is complete at its sender."
 
-    def handlers(self) -> Mapping[type, Handler]:
-        return {DatagramSent: self._datagram_sent}
+    def get_handlers(self) -> Mapping[type, Handler]:
+        return {DatagramSent: self._on_datagram_sent}
 
-    def _datagram_sent(self, event: Event, body: DatagramSent) -> None:
+    def _on_datagram_sent(self, event: Event, body: DatagramSent) -> None:
         packet = self.facts.packets.get(event.id)
         if packet is None or packet.encapsulated or packet.originator != event.node:
             return
-        node = self.facts.node(event.node)
+        node = self.facts.get_node(event.node)
         if packet.ring_id != node.ring_id or node.synced == packet.ring_id:
             return
         try:

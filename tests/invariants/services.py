@@ -1,4 +1,4 @@
-"""What the services above the ring promise: CPG views that add up, one quorate partition, a quorum that stays."""
+"""Invariants of the services: consistent CPG views, one quorate partition, and a stable quorum."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts
 from totemviz.corosync.effects import ConfchgReason, CpgConfchg, DaemonExited, QuorumChanged
 from totemviz.corosync.vote_table import NodeFlag, majority
-from totemviz.corosync.votequorum import LAST_MAN_STANDING
+from totemviz.corosync.votequorum import LAST_MAN_STANDING_TIMER
 from totemviz.corosync.wire import VOTEQUORUM, NodeInfo, Reconfigure, ServiceMessage
 from totemviz.pmxcfs.effects import PmxcfsExited
 from totemviz.totem.effects import PacketDelivered
@@ -20,11 +20,11 @@ _Process = tuple[int, int]
 
 
 class ConfchgBalance(Invariant):
-    """Invariant 37. A view in which the client's own node joins begins anew: the client has just come."""
+    """Invariant 37: each CPG view follows from the previous one, except when the client has just joined."""
 
     number = 37
     name = "CPG views add up"
-    sentence = (
+    description = (
         "For each client the members after a configuration change are those before it, without the left and with the "
         "joined; who joins or leaves has a reason for it."
     )
@@ -33,15 +33,15 @@ class ConfchgBalance(Invariant):
         super().__init__(facts)
         self._members: dict[tuple[int, int], frozenset[_Process]] = {}
 
-    def handlers(self) -> Mapping[type, Handler]:
+    def get_handlers(self) -> Mapping[type, Handler]:
         return {
-            CpgConfchg: self._confchg,
-            ProcessKilled: self._gone,
-            DaemonExited: self._gone,
-            PmxcfsExited: self._gone,
+            CpgConfchg: self._on_cpg_confchg,
+            ProcessKilled: self._forget_node,
+            DaemonExited: self._forget_node,
+            PmxcfsExited: self._forget_node,
         }
 
-    def _confchg(self, event: Event, body: CpgConfchg) -> None:
+    def _on_cpg_confchg(self, event: Event, body: CpgConfchg) -> None:
         members, left, joined = (
             frozenset((member.nodeid, member.pid) for member in view) for view in (body.members, body.left, body.joined)
         )
@@ -57,95 +57,107 @@ class ConfchgBalance(Invariant):
                 if member.reason not in reasons:
                     self.fail(event, f"{member.nodeid}/{member.pid} {word} group {body.group} with {member.reason!r}")
 
-    def _gone(self, event: Event, _: object) -> None:
-        """The node's clients lose their connections, or are dead themselves: what they see next begins anew."""
+    def _forget_node(self, event: Event, _: object) -> None:
+        """Forget the views of a node's clients, which have exited or lost their connections."""
         for client in [client for client in self._members if client[0] == event.node]:
             del self._members[client]
 
 
 class OneQuoratePartition(Invariant):
-    """Invariant 38: silent about nodes whose quorum is no majority (two_node) or that go on below it (tie breaker)."""
+    """Invariant 38: at most one partition is quorate. `two_node` and tie breakers are exempt."""
 
     number = 38
     name = "one quorate partition"
-    sentence = "Two partitions without a common member that expect the same votes are not quorate at the same time."
+    description = "Two partitions without a common member that expect the same votes are not quorate at the same time."
 
     def __init__(self, facts: Facts) -> None:
         super().__init__(facts)
         self._quorate: dict[int, QuorumChanged] = {}
 
-    def handlers(self) -> Mapping[type, Handler]:
-        return {QuorumChanged: self._changed, ProcessKilled: self._killed, DaemonExited: self._gone}
+    def get_handlers(self) -> Mapping[type, Handler]:
+        return {
+            QuorumChanged: self._on_quorum_changed,
+            ProcessKilled: self._on_process_killed,
+            DaemonExited: self._forget_node,
+        }
 
-    def _changed(self, event: Event, body: QuorumChanged) -> None:
+    def _on_quorum_changed(self, event: Event, body: QuorumChanged) -> None:
         self._quorate.pop(event.node, None)
         if not body.quorate or body.votes < body.quorum or body.quorum < majority(body.expected_votes):
             return
         for node, other in self._quorate.items():
             if body.expected_votes == other.expected_votes and not set(body.members) & set(other.members):
-                here, there = list(body.members), list(other.members)
-                self.fail(event, f"{here} are quorate, and so are {there} at node {node}, who have nobody in common")
+                own_members, other_members = list(body.members), list(other.members)
+                self.fail(
+                    event,
+                    f"{own_members} are quorate, and so are {other_members} at node {node}, who have nobody in common",
+                )
         self._quorate[event.node] = body
 
-    def _killed(self, event: Event, body: ProcessKilled) -> None:
+    def _on_process_killed(self, event: Event, body: ProcessKilled) -> None:
         if body.process == "corosync":
-            self._gone(event, body)
+            self._forget_node(event, body)
 
-    def _gone(self, event: Event, _: object) -> None:
+    def _forget_node(self, event: Event, _: object) -> None:
         self._quorate.pop(event.node, None)
 
 
 class QuorumStays(Invariant):
-    """Invariant 39. Silent about two_node, whose quorum is no majority."""
+    """Invariant 39: the quorum never decreases without a reason. `two_node` is exempt."""
 
     number = 39
     name = "quorum stays"
-    sentence = (
+    description = (
         "Quorum does not fall without an operator's word, a node that says it leaves, last_man_standing, or the "
         "expected votes of a quorate node that an inquorate one takes over."
     )
 
     def __init__(self, facts: Facts) -> None:
         super().__init__(facts)
-        self._told: dict[int, QuorumChanged] = {}
+        self._last_reported: dict[int, QuorumChanged] = {}
         self._excused: set[int] = set()
 
-    def handlers(self) -> Mapping[type, Handler]:
+    def get_handlers(self) -> Mapping[type, Handler]:
         return {
-            QuorumChanged: self._changed,
-            PacketDelivered: self._delivered,
-            TimerExpired: self._timer,
-            ProcessStarted: self._started,
+            QuorumChanged: self._on_quorum_changed,
+            PacketDelivered: self._on_packet_delivered,
+            TimerExpired: self._on_timer_expired,
+            ProcessStarted: self._on_process_started,
         }
 
-    def _started(self, event: Event, body: ProcessStarted) -> None:
+    def _on_process_started(self, event: Event, body: ProcessStarted) -> None:
         if body.process == "corosync":
-            self._told.pop(event.node, None)
+            self._last_reported.pop(event.node, None)
             self._excused.discard(event.node)
 
-    def _timer(self, event: Event, body: TimerExpired) -> None:
-        if body.timer == LAST_MAN_STANDING:
+    def _on_timer_expired(self, event: Event, body: TimerExpired) -> None:
+        if body.timer == LAST_MAN_STANDING_TIMER:
             self._excused.add(event.node)
 
-    def _delivered(self, event: Event, body: PacketDelivered) -> None:
-        if not self.facts.traffic.knows(body.ring_id, body.seq):
-            self._excused.add(event.node)  # whatever it was
-        for sent in self.facts.traffic.ending_in(body.ring_id, body.seq):
-            if sent.service == VOTEQUORUM and self._excuses(event.node, sent.decoded()):
+    def _on_packet_delivered(self, event: Event, body: PacketDelivered) -> None:
+        if not self.facts.traffic.has_packet(body.ring_id, body.seq):
+            self._excused.add(event.node)  # The packet's content is unknown, so it could be a valid reason.
+        for sent in self.facts.traffic.get_completed_messages(body.ring_id, body.seq):
+            if sent.service == VOTEQUORUM and self._can_lower_quorum(event.node, sent.decode_body()):
                 self._excused.add(event.node)
 
-    def _excuses(self, node: int, message: ServiceMessage) -> bool:
+    def _can_lower_quorum(self, node: int, message: ServiceMessage) -> bool:
         if isinstance(message, Reconfigure):
             return True
         if not isinstance(message, NodeInfo) or not message.nodeid:
             return False
-        told = self._told.get(node)
-        adopts = message.flags & NodeFlag.QUORATE and message.nodeid != node and told is not None and not told.quorate
+        reported = self._last_reported.get(node)
+        adopts = (
+            message.flags & NodeFlag.QUORATE
+            and message.nodeid != node
+            and reported is not None
+            and not reported.quorate
+        )
         return bool(message.flags & NodeFlag.LEAVING or adopts)
 
-    def _changed(self, event: Event, body: QuorumChanged) -> None:
-        before = self._told.get(event.node)
-        self._told[event.node] = body
+    def _on_quorum_changed(self, event: Event, body: QuorumChanged) -> None:
+        before = self._last_reported.get(event.node)
+        self._last_reported[event.node] = body
         excused = event.node in self._excused or body.quorum < majority(body.expected_votes)
         self._excused.discard(event.node)
         if before is not None and body.quorum < before.quorum and not excused:

@@ -1,4 +1,4 @@
-"""Virtual synchrony: who goes together from one ring to the next, with what history."""
+"""Invariants of virtual synchrony: which nodes move to a new ring together, and with what history."""
 
 from __future__ import annotations
 
@@ -10,30 +10,33 @@ from tests.invariants.facts import Facts
 from totemviz.totem.effects import ConfigurationChange, PacketDelivered, RingId
 from totemviz.trace.events import Event, ProcessStarted
 
-Move: TypeAlias = tuple[RingId | None, RingId]
-"""From the old ring (None: just started) to the new one."""
+RingTransition: TypeAlias = tuple[RingId | None, RingId]
+"""A pair of old and new ring IDs. The old ID is None for a node that has just started."""
 
 
 class SameHistory(Invariant):
-    """Invariant 9. What breaks invariant 18, freeing too early, can break it later."""
+    """Invariant 9: nodes that move together have delivered the same packets of the old ring.
+
+    A violation of invariant 18 can cause a later violation of this one.
+    """
 
     number = 9
     name = "same ring, same history"
-    sentence = "Nodes that go together from one ring to the next have delivered the same packets of the old one."
+    description = "Nodes that go together from one ring to the next have delivered the same packets of the old one."
 
     def __init__(self, facts: Facts) -> None:
         super().__init__(facts)
-        self._histories: dict[Move, dict[int, set[int]]] = {}
+        self._histories: dict[RingTransition, dict[int, set[int]]] = {}
 
-    def handlers(self) -> Mapping[type, Handler]:
-        return {ConfigurationChange: self._configuration_change}
+    def get_handlers(self) -> Mapping[type, Handler]:
+        return {ConfigurationChange: self._on_configuration_change}
 
-    def _configuration_change(self, event: Event, body: ConfigurationChange) -> None:
-        node = self.facts.node(event.node)
+    def _on_configuration_change(self, event: Event, body: ConfigurationChange) -> None:
+        node = self.facts.get_node(event.node)
         if body.transitional or node.previous is None or node.transitional is None:
             return
         old = node.previous.ring_id
-        mine = node.past_delivered
+        mine = node.previously_delivered
         histories = self._histories.setdefault((old, body.ring_id), {})
         for other, theirs in histories.items():
             if other in node.transitional.members and mine != theirs:
@@ -48,29 +51,29 @@ class SameHistory(Invariant):
 
 
 class TransitionalSets(Invariant):
-    """Invariant 10."""
+    """Invariant 10: the transitional set is symmetric, and a subset of the old and new memberships."""
 
     number = 10
     name = "transitional sets"
-    sentence = "The transitional set is symmetric, and part of both the old and the new membership."
+    description = "The transitional set is symmetric, and part of both the old and the new membership."
 
     def __init__(self, facts: Facts) -> None:
         super().__init__(facts)
         self._sets: dict[RingId, dict[int, tuple[RingId | None, tuple[int, ...]]]] = {}
 
-    def handlers(self) -> Mapping[type, Handler]:
-        return {ConfigurationChange: self._configuration_change}
+    def get_handlers(self) -> Mapping[type, Handler]:
+        return {ConfigurationChange: self._on_configuration_change}
 
-    def _configuration_change(self, event: Event, body: ConfigurationChange) -> None:
-        node = self.facts.node(event.node)
+    def _on_configuration_change(self, event: Event, body: ConfigurationChange) -> None:
+        node = self.facts.get_node(event.node)
         trans = node.transitional
         if body.transitional or trans is None:
             return
         old_ring = node.previous.ring_id if node.previous else None
         old_members = node.previous.members if node.previous else ()
-        strangers = [nodeid for nodeid in trans.members if nodeid not in old_members or nodeid not in body.members]
-        if strangers:
-            self.fail(event, f"the transitional set holds {strangers}, not in both the old and the new ring")
+        non_members = [nodeid for nodeid in trans.members if nodeid not in old_members or nodeid not in body.members]
+        if non_members:
+            self.fail(event, f"the transitional set holds {non_members}, not in both the old and the new ring")
         sets = self._sets.setdefault(body.ring_id, {})
         for other, (their_ring, their_set) in sets.items():
             if (other in trans.members) != (event.node in their_set):
@@ -81,11 +84,11 @@ class TransitionalSets(Invariant):
 
 
 class Alternation(Invariant):
-    """Invariant 11."""
+    """Invariant 11: each regular configuration follows exactly one transitional configuration."""
 
     number = 11
     name = "configuration alternation"
-    sentence = (
+    description = (
         "Every regular configuration follows exactly one transitional one of the same ring; left and joined are what "
         "old and new members differ in."
     )
@@ -94,15 +97,15 @@ class Alternation(Invariant):
         super().__init__(facts)
         self._pending: dict[int, ConfigurationChange] = {}
 
-    def handlers(self) -> Mapping[type, Handler]:
-        return {ProcessStarted: self._process_started, ConfigurationChange: self._configuration_change}
+    def get_handlers(self) -> Mapping[type, Handler]:
+        return {ProcessStarted: self._on_process_started, ConfigurationChange: self._on_configuration_change}
 
-    def _process_started(self, event: Event, body: ProcessStarted) -> None:
+    def _on_process_started(self, event: Event, body: ProcessStarted) -> None:
         if body.process == "corosync":
             self._pending.pop(event.node, None)
 
-    def _configuration_change(self, event: Event, body: ConfigurationChange) -> None:
-        node = self.facts.node(event.node)
+    def _on_configuration_change(self, event: Event, body: ConfigurationChange) -> None:
+        node = self.facts.get_node(event.node)
         if body.transitional:
             if event.node in self._pending:
                 self.fail(event, "a second transitional configuration without a regular one between them")
@@ -122,28 +125,28 @@ class Alternation(Invariant):
 
 
 class SelfInclusion(Invariant):
-    """Invariant 12. A node that has just started comes from nowhere: its first transitional set is empty."""
+    """Invariant 12: a node is in every configuration that it delivers, except its first transitional one."""
 
     number = 12
     name = "self inclusion"
-    sentence = "A node is a member of every configuration it delivers."
+    description = "A node is a member of every configuration it delivers."
 
-    def handlers(self) -> Mapping[type, Handler]:
-        return {ConfigurationChange: self._configuration_change}
+    def get_handlers(self) -> Mapping[type, Handler]:
+        return {ConfigurationChange: self._on_configuration_change}
 
-    def _configuration_change(self, event: Event, body: ConfigurationChange) -> None:
-        first = body.transitional and self.facts.node(event.node).configuration is None
+    def _on_configuration_change(self, event: Event, body: ConfigurationChange) -> None:
+        first = body.transitional and self.facts.get_node(event.node).configuration is None
         if event.node not in body.members and not first:
             kind = "transitional" if body.transitional else "regular"
             self.fail(event, f"delivers a {kind} configuration {list(body.members)} without itself")
 
 
 class NothingLost(Invariant):
-    """Invariant 34: also after failed attempts, what was received of the old ring is delivered."""
+    """Invariant 34: messages received in the old ring are delivered, even after failed recoveries."""
 
     number = 34
     name = "old state survives failed attempts"
-    sentence = (
+    description = (
         "Whatever a node had received of its old ring from somebody who comes along is delivered before the new ring, "
         "however many attempts that takes."
     )
@@ -152,14 +155,14 @@ class NothingLost(Invariant):
         super().__init__(facts)
         self._delivered: dict[int, set[tuple[RingId, int]]] = {}
 
-    def handlers(self) -> Mapping[type, Handler]:
-        return {PacketDelivered: self._packet_delivered, ConfigurationChange: self._configuration_change}
+    def get_handlers(self) -> Mapping[type, Handler]:
+        return {PacketDelivered: self._on_packet_delivered, ConfigurationChange: self._on_configuration_change}
 
-    def _packet_delivered(self, event: Event, body: PacketDelivered) -> None:
+    def _on_packet_delivered(self, event: Event, body: PacketDelivered) -> None:
         self._delivered.setdefault(event.node, set()).add((body.ring_id, body.seq))
 
-    def _configuration_change(self, event: Event, body: ConfigurationChange) -> None:
-        node = self.facts.node(event.node)
+    def _on_configuration_change(self, event: Event, body: ConfigurationChange) -> None:
+        node = self.facts.get_node(event.node)
         if body.transitional or node.previous is None or node.transitional is None:
             return
         delivered = self._delivered.pop(event.node, set())

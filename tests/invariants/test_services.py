@@ -1,4 +1,4 @@
-"""The checkers of the services: silent about true runs of whole clusters, and loud about doctored ones."""
+"""Tests that the service checkers accept correct runs of a full cluster and detect tampered runs."""
 
 from __future__ import annotations
 
@@ -9,15 +9,15 @@ import msgspec
 import pytest
 
 from tests.invariants import check
-from tests.sim.runs import run, seconds
+from tests.sim.runs import run_cluster, seconds
 from totemviz.corosync.effects import ConfchgReason, CpgConfchg, CpgDelivered, QuorumChanged
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import (
-    Cut,
-    ExpectedVotes,
-    Heal,
-    Kill,
-    Restart,
+    CutLinks,
+    KillProcess,
+    RestoreLinks,
+    SetExpectedVotes,
+    StartNode,
 )
 from totemviz.totem.config import Quirks
 from totemviz.totem.effects import Log, PacketDelivered
@@ -28,44 +28,44 @@ NUMBERS = (35, 36, 37, 38, 39, 41)
 
 
 @cache
-def true_run() -> tuple[Event, ...]:
-    world = run(
+def simulate_correct_run() -> tuple[Event, ...]:
+    world = run_cluster(
         60,
-        Cut(at=seconds(5), nodes=(3,)),
-        Heal(at=seconds(20)),
-        Kill(at=seconds(30), node=2),
-        Restart(at=seconds(45), node=2),
+        CutLinks(at=seconds(5), nodes=(3,)),
+        RestoreLinks(at=seconds(20)),
+        KillProcess(at=seconds(30), node=2),
+        StartNode(at=seconds(45), node=2),
         host_model=HostModel.MEASURED,
     )
     return tuple(world.timeline)
 
 
-def doctored(index: int, **fields: object) -> list[int]:
-    """The invariants that a run breaks in which one event's body says something else."""
-    events = list(true_run())
+def check_tampered(index: int, **fields: object) -> list[int]:
+    """Return the invariants that are violated if the given fields of one event's body are changed."""
+    events = list(simulate_correct_run())
     event = events[index]
     events[index] = msgspec.structs.replace(event, body=msgspec.structs.replace(event.body, **fields))
-    return broken(events)
+    return find_violated(events)
 
 
-def broken(events: Iterable[Event]) -> list[int]:
+def find_violated(events: Iterable[Event]) -> list[int]:
     return [violation.invariant for violation in check(events, numbers=NUMBERS)]
 
 
-def swapped(first: int, second: int) -> list[int]:
-    """The same of a run in which two events have changed places."""
-    events = list(true_run())
-    one, other = events[first], events[second]
-    events[first] = msgspec.structs.replace(one, body=other.body, node=other.node)
-    events[second] = msgspec.structs.replace(other, body=one.body, node=one.node)
-    return broken(events)
+def check_swapped(first: int, second: int) -> list[int]:
+    """Return the invariants that are violated if two events are swapped."""
+    events = list(simulate_correct_run())
+    first_event, second_event = events[first], events[second]
+    events[first] = msgspec.structs.replace(first_event, body=second_event.body, node=second_event.node)
+    events[second] = msgspec.structs.replace(second_event, body=first_event.body, node=first_event.node)
+    return find_violated(events)
 
 
-def commits(node: int) -> list[int]:
-    """Where a node activates the services, in the ring of three after the cut is healed."""
+def find_activations(node: int) -> list[int]:
+    """Return the IDs of the events in which a node activates its services after the partition heals."""
     return [
         event.id
-        for event in true_run()
+        for event in simulate_correct_run()
         if isinstance(event.body, Log)
         and event.node == node
         and event.body.text.startswith("Committing")
@@ -73,105 +73,119 @@ def commits(node: int) -> list[int]:
     ]
 
 
-def last(body: type, node: int, before_s: float = 60.0) -> int:
+def find_last_event_id(body: type, node: int, before_s: float = 60.0) -> int:
     return max(
         event.id
-        for event in true_run()
+        for event in simulate_correct_run()
         if isinstance(event.body, body) and event.node == node and event.time_ns < before_s * 1e9
     )
 
 
-def test_a_true_run_has_splits_and_merges_and_breaks_nothing() -> None:
-    kinds = {member.reason for event in true_run() if isinstance(event.body, CpgConfchg) for member in event.body.left}
+def test_correct_run_with_partition_has_no_violations() -> None:
+    kinds = {
+        member.reason
+        for event in simulate_correct_run()
+        if isinstance(event.body, CpgConfchg)
+        for member in event.body.left
+    }
     assert ConfchgReason.NODEDOWN in kinds
-    assert check(true_run(), numbers=NUMBERS) == []
+    assert check(simulate_correct_run(), numbers=NUMBERS) == []
 
 
-def test_a_member_that_appears_from_nowhere() -> None:
-    index = last(CpgConfchg, 1, 20)  # the view after the cut
-    body = true_run()[index].body
+def test_unannounced_group_member_is_detected() -> None:
+    index = find_last_event_id(CpgConfchg, 1, 20)  # This is the view after the partition.
+    body = simulate_correct_run()[index].body
     assert isinstance(body, CpgConfchg)
     extra = msgspec.structs.replace(body.members[0], pid=4711)
-    assert 37 in doctored(index, members=(*body.members, extra))
+    assert 37 in check_tampered(index, members=(*body.members, extra))
 
 
 @pytest.mark.parametrize("reason", [ConfchgReason.NONE, ConfchgReason.NODEUP])
-def test_a_leave_without_a_reason(reason: ConfchgReason) -> None:
-    index = last(CpgConfchg, 1, 20)
-    body = true_run()[index].body
+def test_leave_with_invalid_reason_is_detected(reason: ConfchgReason) -> None:
+    index = find_last_event_id(CpgConfchg, 1, 20)
+    body = simulate_correct_run()[index].body
     assert isinstance(body, CpgConfchg)
-    assert 37 in doctored(index, left=tuple(msgspec.structs.replace(member, reason=reason) for member in body.left))
+    assert 37 in check_tampered(
+        index, left=tuple(msgspec.structs.replace(member, reason=reason) for member in body.left)
+    )
 
 
-def test_a_minority_that_believes_in_its_quorum() -> None:
-    index = last(QuorumChanged, 3, 20)
-    body = true_run()[index].body
+def test_quorate_minority_is_detected() -> None:
+    index = find_last_event_id(QuorumChanged, 3, 20)
+    body = simulate_correct_run()[index].body
     assert isinstance(body, QuorumChanged)
     assert body.members == (3,)
-    assert 38 in doctored(index, quorate=True, votes=2)
-    assert doctored(index, quorate=True) == [], "a tie breaker may go on below quorum"
+    assert 38 in check_tampered(index, quorate=True, votes=2)
+    assert check_tampered(index, quorate=True) == [], "a tie breaker may go on below quorum"
 
 
-# ------------------------------------------------------------------------------------------------------- sync (35, 36)
+# Sync (35, 36)
 
 
-def test_services_activated_in_the_wrong_order() -> None:
-    first, second, *_ = commits(1)
-    assert 35 in swapped(first, second)
+def test_wrong_activation_order_is_detected() -> None:
+    first, second, *_ = find_activations(1)
+    assert 35 in check_swapped(first, second)
 
 
-def test_a_service_activated_before_the_last_barrier_has_come() -> None:
-    index = commits(2)[1]
-    packets = [event.id for event in true_run()[:index] if isinstance(event.body, PacketDelivered) and event.node == 2]
-    assert 35 in swapped(packets[-1], index)
+def test_activation_before_last_barrier_is_detected() -> None:
+    index = find_activations(2)[1]
+    packets = [
+        event.id
+        for event in simulate_correct_run()[:index]
+        if isinstance(event.body, PacketDelivered) and event.node == 2
+    ]
+    assert 35 in check_swapped(packets[-1], index)
 
 
-def test_a_barrier_that_was_never_sent() -> None:
-    """Node 3's barriers are lost from the ring of three: everybody activated without them."""
-    events = list(true_run())
-    for event in events[: commits(1)[0]]:
+def test_missing_barrier_is_detected() -> None:
+    """Corrupt node 3's barriers, so that all nodes appear to activate their services without them."""
+    events = list(simulate_correct_run())
+    for event in events[: find_activations(1)[0]]:
         body = event.body
         if isinstance(body, DatagramSent) and body.kind == "mcast" and event.node == 3 and b"sync" in body.data:
             events[event.id] = msgspec.structs.replace(
                 event, body=msgspec.structs.replace(body, data=body.data.replace(b"sync", b"sink"))
             )
-    assert 35 in broken(events)
+    assert 35 in find_violated(events)
 
 
-def test_a_member_that_no_joinlist_names() -> None:
+def test_view_that_differs_from_joinlists_is_detected() -> None:
     index = [
         event.id
-        for event in true_run()[: commits(1)[-1]]
+        for event in simulate_correct_run()[: find_activations(1)[-1]]
         if isinstance(event.body, CpgConfchg) and event.node == 1 and event.time_ns > 20e9
     ][-1]
-    body = true_run()[index].body
+    body = simulate_correct_run()[index].body
     assert isinstance(body, CpgConfchg)
     extra = msgspec.structs.replace(body.members[0], pid=4711)
-    assert 36 in doctored(index, members=(*body.members, extra))
-    assert 36 in doctored(index, members=body.members[:-1])
+    assert 36 in check_tampered(index, members=(*body.members, extra))
+    assert 36 in check_tampered(index, members=body.members[:-1])
 
 
 @cache
-def heard_ns() -> int:
-    """When node 1 hears node 3's joinlist after the merge."""
+def find_joinlist_time_ns() -> int:
+    """Return when node 1 receives node 3's joinlist after the merge."""
     return next(
         event.time_ns
-        for event in true_run()
-        if isinstance(event.body, Log) and event.node == 1 and event.time_ns > 20e9 and GHOST in event.body.text
+        for event in simulate_correct_run()
+        if isinstance(event.body, Log)
+        and event.node == 1
+        and event.time_ns > 20e9
+        and JOINLIST_LOG_TEXT in event.body.text
     )
 
 
-GHOST = "got joinlist message from node 3"
+JOINLIST_LOG_TEXT = "got joinlist message from node 3"
 
 
 @pytest.mark.parametrize("faithful", [True, False])
-def test_the_ghost_of_a_newcomer_that_is_gone_before_the_barrier(faithful: bool) -> None:
-    """Node 1 has node 3's joinlist when it is cut off, and not yet node 2's barrier: it never was in a view with 3."""
-    world = run(
+def test_aborted_barrier_leaves_ghost_member_only_with_quirk(faithful: bool) -> None:
+    """Isolate node 1 after node 3's joinlist but before node 2's barrier, so no view contained node 3."""
+    world = run_cluster(
         32,
-        Cut(at=seconds(5), nodes=(3,)),
-        Heal(at=seconds(20)),
-        Cut(at=Duration(heard_ns() + 10_000), nodes=(1,)),
+        CutLinks(at=seconds(5), nodes=(3,)),
+        RestoreLinks(at=seconds(20)),
+        CutLinks(at=Duration(find_joinlist_time_ns() + 10_000), nodes=(1,)),
         host_model=HostModel.MEASURED,
         quirks=Quirks(barrier_abort_keeps_joinlists=faithful),
     )
@@ -179,31 +193,33 @@ def test_the_ghost_of_a_newcomer_that_is_gone_before_the_barrier(faithful: bool)
     assert {(ghost.invariant, ghost.node) for ghost in ghosts} == ({(36, 1)} if faithful else set())
 
 
-# ------------------------------------------------------------------------------------------------------- quorum (39)
+# Quorum (39)
 
 
-def test_a_quorum_that_falls_for_no_reason() -> None:
-    index = last(QuorumChanged, 1, 19)
-    assert doctored(index, quorum=2) == []
-    assert 39 in doctored(index, quorum=1, expected_votes=1)
+def test_unexplained_quorum_decrease_is_detected() -> None:
+    index = find_last_event_id(QuorumChanged, 1, 19)
+    assert check_tampered(index, quorum=2) == []
+    assert 39 in check_tampered(index, quorum=1, expected_votes=1)
 
 
-def test_a_quorum_that_an_operator_lowers() -> None:
-    world = run(40, Cut(at=seconds(5), nodes=(3,)), ExpectedVotes(at=seconds(20), node=3, votes=1))
-    told = [event.body.quorum for event in world.timeline if isinstance(event.body, QuorumChanged) and event.node == 3]
-    assert told[-2:] == [2, 1]
-    assert broken(world.timeline) == []
+def test_quorum_decrease_by_operator_is_accepted() -> None:
+    world = run_cluster(40, CutLinks(at=seconds(5), nodes=(3,)), SetExpectedVotes(at=seconds(20), node=3, votes=1))
+    quorums = [
+        event.body.quorum for event in world.timeline if isinstance(event.body, QuorumChanged) and event.node == 3
+    ]
+    assert quorums[-2:] == [2, 1]
+    assert find_violated(world.timeline) == []
     silent = [event for event in world.timeline if not isinstance(event.body, PacketDelivered)]
-    assert 39 in broken(silent)
+    assert 39 in find_violated(silent)
 
 
-# --------------------------------------------------------------------------------------------------- reassembly (41)
+# Reassembly (41)
 
 
-def test_a_message_with_a_byte_of_another() -> None:
-    index = last(CpgDelivered, 2, 25)
-    body = true_run()[index].body
+def test_corrupted_message_is_detected() -> None:
+    index = find_last_event_id(CpgDelivered, 2, 25)
+    body = simulate_correct_run()[index].body
     assert isinstance(body, CpgDelivered)
-    assert doctored(index, payload=bytes(body.payload)) == []
-    assert 41 in doctored(index, payload=body.payload[:-1] + b"?")
-    assert 41 in doctored(index, pid=1)
+    assert check_tampered(index, payload=bytes(body.payload)) == []
+    assert 41 in check_tampered(index, payload=body.payload[:-1] + b"?")
+    assert 41 in check_tampered(index, pid=1)

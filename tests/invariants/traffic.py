@@ -1,7 +1,7 @@
-"""What the services really sent: messages put together from the originators' own packets, by place in the total order.
+"""The messages that the services sent, reassembled from each originator's own packets.
 
-The receiving machines do the same from what they receive; here it is done from what was sent, once, so that what a
-machine makes of it can be compared. Only recent packets are kept.
+Receivers reassemble the packets that they receive. This module does so once on the sending side, so that the results
+can be compared. Only recent packets are kept.
 """
 
 from __future__ import annotations
@@ -13,15 +13,15 @@ from totemviz.totem.effects import RingId
 from totemviz.totem.totempg import PacketError, Reassembler
 from totemviz.totem.wire import Mcast
 
-RINGS_KEPT = 64
-PACKETS_KEPT = 4096
-"""No node is further behind: the window stops the ring first."""
+MAX_RINGS = 64
+MAX_PACKETS_PER_RING = 4096
+"""No node can lag further behind than this, because flow control stops the ring first."""
 
 _ID = slice(len(PREFIX_SERVICES), len(PREFIX_SERVICES) + 4)
 
 
-class Sent:
-    """One complete message: who sent it, and its bytes with the group address."""
+class SentMessage:
+    """A complete message and its sender. `message` includes the group address."""
 
     __slots__ = ("message", "source")
 
@@ -31,55 +31,56 @@ class Sent:
 
     @property
     def service(self) -> int:
-        """Id of the service engine it is for, -1 if it is for none."""
+        """The ID of the service engine that the message is for, or -1 if it isn't for a service."""
         if not self.message.startswith(PREFIX_SERVICES):
             return -1
         return int.from_bytes(self.message[_ID], "little") >> 16
 
-    def decoded(self) -> ServiceMessage:
-        """Its body with named fields, if it is for a service engine."""
+    def decode_body(self) -> ServiceMessage:
+        """Decode the message, which must be for a service engine."""
         return decode(self.message[len(PREFIX_SERVICES) :])
 
 
 class Traffic:
-    """Fed with every mcast datagram that its originator sends; retransmissions are recognised."""
+    """An index of sent messages by ring and sequence number. Retransmissions are ignored."""
 
     def __init__(self) -> None:
         self._reassemblers: dict[tuple[int, int], Reassembler] = {}
-        self._rings: dict[RingId, dict[int, tuple[Sent, ...]]] = {}
+        self._rings: dict[RingId, dict[int, tuple[SentMessage, ...]]] = {}
 
-    def sent(self, node: int, life: int, packet: Mcast, synced: bool) -> None:
-        """Node ``node``, in this life of its daemon, sends its own packet; ``synced``: in this ring, at its sender."""
+    def record_packet(self, node: int, incarnation: int, packet: Mcast, synced: bool) -> None:
+        """Record a packet from its originator. `synced` says whether that node has completed the ring's sync."""
         ring = self._rings.get(packet.ring_id)
         if ring is None:
             ring = self._rings[packet.ring_id] = {}
-            while len(self._rings) > RINGS_KEPT:
+            while len(self._rings) > MAX_RINGS:
                 del self._rings[next(iter(self._rings))]
         if packet.seq in ring:
             return
-        reassembler = self._reassemblers.get((node, life))
+        reassembler = self._reassemblers.get((node, incarnation))
         if reassembler is None:
-            reassembler = self._reassemblers[node, life] = Reassembler()
+            reassembler = self._reassemblers[node, incarnation] = Reassembler()
         reassembler.waiting_trans_ack = not synced
         try:
-            whole = reassembler.receive(node, packet.payload)
+            completed = reassembler.receive(node, packet.payload)
         except PacketError:
-            whole = []
-        ring[packet.seq] = tuple(Sent(node, message) for message in whole)
-        if len(ring) > PACKETS_KEPT:
+            completed = []
+        ring[packet.seq] = tuple(SentMessage(node, message) for message in completed)
+        if len(ring) > MAX_PACKETS_PER_RING:
             del ring[next(iter(ring))]
 
-    def knows(self, ring_id: RingId, seq: int) -> bool:
-        """Was this packet seen to be sent, and not long ago?"""
+    def has_packet(self, ring_id: RingId, seq: int) -> bool:
+        """Return whether the packet was recorded and is still kept."""
         return seq in self._rings.get(ring_id, ())
 
-    def ending_in(self, ring_id: RingId, seq: int) -> tuple[Sent, ...]:
-        """The messages that a packet completes; empty if it was not seen."""
+    def get_completed_messages(self, ring_id: RingId, seq: int) -> tuple[SentMessage, ...]:
+        """Return the messages that a packet completes, or () if the packet is unknown."""
         return self._rings.get(ring_id, {}).get(seq, ())
 
-    def until(self, ring_id: RingId, seq: int) -> Iterator[tuple[int, Sent]]:
-        """The messages of a ring up to a place in its order, each with the seq of the packet that completes it."""
-        for number, messages in self._rings.get(ring_id, {}).items():  # sent, and so kept, in their order
+    def iter_messages_until(self, ring_id: RingId, seq: int) -> Iterator[tuple[int, SentMessage]]:
+        """Yield (seq of the completing packet, message) for a ring's messages up to and including `seq`."""
+        # Packets are stored in the order in which they were sent.
+        for number, messages in self._rings.get(ring_id, {}).items():
             for message in messages:
                 yield number, message
             if number == seq:

@@ -1,4 +1,4 @@
-"""A lesson file is read, or refused in one line that names file, line and mend."""
+"""Tests for loading lesson files, and for the error messages about invalid ones."""
 
 from __future__ import annotations
 
@@ -7,65 +7,65 @@ from pathlib import Path
 
 import pytest
 
-from totemviz.lessons.catalog import all_lessons, find_lesson
-from totemviz.lessons.placeholders import PLACEHOLDER
-from totemviz.lessons.resources import lessons_folder
+from totemviz.lessons.catalog import find_lesson, load_all_lessons
+from totemviz.lessons.placeholders import PLACEHOLDER_PATTERN
+from totemviz.lessons.resources import find_lessons_dir
 from totemviz.lessons.schema import LessonError, parse_lesson
 
-GOOD = Path(__file__).with_name("two.toml").read_text(encoding="utf-8")
-REFUSED = tomllib.loads(Path(__file__).with_name("refused.toml").read_text(encoding="utf-8"))["refused"]
-CHOICES = GOOD[GOOD.index("[[steps.predict.choices]]") :]
+VALID_LESSON = Path(__file__).with_name("two.toml").read_text(encoding="utf-8")
+INVALID_EDITS = tomllib.loads(Path(__file__).with_name("refused.toml").read_text(encoding="utf-8"))["refused"]
+CHOICES = VALID_LESSON[VALID_LESSON.index("[[steps.predict.choices]]") :]
 
 
-def test_good_lesson() -> None:
-    lesson = parse_lesson(GOOD, Path("two.toml"))
+def test_valid_lesson_is_parsed() -> None:
+    lesson = parse_lesson(VALID_LESSON, Path("two.toml"))
     assert lesson.name == "two"
     assert [step.title for step in lesson.steps] == ["Do", "Bet"]
-    assert lesson.scenario.profile_of(3) == "usb-stick"
+    assert lesson.scenario.get_disk_profile_name(3) == "usb-stick"
     assert len(lesson.conf.nodes) == 3
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "line", "words"), [*REFUSED, (CHOICES, 'span = "loss,ring"', 31, "no check named 'loss'")]
+    ("old", "new", "line", "words"), [*INVALID_EDITS, (CHOICES, 'span = "loss,ring"', 31, "no check named 'loss'")]
 )
-def test_errors_name_file_line_and_mend(old: str, new: str, line: int, words: str) -> None:
-    assert GOOD.count(old) == 1
+def test_error_names_file_line_and_fix(old: str, new: str, line: int, words: str) -> None:
+    assert VALID_LESSON.count(old) == 1
     with pytest.raises(LessonError) as caught:
-        parse_lesson(GOOD.replace(old, new), Path("two.toml"))
+        parse_lesson(VALID_LESSON.replace(old, new), Path("two.toml"))
     message = str(caught.value)
     assert "\n" not in message
     assert message.startswith(f"two.toml:{line}: "), message
     assert words in message
 
 
-def test_a_step_needs_something_to_do_and_something_that_tells_it_is_done() -> None:
-    nothing = GOOD[: GOOD.index("[steps.predict]")]
+def test_step_needs_a_task_and_a_completion_check() -> None:
+    without_task = VALID_LESSON[: VALID_LESSON.index("[steps.predict]")]
     with pytest.raises(LessonError, match=r"^t.toml:26: step 2 asks for nothing"):
-        parse_lesson(nothing, Path("t.toml"))
-    head = GOOD[: GOOD.index("goal = ")]
+        parse_lesson(without_task, Path("t.toml"))
+    without_check = VALID_LESSON[: VALID_LESSON.index("goal = ")]
     with pytest.raises(LessonError, match=r"^t.toml:12: nothing would tell"):
-        parse_lesson(head, Path("t.toml"))
+        parse_lesson(without_check, Path("t.toml"))
 
 
-def test_library() -> None:
-    found = find_lesson("domino")
-    assert all_lessons()["domino"] == found
-    assert found.title == "The domino effect"
+def test_catalog_finds_lessons_by_name() -> None:
+    lesson = find_lesson("domino")
+    assert load_all_lessons()["domino"] == lesson
+    assert lesson.title == "The domino effect"
     with pytest.raises(LessonError, match=r"no lesson 'chess'; use one of .*domino"):
         find_lesson("chess")
 
 
-def test_the_course_can_be_read_at_night() -> None:
-    """All its words together, hints and what is told of mistakes included."""
+def test_course_stays_within_word_budget() -> None:
+    """Count all prose in the lessons, including hints and feedback."""
     prose = {"title", "summary", "text", "task", "hints", "why", "question", "because", "say"}
 
-    def words(part: object, field: str = "") -> int:
+    def count_words(part: object, field: str = "") -> int:
         if isinstance(part, dict):
             return sum(
-                words(value, key) for key, value in part.items() if key not in ("scenario", "solution", "example")
+                count_words(value, key) for key, value in part.items() if key not in ("scenario", "solution", "example")
             )
         if isinstance(part, list):
-            return sum(words(value, field) for value in part)
-        return len(PLACEHOLDER.sub("word", part).split()) if field in prose and isinstance(part, str) else 0
+            return sum(count_words(value, field) for value in part)
+        return len(PLACEHOLDER_PATTERN.sub("word", part).split()) if field in prose and isinstance(part, str) else 0
 
-    assert sum(words(tomllib.loads(path.read_text())) for path in lessons_folder().glob("*.toml")) < 9_650
+    assert sum(count_words(tomllib.loads(path.read_text())) for path in find_lessons_dir().glob("*.toml")) < 9_650

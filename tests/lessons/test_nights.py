@@ -1,4 +1,4 @@
-"""Nights: ``explain`` tells no other story of their logs than they do."""
+"""Tests for the outage challenges, including that `explain` diagnoses their logs correctly."""
 
 from __future__ import annotations
 
@@ -10,41 +10,41 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from tests.commands import totemviz
-from tests.diagnosis import explained
+from tests.commands import run_totemviz
+from tests.diagnosis import diagnose_logs
 from totemviz.debugger.cursor import Cursor
 from totemviz.export.logfiles import write_logs
-from totemviz.fileio.streams import Source
+from totemviz.fileio.streams import InputSource
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.challenges import HA_MASTER, list_challenges
-from totemviz.lessons.event_patterns import Matcher
-from totemviz.lessons.runner import LessonRun, Part
-from totemviz.lessons.solver import take
-from totemviz.lessons.variants import UP_NS
-from totemviz.narration.headline import headline
-from totemviz.sim.interventions import HaManager, Rename, Restart
+from totemviz.lessons.event_patterns import EventMatcher
+from totemviz.lessons.runner import LessonRun, Phase
+from totemviz.lessons.solver import complete_phase
+from totemviz.lessons.variants import STARTUP_NS
+from totemviz.narration.headline import render_headline
+from totemviz.sim.interventions import RenameFile, RunHaManager, StartNode
 from totemviz.trace.events import GuestStopped
 from totemviz.units import SECOND
 
 THREE_AM = find_lesson("three-am")
 
 _TABLES = tomllib.loads(Path(__file__).with_name("nights.toml").read_text(encoding="utf-8"))
-EXPLAINED, TOLD = _TABLES["explained"], _TABLES["told"]
-"""What ``explain`` must find in the logs of each; how the stories of some begin, and how they end."""
+EXPECTED_FINDINGS, EXPECTED_CHAINS = _TABLES["explained"], _TABLES["told"]
+"""The finding that `explain` must report for each challenge, and how some causal chains start and end."""
 
-OFTEN = {"disk-full", "one-way", "stranded", "stale-conf", "forced"}
+QUICK_SUBSET = {"disk-full", "one-way", "stranded", "stale-conf", "forced"}
 
-MENDED = {
+FIXES = {
     "config-moved": (
-        HaManager(node=1, command="remove vm:120"),
-        Rename(node=1, path="nodes/pve1/qemu-server/120.conf", to="nodes/pve2/qemu-server/120.conf"),
-        HaManager(node=1, command="add vm:120"),
+        RunHaManager(node=1, command="remove vm:120"),
+        RenameFile(node=1, path="nodes/pve1/qemu-server/120.conf", to="nodes/pve2/qemu-server/120.conf"),
+        RunHaManager(node=1, command="add vm:120"),
     ),
-    "disarmed": (HaManager(node=1, command="crm-command arm-ha"), Restart(node=2)),
+    "disarmed": (RunHaManager(node=1, command="crm-command arm-ha"), StartNode(node=2)),
 }
-"""What is right in a night, done every half minute: the guest runs on pve2 afterwards, and was not stopped for it."""
+"""The correct fix for some challenges. After it, the guest runs on pve2 without having been stopped."""
 
-OF_ONE_CAUSE = {
+ROOT_CAUSE_FINDINGS = {
     "quorum_twice",
     "message_never_arrived",
     "disk_fault",
@@ -53,62 +53,66 @@ OF_ONE_CAUSE = {
     "guest_failed",
     "nothing_broke",
 }
-"""Findings that would be another cause than that of a night which is not theirs."""
+"""Findings that name a root cause, and must therefore not appear for any other challenge."""
 
 
-@pytest.mark.parametrize("name", EXPLAINED)
-def test_a_night_is_told_to_its_end_and_explain_tells_no_other(name: str, tmp_path: Path) -> None:
-    number = list(EXPLAINED).index(name)
-    if name not in OFTEN and os.environ.get("TOTEMVIZ_SEARCH") != "deep":
+@pytest.mark.parametrize("name", EXPECTED_FINDINGS)
+def test_challenge_chain_is_complete_and_explain_agrees(name: str, tmp_path: Path) -> None:
+    number = list(EXPECTED_FINDINGS).index(name)
+    if name not in QUICK_SUBSET and os.environ.get("TOTEMVIZ_SEARCH") != "deep":
         pytest.skip("some of each sort; all of them: TOTEMVIZ_SEARCH=deep")
     variant = next(variant for variant in THREE_AM.variants if variant.name == name)
     orders = [order for order in permutations(range(1, variant.node_count + 1)) if order[1] != HA_MASTER]
     order = orders[number % len(orders)]
-    run = LessonRun.open(THREE_AM.of_variant(variant, order))
+    run = LessonRun.open(THREE_AM.for_variant(variant, order))
     assert all(len(step.saw.choices) == 5 for step in run.lesson.steps)
-    while run.part is not Part.WHY:
-        take(run)
-    told = [line for line in run.told(run.why).splitlines() if line.startswith("- 03:0")]
-    assert len(told) > 1
-    begins, ends = TOLD.get(name, ("", ""))
-    assert begins in told[0]
-    assert told[-1].endswith(ends)
-    assert "certainly" not in "".join(told)
+    while run.phase is not Phase.EXPLAIN:
+        complete_phase(run)
+    chain = [line for line in run.render_text(run.explanation).splitlines() if line.startswith("- 03:0")]
+    assert len(chain) > 1
+    begins, ends = EXPECTED_CHAINS.get(name, ("", ""))
+    assert begins in chain[0]
+    assert chain[-1].endswith(ends)
+    assert "certainly" not in "".join(chain)
     cursor = Cursor(run.session.timeline)
-    at = variant.deeds(run.session.timeline)[0].id
-    cursor.move_to(at)  # where it is seen again from
-    assert " lock" not in headline(cursor.view)
+    event_id = variant.find_intervention_events(run.session.timeline)[0].id
+    cursor.move_to(event_id)  # The replay of the incident starts here.
+    assert " lock" not in render_headline(cursor.state)
     for end in variant.end:
-        at = next(event.id for event in run.session.timeline[at:] if Matcher(end).matches(event)) + 1
-    paths = write_logs(run.session.timeline, tmp_path, run.lesson.scenario.start.epoch_s, since_ns=UP_NS)
-    sources = [Source(path.name, path.name, 1796094900, path.read_bytes()) for path in paths]
-    account = explained(*sources)
-    found = {account.verdict, *(finding.kind for finding in account.findings)}
-    assert EXPLAINED[name] in found
-    assert not found & OF_ONE_CAUSE - {EXPLAINED[name]}
-    if name in MENDED:
-        run.leave()
+        event_id = next(event.id for event in run.session.timeline[event_id:] if EventMatcher(end).matches(event)) + 1
+    paths = write_logs(run.session.timeline, tmp_path, run.lesson.scenario.start.epoch_s, since_ns=STARTUP_NS)
+    sources = [InputSource(path.name, path.name, 1796094900, path.read_bytes()) for path in paths]
+    diagnosis = diagnose_logs(*sources)
+    finding_kinds = {diagnosis.verdict, *(finding.kind for finding in diagnosis.findings)}
+    assert EXPECTED_FINDINGS[name] in finding_kinds
+    assert not finding_kinds & ROOT_CAUSE_FINDINGS - {EXPECTED_FINDINGS[name]}
+    if name in FIXES:
+        run.start_free_play()
         began = len(run.session.timeline)
-        for deed in msgspec.structs.replace(variant, interventions=MENDED[name]).moved(order).interventions:
-            run.session.come_to_end()
-            run.session.intervene(deed)
+        for intervention in (
+            msgspec.structs.replace(variant, interventions=FIXES[name]).remap_nodes(order).interventions
+        ):
+            run.session.seek_to_simulated_end()
+            run.session.intervene(intervention)
             run.session.advance(30 * SECOND)
-        assert run.session.cursor.view.guests[f"vm:1{order[1]}0"].runs_on == (order[1],)
+        assert run.session.cursor.state.guests[f"vm:1{order[1]}0"].runs_on == (order[1],)
         assert not any(isinstance(event.body, GuestStopped) for event in run.session.timeline[began:])
 
 
 def test_each_variant_is_a_challenge_with_a_name_that_hides_the_cause() -> None:
     challenges = list_challenges(THREE_AM)
     lessons = [challenge.build_lesson() for challenge in challenges]
-    assert sorted(lesson.variant.name for lesson in lessons) == sorted(EXPLAINED)
+    assert sorted(lesson.variant.name for lesson in lessons) == sorted(EXPECTED_FINDINGS)
     assert [lesson.variant.call for lesson in lessons] == [challenge.summary for challenge in challenges]
-    assert [lesson.name for lesson in lessons] == [f"challenge-{number + 1}" for number in range(len(EXPLAINED))]
+    assert [lesson.name for lesson in lessons] == [
+        f"challenge-{number + 1}" for number in range(len(EXPECTED_FINDINGS))
+    ]
     assert find_lesson("challenge-5") == lessons[4]
-    assert lessons[4].drawn(1).variant == lessons[4].variant, "a second attempt plays the same outage"
+    assert lessons[4].for_attempt(1).variant == lessons[4].variant, "a second attempt plays the same outage"
 
 
 def test_the_lesson_command_lists_and_finds_challenges() -> None:
-    _, _, listed = totemviz("lesson").stdout.partition("\nChallenges\n")
-    assert listed.count("challenge-") == len(EXPLAINED)
-    assert "needs a terminal" in totemviz("lesson", "challenge-1").stderr
-    assert f"use challenge-1 to challenge-{len(EXPLAINED)}" in totemviz("lesson", "challenge-99").stderr
+    _, _, listed = run_totemviz("lesson").stdout.partition("\nChallenges\n")
+    assert listed.count("challenge-") == len(EXPECTED_FINDINGS)
+    assert "needs a terminal" in run_totemviz("lesson", "challenge-1").stderr
+    assert f"use challenge-1 to challenge-{len(EXPECTED_FINDINGS)}" in run_totemviz("lesson", "challenge-99").stderr

@@ -1,4 +1,4 @@
-"""What a learner can do wrong, and that every lesson there is can be taken in every way."""
+"""Tests for learner mistakes, and for the validation of every bundled lesson."""
 
 from __future__ import annotations
 
@@ -9,21 +9,21 @@ from pathlib import Path
 
 import pytest
 
-from totemviz.debugger.cursor import Step
-from totemviz.lessons.actions import StepBack, StepOn, Undo, Wait
-from totemviz.lessons.catalog import all_lessons, find_lesson
-from totemviz.lessons.runner import LessonRun, Part
+from totemviz.debugger.cursor import StepUnit
+from totemviz.lessons.actions import StepBackAction, StepForwardAction, UndoAction, WaitAction
+from totemviz.lessons.catalog import find_lesson, load_all_lessons
+from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import parse_lesson
-from totemviz.lessons.solver import acting, replies, take
-from totemviz.lessons.validate import check_ways
-from totemviz.session.jobs import finish
-from totemviz.sim.interventions import DropToken, Heal, StallDisk, Write
+from totemviz.lessons.solver import choose_answers, complete_phase, perform_actions_job
+from totemviz.lessons.validate import validate_lesson
+from totemviz.session.jobs import run_job
+from totemviz.sim.interventions import DropToken, RestoreLinks, StallDisk, WriteFile
 from totemviz.trace.events import WatchdogExpired
-from totemviz.tui.lesson_placeholders import check_words
+from totemviz.tui.lesson_placeholders import validate_ui_references
 from totemviz.units import SECOND, Duration
 
-LESSONS = all_lessons()
-LONG = (
+LESSONS = load_all_lessons()
+SLOW_LESSONS = (
     *("dead-all-the-same", "domino", "dead-node", "error", "forced-vote", "lights-out"),
     *("majority", "planned-work", "stuck-neighbour", "switch", "vms-again", "watchdog", "wrong-clock"),
 )
@@ -31,101 +31,103 @@ SOURCE = find_lesson("domino").path
 
 
 @pytest.mark.parametrize("name", LESSONS)
-def test_every_way_through_every_lesson(name: str) -> None:
-    """Those that take longest only with TOTEMVIZ_SEARCH=deep: the cockpit's tests take them to their end anyway."""
+def test_bundled_lesson_is_valid(name: str) -> None:
+    """Validate a lesson. Slow ones need `TOTEMVIZ_SEARCH=deep`, because the TUI tests also play them."""
     lesson = find_lesson(name)
-    check_words(lesson)
-    if name in LONG and os.environ.get("TOTEMVIZ_SEARCH") != "deep":
+    validate_ui_references(lesson)
+    if name in SLOW_LESSONS and os.environ.get("TOTEMVIZ_SEARCH") != "deep":
         pytest.skip("its words are right; every way through it: TOTEMVIZ_SEARCH=deep")
-    assert list(check_ways(lesson)) == []
+    assert list(validate_lesson(lesson)) == []
 
 
 @pytest.mark.parametrize("steps", range(11))
-def test_the_first_lesson_whatever_is_pressed_before_a_key(steps: int) -> None:
-    """Its colleague is long done when the learner saves at last; and whoever takes something back takes his own."""
+def test_first_lesson_tolerates_extra_steps_and_undo(steps: int) -> None:
+    """Check that the scripted write still counts if it ends early, and that undo doesn't remove it."""
     run = LessonRun.open(find_lesson("one-token"))
     while run.step is not None:
-        if run.part is Part.TASK:
-            finish(acting(run, [StepOn("hop", steps)] * bool(steps)))
-        if run.part is Part.TASK:
+        if run.phase is Phase.TASK:
+            run_job(perform_actions_job(run, [StepForwardAction("hop", steps)] * bool(steps)))
+        if run.phase is Phase.TASK:
             with suppress(ValueError):
-                finish(acting(run, [Undo()]))
-        take(run)
-    assert {write.node for write in run.session.cursor.view.writes.values()} == {1, 3}
+                run_job(perform_actions_job(run, [UndoAction()]))
+        complete_phase(run)
+    assert {write.node for write in run.session.cursor.state.writes.values()} == {1, 3}
 
 
-def test_an_undo_takes_back_what_was_done_for_this_task() -> None:
+def test_undo_is_limited_to_the_current_task() -> None:
     run = LessonRun.open(find_lesson("domino"))
     run.session.intervene(StallDisk(node=3, duration=Duration(10 * SECOND)))
     run.update()
-    assert run.missed.startswith("10.0 s is too short")
-    finish(run.session.undoing())
+    assert run.near_miss_text.startswith("10.0 s is too short")
+    run_job(run.session.undo_job())
     run.update()
-    assert run.missed == ""
+    assert run.near_miss_text == ""
     run.session.intervene(StallDisk(node=3, duration=Duration(20 * SECOND)))
     assert [step.title for step in run.update()] == ["A disk stops answering"]
-    run.go_on()
+    run.next_step()
     with pytest.raises(ValueError, match="done nothing here"):
-        finish(run.session.undoing())
-    assert run.place == (2, 4)
+        run_job(run.session.undo_job())
+    assert run.step_counter == (2, 4)
 
 
-def test_who_went_back_to_look_goes_on_where_the_lesson_stands() -> None:
+def test_lesson_continues_at_the_furthest_point_after_stepping_back() -> None:
     run = LessonRun.open(find_lesson("lost-packet"))
-    while (run.index, run.part) != (1, Part.SAW):
-        take(run)
-    here = run.session.cursor.position
+    while (run.index, run.phase) != (1, Phase.OBSERVE):
+        complete_phase(run)
+    position = run.session.cursor.position
     for _ in range(5):
-        run.session.back(Step.HOP)
-    run.answer(*replies(run, right=True))
-    run.go_on()
-    assert (run.place, run.session.cursor.position) == ((3, 3), here)
+        run.session.step_back(StepUnit.HOP)
+    run.answer(*choose_answers(run, correct=True))
+    run.next_step()
+    assert (run.step_counter, run.session.cursor.position) == ((3, 3), position)
     run.answer(0)
-    finish(acting(run, [DropToken(), StepBack("hop", 5), Write(node=1), Wait(Duration(1))]))
-    assert run.place == (3, 3)
+    run_job(
+        perform_actions_job(run, [DropToken(), StepBackAction("hop", 5), WriteFile(node=1), WaitAction(Duration(1))])
+    )
+    assert run.step_counter == (3, 3)
     assert [done for _, done in run.tasks] == [True, True, False]
 
 
-def test_time_stands_where_a_task_is_spoiled_and_its_advice_helps() -> None:
-    """However fast it runs: “half a minute back” is counted from the reset, and soon enough to mend the links."""
+def test_failed_task_pauses_playback_and_its_advice_works() -> None:
+    """Check that going back 30 seconds, as the feedback advises, leaves time to restore the links."""
     run = LessonRun.open(find_lesson("watchdog"))
-    while (run.index, run.part) != (1, Part.TASK):
-        take(run)
+    while (run.index, run.phase) != (1, Phase.TASK):
+        complete_phase(run)
     run.session.advance(600 * SECOND)
     run.update()
     assert isinstance(run.session.cursor.event.body, WatchdogExpired)
-    assert run.missed.startswith("Too late")
-    run.session.retreat(30 * SECOND)
-    run.come_to_present()
-    run.session.intervene(Heal())
+    assert run.near_miss_text.startswith("Too late")
+    run.session.rewind(30 * SECOND)
+    run.seek_for_intervention()
+    run.session.intervene(RestoreLinks())
     run.session.advance(10 * SECOND)
     assert [step.title for step in run.update()] == ["In time"]
 
 
-def test_right_answers_are_spread_over_the_letters() -> None:
-    """Each time a lesson is taken they stand in another order, and it is the same for the same time."""
+def test_correct_answers_are_spread_over_the_letters() -> None:
+    """Check that the order of the choices is evenly distributed, and deterministic for each attempt."""
     letters = Counter()
     for number in range(3):
         for lesson in LESSONS.values():
-            drawn = lesson.drawn(number)
-            assert drawn == drawn.drawn(number)
-            for question in (question for step in drawn.steps for question in (step.predict, step.saw) if question):
-                if not question.events and not question.names_nodes:  # nodes keep their letters
-                    letters[len(question.choices), question.right({})] += 1
+            shuffled = lesson.for_attempt(number)
+            assert shuffled == shuffled.for_attempt(number)
+            for question in (question for step in shuffled.steps for question in (step.predict, step.saw) if question):
+                if not question.check_names and not question.has_node_choices:  # Node choices aren't shuffled.
+                    letters[len(question.choices), question.get_correct_answer({})] += 1
     for (choices, _), count in letters.items():
-        of_all = sum(n for (c, _), n in letters.items() if c == choices)
-        assert choices > 3 or 0.7 / choices < count / of_all < 1.3 / choices, letters
+        total = sum(n for (c, _), n in letters.items() if c == choices)
+        assert choices > 3 or 0.7 / choices < count / total < 1.3 / choices, letters
 
 
-def test_nothing_beyond_a_question_exists() -> None:
+def test_simulation_does_not_advance_during_a_question() -> None:
     run = LessonRun.open(find_lesson("domino"))
     while run.question is None:
-        take(run)
-    known, time_ns = len(run.session.timeline), run.session.cursor_time_ns
+        complete_phase(run)
+    event_count, time_ns = len(run.session.timeline), run.session.cursor_time_ns
     assert not run.session.advance(SECOND)
     run.update()
-    assert (len(run.session.timeline), run.session.cursor_time_ns) == (known, time_ns)
-    assert run.session.halt is not None
+    assert (len(run.session.timeline), run.session.cursor_time_ns) == (event_count, time_ns)
+    assert run.session.pause_reason is not None
 
 
 @pytest.mark.parametrize(
@@ -141,20 +143,20 @@ def test_nothing_beyond_a_question_exists() -> None:
         ("node(1).members == 2 and node(2).members == 2", "every(corosync)", "before the learner does anything"),
     ],
 )
-def test_the_check_says_what_cannot_be_reached(old: str, new: str, words: str) -> None:
+def test_validation_reports_broken_steps(old: str, new: str, words: str) -> None:
     text = SOURCE.read_text()
     assert text.count(old) == 1
     lesson = parse_lesson(text.replace(old, new), Path("mine.toml"))
-    assert any(words in problem for problem in check_ways(lesson))
+    assert any(words in problem for problem in validate_lesson(lesson))
 
 
-def test_the_check_finds_an_order_that_leads_nowhere() -> None:
-    """As the first lesson once was: it waited for a colleague who had saved before the learner."""
+def test_validation_finds_an_order_dependent_dead_end() -> None:
+    """Check a task that waits for a scripted write, which can finish before the learner's write."""
     text = find_lesson("one-token").path.read_text()
     colleague = 'event = "message_ordered"\nnode = 3\n'
     assert text.count(colleague) == 1
     text = text.replace(colleague, f'{colleague}after = "mine"\n')
-    problem = next(check_ways(parse_lesson(text, Path("mine.toml"))))
+    problem = next(validate_lesson(parse_lesson(text, Path("mine.toml"))))
     assert "with steps on and back before each deed, and it never goes on" in problem
 
 
@@ -168,9 +170,9 @@ def test_the_check_finds_an_order_that_leads_nowhere() -> None:
         ("why (tab 4)", "tabs can move"),
     ],
 )
-def test_a_text_cannot_name_what_the_screen_does_not_have(new: str, words: str, tmp_path: Path) -> None:
+def test_text_cannot_refer_to_unknown_ui_elements(new: str, words: str, tmp_path: Path) -> None:
     path = tmp_path / "mine.toml"
     path.write_text(SOURCE.read_text().replace("You have read it", new))
     line = path.read_text().partition(new)[0].count("\n") + 1
     with pytest.raises(ValueError, match=f"mine.toml:{line}: .*{words}"):
-        check_words(parse_lesson(path.read_text(), path))
+        validate_ui_references(parse_lesson(path.read_text(), path))

@@ -1,16 +1,16 @@
-"""Each reason for a refusal is known by the line that commands print of it, whatever stands around it."""
+"""Tests for the recognition of error messages from commands."""
 
 from pathlib import Path
 
 from totemviz.diagnosis.incident.templates import load_finding_texts
-from totemviz.logcatalog.command_errors import REFUSALS, refusal_in
+from totemviz.logcatalog.command_errors import COMMAND_ERROR_PATTERNS, match_command_error
 
 LINES = Path(__file__).with_name("command_errors.txt").read_text(encoding="utf-8").splitlines()
-"""What commands print, in the order of the reasons."""
+"""One real error message for each pattern, in the order of the patterns."""
 
 
-def test_every_refusal_is_known_by_its_line():
-    found = [refusal_in(line) for line in LINES]
-    assert [reason and reason[0] for reason in found] == list(REFUSALS)
-    assert all(reason and tuple(reason[0].partition(".")[::2]) in load_finding_texts() for reason in found)
-    assert refusal_in("VM 100 started, all is well, no task is locked") is None
+def test_every_command_error_matches_its_sample_line():
+    matches = [match_command_error(line) for line in LINES]
+    assert [reason and reason[0] for reason in matches] == list(COMMAND_ERROR_PATTERNS)
+    assert all(reason and tuple(reason[0].partition(".")[::2]) in load_finding_texts() for reason in matches)
+    assert match_command_error("VM 100 started, all is well, no task is locked") is None

@@ -1,4 +1,7 @@
-"""Every line our machines can print is in the tables. ``tests/sim/test_golden`` looks for what runs really say."""
+"""Tests that the catalog covers every log message in the simulator's source code.
+
+`tests/sim/test_golden.py` checks the messages that runs actually print.
+"""
 
 from __future__ import annotations
 
@@ -11,46 +14,46 @@ from pathlib import Path
 import pytest
 
 import totemviz
-from totemviz.diagnosis.incident.finding import KINDS
+from totemviz.diagnosis.incident.finding import FINDING_TYPES
 from totemviz.logcatalog import matcher
-from totemviz.logcatalog.matcher import meaning_of, read
-from totemviz.totem.effects import Level, Log
+from totemviz.logcatalog.matcher import find_template, match_line
+from totemviz.totem.effects import Log, LogLevel
 
 ROOT = Path(totemviz.__file__).parent
-ROOMS = ("totem", "corosync", "pmxcfs", "ha", "sim")
-LOGGING = {"log", "_log", "notice", "critical", "_notice", "_critical", "_debug", "Log"}
-SAID_IN_FULL = {"LeaveGroupError", "DatabaseError", "WireError", "PacketError", "DuplicateVmidError"}
-SAID_IN_FULL |= {"MalformedMessageError", "MalformedIndexError", "MalformedRingError"}
-WILD = "\0"
-"""Stands for what a line holds that cannot be read from the source."""
+SOURCE_PACKAGES = ("totem", "corosync", "pmxcfs", "ha", "sim")
+LOGGING_FUNCTIONS = {"log", "_log", "notice", "critical", "_notice", "_critical", "_debug", "Log"}
+LOGGED_EXCEPTIONS = {"LeaveGroupError", "DatabaseError", "WireError", "PacketError", "DuplicateVmidError"}
+LOGGED_EXCEPTIONS |= {"MalformedMessageError", "MalformedIndexError", "MalformedLogError"}
+WILDCARD = "\0"
+"""Placeholder for a part of a message whose value the source code doesn't show."""
 
 
-def texts(node: ast.expr, scope: dict[str, list[ast.expr]]) -> Iterator[str]:
-    """What a string expression can become."""
+def iter_possible_texts(node: ast.expr, scope: dict[str, list[ast.expr]]) -> Iterator[str]:
+    """Yield the values that a string expression can have."""
     match node:
         case ast.Constant(value=str() as value):
             yield value
         case ast.JoinedStr(values=values):
-            found = [""]
+            prefixes = [""]
             for value in values:
                 inner = value.value if isinstance(value, ast.FormattedValue) else value
                 known = isinstance(inner, ast.Name | ast.Constant)
-                parts = (list(texts(inner, scope)) if known else []) or [WILD]
-                found = [before + part for before in found for part in parts]
-            yield from found
+                parts = (list(iter_possible_texts(inner, scope)) if known else []) or [WILDCARD]
+                prefixes = [before + part for before in prefixes for part in parts]
+            yield from prefixes
         case ast.IfExp(body=body, orelse=orelse):
-            yield from texts(body, scope)
-            yield from texts(orelse, scope)
+            yield from iter_possible_texts(body, scope)
+            yield from iter_possible_texts(orelse, scope)
         case ast.Name(id=name):
             values = scope.get(name, [])
             last = ast.walk(values[-1]) if values else ()
             grows = any(isinstance(part, ast.Name) and part.id == name for part in last)
             earlier = {**scope, name: values[:-1] if grows else []}
             for value in values[-1:] if grows else values:
-                yield from texts(value, earlier)
+                yield from iter_possible_texts(value, earlier)
 
 
-def lines_of(path: Path) -> Iterator[tuple[str, int]]:
+def iter_logged_messages(path: Path) -> Iterator[tuple[str, int]]:
     tree = ast.parse(path.read_text(encoding="utf-8"))
     for function in ast.walk(tree):
         if not isinstance(function, ast.FunctionDef | ast.Module):
@@ -65,61 +68,66 @@ def lines_of(path: Path) -> Iterator[tuple[str, int]]:
                 if not isinstance(node, ast.Call) or not node.args:
                     continue
                 name = getattr(node.func, "attr", getattr(node.func, "id", ""))
-                if name in LOGGING or (name in SAID_IN_FULL and "sim" not in path.parts):
-                    for text in texts(node.args[-1], scope):
+                if name in LOGGING_FUNCTIONS or (name in LOGGED_EXCEPTIONS and "sim" not in path.parts):
+                    for text in iter_possible_texts(node.args[-1], scope):
                         yield text, node.lineno
 
 
-TABLES = matcher.TABLES | {"ha": (*matcher.TABLES["pve-ha-crm"], *matcher.TABLES["kernel"])}
-OF_HA = ("ha.py", "watchdog.py")
+TABLES = matcher.TEMPLATES_BY_PROGRAM | {
+    "ha": (*matcher.TEMPLATES_BY_PROGRAM["pve-ha-crm"], *matcher.TEMPLATES_BY_PROGRAM["kernel"])
+}
+HA_MODULES = ("ha.py", "watchdog.py")
 
 
-def places() -> Iterator[tuple[str, str, str]]:
-    """Where, what, and the table it should be in."""
-    for room in ROOMS:
-        for path in sorted((ROOT / room).rglob("*.py")):
-            table = "pmxcfs" if room == "pmxcfs" else "ha" if room == "ha" or path.name in OF_HA else "corosync"
-            for text, line in lines_of(path):
-                if text.strip(WILD):
-                    yield f"{room}/{path.name}:{line}", text.rstrip(), table
+def iter_source_messages() -> Iterator[tuple[str, str, str]]:
+    """Yield (source location, message, program) for every log call in the simulator."""
+    for package in SOURCE_PACKAGES:
+        for path in sorted((ROOT / package).rglob("*.py")):
+            table = (
+                "pmxcfs" if package == "pmxcfs" else "ha" if package == "ha" or path.name in HA_MODULES else "corosync"
+            )
+            for text, line in iter_logged_messages(path):
+                if text.strip(WILDCARD):
+                    yield f"{package}/{path.name}:{line}", text.rstrip(), table
 
 
-def fits(text: str, template: str) -> bool:
-    """Whether some text can be both: a line with ``WILD`` in it, and a template with ``{}`` in it."""
+def can_match(text: str, template: str) -> bool:
+    """Return whether any line matches both a message with wildcards and a template with `{}`."""
 
     @cache
-    def both(i: int, j: int) -> bool:
-        if i < len(text) and text[i] == WILD:
-            return both(i + 1, j) or (j < len(pattern) and both(i, j + 1))
-        if j < len(pattern) and pattern[j] == WILD:
-            return both(i, j + 1) or (i < len(text) and both(i + 1, j))
+    def match_from(i: int, j: int) -> bool:
+        if i < len(text) and text[i] == WILDCARD:
+            return match_from(i + 1, j) or (j < len(pattern) and match_from(i, j + 1))
+        if j < len(pattern) and pattern[j] == WILDCARD:
+            return match_from(i, j + 1) or (i < len(text) and match_from(i + 1, j))
         if i == len(text) or j == len(pattern):
             return i == len(text) and j == len(pattern)
-        return text[i] == pattern[j] and both(i + 1, j + 1)
+        return text[i] == pattern[j] and match_from(i + 1, j + 1)
 
-    pattern = template.replace("{}", WILD)
-    begins_with_any = template.startswith("{}") and text[0] != WILD  # nearly everything would fit
-    return (not begins_with_any or max(template.split("{}"), key=len) in text) and both(0, 0)
+    pattern = template.replace("{}", WILDCARD)
+    # Almost any text would match such a template.
+    begins_with_any = template.startswith("{}") and text[0] != WILDCARD
+    return (not begins_with_any or max(template.split("{}"), key=len) in text) and match_from(0, 0)
 
 
-def test_every_line_in_the_sources_has_a_meaning():
-    found = list(places())
-    assert len(found) > 120
+def test_every_message_in_the_source_is_in_the_catalog():
+    messages = list(iter_source_messages())
+    assert len(messages) > 120
     unknown = [
-        f"{place}: {text.replace(WILD, '{}')}"
-        for place, text, table in found
-        if not any(fits(text, line) for line in TABLES[table])
+        f"{location}: {text.replace(WILDCARD, '{}')}"
+        for location, text, table in messages
+        if not any(can_match(text, line) for line in TABLES[table])
     ]
     assert not unknown, "add these to totemviz/trace/loglines"
 
 
-def test_the_most_telling_template_wins():
-    loss = Log(Level.DEBUG, "TOTEM", "The token was lost in the COMMIT state.")
-    assert meaning_of(loss).source == "totemsrp.c: timer_function_orf_token_timeout"
-    assert meaning_of(Log(Level.DEBUG, "VOTEQ", "ATB_LOWEST decision: 1")) == "ATB_LOWEST decision: {}"
-    assert meaning_of(Log(Level.NOTICE, "TOTEM", "Token has not been received in 2737 ms ")) is not None
-    assert meaning_of(Log(Level.NOTICE, "dcdb", "members: 1/1002")).source == "dfsm.c: dfsm_cpg_confchg_callback"
-    assert meaning_of(Log(Level.NOTICE, "TOTEM", "nobody says this")) is None
+def test_most_specific_template_wins():
+    loss = Log(LogLevel.DEBUG, "TOTEM", "The token was lost in the COMMIT state.")
+    assert find_template(loss).source == "totemsrp.c: timer_function_orf_token_timeout"
+    assert find_template(Log(LogLevel.DEBUG, "VOTEQ", "ATB_LOWEST decision: 1")) == "ATB_LOWEST decision: {}"
+    assert find_template(Log(LogLevel.NOTICE, "TOTEM", "Token has not been received in 2737 ms ")) is not None
+    assert find_template(Log(LogLevel.NOTICE, "dcdb", "members: 1/1002")).source == "dfsm.c: dfsm_cpg_confchg_callback"
+    assert find_template(Log(LogLevel.NOTICE, "TOTEM", "nobody says this")) is None
 
 
 @pytest.mark.parametrize(
@@ -131,25 +139,25 @@ def test_the_most_telling_template_wins():
         ("successfully acquired lock 'ha_agent_pve2_lock'", "holds its HA lock", "counts as fenced"),
     ],
 )
-def test_a_line_means_what_its_program_means(text, of_the_lrm, of_the_crm):
-    lrm, crm = (read(program, text).meaning for program in ("pve-ha-lrm", "pve-ha-crm"))
+def test_explanation_differs_between_lrm_and_crm(text, of_the_lrm, of_the_crm):
+    lrm, crm = (match_line(program, text).template for program in ("pve-ha-lrm", "pve-ha-crm"))
     assert of_the_lrm in lrm.text and of_the_crm in crm.text
     assert lrm == crm, "rules ask for one template"
 
 
 @pytest.mark.parametrize("program", ["corosync", "pmxcfs", "pve-ha-lrm", "watchdog-mux"])
-def test_tables_are_tidy(program):
-    for line in matcher.TABLES[program]:
+def test_templates_have_a_source_and_a_complete_explanation(program):
+    for line in matcher.TEMPLATES_BY_PROGRAM[program]:
         assert re.match(r".*\.(c|pm|pl)\b", line.source), line
         assert line.text.endswith((".", "?")), line
 
 
-def test_a_name_is_that_of_lines_and_somebody_asks_for_it():
+def test_template_names_are_all_defined_and_used():
     sources = "".join(path.read_text(encoding="utf-8") for path in ROOT.rglob("*.py"))
-    asked_for = {name for kind in KINDS.values() for name in kind.lines}
-    assert asked_for.union(re.findall(r"\brow\.([A-Z]\w+)", sources)) == vars(matcher.row).keys()
+    used_names = {name for kind in FINDING_TYPES.values() for name in kind.lines}
+    assert used_names.union(re.findall(r"\bcatalog\.([A-Z]\w+)", sources)) == vars(matcher.catalog).keys()
 
 
-def test_no_table_has_a_line_twice():
-    for name, table in matcher.TABLES.items():
+def test_no_program_has_duplicate_templates():
+    for name, table in matcher.TEMPLATES_BY_PROGRAM.items():
         assert len(set(table)) == len(table), name

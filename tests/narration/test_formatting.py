@@ -8,9 +8,9 @@ from random import Random
 
 import pytest
 
-from totemviz.narration.formatting import errno_text
+from totemviz.narration.formatting import format_errno
 from totemviz.sim.storage.disk import Disk
-from totemviz.sim.storage.disk_profiles import PROFILES
+from totemviz.sim.storage.disk_profiles import DISK_PROFILES
 
 
 @pytest.fixture(autouse=True)
@@ -30,11 +30,11 @@ def foreign_host(monkeypatch):
     ],
 )
 def test_system_call_results_use_linux_numbers(result, text):
-    assert errno_text(result) == text
+    assert format_errno(result) == text
 
 
 def test_a_full_disk_reports_the_linux_message():
-    disk = Disk(next(iter(PROFILES.values())), Random(0))
+    disk = Disk(next(iter(DISK_PROFILES.values())), Random(0))
     disk.full = True
     with pytest.raises(OSError, match=r"\[Errno 28\] No space left on device"):
         disk.write_file("ringid", b"1")

@@ -1,6 +1,6 @@
-"""Whatever the headline claims of random runs is so in the simulated machines: facts against facts, no words.
+"""Checks the fields of every status line statement against the simulated daemons in random runs.
 
-``python -m tests.narration.test_statements 50`` plays more runs than the suite does.
+To check more runs than the test suite does, run `python -m tests.narration.test_statements 50`.
 """
 
 from __future__ import annotations
@@ -13,23 +13,23 @@ from typing import Any
 
 import pytest
 
-from tests.interop.device import conf_text
-from tests.sim.runs import found
-from totemviz.analysis.causal_graph import Causes
+from tests.interop.device import build_conf
+from tests.sim.runs import find_events
+from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.corosync.conf import parse
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.debugger.conditions import compile_condition
 from totemviz.debugger.cursor import Cursor
 from totemviz.debugger.idle import is_idle
-from totemviz.narration.guest_status import waits_for
-from totemviz.narration.headline import claims, in_words
-from totemviz.narration.statements import Claim, Happened, NothingYet, guests, nodes, ring, watchdog
-from totemviz.session.jobs import finish
+from totemviz.narration.guest_status import explain_guest_wait
+from totemviz.narration.headline import render_statements, select_statements
+from totemviz.narration.statements import EventOccurred, RunNotStarted, Statement, guests, nodes, ring, watchdog
+from totemviz.session.jobs import run_job
 from totemviz.session.session import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.host.host import Host
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, cluster_conf
+from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import World
 from totemviz.totem import effects as totem
 from totemviz.totem.ring import Ring
@@ -40,58 +40,65 @@ from totemviz.units import MS, SECOND, Duration
 SHORT_NS, LONG_NS = 30 * SECOND, 240 * SECOND
 
 
-def random_world(seed: int, end_ns: int) -> World:
-    """Two to five nodes, some with a tiny window, to whom all kinds of things happen; in long runs watchdogs, too."""
-    chance = Random(seed)
-    nodeids = range(1, chance.randint(2, 5) + 1)
+def make_random_world(seed: int, end_ns: int) -> World:
+    """Create a cluster of two to five nodes with random faults. Long runs also use HA."""
+    rng = Random(seed)
+    nodeids = range(1, rng.randint(2, 5) + 1)
     ha = HaSpec(tuple(nodeids)) if end_ns == LONG_NS else HaSpec()
 
-    def one() -> do.AnyIntervention:
-        node, moment = chance.choice(nodeids), Duration(chance.randrange(2 * SECOND, end_ns // 2))
-        length = Duration(chance.randrange(10 * MS, 15 * SECOND))
-        return chance.choice(
+    def make_random_fault() -> do.AnyIntervention:
+        node, moment = rng.choice(nodeids), Duration(rng.randrange(2 * SECOND, end_ns // 2))
+        length = Duration(rng.randrange(10 * MS, 15 * SECOND))
+        return rng.choice(
             (
-                do.Kill(at=moment, node=node),
-                do.PowerCut(at=moment, node=node),
-                do.Leave(at=moment, node=node),
-                do.Restart(at=moment, node=node),
-                do.Cut(at=moment, nodes=(node,)),
-                do.Heal(at=moment),
-                do.Pause(at=moment, node=node, duration=length),
+                do.KillProcess(at=moment, node=node),
+                do.CutPower(at=moment, node=node),
+                do.StopClusterServices(at=moment, node=node),
+                do.StartNode(at=moment, node=node),
+                do.CutLinks(at=moment, nodes=(node,)),
+                do.RestoreLinks(at=moment),
+                do.PauseProcess(at=moment, node=node, duration=length),
                 do.StallDisk(at=moment, node=node, duration=length),
-                do.DiskFault(at=moment, node=node, fault=chance.choice(("stuck", "io_error", "full"))),
-                do.DropToken(at=moment, count=chance.randint(1, 9)),
-                do.Loss(at=moment, percent=chance.choice((0.0, 5.0, 20.0))),
+                do.InjectDiskFault(at=moment, node=node, fault=rng.choice(("stuck", "io_error", "full"))),
+                do.DropToken(at=moment, count=rng.randint(1, 9)),
+                do.SetPacketLoss(at=moment, percent=rng.choice((0.0, 5.0, 20.0))),
             )
         )
 
-    def last_words() -> tuple[do.AnyIntervention, ...]:
-        """A node dies when one of the others misses what it has just sent."""
-        node, moment = chance.choice(nodeids), chance.randrange(2 * SECOND, end_ns // 2)
+    def make_crash_after_lost_message() -> tuple[do.AnyIntervention, ...]:
+        """Return interventions that kill a node just after another node missed its message."""
+        node, moment = rng.choice(nodeids), rng.randrange(2 * SECOND, end_ns // 2)
         return (
             do.DropMessage(at=Duration(moment), target=node % len(nodeids) + 1),
-            do.Write(at=Duration(moment), node=node),
-            do.Kill(at=Duration(moment + chance.randrange(MS // 20, MS // 2)), node=node),
-            do.Restart(at=Duration(moment + 6 * SECOND), node=node),
+            do.WriteFile(at=Duration(moment), node=node),
+            do.KillProcess(at=Duration(moment + rng.randrange(MS // 20, MS // 2)), node=node),
+            do.StartNode(at=Duration(moment + 6 * SECOND), node=node),
         )
 
-    every = Duration(chance.randrange(5 * MS, 400 * MS))
-    writes = [do.Write(at=Duration(SECOND), node=node, path=f"{node}{{n}}", count=200, every=every) for node in nodeids]
+    every = Duration(rng.randrange(5 * MS, 400 * MS))
+    writes = [
+        do.WriteFile(at=Duration(SECOND), node=node, path=f"{node}{{n}}", count=200, every=every) for node in nodeids
+    ]
     scenario = Scenario(
         seed=seed,
-        host_model=chance.choice((HostModel.MEASURED, HostModel.MEASURED, HostModel.ARTICLE)),
-        cluster=ClusterSpec(nodes=len(nodeids), totem={"window_size": chance.choice((2, 50)), "token": 1000}),
+        host_model=rng.choice((HostModel.MEASURED, HostModel.MEASURED, HostModel.ARTICLE)),
+        cluster=ClusterSpec(nodes=len(nodeids), totem={"window_size": rng.choice((2, 50)), "token": 1000}),
         ha=ha,
-        interventions=(*writes, *(one() for _ in range(10)), *last_words(), *last_words()),
+        interventions=(
+            *writes,
+            *(make_random_fault() for _ in range(10)),
+            *make_crash_after_lost_message(),
+            *make_crash_after_lost_message(),
+        ),
     )
-    return World(scenario, cluster_conf(scenario))
+    return World(scenario, build_cluster_conf(scenario))
 
 
-class Machines:
-    """The truth at a moment."""
+class GroundTruth:
+    """The actual state of the simulated daemons. Indexing by node ID gives its ring, or None if it is down."""
 
     def __init__(self, world: World, cursor: Cursor) -> None:
-        self.world, self.view = world, cursor.view
+        self.world, self.view = world, cursor.state
 
     def __getitem__(self, nodeid: int) -> Ring | None:
         daemon = self.world.hosts[nodeid].daemon
@@ -101,315 +108,367 @@ class Machines:
         return self.world.hosts[nodeid]
 
     @property
-    def living(self) -> list[Ring]:
+    def running(self) -> list[Ring]:
         return [machine for nodeid in self.world.hosts if (machine := self[nodeid]) is not None]
 
-    def flies(self, source: int, target: int) -> bool:
-        """Whether a token is between the two."""
-        planned = self.world.scheduler.planned()
+    def is_token_in_flight(self, source: int, target: int) -> bool:
+        """Return whether a token is in flight between two nodes."""
+        planned = self.world.scheduler.iter_pending()
         return any(
-            one.action == self.world.arrive and one.args[:2] == (source, target) and one.args[3][3] == 0
-            for one in planned
+            planned_call.action == self.world.deliver_packet
+            and planned_call.args[:2] == (source, target)
+            and planned_call.args[3][3] == 0
+            for planned_call in planned
         )
 
-    def is_gone(self, nodeid: int) -> bool:
-        """Dead, and every living node counts on it."""
-        return self[nodeid] is None and all(nodeid in machine.members for machine in self.living)
+    def is_down_unnoticed(self, nodeid: int) -> bool:
+        """Return whether a node is down while all running nodes still list it as a member."""
+        return self[nodeid] is None and all(nodeid in machine.members for machine in self.running)
 
 
-def has(machine: Ring | None, seq: int) -> bool:
-    """Whether a node has a message of the ring that it is in."""
-    return machine is not None and (seq in machine.sort_queue() or seq <= machine.aru)
+def has_message(machine: Ring | None, seq: int) -> bool:
+    """Return whether a node has a message of its current ring."""
+    return machine is not None and (seq in machine.active_sort_queue() or seq <= machine.aru)
 
 
-def stage(claim: ring.Stage, now: Machines) -> bool:
-    """Messages are where they are said to be; at the end of the visit also those that wait."""
-    machine, done = now[claim.node], claim.done
+def check_stage(statement: ring.TokenStageCompleted, truth: GroundTruth) -> bool:
+    """Check that the node has the reported messages and, at the end of a visit, the reported queue."""
+    machine, done = truth[statement.node], statement.done
     if machine is None:
         return True
     if isinstance(done, totem.TokenReceived):
-        return has(machine, done.my_aru + 1) == (done.my_aru >= done.seq) or done.my_aru == done.seq
+        return has_message(machine, done.my_aru + 1) == (done.my_aru >= done.seq) or done.my_aru == done.seq
     if isinstance(done, totem.RetransmitChecked):
         missed = (*done.requested, *(seq for seq, _ in done.missing))
-        return all(has(machine, seq) for seq in done.resent) and not any(has(machine, seq) for seq in missed)
+        return all(has_message(machine, seq) for seq in done.resent) and not any(
+            has_message(machine, seq) for seq in missed
+        )
     if isinstance(done, totem.MessagesMulticast):
-        return all(has(machine, done.first_seq + offset) for offset in range(done.count))
-    waiting = len(machine.send_queue()) + machine.packer.staged  # a message that fills no packet waits in the packer
-    return machine.successor() == done.successor and now.view.nodes[claim.node].queue <= waiting
+        return all(has_message(machine, done.first_seq + offset) for offset in range(done.count))
+    # A message that doesn't fill a packet waits in the packer.
+    waiting = len(machine.active_send_queue()) + machine.packer.staged
+    return machine.successor() == done.successor and truth.view.nodes[statement.node].queue <= waiting
 
 
-def reached(claim: ring.Reached, now: Machines) -> bool:
-    """“Everybody” are all who run and are in that ring."""
-    visit = now.view.visit
+def check_messages_received(statement: ring.MessagesReceived, truth: GroundTruth) -> bool:
+    """Check that all running members of the ring have the reported messages."""
+    visit = truth.view.visit
     ring_id = visit.received.ring_id
-    members = [machine for machine in now.living if machine.ring_id == ring_id and machine.state is OPERATIONAL]
-    return all(machine.aru >= claim.seq - len(claim.open) for machine in members)
+    members = [machine for machine in truth.running if machine.ring_id == ring_id and machine.state is OPERATIONAL]
+    return all(machine.aru >= statement.seq - len(statement.open) for machine in members)
 
 
-def gathering(claim: ring.Gathering, now: Machines) -> bool:
-    machine = now[claim.node]
-    if now.host(claim.node).processes.threads["corosync"].blocked:
-        return True  # who waits in the kernel has not said yet how far he is
+def check_gathering(statement: ring.NodeGathering, truth: GroundTruth) -> bool:
+    machine = truth[statement.node]
+    if truth.host(statement.node).processes.threads["corosync"].blocked:
+        return True  # A blocked corosync hasn't emitted its latest events yet.
     assert machine is not None
-    asked = not machine.consensus & {*claim.silent}
-    return machine.state is GATHER and (*machine.failed,) == claim.failed and asked
+    asked = not machine.consensus & {*statement.silent}
+    return machine.state is GATHER and (*machine.failed,) == statement.failed and asked
 
 
-def forming(claim: ring.Forming, now: Machines) -> bool:
-    found = {(now[node].state.value, now[node].ring_id) for _, members in claim.rings for node in members}
-    return found == {(claim.state, ring_id) for ring_id, _ in claim.rings}
+def check_forming(statement: ring.RingsForming, truth: GroundTruth) -> bool:
+    actual = {(truth[node].state.value, truth[node].ring_id) for _, members in statement.rings for node in members}
+    return actual == {(statement.state, ring_id) for ring_id, _ in statement.rings}
 
 
-def place(claim: ring.Place, now: Machines) -> bool:
-    """Held by a representative until somebody has something to send, in the socket of who does not run, or between."""
-    where, machine = claim.place, now[claim.place.node] if claim.place.node else None
-    if where.how == "held":
-        callers = [caller for nodeid in where.callers if (caller := now[nodeid]) is not None]
-        called = all(caller.send_queue() or caller.packer.staged for caller in callers)
-        return machine.is_rep and called and (bool(where.callers) or machine.token_held)
-    if where.how == "waiting":
-        return claim.is_new or bool(now.host(where.node).processes.threads["corosync"].inbox)
-    if where.how == "flying":
-        return claim.is_new or now.flies(where.node, where.target)
-    return not any(now.flies(a, b) for a in now.world.hosts for b in now.world.hosts)
+def check_token_position(statement: ring.TokenLocated, truth: GroundTruth) -> bool:
+    """Check that the token is really held, waiting in a socket, in flight, or absent."""
+    position, machine = statement.place, truth[statement.place.node] if statement.place.node else None
+    if position.status == "held":
+        callers = [caller for nodeid in position.hold_cancelers if (caller := truth[nodeid]) is not None]
+        called = all(caller.active_send_queue() or caller.packer.staged for caller in callers)
+        return machine.is_rep and called and (bool(position.hold_cancelers) or machine.token_held)
+    if position.status == "waiting":
+        return statement.is_new or bool(truth.host(position.node).processes.threads["corosync"].inbox)
+    if position.status == "flying":
+        return statement.is_new or truth.is_token_in_flight(position.node, position.target)
+    return not any(truth.is_token_in_flight(a, b) for a in truth.world.hosts for b in truth.world.hosts)
 
 
-def lost(claim: ring.TokenLost, now: Machines) -> bool:
-    """It died with a node; or its sender has a copy, and nobody has taken a later one."""
-    machine = now[claim.node]
-    if not claim.target or machine is None:
+def check_token_lost(statement: ring.TokenLost, truth: GroundTruth) -> bool:
+    """Check that the token's holder is down, or that no node has received a later token."""
+    machine = truth[statement.node]
+    if not statement.target or machine is None:
         return machine is None
     sent = machine.last_sent
-    ring_mates = (one for one in now.living if one.ring_id == machine.ring_id)
-    return not isinstance(sent, Token) or all(one.token_seq < sent.token_seq for one in ring_mates)
+    ring_mates = (peer for peer in truth.running if peer.ring_id == machine.ring_id)
+    return not isinstance(sent, Token) or all(peer.token_seq < sent.token_seq for peer in ring_mates)
 
 
-def blocked(claim: nodes.Blocked, now: Machines) -> bool:
-    threads = now.host(claim.node).processes.threads
-    return all(threads[process].blocked for process in claim.processes)
+def check_blocked(statement: nodes.NodeBlocked, truth: GroundTruth) -> bool:
+    threads = truth.host(statement.node).processes.threads
+    return all(threads[process].blocked for process in statement.processes)
 
 
-def in_parts(claim: nodes.InParts, now: Machines) -> bool:
-    """Quorum is what was told: while the services agree on a new ring votequorum has counted, but serves nobody."""
-    rings = [{now[node].ring_id for node in part} for part in claim.parts]
-    writers = {node for part in claim.writers or () for node in part}
-    quorate = {node for part in claim.parts for node in part if now.host(node).daemon.quorum.quorate}
+def check_partitions(statement: nodes.ClusterPartitioned, truth: GroundTruth) -> bool:
+    """Check the partitions against the published quorum, which lags behind votequorum during sync."""
+    rings = [{truth[node].ring_id for node in partition} for partition in statement.partitions]
+    writers = {node for partition in statement.quorate_partitions or () for node in partition}
+    quorate = {
+        node for partition in statement.partitions for node in partition if truth.host(node).daemon.quorum.quorate
+    }
     return all(len(ids) == 1 for ids in rings) and quorate <= writers
 
 
-def read_only(claim: nodes.ReadOnly, now: Machines) -> bool:
-    """As corosync says, or as pmxcfs has heard of it."""
-    hosts = [now.host(node) for node in claim.nodes]
+def check_without_quorum(statement: nodes.NodesWithoutQuorum, truth: GroundTruth) -> bool:
+    """Check that corosync or pmxcfs considers each node inquorate."""
+    hosts = [truth.host(node) for node in statement.nodes]
     quorate = [host.daemon.votequorum.quorate and host.pmxcfs is not None and host.pmxcfs.quorate for host in hosts]
     return not any(quorate)
 
 
-def gone(claim: nodes.Gone, now: Machines) -> bool:
-    if claim.how in ("dead", "goodbye") and not claim.has_token:
-        return now.is_gone(claim.node)
-    return now[claim.node] is None
+def check_offline(statement: nodes.NodeOffline, truth: GroundTruth) -> bool:
+    if statement.how in ("dead", "goodbye") and not statement.has_token:
+        return truth.is_down_unnoticed(statement.node)
+    return truth[statement.node] is None
 
 
-def idle_disk(claim: nodes.IdleDisk, now: Machines) -> bool:
-    disk, now_ns = now.host(claim.node).disk, now.world.now_ns
-    if claim.trouble == "hangs":
-        return disk.device.silent(now_ns)
-    if claim.left_ns:
+def check_disk_problem(statement: nodes.LatentDiskProblem, truth: GroundTruth) -> bool:
+    disk, now_ns = truth.host(statement.node).disk, truth.world.now_ns
+    if statement.trouble == "hangs":
+        return disk.device.is_unresponsive(now_ns)
+    if statement.left_ns:
         return max(disk.device.backup_until_ns, disk.device.guests_until_ns) > now_ns
     faults = {"full": disk.full, "io_error": disk.io_error, "lies": disk.lies, "slow": disk.device.slowness > 1}
-    return bool(faults[claim.trouble])
+    return bool(faults[statement.trouble])
 
 
-def lost_saves(claim: nodes.SaveLost, now: Machines) -> bool:
-    """No /etc/pve has them."""
-    running = [host.pmxcfs for host in now.world.hosts.values() if host.pmxcfs is not None]
-    return not any(one.memdb.lookup(one.resolved(path)) for one in running for path in claim.paths)
+def check_writes_lost(statement: nodes.WritesLost, truth: GroundTruth) -> bool:
+    """Check that no running pmxcfs has the files."""
+    running = [host.pmxcfs for host in truth.world.hosts.values() if host.pmxcfs is not None]
+    return not any(pmxcfs.memdb.lookup(pmxcfs.resolve_path(path)) for pmxcfs in running for path in statement.paths)
 
 
-def is_the_news(claim: Happened, now: Machines) -> bool:
-    return claim.event is now.world.timeline[now.view.event_id]
+def check_is_latest_event(statement: EventOccurred, truth: GroundTruth) -> bool:
+    return statement.event is truth.world.timeline[truth.view.event_id]
 
 
-def runs(guest: str, now: Machines) -> tuple[int, ...]:
-    return tuple(nodeid for nodeid in now.world.hosts if now.world.guests.runs(guest, nodeid))
+def find_guest_nodes(guest: str, truth: GroundTruth) -> tuple[int, ...]:
+    return tuple(nodeid for nodeid in truth.world.hosts if truth.world.guests.is_running(guest, nodeid))
 
 
-def device_missed(claim: nodes.DeviceMissed, now: Machines) -> bool:
-    """The nodes of the ring have just enough votes."""
+def check_qdevice_unreachable(statement: nodes.QdeviceUnreachable, truth: GroundTruth) -> bool:
+    """Check that the ring's members have exactly enough votes for quorum."""
     return all(
         daemon is not None and daemon.votequorum.quorum == len(daemon.votequorum.table.members())
-        for daemon in (now.host(node).daemon for node in claim.nodes)
+        for daemon in (truth.host(node).daemon for node in statement.nodes)
     )
 
 
-def loses_quorum(claim: nodes.LosesQuorum, now: Machines) -> bool:
-    """Who runs and is not cut off from it is too few."""
-    links = now.world.network.links
-    for node in claim.nodes:
+def check_quorum_loss(statement: nodes.QuorumLossPredicted, truth: GroundTruth) -> bool:
+    """Check that too few running nodes are reachable for quorum."""
+    links = truth.world.network.links
+    for node in statement.nodes:
         cut = [peer for pair, link in links.items() if link.cut and node in pair for peer in pair if peer != node]
-        near = [peer for peer in now.world.hosts if peer not in cut and now[peer] is not None]
-        if len(near) >= now.host(node).daemon.votequorum.quorum:
+        reachable = [peer for peer in truth.world.hosts if peer not in cut and truth[peer] is not None]
+        if len(reachable) >= truth.host(node).daemon.votequorum.quorum:
             return False
     return True
 
 
-def test_what_comes_of_a_pulled_cable_is_said_at_once() -> None:
-    """Who keeps quorum, when the watchdog resets the other, and then until when its guest is back at the latest."""
-    session = Simulation(Scenario(ha=HaSpec((1, 2))), parse(conf_text(2, "ffsplit"), "home"))
+def test_consequences_of_isolation_are_predicted_immediately() -> None:
+    """Check who keeps quorum, when the other node is fenced, and when its guest runs again."""
+    session = Simulation(Scenario(ha=HaSpec((1, 2))), parse(build_conf(2, "ffsplit"), "home"))
     session.warm_up()
-    session.intervene(do.Cut(nodes=(2,)))
-    (told,) = [claim for claim in claims(session.cursor.view) if isinstance(claim, nodes.LosesQuorum)]
-    assert (told.nodes, told.keeping, told.reset) == ((2,), (1,), (2,))
-    reset_ns = session.cursor.view.time_ns + told.left_ns
-    session.advance(told.left_ns + 3 * SECOND)
-    view = session.cursor.view
-    assert abs(view.nodes[2].fenced_ns - reset_ns) < 2 * SECOND
-    assert view.nodes[1].quorate
-    guest = view.guests["vm:120"]
-    waiting = waits_for(view, guest, view.time_ns)
+    session.intervene(do.CutLinks(nodes=(2,)))
+    (prediction,) = [
+        statement
+        for statement in select_statements(session.cursor.state)
+        if isinstance(statement, nodes.QuorumLossPredicted)
+    ]
+    assert (prediction.nodes, prediction.keeping, prediction.reset) == ((2,), (1,), (2,))
+    reset_ns = session.cursor.state.time_ns + prediction.left_ns
+    session.advance(prediction.left_ns + 3 * SECOND)
+    state = session.cursor.state
+    assert abs(state.nodes[2].fenced_ns - reset_ns) < 2 * SECOND
+    assert state.nodes[1].quorate
+    guest = state.guests["vm:120"]
+    waiting = explain_guest_wait(state, guest, state.time_ns)
     assert waiting is not None
     session.advance(waiting.left_ns + SECOND)
-    assert session.cursor.view.guests[guest.name].runs_on == (1,), waiting.short
+    assert session.cursor.state.guests[guest.name].runs_on == (1,), waiting.summary
 
 
-def test_who_loses_the_quorum_device_is_told_what_that_means() -> None:
-    """No guest is promised back while nobody keeps the quorum for it, and what is off is named if it helps."""
-    session = Simulation(Scenario(ha=HaSpec((1, 2))), parse(conf_text(2, "ffsplit"), "home"))
+def test_loss_of_qdevice_is_explained() -> None:
+    """Check that no restart is promised without quorum, and that useful nodes to start are named."""
+    session = Simulation(Scenario(ha=HaSpec((1, 2))), parse(build_conf(2, "ffsplit"), "home"))
     session.warm_up()
-    session.intervene(do.QuorumDevice())
-    (missed,) = [claim for claim in claims(session.cursor.view) if isinstance(claim, nodes.DeviceMissed)]
+    session.intervene(do.SetQdevicePower())
+    (missed,) = [
+        statement
+        for statement in select_statements(session.cursor.state)
+        if isinstance(statement, nodes.QdeviceUnreachable)
+    ]
     assert missed.nodes == (1, 2)
-    assert len(missed.told(session.cursor.view)) < 80, "the word that matters is its last but three"
-    assert device_missed(missed, Machines(session.world, session.cursor))
-    session.intervene(do.PowerCut(node=2))
+    assert len(missed.render(session.cursor.state)) < 80, "the word that matters is its last but three"
+    assert check_qdevice_unreachable(missed, GroundTruth(session.world, session.cursor))
+    session.intervene(do.CutPower(node=2))
     read_only = []
     for _ in range(90):
         session.advance(2 * SECOND)
-        view = session.cursor.view
-        assert all(wait.left_ns < 0 for guest in view.guests.values() if (wait := waits_for(view, guest, view.time_ns)))
-        read_only += [claim for claim in claims(view) if isinstance(claim, nodes.ReadOnly | nodes.Start)]
-    assert read_only[-2:] == [nodes.ReadOnly((1,)), nodes.Start((2, 0), together=False)]
-    (alone,) = [event for event, body in found(session.timeline, QuorumChanged, 1, after_s=8) if not body.quorate][:1]
-    causes = Causes(session.timeline)
-    firsts = [causes.chain(cause.event_id)[-1][0].body for cause in causes.of(alone)]
+        state = session.cursor.state
+        assert all(
+            wait.left_ns < 0
+            for guest in state.guests.values()
+            if (wait := explain_guest_wait(state, guest, state.time_ns))
+        )
+        read_only += [
+            statement
+            for statement in select_statements(state)
+            if isinstance(statement, nodes.NodesWithoutQuorum | nodes.NodesToStart)
+        ]
+    assert read_only[-2:] == [nodes.NodesWithoutQuorum((1,)), nodes.NodesToStart((2, 0), together=False)]
+    (alone,) = [
+        event for event, body in find_events(session.timeline, QuorumChanged, 1, after_s=8) if not body.quorate
+    ][:1]
+    causes = CausalGraph(session.timeline)
+    firsts = [causes.trace_back(cause.event_id)[-1][0].body for cause in causes.find_causes(alone)]
     assert {"quorum_device", "power_cut"} <= {getattr(first, "action", "") for first in firsts}
-    session.intervene(do.QuorumDevice(power="on"))
+    session.intervene(do.SetQdevicePower(power="on"))
     waiting = set()
-    while not session.cursor.view.nodes[1].quorate:
+    while not session.cursor.state.nodes[1].quorate:
         session.advance(SECOND // 4)
-        view = session.cursor.view
-        waiting |= {wait.what for guest in view.guests.values() if (wait := waits_for(view, guest, view.time_ns))}
-        read_only += [claim for claim in claims(view) if isinstance(claim, nodes.ReadOnly)]
-    assert read_only[-1] == nodes.ReadOnly((1,), awaited=True), "whoever is about to have quorum needs no other node"
+        state = session.cursor.state
+        waiting |= {
+            wait.reason for guest in state.guests.values() if (wait := explain_guest_wait(state, guest, state.time_ns))
+        }
+        read_only += [
+            statement for statement in select_statements(state) if isinstance(statement, nodes.NodesWithoutQuorum)
+        ]
+    assert read_only[-1] == nodes.NodesWithoutQuorum((1,), awaited=True), (
+        "whoever is about to have quorum needs no other node"
+    )
     assert "the quorum device has to vote first" in waiting
-    session.intervene(do.PowerCut(node=1))
-    for power, told in (("off", "Start A and B."), ("on", "Start A or B.")):
-        session.intervene(do.QuorumDevice(power=power))
-        view = session.cursor.view
-        assert in_words(claims(view), view).endswith(told)
+    session.intervene(do.CutPower(node=1))
+    for power, expected in (("off", "Start A and B."), ("on", "Start A or B.")):
+        session.intervene(do.SetQdevicePower(power=power))
+        state = session.cursor.state
+        assert render_statements(select_statements(state), state).endswith(expected)
 
 
-CHECKS: dict[type[Claim], Callable[[Any, Machines], bool]] = {
-    ring.NoRing: lambda claim, now: not any(machine.members for machine in now.living),
-    ring.Forming: forming,
-    ring.Gathering: gathering,
-    ring.NewRing: lambda claim, now: any(machine.members == claim.members for machine in now.living),
-    ring.TokenLost: lost,
-    ring.HeldUntil: lambda claim, now: claim.left_ns <= now[now.view.token.node].config.hold_ms * MS,
-    ring.Reached: reached,
-    ring.Place: place,
-    ring.Stage: stage,
-    nodes.Blocked: blocked,
-    nodes.LeftBehind: blocked,
-    nodes.Frozen: lambda claim, now: now.host(claim.node).disk.device.silent(now.world.now_ns),
-    nodes.Gone: gone,
-    nodes.NoneRuns: lambda claim, now: not now.living,
-    nodes.InParts: in_parts,
-    nodes.ReadOnly: read_only,
-    nodes.Start: lambda claim, now: all(now[node] is None for node in claim.off if node),
-    nodes.LosesQuorum: loses_quorum,
-    nodes.SaveLost: lost_saves,
-    nodes.IdleDisk: idle_disk,
-    nodes.DeviceMissed: device_missed,
-    watchdog.RunTwice: lambda claim, now: all(runs(guest, now) == where for guest, where in claim.guests),
-    watchdog.Threat: lambda claim, now: all(now.host(node).processes.powered for node in claim.nodes),
-    watchdog.KeepsLock: lambda claim, now: now.host(claim.node).processes.powered,
-    watchdog.WereReset: lambda claim, now: all(now[node] is None for node in claim.nodes),
-    guests.Off: lambda claim, now: not any(runs(guest, now) for guest in claim.guests),
-    guests.Back: lambda claim, now: {node for guest in claim.guests for node in runs(guest, now)} == {*claim.nodes},
+CHECKS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
+    ring.NoRingYet: lambda statement, truth: not any(machine.members for machine in truth.running),
+    ring.RingsForming: check_forming,
+    ring.NodeGathering: check_gathering,
+    ring.RingFormed: lambda statement, truth: any(machine.members == statement.members for machine in truth.running),
+    ring.TokenLost: check_token_lost,
+    ring.TokenHoldRemaining: lambda statement, truth: (
+        statement.left_ns <= truth[truth.view.token.node].config.hold_ms * MS
+    ),
+    ring.MessagesReceived: check_messages_received,
+    ring.TokenLocated: check_token_position,
+    ring.TokenStageCompleted: check_stage,
+    nodes.NodeBlocked: check_blocked,
+    nodes.BlockedNodeRemoved: check_blocked,
+    nodes.PmxcfsHung: lambda statement, truth: truth.host(statement.node).disk.device.is_unresponsive(
+        truth.world.now_ns
+    ),
+    nodes.NodeOffline: check_offline,
+    nodes.AllNodesDown: lambda statement, truth: not truth.running,
+    nodes.ClusterPartitioned: check_partitions,
+    nodes.NodesWithoutQuorum: check_without_quorum,
+    nodes.NodesToStart: lambda statement, truth: all(truth[node] is None for node in statement.off if node),
+    nodes.QuorumLossPredicted: check_quorum_loss,
+    nodes.WritesLost: check_writes_lost,
+    nodes.LatentDiskProblem: check_disk_problem,
+    nodes.QdeviceUnreachable: check_qdevice_unreachable,
+    watchdog.GuestsRunningTwice: lambda statement, truth: all(
+        find_guest_nodes(guest, truth) == where for guest, where in statement.guests
+    ),
+    watchdog.FencingPredicted: lambda statement, truth: all(
+        truth.host(node).processes.powered for node in statement.nodes
+    ),
+    watchdog.IdleNodeHoldsLock: lambda statement, truth: truth.host(statement.node).processes.powered,
+    watchdog.NodesFenced: lambda statement, truth: all(truth[node] is None for node in statement.nodes),
+    guests.GuestsDown: lambda statement, truth: not any(find_guest_nodes(guest, truth) for guest in statement.guests),
+    guests.GuestsRecovered: lambda statement, truth: (
+        {node for guest in statement.guests for node in find_guest_nodes(guest, truth)} == {*statement.nodes}
+    ),
 }
-"""What must be so in the machines when a claim is made."""
+"""For each type of statement, a function that checks it against the simulated daemons."""
 
 
-def _wrong_rings(now: Machines) -> Iterator[str]:
-    """Who is said to be in which ring, by the panels and by a comparison."""
-    for nodeid, node in now.view.nodes.items():
-        machine, thread = now[nodeid], now.host(nodeid).processes.threads["corosync"]
+def _find_wrong_memberships(truth: GroundTruth) -> Iterator[str]:
+    """Yield a message for each node whose displayed membership differs from its daemon's."""
+    for nodeid, node in truth.view.nodes.items():
+        machine, thread = truth[nodeid], truth.host(nodeid).processes.threads["corosync"]
         if machine is not None and machine.listening and not thread.blocked:
             coming = machine.new_members if machine.state in (COMMIT, RECOVERY) else ()
             members = machine.members if machine.state is OPERATIONAL else coming
             if {*node.ring_members} != {*members}:
-                yield f"event {now.view.event_id}: {nodeid} in a ring of {node.ring_members}, and not of {members}"
+                yield f"event {truth.view.event_id}: {nodeid} in a ring of {node.ring_members}, and not of {members}"
 
 
-LASTING = (ring.Stage, ring.Reached, watchdog.RunTwice, guests.Off)
-"""True until the end of what a machine does at once; of all others the last event of it must tell the truth."""
+VALID_MID_STEP = (ring.TokenStageCompleted, ring.MessagesReceived, watchdog.GuestsRunningTwice, guests.GuestsDown)
+"""Statements that stay true until the end of a scheduler step. Others are checked only at its last event."""
 
 
-def wrong(seed: int, end_ns: int, seen: Counter[type[Claim]]) -> Iterator[str]:
-    """Look at many moments of a random run, few of them idle; gives what is claimed and not so."""
-    world, chance = random_world(seed, end_ns), Random(seed)
+def find_false_statements(seed: int, end_ns: int, seen: Counter[type[Statement]]) -> Iterator[str]:
+    """Sample many events of a random run, and yield a message for each statement that is false."""
+    world, rng = make_random_world(seed, end_ns), Random(seed)
     cursor = Cursor(world.timeline)
     while world.now_ns < end_ns:
         first = len(world.timeline)
         world.step()
         for event in range(first, len(world.timeline)):
-            if chance.random() > (0.01 if is_idle(world.timeline[event]) else 0.2):
+            if rng.random() > (0.01 if is_idle(world.timeline[event]) else 0.2):
                 continue
             cursor.move_to(event)
             if event == len(world.timeline) - 1:
-                yield from _wrong_rings(Machines(world, cursor))
-            for claim in claims(cursor.view):
-                seen[type(claim)] += 1
-                is_over = event < len(world.timeline) - 1 and type(claim) not in LASTING
-                if not is_over and not CHECKS.get(type(claim), is_the_news)(claim, Machines(world, cursor)):
-                    yield f"seed {seed}, event {event}, {cursor.view.time_ns / 1e9:.6f} s: {claim}"
+                yield from _find_wrong_memberships(GroundTruth(world, cursor))
+            for statement in select_statements(cursor.state):
+                seen[type(statement)] += 1
+                is_over = event < len(world.timeline) - 1 and type(statement) not in VALID_MID_STEP
+                if not is_over and not CHECKS.get(type(statement), check_is_latest_event)(
+                    statement, GroundTruth(world, cursor)
+                ):
+                    yield f"seed {seed}, event {event}, {cursor.state.time_ns / 1e9:.6f} s: {statement}"
 
 
 @pytest.mark.parametrize(("seed", "end_ns"), [(1, SHORT_NS), (2, SHORT_NS), (9, SHORT_NS), (3, LONG_NS)])
-def test_what_is_claimed_is_so(seed: int, end_ns: int) -> None:
-    assert [*wrong(seed, end_ns, Counter())] == []
+def test_statements_match_simulated_daemons(seed: int, end_ns: int) -> None:
+    assert [*find_false_statements(seed, end_ns, Counter())] == []
 
 
-def test_what_a_dead_sender_said_has_not_reached_everybody() -> None:
-    """It has received all that it sent itself, and C nothing of it: nobody asks the dead one."""
+def test_message_of_crashed_sender_is_not_reported_as_received() -> None:
+    """The sender has its own message and C doesn't, but the crashed sender's aru must not count."""
     scenario = Scenario()
-    session = Simulation(scenario, cluster_conf(scenario))
+    session = Simulation(scenario, build_cluster_conf(scenario))
     session.warm_up()
-    for deed in (do.DropMessage(target=3), do.Write(node=1)):
-        session.intervene(deed)
-    assert finish(session.running_until(compile_condition("unsent == 0", ()), SECOND))
-    session.intervene(do.PowerCut(node=1))
-    found = [claim for claim in claims(session.cursor.view) if isinstance(claim, ring.Reached)]
-    assert [len(claim.open) for claim in found] == [1]
+    for intervention in (do.DropMessage(target=3), do.WriteFile(node=1)):
+        session.intervene(intervention)
+    assert run_job(session.run_until_job(compile_condition("unsent == 0", ()), SECOND))
+    session.intervene(do.CutPower(node=1))
+    statements = [
+        statement
+        for statement in select_statements(session.cursor.state)
+        if isinstance(statement, ring.MessagesReceived)
+    ]
+    assert [len(statement.open) for statement in statements] == [1]
 
 
-def test_every_claim_is_checked() -> None:
-    """But those that only a recording makes, or a cluster with two links."""
+def test_every_statement_type_has_a_check() -> None:
+    """Statements that need a recording or a second link are exempt."""
 
-    def kinds(kind: type[Claim]) -> Iterator[type[Claim]]:
-        for below in kind.__subclasses__():
-            if below.__module__.startswith("totemviz.trace"):
-                yield below
-            yield from kinds(below)
+    def iter_subclasses(kind: type[Statement]) -> Iterator[type[Statement]]:
+        for subclass in kind.__subclasses__():
+            if subclass.__module__.startswith("totemviz.trace"):
+                yield subclass
+            yield from iter_subclasses(subclass)
 
-    assert {*kinds(Claim)} - CHECKS.keys() - {NothingYet, Happened, ring.OfToken, nodes.LinkDown} == set()
+    assert {*iter_subclasses(Statement)} - CHECKS.keys() - {
+        RunNotStarted,
+        EventOccurred,
+        ring.TokenStatement,
+        nodes.KnetLinkDown,
+    } == set()
 
 
 if __name__ == "__main__":
-    tally: Counter[type[Claim]] = Counter()
+    tally: Counter[type[Statement]] = Counter()
     for number in range(int(sys.argv[1])):
-        for line in [*wrong(number, LONG_NS if number % 4 == 3 else SHORT_NS, tally)][:3]:
+        for line in [*find_false_statements(number, LONG_NS if number % 4 == 3 else SHORT_NS, tally)][:3]:
             print(line)
     print({kind.__name__: count for kind, count in tally.most_common()})
     print("never claimed:", [kind.__name__ for kind in CHECKS if not tally[kind]])

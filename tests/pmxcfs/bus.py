@@ -1,8 +1,11 @@
-"""A scripted CPG bus: N pmxcfs machines, one total order per partition, one virtual clock, no chance.
+"""A deterministic fake of CPG that connects several pmxcfs processes.
 
-It answers like corosync where pmxcfs can tell the difference: a connection that has left once refuses to join again,
-messages of processes that are no members are dropped, a partition gives each side one configuration change with the
-lost members, a merge one with the gained ones.
+Each partition has one total order, and all nodes share one virtual clock. The fake behaves like corosync wherever
+pmxcfs can tell the difference:
+
+- A connection that has left its group can't join again.
+- Messages from processes that aren't members are dropped.
+- A partition or merge produces one configuration change on each side.
 """
 
 from __future__ import annotations
@@ -16,8 +19,8 @@ from pathlib import Path
 import apsw
 
 from totemviz.corosync.effects import ConfchgReason, CpgConfchg, CpgDelivered, CpgError, CpgMember
-from totemviz.pmxcfs.context import Quirks
-from totemviz.pmxcfs.corosync_conf import HostConf, config_version
+from totemviz.pmxcfs.context import PmxcfsQuirks
+from totemviz.pmxcfs.corosync_conf import HostConf, parse_config_version
 from totemviz.pmxcfs.daemon import Pmxcfs
 from totemviz.pmxcfs.database import Database
 from totemviz.pmxcfs.effects import CpgCall, DiskIo, FuseReply, PmxcfsExited
@@ -32,18 +35,18 @@ def open_database(path: Path | str, synchronous: str = "NORMAL") -> Database:
     return Database(lambda: apsw.Connection(str(path)), list, synchronous)
 
 
-class Host:
-    """One node: its process, its timers, its two CPG connections, and everything it ever put out."""
+class BusHost:
+    """One node on the bus, with its pmxcfs process, its timers, and all of its outputs so far."""
 
     def __init__(self, nodeid: int, directory: Path) -> None:
         self.nodeid = nodeid
         self.path = directory / f"config-{nodeid}.db"
         self.pid = 1000 * nodeid
-        self.machine: Pmxcfs | None = None
+        self.daemon: Pmxcfs | None = None
         self.database: Database | None = None
         self.timers: dict[str, tuple[int, int]] = {}
         self.left_once: set[int] = set()
-        self.busy = 0  # so many calls are still answered with TRY_AGAIN
+        self.busy_calls = 0  # Number of upcoming calls that fail with TRY_AGAIN.
         self.outputs: list = []
         self.results: dict[int, int] = {}
         self.conf = HostConf()
@@ -53,35 +56,39 @@ class Host:
         return self.nodeid, self.pid
 
     def log(self, domain: str = "", since: int = 0) -> list[str]:
-        """The log texts of one domain, or of all with the domain in front."""
+        """Return the log messages from output index `since` on.
+
+        If `domain` is given, return only the text of that domain's messages. Otherwise, prefix each message with its
+        domain and level.
+        """
         lines = [output for output in self.outputs[since:] if isinstance(output, Log)]
         if domain:
             return [line.text for line in lines if line.subsystem == domain]
         return [f"[{line.subsystem}] {line.level}: {line.text}" for line in lines]
 
 
-def mcasts(host: Host, client: int | None = None) -> list[bytes]:
-    """What a node has multicast, over one of its connections or both."""
+def multicast_payloads(host: BusHost, client: int | None = None) -> list[bytes]:
+    """Return the payloads that a node has multicast on connection `client`, or on both if it is None."""
     calls = [output for output in host.outputs if isinstance(output, CpgCall) and output.call == "mcast"]
     return [call.payload for call in calls if client in (None, call.client)]
 
 
-class Bus:
-    """The cluster. Nothing is delivered before ``step``, ``settle`` or ``run``."""
+class PmxcfsBus:
+    """A cluster of pmxcfs processes. Messages are delivered only by `step`, `deliver_all`, or `run`."""
 
     def __init__(
         self,
         directory: Path,
         count: int,
         *,
-        quirks: Quirks | None = None,
+        quirks: PmxcfsQuirks | None = None,
         corosync_conf: bytes = b"",
     ) -> None:
         self.now_ns = 0
-        self.hosts = {nodeid: Host(nodeid, directory) for nodeid in range(1, count + 1)}
+        self.hosts = {nodeid: BusHost(nodeid, directory) for nodeid in range(1, count + 1)}
         self.quirks = quirks
         nodes = tuple(ClusterNode(nodeid, f"pve{nodeid}") for nodeid in sorted(self.hosts))
-        self.cluster = ClusterInfo("t" if corosync_conf else "", config_version(corosync_conf), nodes)
+        self.cluster = ClusterInfo("t" if corosync_conf else "", parse_config_version(corosync_conf), nodes)
         for host in self.hosts.values():
             host.conf.content = corosync_conf or None
         self.components: list[list[int]] = [sorted(self.hosts)]
@@ -92,7 +99,7 @@ class Bus:
         self._order = itertools.count(1)
         self._heap: list[tuple[int, int, int, str]] = []
 
-    # ------------------------------------------------------------------------------------------------ life and network
+    # Processes and network
 
     def start(self, *nodeids: int, corosync: bool = True) -> None:
         for nodeid in nodeids or sorted(self.hosts):
@@ -101,7 +108,7 @@ class Bus:
             host.timers.clear()
             host.left_once.clear()
             host.database = open_database(host.path)
-            host.machine = Pmxcfs(
+            host.daemon = Pmxcfs(
                 nodeid,
                 host.pid,
                 f"pve{nodeid}",
@@ -110,17 +117,17 @@ class Bus:
                 quirks=self.quirks,
                 host_conf=host.conf,
             )
-            self._handle(host, host.machine.start(self.now_ns))
+            self._handle(host, host.daemon.start(self.now_ns))
             if corosync:
-                self._handle(host, host.machine.corosync_available(self.now_ns))
+                self._handle(host, host.daemon.corosync_available(self.now_ns))
         if corosync:
-            self.tell_quorum()
+            self.update_quorum()
 
     def crash(self, nodeid: int) -> None:
-        """The process is gone, with it its messages that were not ordered yet."""
+        """Kill a node's pmxcfs, and drop its messages that haven't been ordered yet."""
         host = self.hosts[nodeid]
         assert host.database is not None
-        host.machine = None
+        host.daemon = None
         host.database.close()
         component = self._component(nodeid)
         self.queues[component] = deque(item for item in self.queues[component] if item[1].nodeid != nodeid)
@@ -128,10 +135,10 @@ class Bus:
             if host.process in members:
                 members.remove(host.process)
                 self._confchg(component, group, left=[(host.process, ConfchgReason.PROCDOWN)])
-        self.tell_quorum()
+        self.update_quorum()
 
     def partition(self, *components: Iterable[int]) -> None:
-        """Cut the network: each side keeps what its own nodes had not sent into the order yet."""
+        """Split the cluster into `components`. Each keeps the unordered messages of its own nodes."""
         sides = [sorted(side) for side in components]
         old = [(self.components[i], self.queues[i], self.groups[i]) for i in range(len(self.components))]
         self.components, self.queues, self.groups = sides, [], []
@@ -140,93 +147,95 @@ class Bus:
             names = sorted({name for _, _, groups in old for name in groups})
             self.groups.append(
                 {
-                    name: sorted(p for _, _, groups in old for p in groups.get(name, []) if p[0] in side)
+                    name: sorted(
+                        process for _, _, groups in old for process in groups.get(name, []) if process[0] in side
+                    )
                     for name in names
                 }
             )
-        self.tell_quorum()
+        self.update_quorum()
         for number, side in enumerate(sides):
             for name, members in self.groups[number].items():
                 for nodeid in side:
-                    before = next(g.get(name, []) for c, _, g in old if nodeid in c)
-                    left = [(p, ConfchgReason.NODEDOWN) for p in before if p not in members]
-                    joined = [(p, ConfchgReason.NODEUP) for p in members if p not in before]
+                    before = next(old_groups.get(name, []) for old_side, _, old_groups in old if nodeid in old_side)
+                    left = [(process, ConfchgReason.NODEDOWN) for process in before if process not in members]
+                    joined = [(process, ConfchgReason.NODEUP) for process in members if process not in before]
                     self._confchg(number, name, left=left, joined=joined, only=nodeid)
 
     def heal(self) -> None:
         self.partition(sorted(self.hosts))
 
-    def tell_quorum(self) -> None:
+    def update_quorum(self) -> None:
         for side in self.components:
-            alive = [nodeid for nodeid in side if self.hosts[nodeid].machine is not None]
+            alive = [nodeid for nodeid in side if self.hosts[nodeid].daemon is not None]
             for nodeid in alive:
-                self.quorum(nodeid, len(alive) > len(self.hosts) // 2)
+                self.set_quorum(nodeid, len(alive) > len(self.hosts) // 2)
 
-    def quorum(self, nodeid: int, quorate: bool) -> None:
+    def set_quorum(self, nodeid: int, quorate: bool) -> None:
         host = self.hosts[nodeid]
-        assert host.machine is not None
-        if host.machine._process.corosync_running:
-            self._handle(host, host.machine.quorum(self.now_ns, quorate))
+        assert host.daemon is not None
+        if host.daemon._process.corosync_running:
+            self._handle(host, host.daemon.set_quorum(self.now_ns, quorate))
 
-    # ---------------------------------------------------------------------------------------------------------- clients
+    # Client calls
 
-    def call(self, nodeid: int, operation: str, path: str, to: str = "", **more: object) -> int:
+    def call(self, nodeid: int, operation: str, path: str, to: str = "", **options: object) -> int:
         host = self.hosts[nodeid]
-        assert host.machine is not None
+        assert host.daemon is not None
         call_id = next(self.calls)
-        self._handle(host, host.machine.fuse(self.now_ns, call_id, operation, path, to, **more))
+        self._handle(host, host.daemon.fuse(self.now_ns, call_id, operation, path, to, **options))
         return call_id
 
-    def result(self, nodeid: int, operation: str, path: str, to: str = "", **more: object) -> int | None:
-        """Make a call and let everything happen; None if the call still waits."""
-        call_id = self.call(nodeid, operation, path, to, **more)
-        self.settle()
+    def call_and_wait(self, nodeid: int, operation: str, path: str, to: str = "", **options: object) -> int | None:
+        """Make a FUSE call, deliver all messages, and return its result, or None if it is still blocked."""
+        call_id = self.call(nodeid, operation, path, to, **options)
+        self.deliver_all()
         return self.hosts[nodeid].results.get(call_id)
 
-    # ------------------------------------------------------------------------------------------------------------- time
+    # Delivery and time
 
     def step(self) -> bool:
-        """Deliver the next message or membership change of the first side that has one."""
+        """Deliver the next message or membership change, and return False if none is queued."""
         for number, queue in enumerate(self.queues):
             if queue:
                 self._deliver(number, *queue.popleft())
                 return True
         return False
 
-    def settle(self) -> None:
+    def deliver_all(self) -> None:
         for _ in range(100_000):
             if not self.step():
                 return
         raise AssertionError("the bus does not come to rest")
 
     def run(self, seconds: float) -> None:
-        """Let the clock run; messages take no time."""
+        """Advance the clock by `seconds`, firing timers and delivering messages without delay."""
         end_ns = self.now_ns + int(seconds * S)
-        self.settle()
+        self.deliver_all()
         while self._heap and self._heap[0][0] <= end_ns:
             at_ns, order, nodeid, timer = heapq.heappop(self._heap)
             host = self.hosts[nodeid]
-            if host.machine is None or host.timers.get(timer) != (at_ns, order):
+            if host.daemon is None or host.timers.get(timer) != (at_ns, order):
                 continue
             del host.timers[timer]
             self.now_ns = at_ns
-            self._handle(host, host.machine.expire(at_ns, timer))
-            self.settle()
+            self._handle(host, host.daemon.expire(at_ns, timer))
+            self.deliver_all()
         self.now_ns = end_ns
 
-    def fire(self, nodeid: int, timer: str) -> None:
-        """Let one timer of one node run out now, with nothing delivered before or after."""
+    def fire_timer(self, nodeid: int, timer: str) -> None:
+        """Advance the clock to one timer's deadline and fire that timer, without delivering any messages."""
         host = self.hosts[nodeid]
-        assert host.machine is not None
+        assert host.daemon is not None
         self.now_ns, _ = host.timers.pop(timer)
-        self._handle(host, host.machine.expire(self.now_ns, timer))
+        self._handle(host, host.daemon.expire(self.now_ns, timer))
 
-    # -------------------------------------------------------------------------------------------------------- the world
+    # Handling of effects
 
     def _component(self, nodeid: int) -> int:
         return next(number for number, side in enumerate(self.components) if nodeid in side)
 
-    def _handle(self, host: Host, outputs: list) -> None:
+    def _handle(self, host: BusHost, outputs: list) -> None:
         for output in outputs:
             host.outputs.append(output)
             match output:
@@ -242,17 +251,19 @@ class Bus:
                 case CpgCall("finalize", client):
                     host.left_once.discard(client)
                 case CpgCall():
-                    machine = host.machine
-                    assert machine is not None
-                    self._handle(host, machine.cpg_result(self.now_ns, output.client, self._answer(host, output)))
+                    daemon = host.daemon
+                    assert daemon is not None
+                    self._handle(
+                        host, daemon.cpg_result(self.now_ns, output.client, self._handle_cpg_call(host, output))
+                    )
                 case PmxcfsExited(signal) if signal:
                     self.crash(host.nodeid)
                 case Log() | DiskIo():
                     pass
 
-    def _answer(self, host: Host, call: CpgCall) -> CpgError:
-        if host.busy:
-            host.busy -= 1
+    def _handle_cpg_call(self, host: BusHost, call: CpgCall) -> CpgError:
+        if host.busy_calls:
+            host.busy_calls -= 1
             return CpgError.TRY_AGAIN
         if call.call == "join" and call.client in host.left_once:
             return CpgError.EXIST
@@ -270,7 +281,7 @@ class Bus:
                 event = CpgDelivered(call.client, call.group, *process, call.payload, next(self._order))
                 for nodeid in self._listeners(number, call.group):
                     host = self.hosts[nodeid]
-                    self._handle(host, host.machine.cpg_event(self.now_ns, event))
+                    self._handle(host, host.daemon.cpg_event(self.now_ns, event))
         elif call.call == "join":
             members.append(process)
             members.sort()
@@ -281,7 +292,7 @@ class Bus:
 
     def _listeners(self, number: int, group: str) -> list[int]:
         processes = self.groups[number].get(group, [])
-        return [nodeid for nodeid, pid in processes if self.hosts[nodeid].machine and self.hosts[nodeid].pid == pid]
+        return [nodeid for nodeid, pid in processes if self.hosts[nodeid].daemon and self.hosts[nodeid].pid == pid]
 
     def _confchg(self, number: int, group: str, *, left=(), joined=(), only: int | None = None) -> None:
         if not left and not joined:
@@ -293,44 +304,44 @@ class Bus:
             tuple(CpgMember(*process, reason) for process, reason in left),
             tuple(CpgMember(*process, reason) for process, reason in joined),
         )
-        # Whoever leaves hears of it too.
+        # A process that leaves also receives the configuration change.
         leaving = [process[0] for process, reason in left if reason is ConfchgReason.LEAVE]
         for nodeid in sorted({*self._listeners(number, group), *leaving}):
             host = self.hosts[nodeid]
-            if host.machine is not None and only in (None, nodeid):
-                self._handle(host, host.machine.cpg_event(self.now_ns, event))
+            if host.daemon is not None and only in (None, nodeid):
+                self._handle(host, host.daemon.cpg_event(self.now_ns, event))
 
-    # ----------------------------------------------------------------------------------------------------------- checks
+    # Inspection
 
-    def machine(self, nodeid: int) -> Pmxcfs:
-        machine = self.hosts[nodeid].machine
-        assert machine is not None
-        return machine
+    def daemon(self, nodeid: int) -> Pmxcfs:
+        daemon = self.hosts[nodeid].daemon
+        assert daemon is not None
+        return daemon
 
     def indices(self) -> set[bytes]:
-        return {host.machine.memdb.index() for host in self.hosts.values() if host.machine}
+        return {host.daemon.memdb.index() for host in self.hosts.values() if host.daemon}
 
 
-def started(directory: Path, count: int, **more) -> Bus:
-    """A cluster in which everybody is synchronised and quorate."""
-    bus = Bus(directory, count, **more)
+def start_cluster(directory: Path, count: int, **options) -> PmxcfsBus:
+    """Return a cluster of `count` nodes that is synchronized and quorate."""
+    bus = PmxcfsBus(directory, count, **options)
     bus.start()
     bus.run(1)
     return bus
 
 
-def mark(bus: Bus) -> dict[int, int]:
+def output_positions(bus: PmxcfsBus) -> dict[int, int]:
     return {nodeid: len(host.outputs) for nodeid, host in bus.hosts.items()}
 
 
 EPOCH = Epoch(1, 2, 3, 4)
 
 
-def deliver(bus: Bus, nodeid: int, payload: bytes, sender: tuple[int, int] = (2, 2001)) -> list[str]:
-    """Deliver a message to one node only; the dcdb lines it causes."""
+def deliver(bus: PmxcfsBus, nodeid: int, payload: bytes, sender: tuple[int, int] = (2, 2001)) -> list[str]:
+    """Deliver a message to a single node, and return the dcdb log messages that it causes."""
     host = bus.hosts[nodeid]
     since = len(host.outputs)
-    bus._handle(host, bus.machine(nodeid).cpg_event(bus.now_ns, CpgDelivered(0, DCDB_GROUP, *sender, payload, 1)))
+    bus._handle(host, bus.daemon(nodeid).cpg_event(bus.now_ns, CpgDelivered(0, DCDB_GROUP, *sender, payload, 1)))
     return host.log("dcdb", since)
 
 

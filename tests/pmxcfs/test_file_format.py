@@ -1,4 +1,4 @@
-"""Exported databases are files like those the real program leaves: the same header, schema and pragmas."""
+"""Tests that exported databases have the same header, schema, and pragmas as a real config.db."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 
 from tests.replay.traces import DATA
-from tests.replica_export.test_export import replayed
-from tests.sim.runs import run, seconds
-from totemviz.sim.interventions import Write
+from tests.replica_export.test_export import run_export_tool
+from tests.sim.runs import run_cluster, seconds
+from totemviz.sim.interventions import WriteFile
 from totemviz.sim.storage.initial_database import CONFIG_DB
 
-REAL = DATA / "partition-pmxcfs-pve3.db"
+REAL_DATABASE = DATA / "partition-pmxcfs-pve3.db"
 PRAGMAS = ("page_size", "encoding", "user_version", "application_id", "auto_vacuum", "journal_mode", "foreign_keys")
 
 
@@ -22,29 +22,31 @@ PRAGMAS = ("page_size", "encoding", "user_version", "application_id", "auto_vacu
 def exported(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
     file = tmp_path / "config.db"
     if request.param == "replayed":
-        replayed(file)
+        run_export_tool(file)
     else:
-        world = run(8, Write(at=seconds(5), node=2, count=3))
+        world = run_cluster(8, WriteFile(at=seconds(5), node=2, count=3))
         file.write_bytes(world.hosts[2].disk.export(CONFIG_DB))
     return file
 
 
-def facts(file: Path) -> dict[str, object]:
+def read_format_details(file: Path) -> dict[str, object]:
     with sqlite3.connect(file) as connection:
-        found: dict[str, object] = {name: connection.execute(f"PRAGMA {name}").fetchone() for name in PRAGMAS}
-        found["columns"] = connection.execute("PRAGMA table_info(tree)").fetchall()
+        details: dict[str, object] = {name: connection.execute(f"PRAGMA {name}").fetchone() for name in PRAGMAS}
+        details["columns"] = connection.execute("PRAGMA table_info(tree)").fetchall()
         schema = connection.execute("SELECT type, name, tbl_name, sql FROM sqlite_master").fetchall()
-        found["schema"] = [(*row[:3], re.sub(r"[\s;]|==?", "", row[3])) for row in schema]
-        found["types"] = set(connection.execute("SELECT DISTINCT typeof(name), typeof(mtime), typeof(type) FROM tree"))
-        found["version row"] = connection.execute("SELECT parent, name, data FROM tree WHERE inode = 0").fetchall()
+        details["schema"] = [(*row[:3], re.sub(r"[\s;]|==?", "", row[3])) for row in schema]
+        details["types"] = set(
+            connection.execute("SELECT DISTINCT typeof(name), typeof(mtime), typeof(type) FROM tree")
+        )
+        details["version row"] = connection.execute("SELECT parent, name, data FROM tree WHERE inode = 0").fetchall()
     connection.close()
-    return found
+    return details
 
 
-def test_an_exported_database_is_like_a_real_one(exported: Path, tmp_path: Path) -> None:
+def test_exported_database_has_real_format(exported: Path, tmp_path: Path) -> None:
     real = tmp_path / "real.db"
-    real.write_bytes(REAL.read_bytes())
+    real.write_bytes(REAL_DATABASE.read_bytes())
     header, real_header = exported.read_bytes()[:100], real.read_bytes()[:100]
     assert header[:24] == real_header[:24], "magic, page size, write-ahead log, payload fractions"
     assert not exported.with_name("config.db-wal").exists()
-    assert facts(exported) == facts(real)
+    assert read_format_details(exported) == read_format_details(real)

@@ -1,30 +1,30 @@
-"""Corosync.conf on its way to corosync, and the clean end."""
+"""Tests for copying corosync.conf to the host, and for the shutdown of pmxcfs."""
 
 from __future__ import annotations
 
-from tests.pmxcfs.bus import mark, open_database, started
+from tests.pmxcfs.bus import open_database, output_positions, start_cluster
 from totemviz.pmxcfs.daemon import Pmxcfs
 from totemviz.pmxcfs.effects import CorosyncConfWritten, CorosyncReload, CpgCall, PmxcfsExited
 from totemviz.pmxcfs.status import ClusterInfo
 from totemviz.totem.effects import Log
 
 
-def conf(version: int) -> bytes:
+def make_conf(version: int) -> bytes:
     return b"totem {\n  cluster_name: t\n  config_version: %d\n}\n" % version
 
 
-# -------------------------------------------------------------------------------------------------------- corosync.conf
+# corosync.conf
 
 
-def test_a_changed_corosync_conf_reaches_every_node_and_one_reloads(tmp_path):
-    bus = started(tmp_path, 3, corosync_conf=conf(1))
-    bus.result(1, "create", "corosync.conf.new")
-    bus.result(1, "write", "corosync.conf.new", data=conf(2))
-    since = mark(bus)
+def test_changed_corosync_conf_reaches_all_nodes_and_writer_reloads(tmp_path):
+    bus = start_cluster(tmp_path, 3, corosync_conf=make_conf(1))
+    bus.call_and_wait(1, "create", "corosync.conf.new")
+    bus.call_and_wait(1, "write", "corosync.conf.new", data=make_conf(2))
+    since = output_positions(bus)
     call_id = bus.call(1, "rename", "corosync.conf.new", "corosync.conf")
-    bus.settle()
+    bus.deliver_all()
     for host in bus.hosts.values():
-        assert host.conf.content == conf(2)
+        assert host.conf.content == make_conf(2)
         assert "wrote new corosync config '/etc/corosync/corosync.conf' (version = 2)" in host.log(
             "dcdb", since[host.nodeid]
         )
@@ -35,69 +35,69 @@ def test_a_changed_corosync_conf_reaches_every_node_and_one_reloads(tmp_path):
     assert [CorosyncReload() in host.outputs[since[n] :] for n, host in bus.hosts.items()] == [True, False, False]
 
 
-def test_an_older_corosync_conf_is_not_taken(tmp_path):
-    bus = started(tmp_path, 1, corosync_conf=conf(5))
-    bus.result(1, "write", "corosync.conf", data=conf(4))
-    assert bus.hosts[1].conf.content == conf(5)
+def test_older_corosync_conf_is_not_copied(tmp_path):
+    bus = start_cluster(tmp_path, 1, corosync_conf=make_conf(5))
+    bus.call_and_wait(1, "write", "corosync.conf", data=make_conf(4))
+    assert bus.hosts[1].conf.content == make_conf(5)
     assert bus.hosts[1].log("dcdb")[-1] == "local corosync.conf is newer"
-    bus.result(1, "write", "corosync.conf", data=b"no version at all", truncate=True)
+    bus.call_and_wait(1, "write", "corosync.conf", data=b"no version at all", truncate=True)
     assert bus.hosts[1].log("dcdb")[-1] == "unable to parse cluster config_version"
 
 
-def test_a_conf_that_came_with_the_synchronisation_is_written_without_reload(tmp_path):
-    bus = started(tmp_path, 3, corosync_conf=conf(1))
+def test_corosync_conf_from_sync_is_copied_without_reload(tmp_path):
+    bus = start_cluster(tmp_path, 3, corosync_conf=make_conf(1))
     bus.partition([1, 2], [3])
-    bus.settle()
-    bus.result(1, "write", "corosync.conf", data=conf(7))
+    bus.deliver_all()
+    bus.call_and_wait(1, "write", "corosync.conf", data=make_conf(7))
     bus.run(2)
-    since = mark(bus)
+    since = output_positions(bus)
     bus.heal()
     bus.run(1)
-    assert bus.hosts[3].conf.content == conf(7)
+    assert bus.hosts[3].conf.content == make_conf(7)
     assert CorosyncReload() not in bus.hosts[3].outputs[since[3] :]
 
 
-def test_a_host_without_corosync_conf_gets_one_at_the_start(tmp_path):
-    bus = started(tmp_path, 1, corosync_conf=conf(1))
+def test_missing_corosync_conf_is_copied_at_startup(tmp_path):
+    bus = start_cluster(tmp_path, 1, corosync_conf=make_conf(1))
     bus.crash(1)
     bus.hosts[1].conf.content = None
     bus.start(1)
-    assert bus.hosts[1].conf.content == conf(1)
+    assert bus.hosts[1].conf.content == make_conf(1)
     bus.crash(1)
-    bus.hosts[1].conf.content = conf(0)
-    since = mark(bus)
+    bus.hosts[1].conf.content = make_conf(0)
+    since = output_positions(bus)
     bus.start(1)
     bus.run(0.5)
     assert CorosyncReload() not in bus.hosts[1].outputs[since[1] :], "version 0 is no version"
     assert "members: 1/1003" in bus.hosts[1].log("dcdb", since[1])
 
 
-# ------------------------------------------------------------------------------------------------------------- the end
+# Shutdown
 
 
-def test_a_clean_end(tmp_path):
-    bus = started(tmp_path, 2)
+def test_clean_shutdown(tmp_path):
+    bus = start_cluster(tmp_path, 2)
     host = bus.hosts[2]
     waiting = bus.call(2, "create", "never-delivered")
     since = len(host.outputs)
-    bus._handle(host, bus.machine(2).stop(bus.now_ns))
-    assert [getattr(o, "call", type(o).__name__) for o in host.outputs[since:] if not isinstance(o, Log)] == [
+    bus._handle(host, bus.daemon(2).stop(bus.now_ns))
+    assert [getattr(output, "call", type(output).__name__) for output in host.outputs[since:] if not isinstance(output, Log)] == [
         "FuseReply", "leave", "finalize", "leave", "finalize", "PmxcfsExited",
     ]  # fmt: skip
     assert host.log("main", since) == ["teardown filesystem", "exit proxmox configuration filesystem (0)"]
     assert host.results[waiting] == -16
     assert host.log("status", since) == [], "quorum is dropped without a word"
-    assert bus.machine(2)._database._connection is None
-    host.machine = None
-    bus.settle()
-    assert bus.machine(1).status_data.online == (1,)
+    assert bus.daemon(2)._database._connection is None
+    host.daemon = None
+    bus.deliver_all()
+    assert bus.daemon(1).status_data.online == (1,)
     assert {CpgCall, PmxcfsExited} <= {type(output) for output in host.outputs}
 
 
-def test_a_process_that_could_not_start_ends_at_once(tmp_path):
+def test_process_that_failed_to_start_stops_immediately(tmp_path):
     (tmp_path / "config.db").write_bytes(b"this is no database, whatever its name says" * 100)
-    machine = Pmxcfs(1, 1, "pve1", open_database(tmp_path / "config.db"), ClusterInfo)
-    texts = [output.text for output in machine.start(0) if isinstance(output, Log)]
+    daemon = Pmxcfs(1, 1, "pve1", open_database(tmp_path / "config.db"), ClusterInfo)
+    texts = [output.text for output in daemon.start(0) if isinstance(output, Log)]
     assert texts[1] == "init database failed: file is not a database"
     assert texts[-1] == "exit proxmox configuration filesystem (-1)"
-    assert machine.stop(1) == [PmxcfsExited()]
+    assert daemon.stop(1) == [PmxcfsExited()]

@@ -1,19 +1,19 @@
-"""What /etc/pve shows beside its tree: links into the node's own folder, and files made on the fly."""
+"""Tests for the symbolic links and virtual files in /etc/pve."""
 
 from __future__ import annotations
 
 import pytest
 
-from tests.pmxcfs.bus import started
+from tests.pmxcfs.bus import start_cluster
 from totemviz.pmxcfs.linux_errno import Errno
 
 
 @pytest.fixture
 def bus(tmp_path):
-    bus = started(tmp_path, 2)
+    bus = start_cluster(tmp_path, 2)
     for path in ("nodes", "nodes/pve1", "nodes/pve1/qemu-server"):
-        assert bus.result(1, "mkdir", path) == 0
-    assert bus.result(1, "create", "storage.cfg") == 0
+        assert bus.call_and_wait(1, "mkdir", path) == 0
+    assert bus.call_and_wait(1, "create", "storage.cfg") == 0
     return bus
 
 
@@ -27,22 +27,22 @@ def bus(tmp_path):
         ("rename", "storage.cfg", ".members"),
     ],
 )
-def test_they_are_no_place_for_changes(bus, operation, path, to):
-    version = bus.machine(1).version
-    assert bus.result(1, operation, path, to) == -Errno.EACCES
-    assert bus.machine(1).version == version
+def test_links_and_virtual_files_are_read_only(bus, operation, path, to):
+    version = bus.daemon(1).version
+    assert bus.call_and_wait(1, operation, path, to) == -Errno.EACCES
+    assert bus.daemon(1).version == version
 
 
 def test_links_differ_from_node_to_node(bus):
-    assert bus.result(1, "create", "qemu-server/100.conf") == 0
-    assert bus.machine(2).memdb.read("nodes/pve1/qemu-server/100.conf") == b""
-    assert [bus.machine(node).resolved("/local/x") for node in (1, 2)] == ["nodes/pve1/x", "nodes/pve2/x"]
+    assert bus.call_and_wait(1, "create", "qemu-server/100.conf") == 0
+    assert bus.daemon(2).memdb.read("nodes/pve1/qemu-server/100.conf") == b""
+    assert [bus.daemon(node).resolve_path("/local/x") for node in (1, 2)] == ["nodes/pve1/x", "nodes/pve2/x"]
 
 
-def test_without_quorum_nothing_is_sent_and_everything_is_read(bus):
+def test_without_quorum_writes_fail_and_reads_succeed(bus):
     bus.crash(2)
-    bus.settle()
+    bus.deliver_all()
     since = len(bus.hosts[1].outputs)
-    assert bus.result(1, "create", "x") == -Errno.EACCES
+    assert bus.call_and_wait(1, "create", "x") == -Errno.EACCES
     assert [type(output).__name__ for output in bus.hosts[1].outputs[since:]] == ["FuseCalled", "FuseReply"]
-    assert bus.machine(1).memdb.read("storage.cfg") == b""
+    assert bus.daemon(1).memdb.read("storage.cfg") == b""

@@ -1,4 +1,4 @@
-"""What must hold whatever the clients, the network and the processes do."""
+"""Property tests for pmxcfs with random client calls, partitions, and crashes."""
 
 from __future__ import annotations
 
@@ -10,21 +10,21 @@ from pathlib import Path
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from tests.pmxcfs.bus import Bus, Host, mcasts, open_database, started
-from totemviz.pmxcfs.context import Quirks
+from tests.pmxcfs.bus import BusHost, PmxcfsBus, multicast_payloads, open_database, start_cluster
+from totemviz.pmxcfs.context import PmxcfsQuirks
 from totemviz.pmxcfs.daemon import DCDB_CLIENT
 from totemviz.pmxcfs.effects import ChangeApplied, DfsmModeChanged
 from totemviz.pmxcfs.index import ROOT_INODE, EntryType, encode_index
 from totemviz.pmxcfs.memdb import FILE_SIZE_MAX_BYTES, Memdb, split_path
-from totemviz.pmxcfs.modes import Mode
+from totemviz.pmxcfs.modes import DfsmMode
 from totemviz.pmxcfs.vmlist import parse_guest_path
 from totemviz.pmxcfs.wire import NormalMessage, decode_message
 
-EFFORT = 20 if os.environ.get("TOTEMVIZ_SEARCH") == "deep" else 1
+EXAMPLE_MULTIPLIER = 20 if os.environ.get("TOTEMVIZ_SEARCH") == "deep" else 1
 
-FOLDERS = ["nodes", "nodes/n1", "nodes/n1/lxc", "nodes/n1/qemu-server", "priv", "priv/lock"]
+DIRECTORIES = ["nodes", "nodes/n1", "nodes/n1/lxc", "nodes/n1/qemu-server", "priv", "priv/lock"]
 GUESTS = ["nodes/n1/lxc/100.conf", "nodes/n1/qemu-server/100.conf", "nodes/n1/lxc/101.conf"]
-PATHS = ["a", "b", "a/x", "a/y", "b/x", "a/x/z", "priv/lock/l", *GUESTS, *FOLDERS[:2]]
+PATHS = ["a", "b", "a/x", "a/y", "b/x", "a/x/z", "priv/lock/l", *GUESTS, *DIRECTORIES[:2]]
 
 paths = st.sampled_from(PATHS)
 nodes = st.integers(1, 3)
@@ -47,45 +47,45 @@ calls = st.one_of(
 )
 
 
-PLAIN = Quirks(
+INVARIANT_SAFE_QUIRKS = PmxcfsQuirks(
     synced_applies_unsynced_messages=False, truncate_makes_size_without_data=False, rename_forgets_target_early=False
 )
-"""The faults that break the rules below are turned off; each has a test of its own in ``test_quirks``."""
+"""Quirks without the bugs that would violate the invariants. `test_quirks` covers those bugs."""
 
 
-class Model:
-    """/etc/pve as one dictionary from path to content (None for directories): short, slow, written from the rules."""
+class ReferenceModel:
+    """A simple model of /etc/pve that maps each path to its content, or to None for a directory."""
 
     def __init__(self) -> None:
         self.files: dict[str, bytes | None] = {}
         self.locks: dict[str, tuple[int, int]] = {}
 
-    def apply(self, node: int, now_s: int, operation: str, path: str, to: str, more: dict) -> int:
-        result = getattr(self, operation)(path, to, **more) if operation != "mtime" else None
+    def apply(self, node: int, now_s: int, operation: str, path: str, to: str, options: dict) -> int:
+        result = getattr(self, operation)(path, to, **options) if operation != "mtime" else None
         if operation == "mtime":
-            return self.mtime(node, path, more["offset"])
+            return self.mtime(node, path, options["offset"])
         if operation in ("mkdir", "rename") and result == 0 and path != to:
             self.locks[to or path] = (node, now_s)
         return result
 
-    def parent(self, path: str) -> int:
-        """0 if something can live at ``path``."""
+    def check_parent(self, path: str) -> int:
+        """Return 0 if the parent of `path` is a directory, or else a negative errno."""
         directory = split_path(path)[0]
         if directory and directory not in self.files:
             return -2
         return -20 if directory and self.files[directory] is not None else 0
 
-    def taken(self, path: str) -> bool:
-        """Whether the VMID of ``path`` is in use elsewhere."""
+    def is_vmid_taken(self, path: str) -> bool:
+        """Return whether another configuration already uses the VMID in `path`."""
         guest = parse_guest_path(path)
         others = [parse_guest_path(p) for p, data in self.files.items() if data is not None and p != path]
         return guest is not None and guest.vmid in [other.vmid for other in others if other]
 
-    def children(self, path: str) -> bool:
+    def has_children(self, path: str) -> bool:
         return any(other.startswith(path + "/") for other in self.files)
 
     def mkdir(self, path, _):
-        if error := self.parent(path):
+        if error := self.check_parent(path):
             return error
         if path in self.files:
             return -17
@@ -93,9 +93,9 @@ class Model:
         return 0
 
     def create(self, path, _):
-        if error := self.parent(path):
+        if error := self.check_parent(path):
             return error
-        if self.taken(path):
+        if self.is_vmid_taken(path):
             return -17
         if path in self.files:
             return -20 if self.files[path] is None else -17
@@ -105,9 +105,9 @@ class Model:
     def write(self, path, _, data, offset, truncate):
         if offset + len(data) > FILE_SIZE_MAX_BYTES:
             return -27
-        if error := self.parent(path):
+        if error := self.check_parent(path):
             return error
-        if self.taken(path):
+        if self.is_vmid_taken(path):
             return -17
         if path not in self.files:
             return -2
@@ -124,13 +124,13 @@ class Model:
     def delete(self, path, _):
         if path not in self.files:
             return -2
-        if self.children(path):
+        if self.has_children(path):
             return -39
         del self.files[path]
         return 0
 
     def mtime(self, node, path, time_s):
-        if error := self.parent(path):
+        if error := self.check_parent(path):
             return error
         if path not in self.files:
             return -2
@@ -143,22 +143,22 @@ class Model:
 
     def rename(self, path, to):
         if path == to:
-            return 0  # by the kernel
+            return 0  # The kernel handles this case.
         if path not in self.files:
             return -2
         data = self.files[path]
         old, new = parse_guest_path(path), parse_guest_path(to)
         migration = old is not None and new is not None and old.vmid == new.vmid
-        if data is not None and not migration and self.taken(to):
+        if data is not None and not migration and self.is_vmid_taken(to):
             return -17
         if data is None and path.startswith("priv/lock/"):
             return -13
         if to in self.files:
-            if self.children(to):
+            if self.has_children(to):
                 return -39
-        elif error := self.parent(to):
+        elif error := self.check_parent(to):
             return error
-        if self.children(path):
+        if self.has_children(path):
             return -39
         if split_path(to)[0] == path:
             return -22
@@ -168,7 +168,7 @@ class Model:
 
 
 def check_tree(memdb: Memdb) -> None:
-    """Invariants 1, 2, 4 and 6."""
+    """Check the structure of the tree (invariants 1, 2, 4, and 6)."""
     root = memdb.root
     assert (root.inode, root.parent, root.name, root.type) == (0, 0, "", EntryType.DIRECTORY)
     entries = [entry for inode, entry in memdb.entries.items() if inode != ROOT_INODE]
@@ -185,65 +185,67 @@ def check_tree(memdb: Memdb) -> None:
     assert vmids == sorted(memdb.guests.guests)
 
 
-def check_database(host: Host) -> None:
-    """Invariants 8 and 9: a restart finds what was in memory."""
-    memory = host.machine.memdb.index()
+def check_database(host: BusHost) -> None:
+    """Check that a restart loads the tree that was in memory (invariants 8 and 9)."""
+    memory = host.daemon.memdb.index()
     host.database.close()
     database = open_database(host.path)
     entries, _ = database.open(0)
     database.close()
-    if host.machine.version > 1:  # a fresh one's index changes with the first restart
+    if host.daemon.version > 1:  # The index of a new database changes at the first restart.
         assert encode_index(entries) == memory
 
 
-def check_history(bus: Bus, host: Host) -> None:
-    """Invariants 3, 17 and 18, over all that one host ever did.
+def check_history(bus: PmxcfsBus, host: BusHost) -> None:
+    """Check the order in which a host applied all of its changes (invariants 3, 17, and 18).
 
-    A message that was sent again comes behind younger ones of its sender that were under way.
+    A message that was resent can be applied after newer messages from the same sender.
     """
     mode = ""
     counts: dict[tuple[int, int], int] = {}
     applied: set[tuple[int, int, int]] = set()
-    sent = Counter((other.nodeid, message) for other in bus.hosts.values() for message in mcasts(other, DCDB_CLIENT))
-    twice = [(node, decode_message(message)) for (node, message), times in sent.items() if times > 1]
-    sent_again = {(node, message.count) for node, message in twice if isinstance(message, NormalMessage)}
+    sent = Counter(
+        (other.nodeid, message) for other in bus.hosts.values() for message in multicast_payloads(other, DCDB_CLIENT)
+    )
+    repeated = [(node, decode_message(message)) for (node, message), times in sent.items() if times > 1]
+    resent = {(node, message.count) for node, message in repeated if isinstance(message, NormalMessage)}
     for output in host.outputs:
         if isinstance(output, DfsmModeChanged) and output.machine == "dcdb":
             mode = output.mode
             if mode == "START":
-                counts.clear()  # the tree it comes back to may be another one
+                counts.clear()  # The node might adopt a different tree when it rejoins.
                 applied.clear()
         elif isinstance(output, ChangeApplied):
             assert mode == "SYNCED"
             sender = output.nodeid, output.pid
             assert (*sender, output.count) not in applied
-            assert counts.get(sender, 0) < output.count or (output.nodeid, output.count) in sent_again
+            assert counts.get(sender, 0) < output.count or (output.nodeid, output.count) in resent
             counts[sender] = max(output.count, counts.get(sender, 0))
             applied.add((*sender, output.count))
 
 
-@settings(max_examples=60 * EFFORT)
+@settings(max_examples=60 * EXAMPLE_MULTIPLIER)
 @given(st.lists(st.tuples(nodes, calls, st.integers(0, 4)), max_size=40))
 def test_all_nodes_apply_the_same_operations_with_the_same_results(script):
     with tempfile.TemporaryDirectory() as directory:
-        bus, model = started(Path(directory), 3, quirks=PLAIN), Model()
-        for number, folder in enumerate(FOLDERS):
-            bus.result(1 + number % 3, "mkdir", folder)
-            model.mkdir(folder, "")
+        bus, model = start_cluster(Path(directory), 3, quirks=INVARIANT_SAFE_QUIRKS), ReferenceModel()
+        for number, directory_path in enumerate(DIRECTORIES):
+            bus.call_and_wait(1 + number % 3, "mkdir", directory_path)
+            model.mkdir(directory_path, "")
         expected = {}
-        for node, (operation, path, to, more), steps in script:
-            call_id = bus.call(node, operation, path, to, **more)
-            wall_s = bus.machine(node)._process.wall_s
-            expected[call_id] = node, model.apply(node, wall_s, operation, path, to, more)
+        for node, (operation, path, to, options), steps in script:
+            call_id = bus.call(node, operation, path, to, **options)
+            wall_s = bus.daemon(node)._process.wall_s
+            expected[call_id] = node, model.apply(node, wall_s, operation, path, to, options)
             for _ in range(steps):
                 bus.step()
-        bus.settle()
+        bus.deliver_all()
         for call_id, (node, result) in expected.items():
             assert bus.hosts[node].results[call_id] == result
         assert len(bus.indices()) == 1
         for host in bus.hosts.values():
-            memdb = host.machine.memdb
-            assert {path: None if e.is_directory else e.data for path, e in memdb.walk()} == model.files
+            memdb = host.daemon.memdb
+            assert {path: None if entry.is_directory else entry.data for path, entry in memdb.walk()} == model.files
             check_tree(memdb)
             check_history(bus, host)
             check_database(host)
@@ -262,12 +264,12 @@ actions = st.one_of(
 )
 
 
-def act(bus: Bus, action: str, argument, call) -> None:
-    running = argument in bus.hosts and bus.hosts[argument].machine is not None
+def apply_action(bus: PmxcfsBus, action: str, argument, call) -> None:
+    running = argument in bus.hosts and bus.hosts[argument].daemon is not None
     match action:
         case "call" if running:
-            operation, path, to, more = call
-            bus.call(argument, operation, path, to, **more)
+            operation, path, to, options = call
+            bus.call(argument, operation, path, to, **options)
         case "step":
             for _ in range(argument):
                 bus.step()
@@ -284,7 +286,7 @@ def act(bus: Bus, action: str, argument, call) -> None:
 
 
 CREATE = ("create", "a", "", {})
-OVERTAKEN = [
+REORDERED_RESEND = [
     ("call", 1, CREATE),
     ("call", 2, CREATE),
     ("partition", 3, None),
@@ -296,31 +298,31 @@ OVERTAKEN = [
     ("partition", 1, None),
     ("crash", 3, None),
 ]
-"""Node 2's first message is sent again behind its second, and nobody is left to sort them."""
+"""A script in which node 2's first message is resent after its second, and the two aren't sorted."""
 
 
-@settings(max_examples=150 * EFFORT)
+@settings(max_examples=150 * EXAMPLE_MULTIPLIER)
 @given(st.lists(actions, max_size=40))
-@example(OVERTAKEN)
-def test_whatever_happens_the_cluster_ends_with_one_tree(script):
-    """Cuts, crashes and writes in any order; then everybody is back, and all trees are one (13, 21 to 25, 36)."""
+@example(REORDERED_RESEND)
+def test_all_trees_converge_after_any_faults(script):
+    """Check invariants 13, 21 to 25, and 36 after random partitions, crashes, and writes."""
     with tempfile.TemporaryDirectory() as directory:
-        bus = started(Path(directory), 3, quirks=PLAIN)
+        bus = start_cluster(Path(directory), 3, quirks=INVARIANT_SAFE_QUIRKS)
         bus.run(6)
         for action, argument, call in script:
-            act(bus, action, argument, call)
+            apply_action(bus, action, argument, call)
         for nodeid, host in bus.hosts.items():
-            if host.machine is None:
+            if host.daemon is None:
                 bus.start(nodeid)
         bus.heal()
         bus.run(20)
         for nodeid, host in bus.hosts.items():
-            assert bus.machine(nodeid).dcdb.mode is Mode.SYNCED
-            assert not bus.machine(nodeid).dcdb._waiting, "nobody waits any more"
-            check_tree(bus.machine(nodeid).memdb)
+            assert bus.daemon(nodeid).dcdb.mode is DfsmMode.SYNCED
+            assert not bus.daemon(nodeid).dcdb._waiting, "nobody waits any more"
+            check_tree(bus.daemon(nodeid).memdb)
             check_history(bus, host)
         assert len(bus.indices()) == 1
-        assert bus.result(1, "create", "the-end") == 0
+        assert bus.call_and_wait(1, "create", "the-end") == 0
         assert len(bus.indices()) == 1
         for host in bus.hosts.values():
             check_database(host)

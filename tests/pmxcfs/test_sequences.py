@@ -1,10 +1,10 @@
-"""What a whole process does and logs, in the order it happens."""
+"""Tests for the order of the effects and log messages of a pmxcfs process."""
 
 from __future__ import annotations
 
 import apsw
 
-from tests.pmxcfs.bus import Bus, S, deliver, mark, started, state_message
+from tests.pmxcfs.bus import PmxcfsBus, S, deliver, output_positions, start_cluster, state_message
 from totemviz.corosync.effects import CpgMember
 from totemviz.pmxcfs.daemon import DCDB_CLIENT, Pmxcfs
 from totemviz.pmxcfs.database import Database
@@ -17,46 +17,46 @@ from totemviz.pmxcfs.effects import (
     FuseCalled,
     FuseReply,
 )
-from totemviz.pmxcfs.modes import Mode
+from totemviz.pmxcfs.modes import DfsmMode
 from totemviz.pmxcfs.status import ClusterInfo
 from totemviz.pmxcfs.wire import DCDB_GROUP, NormalMessage, encode_message
 from totemviz.totem.effects import Log
 
 CONF = b"totem {\n  cluster_name: t\n  config_version: 3\n}\n"
-FAILED = "CS_ERR_LIBRARY (failed to connect to corosync)"
-NOT_CONNECTED = [
-    f"[quorum] crit: quorum_initialize failed: {FAILED}",
-    f"[confdb] crit: cmap_initialize failed: {FAILED}",
-    f"[dcdb] crit: cpg_initialize failed: {FAILED}",
-    f"[status] crit: cpg_initialize failed: {FAILED}",
+CONNECT_ERROR = "CS_ERR_LIBRARY (failed to connect to corosync)"
+CONNECT_FAILURE_LINES = [
+    f"[quorum] crit: quorum_initialize failed: {CONNECT_ERROR}",
+    f"[confdb] crit: cmap_initialize failed: {CONNECT_ERROR}",
+    f"[dcdb] crit: cpg_initialize failed: {CONNECT_ERROR}",
+    f"[status] crit: cpg_initialize failed: {CONNECT_ERROR}",
 ]
-EXCHANGE = ["starting data syncronisation", "received sync request (epoch {epoch})", "received all states"]
-DONE = "all data is up to date"
+STATE_EXCHANGE_LINES = ["starting data syncronisation", "received sync request (epoch {epoch})", "received all states"]
+SYNCED_LINE = "all data is up to date"
 
 
-def with_lines_after(lines: list[str]) -> list[str]:
-    """Each failure followed by its "can't initialize service"."""
+def with_init_failures(lines: list[str]) -> list[str]:
+    """Return `lines` with a "can't initialize service" message after each line."""
     return [text for line in lines for text in (line, f"{line.split(' ')[0]} crit: can't initialize service")]
 
 
-def exchange(epoch: str) -> list[str]:
-    return [line.format(epoch=epoch) for line in EXCHANGE]
+def state_exchange_lines(epoch: str) -> list[str]:
+    return [line.format(epoch=epoch) for line in STATE_EXCHANGE_LINES]
 
 
-# ------------------------------------------------------------------------------------------------------- boot and join
+# Startup and joining
 
 
-def test_boot_with_corosync_later(tmp_path):
-    bus = Bus(tmp_path, 1, corosync_conf=CONF)
+def test_connects_when_corosync_starts_later(tmp_path):
+    bus = PmxcfsBus(tmp_path, 1, corosync_conf=CONF)
     bus.start(corosync=False)
     host = bus.hosts[1]
-    assert bus.machine(1).version == 3, "create and write of the imported corosync.conf"
+    assert bus.daemon(1).version == 3, "create and write of the imported corosync.conf"
     bus.run(17)
-    assert host.log()[1:] == with_lines_after(NOT_CONNECTED) + 2 * NOT_CONNECTED
+    assert host.log()[1:] == with_init_failures(CONNECT_FAILURE_LINES) + 2 * CONNECT_FAILURE_LINES
     since = len(host.outputs)
-    bus._handle(host, bus.machine(1).corosync_available(bus.now_ns))
-    bus.tell_quorum()
-    assert not bus.machine(1).quorate, "nobody is connected yet"
+    bus._handle(host, bus.daemon(1).corosync_available(bus.now_ns))
+    bus.update_quorum()
+    assert not bus.daemon(1).quorate, "nobody is connected yet"
     bus.run(6)
     assert host.log(since=since) == [
         "[status] notice: update cluster info (cluster name  t, version = 3)",
@@ -66,11 +66,11 @@ def test_boot_with_corosync_later(tmp_path):
         "[status] notice: members: 1/1001",
         "[status] notice: all data is up to date",
     ]
-    assert bus.machine(1).status.mode is Mode.SYNCED
+    assert bus.daemon(1).status.mode is DfsmMode.SYNCED
 
 
 def test_start_attempts_come_every_six_seconds(tmp_path):
-    bus = Bus(tmp_path, 1)
+    bus = PmxcfsBus(tmp_path, 1)
     bus.start(corosync=False)
     times = []
     for _ in range(200):
@@ -82,49 +82,49 @@ def test_start_attempts_come_every_six_seconds(tmp_path):
 
 
 def test_second_node_joins_with_an_empty_database(tmp_path):
-    bus = Bus(tmp_path, 2)
+    bus = PmxcfsBus(tmp_path, 2)
     bus.start(1)
-    bus.quorum(1, True)
+    bus.set_quorum(1, True)
     bus.run(1)
-    assert bus.result(1, "mkdir", "d") == 0
-    assert bus.result(1, "create", "d/f") == 0
-    assert bus.result(1, "write", "d/f", data=b"hello") == 5
-    since = mark(bus)
+    assert bus.call_and_wait(1, "mkdir", "d") == 0
+    assert bus.call_and_wait(1, "create", "d/f") == 0
+    assert bus.call_and_wait(1, "write", "d/f", data=b"hello") == 5
+    since = output_positions(bus)
     bus.start(2)
     bus.run(1)
     members, epoch = "members: 1/1001, 2/2001", "1/1001/00000002"
     assert bus.hosts[1].log("dcdb", since[1]) == [
         members,
-        *exchange(epoch),
+        *state_exchange_lines(epoch),
         "leader is 1/1001",
         "synced members: 1/1001",
         "start sending inode updates",
         "sent all (3) updates",
-        DONE,
+        SYNCED_LINE,
     ]
     assert bus.hosts[2].log("dcdb") == [
         members,
-        *exchange(epoch),
+        *state_exchange_lines(epoch),
         "leader is 1/1001",
         "synced members: 1/1001",
         "waiting for updates from leader",
         "update complete - trying to commit (got 3 inode updates)",
-        DONE,
+        SYNCED_LINE,
     ]
     for nodeid in (1, 2):
         log = [line for line in bus.hosts[nodeid].log("status", since[nodeid]) if "quorum" not in line]
         log = [line for line in log if "cluster info" not in line]
-        assert log == [members, *exchange(epoch), DONE]
+        assert log == [members, *state_exchange_lines(epoch), SYNCED_LINE]
     assert len(bus.indices()) == 1
-    assert bus.machine(2).memdb.read("d/f") == b"hello"
-    assert bus.machine(2).status_data.online == (1, 2)
-    assert [entry.node for entry in bus.machine(2).status_data.log.entries] == ["pve1", "pve2"]
+    assert bus.daemon(2).memdb.read("d/f") == b"hello"
+    assert bus.daemon(2).status_data.online == (1, 2)
+    assert [entry.node for entry in bus.daemon(2).status_data.log.entries] == ["pve1", "pve2"]
 
 
-# ------------------------------------------------------------------------------------------------ the way of one write
+# The path of a write
 
 
-def test_order_of_one_write(tmp_path):
+def test_order_of_effects_for_a_write(tmp_path):
     io: list[DiskIo] = []
 
     def connect() -> apsw.Connection:
@@ -141,51 +141,51 @@ def test_order_of_one_write(tmp_path):
             io.append(DiskIo("write", "config.db-wal", 0, 4096))
             super().write(change)
 
-    machine = Pmxcfs(1, 4242, "pve1", Recorded(connect, drain), ClusterInfo)
-    bus = Bus(tmp_path, 1)
+    daemon = Pmxcfs(1, 4242, "pve1", Recorded(connect, drain), ClusterInfo)
+    bus = PmxcfsBus(tmp_path, 1)
     host = bus.hosts[1]
-    host.machine, host.pid = machine, 4242
-    bus._handle(host, machine.start(0))
-    bus._handle(host, machine.corosync_available(0))
-    bus.tell_quorum()
+    host.daemon, host.pid = daemon, 4242
+    bus._handle(host, daemon.start(0))
+    bus._handle(host, daemon.corosync_available(0))
+    bus.update_quorum()
     bus.run(1)
     since = len(host.outputs)
     call_id = bus.call(1, "create", "/local/x")
-    assert bus.result(1, "mkdir", "nodes") == 0
-    got = [output for output in host.outputs[since:] if not isinstance(output, Log)]
-    assert got == [
+    assert bus.call_and_wait(1, "mkdir", "nodes") == 0
+    outputs = [output for output in host.outputs[since:] if not isinstance(output, Log)]
+    assert outputs == [
         FuseCalled(call_id, "create", "nodes/pve1/x", "", 0),
         ChangeQueued(call_id, 1, "create", "nodes/pve1/x"),
-        got[2],
+        outputs[2],
         FuseCalled(call_id + 1, "mkdir", "nodes", "", 0),
         ChangeQueued(call_id + 1, 2, "mkdir", "nodes"),
-        got[5],
+        outputs[5],
         ChangeApplied(1, 4242, 1, "create", "nodes/pve1/x", -2, 1),
         FuseReply(call_id, -2),
-        ChangeApplied(1, 4242, 2, "mkdir", "nodes", 0, 2, machine.memdb.lookup("nodes")),
+        ChangeApplied(1, 4242, 2, "mkdir", "nodes", 0, 2, daemon.memdb.lookup("nodes")),
         DiskIo("write", "config.db-wal", 0, 4096),
         ChangeCommitted(2),
         FuseReply(call_id + 1, 0),
     ]
-    assert isinstance(got[2], CpgCall)
-    assert isinstance(got[5], CpgCall)
+    assert isinstance(outputs[2], CpgCall)
+    assert isinstance(outputs[5], CpgCall)
 
 
-def test_all_members_apply_and_only_the_writer_is_answered(tmp_path):
-    bus = started(tmp_path, 3)
-    assert bus.result(2, "create", "f") == 0
+def test_all_members_apply_a_change_and_only_the_writer_replies(tmp_path):
+    bus = start_cluster(tmp_path, 3)
+    assert bus.call_and_wait(2, "create", "f") == 0
     for nodeid in (1, 2, 3):
-        applied = [o for o in bus.hosts[nodeid].outputs if isinstance(o, ChangeApplied)]
-        made = bus.hosts[nodeid].machine.memdb.lookup("f")
-        assert applied == [ChangeApplied(2, 2001, 1, "create", "f", 0, 2, made)]
+        applied = [output for output in bus.hosts[nodeid].outputs if isinstance(output, ChangeApplied)]
+        entry = bus.hosts[nodeid].daemon.memdb.lookup("f")
+        assert applied == [ChangeApplied(2, 2001, 1, "create", "f", 0, 2, entry)]
         assert len(bus.hosts[nodeid].results) == (nodeid == 2)
 
 
 def test_congestion_delays_and_then_fails(tmp_path):
-    bus = started(tmp_path, 1)
+    bus = start_cluster(tmp_path, 1)
     host = bus.hosts[1]
     since = len(host.outputs)
-    host.busy = 37
+    host.busy_calls = 37
     first = bus.call(1, "create", "a")
     second = bus.call(1, "create", "b")
     bus.run(3.65)
@@ -197,7 +197,7 @@ def test_congestion_delays_and_then_fails(tmp_path):
         "cpg_send_message retried 37 times",
     ]
     since = len(host.outputs)
-    host.busy = 100
+    host.busy_calls = 100
     third = bus.call(1, "create", "c")
     bus.run(10.5)
     assert host.results[third] == -16
@@ -208,33 +208,33 @@ def test_congestion_delays_and_then_fails(tmp_path):
     ]
 
 
-def test_congestion_of_the_event_loop_holds_up_everything_else(tmp_path):
-    bus = started(tmp_path, 2)
+def test_blocked_event_loop_delays_all_other_events(tmp_path):
+    bus = start_cluster(tmp_path, 2)
     host = bus.hosts[1]
-    host.busy = 25
+    host.busy_calls = 25
     bus.crash(2)
     bus.start(2)
     bus.run(1)
-    assert bus.machine(1).dcdb.mode is Mode.START_SYNC
+    assert bus.daemon(1).dcdb.mode is DfsmMode.START_SYNC
     since = len(host.outputs)
     assert deliver(bus, 1, state_message(1, version=0)) == [], "the loop sleeps and reads nothing"
-    bus.quorum(1, False)
-    bus.quorum(1, True)
+    bus.set_quorum(1, False)
+    bus.set_quorum(1, True)
     assert host.log("status", since) == []
     bus.run(5)
     log = host.log(since=since)
-    lost, back = (log.index(f"[status] notice: node {text}") for text in ("lost quorum", "has quorum"))
-    assert lost + 1 == back < log.index("[dcdb] notice: ignore message with wrong protocol version 0")
-    assert bus.machine(1).quorate
-    assert bus.machine(1).dcdb.mode is bus.machine(2).dcdb.mode is Mode.SYNCED
+    lost, regained = (log.index(f"[status] notice: node {text}") for text in ("lost quorum", "has quorum"))
+    assert lost + 1 == regained < log.index("[dcdb] notice: ignore message with wrong protocol version 0")
+    assert bus.daemon(1).quorate
+    assert bus.daemon(1).dcdb.mode is bus.daemon(2).dcdb.mode is DfsmMode.SYNCED
 
 
-def test_a_write_waits_for_the_exchange(tmp_path):
-    bus = started(tmp_path, 3)
+def test_write_waits_for_state_exchange(tmp_path):
+    bus = start_cluster(tmp_path, 3)
     bus.crash(3)
     bus.start(3)
     call_id = bus.call(2, "create", "f")
-    since = mark(bus)
+    since = output_positions(bus)
     for _ in range(3):
         bus.step()
     assert call_id not in bus.hosts[2].results
@@ -244,47 +244,48 @@ def test_a_write_waits_for_the_exchange(tmp_path):
     assert len(bus.indices()) == 1
 
 
-def test_queued_messages_are_sent_again_when_somebody_joins(tmp_path):
-    bus = started(tmp_path, 4)
+def test_queued_messages_are_resent_when_a_node_joins(tmp_path):
+    bus = start_cluster(tmp_path, 4)
     bus.crash(4)
     call_id = bus.call(2, "create", "f")
-    since = mark(bus)
+    since = output_positions(bus)
     bus.start(4)
-    bus.fire(4, "service start")  # its join comes before the states that the crash asks for
+    # Node 4's join is ordered before the states of the exchange that the crash started.
+    bus.fire_timer(4, "service start")
     bus.run(2)
     for nodeid in (1, 2, 3):
         assert "queue not emtpy - resening 1 messages" in bus.hosts[nodeid].log("dcdb", since[nodeid])
-        applied = [o for o in bus.hosts[nodeid].outputs if isinstance(o, ChangeApplied)]
+        applied = [output for output in bus.hosts[nodeid].outputs if isinstance(output, ChangeApplied)]
         assert len(applied) == 1, "and applied once"
     assert bus.hosts[2].results[call_id] == 0
     assert len(bus.indices()) == 1
 
 
-def test_writers_that_wait_when_the_node_rejoins_get_ebusy(tmp_path):
-    bus = started(tmp_path, 2)
+def test_blocked_writers_get_ebusy_when_node_rejoins(tmp_path):
+    bus = start_cluster(tmp_path, 2)
     bus.run(10)
     bad = NormalMessage(99, 1, 0, 1, b"")
     bus.queues[0].append((CpgCall("mcast", DCDB_CLIENT, DCDB_GROUP, encode_message(bad)), CpgMember(2, 2001)))
     call_id = bus.call(1, "create", "f")
-    bus.settle()
+    bus.deliver_all()
     assert "received unknown message type (msg_type == 99)" in bus.hosts[1].log("dcdb")
     assert call_id not in bus.hosts[1].results, "it waits"
     bus.run(1)
     assert bus.hosts[1].results[call_id] == -16
     bus.run(8)
     assert len(bus.indices()) == 1
-    assert bus.machine(1).dcdb.mode is Mode.SYNCED
+    assert bus.daemon(1).dcdb.mode is DfsmMode.SYNCED
 
 
-def test_corosync_dies(tmp_path):
-    bus = started(tmp_path, 1)
+def test_reconnects_after_corosync_exits(tmp_path):
+    bus = start_cluster(tmp_path, 1)
     bus.run(10)
     host = bus.hosts[1]
     since = len(host.outputs)
     waiting = bus.call(1, "create", "f")
     bus.queues[0].clear()
     bus.groups[0].clear()
-    bus._handle(host, bus.machine(1).corosync_lost(bus.now_ns))
+    bus._handle(host, bus.daemon(1).corosync_lost(bus.now_ns))
     assert host.log(since=since) == [
         "[confdb] crit: cmap_dispatch failed: 2",
         "[status] crit: cpg_dispatch failed: CS_ERR_LIBRARY",
@@ -297,12 +298,12 @@ def test_corosync_dies(tmp_path):
     assert host.results[waiting] == -16
     since = len(host.outputs)
     bus.run(1)
-    expected = with_lines_after(NOT_CONNECTED)
+    expected = with_init_failures(CONNECT_FAILURE_LINES)
     expected.insert(4, "[dcdb] notice: start cluster connection")
     expected.insert(7, "[status] notice: start cluster connection")
     assert host.log(since=since) == expected
-    assert bus.result(1, "create", "f") == -13
-    bus._handle(host, bus.machine(1).corosync_available(bus.now_ns))
-    bus.tell_quorum()
+    assert bus.call_and_wait(1, "create", "f") == -13
+    bus._handle(host, bus.daemon(1).corosync_available(bus.now_ns))
+    bus.update_quorum()
     bus.run(6)
-    assert bus.result(1, "create", "f") == 0
+    assert bus.call_and_wait(1, "create", "f") == 0

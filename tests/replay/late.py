@@ -1,6 +1,7 @@
-"""Who was late: ``python -m tests.replay.late FOLDER…`` says it of every capture there, alone and with its neighbour.
+"""The `python -m tests.replay.late DIRECTORY...` command, which reports the late tokens in captures.
 
-Neighbours are captures of the same minutes. The keys that lie in the folder open them.
+Each capture is analyzed by itself, and together with another capture from the same period. The key files in the
+directory are used for decryption.
 """
 
 from __future__ import annotations
@@ -11,51 +12,58 @@ from itertools import groupby
 from pathlib import Path
 
 from totemviz.cli.output import say
-from totemviz.narration.event_text import sentence
-from totemviz.narration.formatting import wall_time
-from totemviz.session.inputs import Files, Opener
-from totemviz.state.cluster import ClusterView
+from totemviz.narration.event_text import describe_event
+from totemviz.narration.formatting import format_wall_time
+from totemviz.session.inputs import InputOpener, Inputs
+from totemviz.state.cluster import ClusterState
 from totemviz.totem.effects import MembershipInstalled
-from totemviz.trace.events import UNKNOWN, NodeSilent, NotRecorded, RunStarted
+from totemviz.trace.events import UNKNOWN, CaptureGap, NodeSilent, RunStarted
 
 
-def story(given: Files) -> Iterator[str]:
-    """The verdict, whose clock was wrong, and each trouble and ring with its time."""
-    yield given.report().headline
-    yield from given.recording.summary.warnings
-    news, view = given.recording.news, ClusterView()
-    view.apply(news[0])
-    told = [event for event in news if isinstance(event.body, NodeSilent | NotRecorded | MembershipInstalled)]
-    for _, events in groupby(told, lambda event: getattr(event.body, "ring_id", event.id)):
+def describe_capture(inputs: Inputs) -> Iterator[str]:
+    """Yield the diagnosis, the clock warnings, and each anomaly and membership with its time."""
+    yield inputs.build_report().headline
+    yield from inputs.recording.summary.warnings
+    notable_events, state = inputs.recording.notable_events, ClusterState()
+    state.apply(notable_events[0])
+    reported = [
+        event for event in notable_events if isinstance(event.body, NodeSilent | CaptureGap | MembershipInstalled)
+    ]
+    for _, events in groupby(reported, lambda event: getattr(event.body, "ring_id", event.id)):
         event = next(events)
         back_ns = getattr(event.body, "until_ns", UNKNOWN)
-        again = f", heard again at {wall_time(view, back_ns)}" if back_ns != UNKNOWN else ""
-        yield f"{wall_time(view, event.time_ns)} {sentence(event, view).removesuffix(' (inferred)')}{again}"
+        heard_again = f", heard again at {format_wall_time(state, back_ns)}" if back_ns != UNKNOWN else ""
+        yield f"{format_wall_time(state, event.time_ns)} {describe_event(event, state).removesuffix(' (inferred)')}{heard_again}"
 
 
-def _span(given: Files) -> tuple[int, int]:
-    started = given.timeline[0].body
+def _get_time_range(inputs: Inputs) -> tuple[int, int]:
+    started = inputs.timeline[0].body
     assert isinstance(started, RunStarted)
-    return started.epoch_ns, started.epoch_ns + given.timeline[-1].time_ns
+    return started.epoch_ns, started.epoch_ns + inputs.timeline[-1].time_ns
 
 
-def stories(folder: Path) -> Iterator[tuple[str, list[str]]]:
-    """Of each capture in a folder, and of each two of the same minutes."""
+def describe_directory(folder: Path) -> Iterator[tuple[str, list[str]]]:
+    """Yield (file names, description) for each capture and for each pair that overlaps in time."""
     keys = [str(path) for path in sorted(folder.iterdir()) if path.suffix == ".key" or path.name == "authkey"]
-    before: list[tuple[Path, int, int]] = []
-    with Opener() as opener:
+    earlier: list[tuple[Path, int, int]] = []
+    with InputOpener() as opener:
         for path in sorted(folder.glob("*.pcap*")):
-            given = opener.files([str(path), *keys])
-            yield path.name, [*story(given)]
-            begun_ns, ended_ns = _span(given)
-            for other in [one for one, *span_ns in before if span_ns[0] < ended_ns and begun_ns < span_ns[1]][:1]:
-                yield f"{other.name} {path.name}", [*story(opener.files([str(other), str(path), *keys]))]
-            before.append((path, begun_ns, ended_ns))
+            inputs = opener.open_inputs([str(path), *keys])
+            yield path.name, [*describe_capture(inputs)]
+            begun_ns, ended_ns = _get_time_range(inputs)
+            for other in [
+                candidate for candidate, *span_ns in earlier if span_ns[0] < ended_ns and begun_ns < span_ns[1]
+            ][:1]:
+                yield (
+                    f"{other.name} {path.name}",
+                    [*describe_capture(opener.open_inputs([str(other), str(path), *keys]))],
+                )
+            earlier.append((path, begun_ns, ended_ns))
 
 
 if __name__ == "__main__":
     for name in sys.argv[1:]:
-        for files, lines in stories(Path(name)):
+        for files, lines in describe_directory(Path(name)):
             say(f"== {files}")
             for line in lines:
                 say(f"   {line}")

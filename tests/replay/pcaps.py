@@ -1,4 +1,4 @@
-"""Captures made for tests: what a simulated node would have captured, and the later part of a real one."""
+"""Helpers that read, write, and encrypt capture files for tests."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from typing import TypeAlias
 import dpkt
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
-from totemviz.replay.capture.crypto import CIPHERS
+from totemviz.replay.capture.crypto import CIPHER_KEY_SIZES
 from totemviz.trace.events import DatagramReceived, DatagramSent, RunStarted
 from totemviz.trace.timeline import Timeline
 
@@ -22,8 +22,11 @@ EPOCH_S = 1_700_000_000
 Frame: TypeAlias = tuple[float, bytes]
 
 
-def export(timeline: Timeline, node: int, path: Path) -> Path:
-    """Write what tcpdump would have written on a node of a simulated UDPU cluster: no copy of its own multicasts."""
+def write_node_capture(timeline: Timeline, node: int, path: Path) -> Path:
+    """Write the capture that tcpdump would make on one node of a simulated UDPU cluster.
+
+    The capture doesn't include the node's multicasts to itself.
+    """
     started = timeline[0].body
     assert isinstance(started, RunStarted)
     others = [info.nodeid for info in started.nodes if info.nodeid != node]
@@ -34,24 +37,24 @@ def export(timeline: Timeline, node: int, path: Path) -> Path:
             continue
         if isinstance(body, DatagramSent):
             targets = [body.target] if body.target else others
-            copies = [packet(node, target, body.data) for target in targets if target != node]
+            copies = [build_udp_packet(node, target, body.data) for target in targets if target != node]
         elif isinstance(body, DatagramReceived) and body.source != node:
-            copies = [packet(body.source, node, timeline[event.cause].body.data)]
+            copies = [build_udp_packet(body.source, node, timeline[event.cause].body.data)]
         else:
             continue
         frames += [(EPOCH_S + event.time_ns / 1e9, copy) for copy in copies]
     return write_frames(path, frames, link_type=101, nano=True)
 
 
-def frames_of(source: Path) -> list[Frame]:
-    """The frames of a capture with their times in seconds."""
+def read_frames(source: Path) -> list[Frame]:
+    """Return the (time in seconds, bytes) of each frame in a capture."""
     raw = source.read_bytes()
     reader = dpkt.pcap.Reader(io.BytesIO(gzip.decompress(raw) if raw[:2] == b"\x1f\x8b" else raw))
     return [(float(time_s), frame) for time_s, frame in reader]
 
 
 def write_frames(path: Path, frames: Iterable[Frame], link_type: int = 1, *, nano: bool = False) -> Path:
-    """A capture of these frames, in their order."""
+    """Write the frames to a pcap file in the given order, and return its path."""
     with path.open("wb") as file:
         writer = dpkt.pcap.Writer(file, linktype=link_type, nano=nano)
         for time_s, frame in frames:
@@ -59,24 +62,27 @@ def write_frames(path: Path, frames: Iterable[Frame], link_type: int = 1, *, nan
     return path
 
 
-def later_part(source: Path, from_s: float, path: Path) -> Path:
-    """Write a capture without its first seconds: tcpdump was started late."""
-    frames = frames_of(source)
+def write_capture_tail(source: Path, from_s: float, path: Path) -> Path:
+    """Write a copy of a capture without its first `from_s` seconds, as if tcpdump had started late."""
+    frames = read_frames(source)
     return write_frames(path, [(time_s, frame) for time_s, frame in frames if time_s - frames[0][0] >= from_s])
 
 
-def seal(packet: bytes, key: bytes, cipher: str, digest: str, begins: bytes = b"") -> bytes:
-    """As libknet does it; the salt is taken from the packet, so that the copies of a multicast stay alike."""
+def encrypt_packet(packet: bytes, key: bytes, cipher: str, digest: str, salt_prefix: bytes = b"") -> bytes:
+    """Encrypt and sign a packet as libknet does.
+
+    The salt is derived from the packet, so that the copies of a multicast stay identical.
+    """
     if cipher != "none":
-        salt = begins + hmac.digest(b"salt", packet, "md5")[len(begins) :]
+        salt = salt_prefix + hmac.digest(b"salt", packet, "md5")[len(salt_prefix) :]
         padding = 16 - len(packet) % 16
-        encryptor = Cipher(algorithms.AES(key[: CIPHERS[cipher]]), modes.CBC(salt)).encryptor()
+        encryptor = Cipher(algorithms.AES(key[: CIPHER_KEY_SIZES[cipher]]), modes.CBC(salt)).encryptor()
         packet = salt + encryptor.update(packet + bytes([padding]) * padding) + encryptor.finalize()
     return packet + hmac.digest(key, packet, digest)
 
 
-def packet(source: int, target: int, data: bytes, port: int = PORT) -> bytes:
-    """A UDP datagram in an IP packet; node N has the address 10.77.0.N."""
+def build_udp_packet(source: int, target: int, data: bytes, port: int = PORT) -> bytes:
+    """Build an IP packet with a UDP datagram between two nodes. Node N has the address 10.77.0.N."""
     datagram = dpkt.udp.UDP(sport=PORT, dport=port, ulen=8 + len(data), data=data)
-    ends = {"src": bytes([10, 77, 0, source]), "dst": bytes([10, 77, 0, target])}
-    return bytes(dpkt.ip.IP(**ends, p=17, len=28 + len(data), data=datagram))
+    addresses = {"src": bytes([10, 77, 0, source]), "dst": bytes([10, 77, 0, target])}
+    return bytes(dpkt.ip.IP(**addresses, p=17, len=28 + len(data), data=datagram))

@@ -1,4 +1,4 @@
-"""Encrypted captures: datagrams of real nodes, every cipher and hash, keys that do not fit."""
+"""Tests for encrypted and compressed captures, with real datagrams, every cipher, and wrong keys."""
 
 from __future__ import annotations
 
@@ -13,19 +13,19 @@ import lzallright
 import pytest
 import zstandard
 
-from tests.replay.pcaps import frames_of, seal, write_frames
+from tests.replay.pcaps import encrypt_packet, read_frames, write_frames
 from tests.replay.traces import COLDBOOT, DATA, KNET, TRACES
 from totemviz.errors import UserError
 from totemviz.export.pcapng import write_capture
 from totemviz.replay.capture import knet
-from totemviz.replay.capture.crypto import CIPHERS, Keys
-from totemviz.replay.capture.decrypted_export import plain_packets
+from totemviz.replay.capture.crypto import CIPHER_KEY_SIZES, Keyring
+from totemviz.replay.capture.decrypted_export import iter_decrypted_packets
 from totemviz.replay.loader import Recording, load_recording
 from totemviz.totem import wire
 
 KEY = bytes(range(128))
 
-# Sent by real nodes (corosync 3.1.7, libknet 1.25) with KEY: datagram, and the knet packet in it.
+# Pairs of (datagram, decrypted knet packet) from real nodes (corosync 3.1.7, libknet 1.25) that used KEY.
 VECTORS = {
     "ping": (
         "58ef0fc91523f343fa22232c1363c9a4b5c62d0420a6676ae5264c1e505e8b2ee3d2b3d6b964bff7a30b5e64a74c644b0475"
@@ -57,23 +57,23 @@ VECTORS = {
 
 
 @pytest.mark.parametrize("name", VECTORS)
-def test_datagrams_of_real_nodes(name: str) -> None:
+def test_real_datagrams_are_decrypted_and_verified(name: str) -> None:
     datagram, packet = map(bytes.fromhex, VECTORS[name])
-    keys = Keys([b"another key" * 20, KEY])
-    assert keys.open(datagram) == packet
-    assert keys.open(datagram[:-1] + b"x") is None
+    keys = Keyring([b"another key" * 20, KEY])
+    assert keys.decrypt(datagram) == packet
+    assert keys.decrypt(datagram[:-1] + b"x") is None
 
 
-def test_a_compressed_message_of_a_real_node() -> None:
-    message = wire.decode(knet.unpack(bytes.fromhex(VECTORS["zlib"][1])).data)
+def test_real_compressed_message_is_decoded() -> None:
+    message = wire.decode(knet.decode_knet_packet(bytes.fromhex(VECTORS["zlib"][1])).data)
     assert isinstance(message, wire.Mcast)
     assert message.system_from == 2
 
 
 @pytest.mark.parametrize("model", range(1, 8))
-def test_every_compression(model: int) -> None:
+def test_every_compression_model_is_decompressed(model: int) -> None:
     data = b"the same, and the same again; " * 100
-    made = {
+    compressed = {
         1: zlib.compress,
         2: lambda data: lz4.block.compress(data, store_size=False),
         3: lambda data: lz4.block.compress(data, "high_compression", store_size=False),
@@ -82,100 +82,101 @@ def test_every_compression(model: int) -> None:
         6: bz2.compress,
         7: zstandard.ZstdCompressor(write_content_size=False).compress,
     }[model](data)
-    assert len(made) < len(data)
-    assert knet.inflate(made, model) == data
+    assert len(compressed) < len(data)
+    assert knet.decompress(compressed, model) == data
     with pytest.raises(knet.KnetError, match=r"compressed by knet \(model \d\), and damaged"):
-        knet.inflate(b"\xff" * 40, model)
+        knet.decompress(b"\xff" * 40, model)
 
 
-def test_what_unpacks_without_end_is_cut() -> None:
-    assert len(knet.inflate(zlib.compress(bytes(10**7)), 1)) == knet.MESSAGE_MAX
+def test_decompressed_size_is_limited() -> None:
+    assert len(knet.decompress(zlib.compress(bytes(10**7)), 1)) == knet.MAX_MESSAGE_SIZE
     with pytest.raises(knet.KnetError, match="unknown model"):
-        knet.inflate(b"", 9)
+        knet.decompress(b"", 9)
 
 
-def encrypted(
+def write_encrypted_capture(
     path: Path,
     cipher: str = "aes256",
     digest: str = "sha256",
     keys: tuple[bytes, ...] = (KEY,) * 4,
-    begins: bytes = b"",
+    salt_prefix: bytes = b"",
     source: Path = KNET,
 ) -> Path:
-    """A recording of a cluster in the clear as it looks if it is encrypted; ``keys``: by node."""
+    """Write an encrypted copy of an unencrypted capture. `keys` holds each node's key, by node ID."""
     frames = []
-    for time_s, frame in frames_of(source):
-        data = seal(frame[42:], keys[frame[29]], cipher, digest, begins)
+    for time_s, frame in read_frames(source):
+        data = encrypt_packet(frame[42:], keys[frame[29]], cipher, digest, salt_prefix)
         lengths = struct.pack(">H", 28 + len(data)), struct.pack(">H", 8 + len(data))
         frames.append((time_s, frame[:16] + lengths[0] + frame[18:38] + lengths[1] + frame[40:42] + data))
     return write_frames(path, frames)
 
 
-def told(recording: Recording) -> list[bytes]:
-    """All events but the first, which names the file."""
-    return list(recording.timeline.lines())[1:]
+def encode_events(recording: Recording) -> list[bytes]:
+    """Return the JSON lines of all events except the first, which contains the file name."""
+    return list(recording.timeline.encode_jsonl())[1:]
 
 
-def test_every_model_cipher_and_hash_of_real_nodes() -> None:
+def test_real_pings_decrypt_with_every_cipher_and_hash() -> None:
     lines = (DATA / "knet-pings.txt").read_text().splitlines()[1:]
-    assert len(lines) == 2 * len(CIPHERS) * len(knet.HASH_SIZES)
+    assert len(lines) == 2 * len(CIPHER_KEY_SIZES) * len(knet.HASH_SIZES)
     for line in lines:
-        *way, datagram = line.split()
-        packet = Keys([b"another key" * 20, KEY]).open(bytes.fromhex(datagram))
-        assert packet is not None, way
-        assert (len(packet), packet[:6].hex()) == (26, "018100010000"), way
+        *algorithms, datagram = line.split()
+        packet = Keyring([b"another key" * 20, KEY]).decrypt(bytes.fromhex(datagram))
+        assert packet is not None, algorithms
+        assert (len(packet), packet[:6].hex()) == (26, "018100010000"), algorithms
 
 
-def test_an_encrypted_recording_says_what_it_says_in_the_clear(tmp_path: Path) -> None:
-    """Even where datagrams begin as messages in the clear do, which happens by chance."""
-    recording = load_recording([encrypted(tmp_path / "a", begins=b"\x70\xc0")], keys=Keys([KEY]))
-    assert told(recording) == told(load_recording([KNET]))
+def test_encrypted_capture_gives_the_same_events(tmp_path: Path) -> None:
+    """This holds even if the ciphertext happens to start with the totemsrp magic number."""
+    recording = load_recording([write_encrypted_capture(tmp_path / "a", salt_prefix=b"\x70\xc0")], keys=Keyring([KEY]))
+    assert encode_events(recording) == encode_events(load_recording([KNET]))
     assert recording.summary.undecoded == []
 
 
-def test_a_copy_in_the_clear(tmp_path: Path) -> None:
-    """It says all that the recording says, and needs no key."""
+def test_decrypted_export_gives_the_same_events_without_a_key(tmp_path: Path) -> None:
     copy = tmp_path / "copy.pcap"
-    write_capture(copy, plain_packets([encrypted(tmp_path / "a")], Keys([KEY])))
-    recording, copied = load_recording([tmp_path / "a"], keys=Keys([KEY])), load_recording([copy])
-    assert told(copied) == told(recording)
+    write_capture(copy, iter_decrypted_packets([write_encrypted_capture(tmp_path / "a")], Keyring([KEY])))
+    recording, copied = load_recording([tmp_path / "a"], keys=Keyring([KEY])), load_recording([copy])
+    assert encode_events(copied) == encode_events(recording)
     assert copied.summary == recording.summary
     assert b"orf_token: nodeid " in copy.read_bytes()
 
 
-def test_without_a_cipher_the_signature_is_cut_off(tmp_path: Path) -> None:
-    assert told(load_recording([encrypted(tmp_path / "a", "none", "sha1")])) == told(load_recording([KNET]))
+def test_signed_but_unencrypted_capture_needs_no_key(tmp_path: Path) -> None:
+    assert encode_events(load_recording([write_encrypted_capture(tmp_path / "a", "none", "sha1")])) == encode_events(
+        load_recording([KNET])
+    )
 
 
-def test_keys_that_do_not_fit(tmp_path: Path) -> None:
-    path = encrypted(tmp_path / "a")
+def test_missing_or_wrong_key_is_reported(tmp_path: Path) -> None:
+    path = write_encrypted_capture(tmp_path / "a")
     with pytest.raises(UserError, match="encrypted; give a copy of the cluster's key"):
         load_recording([path])
     with pytest.raises(UserError, match="the key does not fit: it opens no datagram"):
-        load_recording([path], keys=Keys([b"x" * 128]))
+        load_recording([path], keys=Keyring([b"x" * 128]))
     other = bytes(reversed(KEY))
-    path = encrypted(tmp_path / "b", keys=(KEY, KEY, KEY, other))
-    (warning,) = load_recording([path], keys=Keys([KEY])).summary.warnings
+    path = write_encrypted_capture(tmp_path / "b", keys=(KEY, KEY, KEY, other))
+    (warning,) = load_recording([path], keys=Keyring([KEY])).summary.warnings
     assert "encrypted with another key; give each key with --authkey" in warning
-    assert told(load_recording([path], keys=Keys([KEY, other]))) == told(load_recording([KNET]))
+    assert encode_events(load_recording([path], keys=Keyring([KEY, other]))) == encode_events(load_recording([KNET]))
 
 
-def test_files_that_are_no_key(tmp_path: Path) -> None:
+def test_invalid_key_file_is_rejected(tmp_path: Path) -> None:
     path = tmp_path / "authkey.pub"
     for content in (b"-----BEGIN PUBLIC KEY-----" * 20, b"", KEY[:-1]):
         path.write_bytes(content)
         with pytest.raises(UserError, match="not corosync's key; copy /etc/corosync/authkey"):
-            Keys.load([path])
+            Keyring.load([path])
 
 
 def test_an_address_that_only_answers_pings_belongs_to_its_node(tmp_path: Path) -> None:
-    """Node 1 comes to use another link to node 2, which goes on using the old one; pings go over both."""
+    """Node 1 switches to a second link to node 2, while node 2 keeps the first. Both links carry pings."""
     frames = []
-    known = frames_of(KNET)
-    for number, (time_s, frame) in enumerate(known):
+    original = read_frames(KNET)
+    for number, (time_s, frame) in enumerate(original):
         moved = frame[:28] + b"\x01" + frame[29:32] + b"\x01" + frame[33:]
         is_ping = frame[43] in (0x81, 0x82)
-        to_second = is_ping or (number > len(known) // 2 and (frame[29], frame[33]) == (1, 2))
+        to_second = is_ping or (number > len(original) // 2 and (frame[29], frame[33]) == (1, 2))
         if is_ping or not to_second:
             frames.append((time_s, frame))
         if to_second:
@@ -184,29 +185,29 @@ def test_an_address_that_only_answers_pings_belongs_to_its_node(tmp_path: Path) 
     assert summary.memberships == load_recording([KNET]).summary.memberships
 
 
-def test_many_files_are_one_recording(tmp_path: Path) -> None:
-    """Ring buffers of three nodes, in any order; and a link of its own file, that only stands by."""
+def test_split_capture_files_are_merged(tmp_path: Path) -> None:
+    """Rotated files can be given in any order, and pings can be in a separate file."""
     parts = []
     for node, path in enumerate(COLDBOOT, start=1):
-        frames = frames_of(path)
+        frames = read_frames(path)
         third = len(frames) // 3
         for part in range(4):
             name = tmp_path / f"pve{node}.pcap{part:02}"
             parts.append(write_frames(name, frames[part * third : (part + 1) * third]))
-    assert told(load_recording(parts[::-1])) == told(load_recording(COLDBOOT))
+    assert encode_events(load_recording(parts[::-1])) == encode_events(load_recording(COLDBOOT))
 
     pings, others = tmp_path / "pings", tmp_path / "others"
-    write_frames(pings, [frame for frame in frames_of(KNET) if frame[1][43] in (0x81, 0x82)])
-    write_frames(others, [frame for frame in frames_of(KNET) if frame[1][43] not in (0x81, 0x82)])
-    assert told(load_recording([pings, others])) == told(load_recording([KNET]))
+    write_frames(pings, [frame for frame in read_frames(KNET) if frame[1][43] in (0x81, 0x82)])
+    write_frames(others, [frame for frame in read_frames(KNET) if frame[1][43] not in (0x81, 0x82)])
+    assert encode_events(load_recording([pings, others])) == encode_events(load_recording([KNET]))
 
 
 @pytest.mark.skipif(not TRACES.is_dir(), reason="no recordings beside the repository")
 @pytest.mark.parametrize("name", ["k-secauth", "k-two-links"])
-def test_recordings_of_encrypted_clusters(name: str) -> None:
+def test_encrypted_lab_recordings_load_only_with_their_key(name: str) -> None:
     folder = TRACES / name
     captures = [folder / f"pve{node}.pcap.gz" for node in (1, 2, 3)]
-    summary = load_recording(captures, keys=Keys.load([folder / "authkey"])).summary
+    summary = load_recording(captures, keys=Keyring.load([folder / "authkey"])).summary
     assert (summary.undecoded, summary.warnings) == ([], [])
     assert summary.memberships[-1].members == (1, 2, 3)
     with pytest.raises(UserError, match="encrypted; give a copy of the cluster's key"):

@@ -1,6 +1,6 @@
-"""Recordings of a lab, each read once: the captures against the logs, one by one and together, and the databases left.
+"""Tests that cross-check the captures, logs, and databases of real lab clusters.
 
-They lie in a folder ``shared/traces`` beside the repository; without it nothing here runs.
+The recordings are in the directory `shared/traces` next to the repository. Without it, these tests are skipped.
 """
 
 from __future__ import annotations
@@ -14,35 +14,35 @@ from pathlib import Path
 
 import pytest
 
-from tests.diagnosis import explained
-from tests.replay.test_recording import check_timeline, installed, memberships
-from tests.replay.traces import TRACES, plain_captures
+from tests.diagnosis import diagnose_logs
+from tests.replay.test_recording import check_timeline, find_membership_events, list_memberships
+from tests.replay.traces import TRACES, find_unencrypted_captures
 from tests.replica_export.replica import export_database
-from tests.replica_export.test_export import real_rows, rows
-from totemviz.diagnosis.incident.summary import headline
+from tests.replica_export.test_export import read_recorded_rows, read_rows
+from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.replay.loader import Recording, load_recording
 from totemviz.replay.logs import read_logs
-from totemviz.replay.logs.history import history
-from totemviz.replay.logs.to_timeline import log_timeline
+from totemviz.replay.logs.history import build_history
+from totemviz.replay.logs.to_timeline import build_log_timeline
 from totemviz.totem.effects import MembershipInstalled, TokenReceived
 from totemviz.trace.timeline import Timeline
 from totemviz.units import MS, SECOND
 
 SMALL_BYTES = 250_000
-LARGE = {path.parent for path in plain_captures() if path.stat().st_size > SMALL_BYTES}
-FOLDERS = sorted({path.parent for path in plain_captures()} - LARGE)
-"""The others take minutes: ``python -m tests.conformance`` reads them."""
-WITH_DATABASES = [folder for folder in FOLDERS if (folder / "config-pve1.db").exists()]
-CALM = re.compile(r"[ab]-|k-two-links|n-coldboot-busy")
+LARGE_DIRECTORIES = {path.parent for path in find_unencrypted_captures() if path.stat().st_size > SMALL_BYTES}
+DIRECTORIES = sorted({path.parent for path in find_unencrypted_captures()} - LARGE_DIRECTORIES)
+"""The small recordings. The others take minutes, and `python -m tests.conformance` checks them."""
+WITH_DATABASES = [folder for folder in DIRECTORIES if (folder / "config-pve1.db").exists()]
+HEALTHY_RECORDINGS = re.compile(r"[ab]-|k-two-links|n-coldboot-busy")
 
-LINE = re.compile(
+MEMBERSHIP_LINE = re.compile(
     r"^(\w+ \d+ [\d:.]+) .*A new membership \((\w+\.\w+)\) was formed\."
     r" Members(?: joined:((?: \d+)+))?(?: left:((?: \d+)+))?"
 )
 
 
-class Lab:
-    """What was recorded of one story."""
+class LabRecording:
+    """The captures of one lab experiment."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -50,29 +50,29 @@ class Lab:
 
     @cached_property
     def nodes(self) -> dict[int, Recording]:
-        """What each node alone saw."""
+        """The recording from each node's own capture, by node ID."""
         return {int(path.name[3]): load_recording([path]) for path in self.captures}
 
     @cached_property
-    def together(self) -> Recording:
+    def merged(self) -> Recording:
         return load_recording(self.captures)
 
 
-@pytest.fixture(scope="module", params=FOLDERS, ids=lambda folder: folder.name)
-def lab(request: pytest.FixtureRequest) -> Lab:
-    return Lab(request.param)
+@pytest.fixture(scope="module", params=DIRECTORIES, ids=lambda folder: folder.name)
+def lab(request: pytest.FixtureRequest) -> LabRecording:
+    return LabRecording(request.param)
 
 
-def text_of(path: Path) -> str:
+def read_text(path: Path) -> str:
     return gzip.open(path, "rt").read() if path.suffix == ".gz" else path.read_text()
 
 
-def ids(text: str | None) -> tuple[int, ...]:
+def parse_ids(text: str | None) -> tuple[int, ...]:
     return tuple(int(word) for word in (text or "").split())
 
 
 @pytest.mark.parametrize("node", [1, 2, 3])
-def test_memberships_are_those_of_the_log(lab: Lab, node: int) -> None:
+def test_inferred_memberships_match_the_log(lab: LabRecording, node: int) -> None:
     if len(lab.captures) < 3:
         pytest.skip("with two nodes nobody knows whose capture one is")
     recording = lab.nodes[node]
@@ -81,31 +81,39 @@ def test_memberships_are_those_of_the_log(lab: Lab, node: int) -> None:
     epoch_ns = recording.timeline[0].body.epoch_ns
     year = datetime.datetime.fromtimestamp(epoch_ns // 1_000_000_000, datetime.UTC).year
     logged = []
-    for line in text_of(log).splitlines():
-        if (match := LINE.match(line)) is not None:
+    for line in read_text(log).splitlines():
+        if (match := MEMBERSHIP_LINE.match(line)) is not None:
             stamp = datetime.datetime.strptime(f"{year} {match[1]}", "%Y %b %d %H:%M:%S.%f")
             time_ns = calendar.timegm(stamp.timetuple()) * 1_000_000_000 + stamp.microsecond * 1000 - epoch_ns
-            logged.append((time_ns, match[2], ids(match[3]), ids(match[4])))
+            logged.append((time_ns, match[2], parse_ids(match[3]), parse_ids(match[4])))
     end_ns = recording.timeline[-1].time_ns
-    logged = [entry for entry in logged if entry[0] < end_ns]  # the capture may stop before the daemon
-    seen = installed(recording, node)
-    assert [(str(e.body.ring_id), e.body.joined, e.body.left) for e in seen] == [entry[1:] for entry in logged]
-    for event, (time_ns, *_) in zip(seen, logged, strict=True):
+    logged = [entry for entry in logged if entry[0] < end_ns]  # The capture can stop before the daemon does.
+    inferred = find_membership_events(recording, node)
+    assert [
+        (str(installed_event.body.ring_id), installed_event.body.joined, installed_event.body.left)
+        for installed_event in inferred
+    ] == [entry[1:] for entry in logged]
+    for event, (time_ns, *_) in zip(inferred, logged, strict=True):
         late_ns = event.time_ns - time_ns
-        quiet = event.body.members == (node,) and "knet" in lab.folder.name  # nothing is sent before a link is up
+        # knet sends nothing until a link is up.
+        quiet = event.body.members == (node,) and "knet" in lab.folder.name
         assert -1 * MS < late_ns < (3000 * MS if quiet else 10 * MS)
-    assert not [e for e in recording.timeline if isinstance(e.body, MembershipInstalled) and e.node != node]
+    assert not [
+        other_event
+        for other_event in recording.timeline
+        if isinstance(other_event.body, MembershipInstalled) and other_event.node != node
+    ]
     check_timeline(recording)
 
 
-def test_all_nodes_together(lab: Lab) -> None:
-    check_timeline(lab.together)
+def test_merged_captures_give_the_same_memberships(lab: LabRecording) -> None:
+    check_timeline(lab.merged)
     for node, alone in lab.nodes.items():
-        assert memberships(lab.together, node) == memberships(alone, node)
+        assert list_memberships(lab.merged, node) == list_memberships(alone, node)
 
 
-def dated(timeline: Timeline) -> dict[tuple[int, str, tuple[int, ...]], int]:
-    """When each ring stood at each node, on the wall clock. A ring of one node sends nothing: no capture dates it."""
+def get_membership_times(timeline: Timeline) -> dict[tuple[int, str, tuple[int, ...]], int]:
+    """Return the Unix time of each (node, ring ID, members), except for silent single-node rings."""
     epoch_ns = timeline[0].body.epoch_ns
     return {
         (event.node, str(event.body.ring_id), event.body.members): event.time_ns + epoch_ns
@@ -114,41 +122,42 @@ def dated(timeline: Timeline) -> dict[tuple[int, str, tuple[int, ...]], int]:
     }
 
 
-def test_log_and_capture_agree(lab: Lab) -> None:
-    """Two witnesses of the same minutes must tell one story."""
-    logs, timeline = read_logs(sorted(lab.folder.glob("corosync-pve*.log*"))), lab.together.timeline
-    logged, captured = dated(log_timeline(history(logs))), dated(timeline)
+def test_logs_and_captures_agree_on_memberships_and_retransmits(lab: LabRecording) -> None:
+    logs, timeline = read_logs(sorted(lab.folder.glob("corosync-pve*.log*"))), lab.merged.timeline
+    logged, captured = get_membership_times(build_log_timeline(build_history(logs))), get_membership_times(timeline)
     began_ns = timeline[0].body.epoch_ns
     ended_ns = began_ns + timeline[-1].time_ns
     assert datetime.datetime.fromtimestamp(began_ns / SECOND, datetime.UTC).year == 2026
-    logged = {ring: ns for ring, ns in logged.items() if ns <= ended_ns}  # the lab goes on being switched off
+    # The logs continue while the lab shuts down.
+    logged = {ring: ns for ring, ns in logged.items() if ns <= ended_ns}
     assert logged.keys() == captured.keys()
     assert all(abs(ns - captured[ring]) < 50 * MS for ring, ns in logged.items())
     lists = [entry for entry in logs.entries if entry.template == "Retransmit List: {}"]
     asked = {seq for event in timeline if isinstance(event.body, TokenReceived) for seq in event.body.rtr}
     listed = {int(seq, 16) for entry in lists for seq in entry.values[0].split()}
-    assert listed <= asked if any(entry.times > 1 for entry in lists) else listed == asked  # very many are folded
+    # Very frequent lines are collapsed.
+    assert listed <= asked if any(entry.count > 1 for entry in lists) else listed == asked
 
 
 @pytest.mark.parametrize("lab", WITH_DATABASES, indirect=True, ids=lambda folder: folder.name)
 @pytest.mark.parametrize("node", [1, 2, 3])
-def test_messages_give_the_database_that_was_left(lab: Lab, node: int, tmp_path: Path) -> None:
+def test_replayed_messages_reproduce_the_final_database(lab: LabRecording, node: int, tmp_path: Path) -> None:
     conf = (lab.folder / "corosync.conf").read_bytes()
     assert export_database(lab.nodes[node].timeline, node, tmp_path / "config.db", conf) >= 2
-    assert rows(tmp_path / "config.db") == real_rows(lab.folder / f"config-pve{node}.db", tmp_path)
+    assert read_rows(tmp_path / "config.db") == read_recorded_rows(lab.folder / f"config-pve{node}.db", tmp_path)
 
 
 @pytest.mark.parametrize(
     "folder", sorted({log.parent for log in TRACES.glob("*/corosync-*")}), ids=lambda path: path.name
 )
-def test_the_logs_tell_the_right_story(folder: Path) -> None:
-    account = explained(*sorted(folder.glob("corosync-*")), *sorted(folder.glob("pmxcfs-*")))
-    assert account.verdict == ("nothing_broke" if CALM.match(folder.name) else "cause_outside_the_log")
-    told = {finding.kind: set(finding.nodes) for finding in account.findings}
+def test_logs_are_diagnosed_correctly(folder: Path) -> None:
+    diagnosis = diagnose_logs(*sorted(folder.glob("corosync-*")), *sorted(folder.glob("pmxcfs-*")))
+    assert diagnosis.verdict == ("nothing_broke" if HEALTHY_RECORDINGS.match(folder.name) else "cause_outside_the_log")
+    nodes_by_kind = {finding.kind: set(finding.nodes) for finding in diagnosis.findings}
     if "partition" in folder.name:
-        assert told["quorum_lost"] == {"pve3"}
-        assert "node_vanished" not in told
+        assert nodes_by_kind["quorum_lost"] == {"pve3"}
+        assert "node_vanished" not in nodes_by_kind
     if folder.name in {"c-kill", "k-secauth"}:
-        assert told["node_vanished"] == {"3"}
-        assert "pve3" in headline(account), "all were stopped later, which does not tell this"
-        assert "split" not in told
+        assert nodes_by_kind["node_vanished"] == {"3"}
+        assert "pve3" in summarize_incident(diagnosis), "all were stopped later, which does not tell this"
+        assert "split" not in nodes_by_kind

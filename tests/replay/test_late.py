@@ -1,4 +1,4 @@
-"""Who was late, said by captures alone; and where they have a hole, nobody."""
+"""Tests for the detection of late tokens and capture gaps."""
 
 from __future__ import annotations
 
@@ -6,35 +6,36 @@ from pathlib import Path
 
 import pytest
 
-from tests.replay.pcaps import frames_of, write_frames
+from tests.replay.pcaps import read_frames, write_frames
 from tests.replay.traces import DATA, KNET
-from totemviz.replay.capture.crypto import Keys
+from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.loader import load_recording
-from totemviz.trace.events import NodeSilent, NotRecorded
+from totemviz.trace.events import CaptureGap, NodeSilent
 from totemviz.units import SECOND
 
 
 @pytest.mark.parametrize(
     ("name", "node", "how", "seconds"),
     [
-        ("still-pve1.pcap", 4, "stood still", 3),  # corosync stopped for 3.0 s; captured two nodes further
+        # Corosync was stopped for 3.0 s, and the capture was made two hops away.
+        ("still-pve1.pcap", 4, "stood still", 3),
         ("kill-pve1.pcap.gz", 3, "ended", 20),
         ("delay-kill-pve1.pcap.gz", 2, "ended", 10),
-        ("partition-pmxcfs-pve3.pcap.gz", 3, "cut off", 15),  # its own capture
+        ("partition-pmxcfs-pve3.pcap.gz", 3, "cut off", 15),  # The node's own capture.
     ],
 )
-def test_the_late_node_has_a_name(name: str, node: int, how: str, seconds: int) -> None:
-    """What each node went through is known from the lab."""
-    news = load_recording([DATA / name], Keys.load([DATA / "still.key"])).news
-    (late,) = (event.body for event in news if isinstance(event.body, NodeSilent))
+def test_node_that_delayed_the_token_is_identified(name: str, node: int, how: str, seconds: int) -> None:
+    """The expected values are the faults that were injected in the lab."""
+    notable_events = load_recording([DATA / name], Keyring.load([DATA / "still.key"])).notable_events
+    (late,) = (event.body for event in notable_events if isinstance(event.body, NodeSilent))
     assert (late.nodes, late.how, round(late.lasted_ns / SECOND)) == ((node,), how, seconds)
 
 
-def test_a_hole_is_nobodys_fault(tmp_path: Path) -> None:
-    frames = frames_of(KNET)
+def test_capture_gap_is_not_blamed_on_a_node(tmp_path: Path) -> None:
+    frames = read_frames(KNET)
     begun_s = frames[0][0] + 6
-    left = [(time_s, frame) for time_s, frame in frames if not begun_s < time_s < begun_s + 4]
-    news = load_recording([write_frames(tmp_path / "hole", left)]).news
-    (hole,) = (event.body for event in news if isinstance(event.body, NodeSilent | NotRecorded))
-    assert isinstance(hole, NotRecorded)
-    assert 4 <= hole.lasted_ns / SECOND < 5
+    remaining = [(time_s, frame) for time_s, frame in frames if not begun_s < time_s < begun_s + 4]
+    notable_events = load_recording([write_frames(tmp_path / "hole", remaining)]).notable_events
+    (gap,) = (event.body for event in notable_events if isinstance(event.body, NodeSilent | CaptureGap))
+    assert isinstance(gap, CaptureGap)
+    assert 4 <= gap.lasted_ns / SECOND < 5

@@ -1,4 +1,4 @@
-"""Every recorded datagram decodes, and encodes to the same bytes again, service messages inside included."""
+"""Tests that every recorded message decodes and encodes back to the same bytes."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.conformance.table import captures
+from tests.conformance.table import list_all_captures
 from tests.replay.traces import DATA, TRACES
 from totemviz.replay.capture import knet
 from totemviz.replay.capture.pcap import Capture
@@ -15,25 +15,25 @@ from totemviz.replay.inference.flows import Traffic
 from totemviz.totem.totempg import decode_packet
 from totemviz.totem.wire import ENCAPSULATED, TYPE_NAMES, Mcast, decode
 
-SHARED = pytest.mark.skipif(
+NEEDS_LAB_RECORDINGS = pytest.mark.skipif(
     os.environ.get("TOTEMVIZ_SEARCH") != "deep" or not TRACES.is_dir(), reason="all recordings: TOTEMVIZ_SEARCH=deep"
 )
 
 
-def messages(path: Path) -> list[bytes]:
-    """The totemsrp messages of a capture, out of knet if they are in it."""
+def read_messages(path: Path) -> list[bytes]:
+    """Return the totemsrp messages of a capture, without knet headers."""
     traffic = Traffic()
-    for datagram in Capture(path).datagrams():
-        traffic.take(0, datagram)
+    for datagram in Capture(path).iter_datagrams():
+        traffic.add_datagram(0, datagram)
     return [data for data in traffic.messages.data if data[0] != knet.VERSION]
 
 
-def again(data: bytes) -> str:
-    """Take a message apart and put it together; its type."""
+def check_round_trip(data: bytes) -> str:
+    """Assert that a message encodes back to the same bytes, and return the name of its type."""
     message = decode(data)
     assert message.encode() == data
     if isinstance(message, Mcast) and message.encapsulated == ENCAPSULATED:
-        again(message.payload)
+        check_round_trip(message.payload)
     elif isinstance(message, Mcast):
         packet = decode_packet(message.system_from, message.payload)
         assert packet.encode() == message.payload
@@ -41,25 +41,27 @@ def again(data: bytes) -> str:
 
 
 @pytest.mark.parametrize("path", sorted(DATA.glob("[!s]*.pcap.gz")), ids=lambda path: path.name)
-def test_captures_of_the_repository(path: Path) -> None:
-    kinds = {again(data) for data in messages(path)}
+def test_messages_in_bundled_captures_round_trip(path: Path) -> None:
+    kinds = {check_round_trip(data) for data in read_messages(path)}
     assert "mcast" in kinds
 
 
-@SHARED
-def test_all_recordings() -> None:
+@NEEDS_LAB_RECORDINGS
+def test_messages_in_all_lab_recordings_round_trip() -> None:
     kinds: dict[str, int] = {}
-    for path in captures().values():
-        for data in messages(path):
-            kind = again(data)
+    for path in list_all_captures().values():
+        for data in read_messages(path):
+            kind = check_round_trip(data)
             kinds[kind] = kinds.get(kind, 0) + 1
     assert set(kinds) == set(TYPE_NAMES)
     assert sum(kinds.values()) > 200_000
 
 
-def test_recorded_knet_headers() -> None:
-    """Real prefixes of libknet 1.25."""
+def test_real_knet_headers_are_decoded() -> None:
+    """The headers were recorded from libknet 1.25."""
     multicast = bytes.fromhex("01 00 00 01 00 00 00 02 00 00 01 01 00 00")
-    assert knet.unpack(multicast + b"data") == knet.Packet(1, seq=2, data=b"data")
+    assert knet.decode_knet_packet(multicast + b"data") == knet.KnetPacket(1, seq=2, data=b"data")
     fragment = bytes.fromhex("01 00 00 03 00 00 00 3a 00 00 01 02 01 00")
-    assert knet.unpack(fragment + b"slice") == knet.Packet(3, seq=58, slices=2, slice=1, data=b"slice")
+    assert knet.decode_knet_packet(fragment + b"slice") == knet.KnetPacket(
+        3, seq=58, fragment_count=2, fragment_number=1, data=b"slice"
+    )

@@ -1,4 +1,4 @@
-"""The recordings of the repository, and those of a lab where a folder ``shared/traces`` lies beside it."""
+"""Paths of the bundled captures, and of the lab recordings in `shared/traces` next to the repository."""
 
 from pathlib import Path
 
@@ -8,6 +8,6 @@ KNET = DATA / "coldboot-knet-pve2.pcap.gz"
 TRACES = Path(__file__).resolve().parents[3] / "shared" / "traces"
 
 
-def plain_captures(pattern: str = "*/pve*.pcap*") -> list[Path]:
-    """Captures that can be read as they are: not those of encrypted clusters, which have their key beside them."""
+def find_unencrypted_captures(pattern: str = "*/pve*.pcap*") -> list[Path]:
+    """Return the lab captures that have no authkey file in their directory."""
     return [path for path in sorted(TRACES.glob(pattern)) if not (path.parent / "authkey").exists()]

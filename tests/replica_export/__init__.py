@@ -1,1 +1,1 @@
-"""The config.db a recorded node's pmxcfs must have had at the end of a capture, row by row as the real one left it."""
+"""Reconstruction of a recorded node's config.db from a capture, for comparison with the real file."""

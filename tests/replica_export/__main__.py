@@ -1,4 +1,4 @@
-"""``python -m tests.replica_export CAPTURE NODE DATABASE``: the config.db that a recorded node must have had at the end."""
+"""The `python -m tests.replica_export CAPTURE NODE DATABASE` command, which reconstructs a config.db."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from tempfile import TemporaryDirectory
 
 import click
 
-from tests.commands import serve
+from tests.commands import run_as_main
 from tests.replica_export.replica import export_database
 from totemviz.cli.output import authkey_option, force_option, new_file, say
-from totemviz.fileio.atomic import write_whole
-from totemviz.replay.capture.crypto import Keys
+from totemviz.fileio.atomic import write_atomic
+from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.loader import load_recording
 
 
@@ -25,16 +25,16 @@ from totemviz.replay.loader import load_recording
 @authkey_option
 @force_option
 def export(capture: str, node: int, database: str, conf: str | None, authkeys: tuple[str, ...], force: bool) -> None:
-    """Lead the recorded CPG messages of a node through our pmxcfs, and write the database it ends with."""
+    """Replay a node's recorded CPG messages through our pmxcfs, and write the resulting database."""
     new_file(database, force)
     text = Path(conf or Path(capture).parent / "corosync.conf").read_bytes()
-    timeline = load_recording([capture], keys=Keys.load(authkeys) if authkeys else None).timeline
+    timeline = load_recording([capture], keys=Keyring.load(authkeys) if authkeys else None).timeline
     with TemporaryDirectory() as folder:
         file = Path(folder) / "config.db"
         states = export_database(timeline, node, file, text)
-        write_whole(Path(database), file.read_bytes(), private=True)
+        write_atomic(Path(database), file.read_bytes(), private=True)
     say(f"{database}: /etc/pve of node {node}; {states} recorded states agree")
 
 
 if __name__ == "__main__":
-    serve(export)
+    run_as_main(export)

@@ -1,4 +1,4 @@
-"""Which sessions are kept, and that none takes another's place."""
+"""Tests for autosaving sessions."""
 
 from __future__ import annotations
 
@@ -6,12 +6,12 @@ import os
 
 import pytest
 
-from totemviz.session.autosave import KEPT_MAX, Keeper, sittings
-from totemviz.session.paths import kept_sessions
-from totemviz.session.serialize import restore
+from totemviz.session.autosave import MAX_AUTOSAVES, Autosaver, list_autosaves
+from totemviz.session.paths import list_autosave_paths
+from totemviz.session.serialize import restore_session
 from totemviz.session.session import Simulation
-from totemviz.sim.interventions import Write
-from totemviz.sim.scenario import Scenario, cluster_conf, load_scenario
+from totemviz.sim.interventions import WriteFile
+from totemviz.sim.scenario import Scenario, build_cluster_conf, load_scenario
 from totemviz.units import SECOND
 
 
@@ -20,77 +20,77 @@ def own_folder(tmp_path, monkeypatch):
     monkeypatch.setenv("TOTEMVIZ_STATE_DIR", str(tmp_path))
 
 
-def started() -> Simulation:
+def start_simulation() -> Simulation:
     scenario = Scenario(seed=3)
-    session = Simulation(scenario, cluster_conf(scenario))
+    session = Simulation(scenario, build_cluster_conf(scenario))
     session.warm_up()
     return session
 
 
-def worked(session: Simulation, path: str) -> Simulation:
-    session.intervene(Write(node=1, path=path))
+def write_file(session: Simulation, path: str) -> Simulation:
+    session.intervene(WriteFile(node=1, path=path))
     return session
 
 
-def test_an_empty_cockpit_replaces_no_session_and_two_do_not_take_each_others():
-    first, second, empty = started(), started(), started()
-    keepers = [Keeper(session) for session in (first, second, empty)]
-    worked(first, "first.cfg")
-    worked(second, "second.cfg")
+def test_each_changed_session_gets_its_own_file():
+    first, second, empty = start_simulation(), start_simulation(), start_simulation()
+    autosavers = [Autosaver(session) for session in (first, second, empty)]
+    write_file(first, "first.cfg")
+    write_file(second, "second.cfg")
     empty.advance(SECOND)
-    for keeper in keepers:
-        keeper.keep(at_end=True)
-    assert [sitting.done for sitting in sittings()] == [
+    for autosaver in autosavers:
+        autosaver.save(at_exit=True)
+    assert [autosave.interventions for autosave in list_autosaves()] == [
         ("write /etc/pve/second.cfg on node 1",),
         ("write /etc/pve/first.cfg on node 1",),
     ]
-    assert (keepers[2].kept, keepers[2].unkept) == (False, False)
+    assert (autosavers[2].has_file, autosavers[2].has_unsaved_changes) == (False, False)
 
 
-def test_going_on_leaves_what_one_went_on_with():
-    keeper = Keeper(session := worked(started(), "old.cfg"))
-    session.intervene(Write(node=2))
-    keeper.keep(at_end=True)
-    before = kept_sessions()[0]
-    again = restore(*load_scenario(before))
-    keeper = Keeper(again)
-    again.advance(SECOND)
-    keeper.keep(at_end=True)
-    assert kept_sessions() == [before], "only looked at"
-    assert restore(*load_scenario(before)).now_ns == again.now_ns, "and left further on"
-    worked(again, "new.cfg")
-    keeper.keep(at_end=True)
-    assert kept_sessions() == [keeper.path, before]
-    assert [len(sitting.done) for sitting in sittings()] == [3, 2]
+def test_resuming_preserves_the_original_autosave():
+    autosaver = Autosaver(session := write_file(start_simulation(), "old.cfg"))
+    session.intervene(WriteFile(node=2))
+    autosaver.save(at_exit=True)
+    before = list_autosave_paths()[0]
+    resumed = restore_session(*load_scenario(before))
+    autosaver = Autosaver(resumed)
+    resumed.advance(SECOND)
+    autosaver.save(at_exit=True)
+    assert list_autosave_paths() == [before], "only looked at"
+    assert restore_session(*load_scenario(before)).now_ns == resumed.now_ns, "and left further on"
+    write_file(resumed, "new.cfg")
+    autosaver.save(at_exit=True)
+    assert list_autosave_paths() == [autosaver.path, before]
+    assert [len(autosave.interventions) for autosave in list_autosaves()] == [3, 2]
 
 
-def test_the_last_ones_stay_and_damaged_ones_do_no_harm():
-    keeper = Keeper(session := started())
-    for number in range(KEPT_MAX + 3):
-        path = keeper.path.with_name(f"{number:02}.toml")
+def test_old_autosaves_are_pruned_and_corrupt_ones_ignored():
+    autosaver = Autosaver(session := start_simulation())
+    for number in range(MAX_AUTOSAVES + 3):
+        path = autosaver.path.with_name(f"{number:02}.toml")
         path.parent.mkdir(exist_ok=True)
         path.write_bytes(b"\xff\0 = [" if number % 2 else b'title = "old"\n')
         os.utime(path, (number, number))
-    os.mkfifo(kept_sessions()[-1].with_name("pipe.toml"))
-    assert sittings()[0].title == "old"
-    worked(session, "new.cfg")
-    keeper.keep(at_end=True)
-    assert len(kept_sessions()) == KEPT_MAX
-    keeper.path.unlink()  # as if it had been open while many others came and went
-    keeper.keep(at_end=True)
-    assert len(sittings()[0].done) == 1
+    os.mkfifo(list_autosave_paths()[-1].with_name("pipe.toml"))
+    assert list_autosaves()[0].title == "old"
+    write_file(session, "new.cfg")
+    autosaver.save(at_exit=True)
+    assert len(list_autosave_paths()) == MAX_AUTOSAVES
+    autosaver.path.unlink()  # Simulate pruning by newer sessions while this one was open.
+    autosaver.save(at_exit=True)
+    assert len(list_autosaves()[0].interventions) == 1
 
 
-def test_another_branch_on_screen_is_kept_while_one_works():
-    keeper = Keeper(session := worked(started(), "first.cfg"))
-    main = session.family.current
+def test_switching_branches_triggers_a_save():
+    autosaver = Autosaver(session := write_file(start_simulation(), "first.cfg"))
+    main = session.branch_tree.current
     session.cursor.move_to(5)
-    worked(session, "second.cfg")
-    keeper.keep()
-    keeper.keep(at_end=True)  # the thread is done
-    session.switch(main)
-    keeper._due_s = 0.0
-    keeper.keep()
-    keeper._writing.acquire()
-    (path,) = kept_sessions()
+    write_file(session, "second.cfg")
+    autosaver.save()
+    autosaver.save(at_exit=True)  # Wait for the background write.
+    session.switch_branch(main)
+    autosaver._next_save_s = 0.0
+    autosaver.save()
+    autosaver._write_lock.acquire()
+    (path,) = list_autosave_paths()
     assert load_scenario(path)[0].session.current == main.name

@@ -1,4 +1,4 @@
-"""A session that is saved, as a file or as a string, is the same session when it is opened."""
+"""Tests for saving and restoring sessions as files and share strings."""
 
 from __future__ import annotations
 
@@ -9,13 +9,19 @@ import pytest
 from msgspec.structs import replace
 
 from tests.debugger.test_cursor import state
-from totemviz.debugger.cursor import Step
-from totemviz.session.jobs import finish
-from totemviz.session.serialize import current_run, load_share_string, restore, saved_session, share_string
+from totemviz.debugger.cursor import StepUnit
+from totemviz.session.jobs import run_job
+from totemviz.session.serialize import (
+    encode_share_string,
+    extract_current_branch,
+    load_share_string,
+    restore_session,
+    serialize_session,
+)
 from totemviz.session.session import Simulation
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.interventions import Cut, Kill, Write
-from totemviz.sim.scenario import Scenario, ScenarioError, cluster_conf, dump_scenario, load_scenario
+from totemviz.sim.interventions import CutLinks, KillProcess, WriteFile
+from totemviz.sim.scenario import Scenario, ScenarioError, build_cluster_conf, dump_scenario, load_scenario
 from totemviz.sim.world import World
 from totemviz.units import SECOND
 
@@ -23,79 +29,81 @@ from totemviz.units import SECOND
 @pytest.fixture(scope="module")
 def session() -> Simulation:
     scenario = Scenario(title="shared", seed=5)
-    session = Simulation(scenario, cluster_conf(scenario))
+    session = Simulation(scenario, build_cluster_conf(scenario))
     session.warm_up()
-    session.intervene(Write(node=1))
+    session.intervene(WriteFile(node=1))
     session.advance(2 * SECOND)
-    session.back(Step.ROTATION)
-    session.intervene(Kill(node=3))
+    session.step_back(StepUnit.ROTATION)
+    session.intervene(KillProcess(node=3))
     session.advance(SECOND)
-    session.retreat(SECOND // 2)
-    session.intervene(Cut(nodes=(2,)))
+    session.rewind(SECOND // 2)
+    session.intervene(CutLinks(nodes=(2,)))
     session.advance(SECOND)
-    finish(session.branching_under(HostModel.MEASURED))
-    session.back(Step.HOP)
-    session.stop_where("token.age > 2s")
+    run_job(session.switch_host_model_job(HostModel.MEASURED))
+    session.step_back(StepUnit.HOP)
+    session.add_breakpoint("token.age > 2s")
     return session
 
 
-def same(first: Simulation, second: Simulation) -> None:
-    assert [branch.name for _, branch in first.family.tree()] == [branch.name for _, branch in second.family.tree()]
-    assert first.family.current.name == second.family.current.name
-    assert [*first.stops] == [*second.stops]
-    for one, other in zip(first.family.tree(), second.family.tree(), strict=True):
-        assert one[1].timeline.digest() == other[1].timeline.digest()
-        assert one[1].forked_at == other[1].forked_at
-        assert state(one[1].cursor.view) == state(other[1].cursor.view)
+def assert_same_session(first: Simulation, second: Simulation) -> None:
+    assert [branch.name for _, branch in first.branch_tree.walk()] == [
+        branch.name for _, branch in second.branch_tree.walk()
+    ]
+    assert first.branch_tree.current.name == second.branch_tree.current.name
+    assert [*first.breakpoints] == [*second.breakpoints]
+    for expected, actual in zip(first.branch_tree.walk(), second.branch_tree.walk(), strict=True):
+        assert expected[1].timeline.digest() == actual[1].timeline.digest()
+        assert expected[1].forked_at == actual[1].forked_at
+        assert state(expected[1].cursor.state) == state(actual[1].cursor.state)
 
 
-def test_as_a_string_and_as_a_file(session: Simulation, tmp_path: Path) -> None:
-    text = share_string(saved_session(session))
+def test_session_survives_share_string_and_file(session: Simulation, tmp_path: Path) -> None:
+    text = encode_share_string(serialize_session(session))
     assert len(text) < 2000
     assert text.isascii() and " " not in text
     path = tmp_path / "saved.toml"
-    path.write_text(dump_scenario(saved_session(session)), encoding="utf-8")
-    broken = f"\n {text[:40]}\n{text[40:]} "
-    for kept in (load_share_string(text), load_share_string(broken), load_scenario(path)):
-        same(session, restore(*kept))
+    path.write_text(dump_scenario(serialize_session(session)), encoding="utf-8")
+    wrapped = f"\n {text[:40]}\n{text[40:]} "
+    for saved in (load_share_string(text), load_share_string(wrapped), load_scenario(path)):
+        assert_same_session(session, restore_session(*saved))
 
 
-def test_headless_runs_what_was_on_screen(session: Simulation) -> None:
+def test_headless_run_reproduces_the_current_branch(session: Simulation) -> None:
     for branch in session.branches:
-        session.switch(branch)
-        kept = saved_session(session)
-        world = World(current_run(kept), session.conf)
+        session.switch_branch(branch)
+        saved = serialize_session(session)
+        world = World(extract_current_branch(saved), session.conf)
         while len(world.timeline) < len(branch.timeline):
             assert world.step()
         assert world.timeline.digest() == branch.timeline.digest()
 
 
-def test_damaged_strings_get_one_line(session: Simulation) -> None:
-    good = share_string(saved_session(session))
-    chance = random.Random(3)
+def test_damaged_share_string_gives_one_line_error(session: Simulation) -> None:
+    good = encode_share_string(serialize_session(session))
+    rng = random.Random(3)
     texts = [good[:-1], good[: len(good) // 2], "totemviz1.", "totemviz1.AAAA", "totemviz1.????", good + "AAAA"]
     for _ in range(150):
-        at = chance.randrange(10, len(good))
-        texts.append(good[:at] + chance.choice("AZaz09-_~é") + good[at + 1 :])
+        index = rng.randrange(10, len(good))
+        texts.append(good[:index] + rng.choice("AZaz09-_~é") + good[index + 1 :])
     for text in texts:
         if text == good:
             continue
         try:
-            found, _ = load_share_string(text)
+            loaded, _ = load_share_string(text)
         except ScenarioError as error:
             assert "\n" not in str(error)
             assert "share string" in str(error)
-        else:  # the last character has bits that mean nothing
-            assert found == load_share_string(good)[0]
+        else:  # The last base64 character has unused bits.
+            assert loaded == load_share_string(good)[0]
 
 
-def test_what_does_not_fit_gets_one_line(session: Simulation) -> None:
-    kept = saved_session(session)
-    assert kept.session is not None
-    for change, words in (
+def test_inconsistent_session_is_rejected(session: Simulation) -> None:
+    saved = serialize_session(session)
+    assert saved.session is not None
+    for change, message in (
         ({"current": "elsewhere"}, "no branch “elsewhere”"),
         ({"stops": ("nonsense(",)}, "session.stops"),
     ):
-        wrong = replace(kept, session=replace(kept.session, **change))
-        with pytest.raises(ScenarioError, match=words):
-            restore(wrong, session.conf)
+        invalid = replace(saved, session=replace(saved.session, **change))
+        with pytest.raises(ScenarioError, match=message):
+            restore_session(invalid, session.conf)

@@ -1,7 +1,7 @@
-"""What becomes of quorum when a quorum device, a node or a line fails: the stories of ``tests.interop.device``, simulated.
+"""Simulated versions of the QDevice failure cases in `tests.interop.device`.
 
-``python -m tests.sim.device`` prints both as a table. A real node's heartbeat is somewhere between two when something
-fails, so ours are played at several such moments.
+Run `python -m tests.sim.device` to print the real and simulated results as a table. A real failure occurs at a random
+point in the heartbeat interval, so each case is simulated at several points.
 """
 
 from __future__ import annotations
@@ -11,10 +11,24 @@ from collections.abc import Iterator
 from functools import cache
 from itertools import combinations
 
-from tests.interop.device import PATIENCE_S, SAID, Verdict, conf_text, groups, recorded
-from tests.sim.runs import found, seconds
+from tests.interop.device import (
+    QUORUM_LOG_PATTERN,
+    SETTLE_TIME_S,
+    QuorumOutcome,
+    build_conf,
+    load_recording,
+    parse_node_groups,
+)
+from tests.sim.runs import find_events, seconds
 from totemviz.corosync.conf import parse
-from totemviz.sim.interventions import CutOneWay, ExpectedVotes, Intervention, Pause, PowerCut, QuorumDevice
+from totemviz.sim.interventions import (
+    CutLinkOneWay,
+    CutPower,
+    Intervention,
+    PauseProcess,
+    SetExpectedVotes,
+    SetQdevicePower,
+)
 from totemviz.sim.interventions.network import change_links
 from totemviz.sim.scenario import Scenario, StartSpec
 from totemviz.sim.world import World
@@ -24,54 +38,54 @@ PHASES_S = 0, 3, 6
 START_S = 20
 
 
-def do(world: World, text: str, cuts: list[list[tuple[int, int]]]) -> None:
-    """A deed; ``cuts`` are those before, in their order."""
-    what, *numbers = text.split()
-    deeds: list[Intervention] = []
-    if what == "on":
-        deeds = [QuorumDevice(power="on")]
-    elif what == "off":
-        deeds = [PowerCut(node=int(node)) if node != "0" else QuorumDevice() for node in numbers]
-    elif what == "stop":
-        deeds = [Pause(node=int(numbers[0]), duration=seconds(10 * PATIENCE_S))]
-    elif what == "expect":
-        deeds = [ExpectedVotes(node=int(numbers[0]), votes=1)]
-    elif what == "mend":
+def apply_action(world: World, text: str, cuts: list[list[tuple[int, int]]]) -> None:
+    """Apply one action of a case. `cuts` holds the earlier link cuts in order, and is extended."""
+    verb, *numbers = text.split()
+    interventions: list[Intervention] = []
+    if verb == "on":
+        interventions = [SetQdevicePower(power="on")]
+    elif verb == "off":
+        interventions = [CutPower(node=int(node)) if node != "0" else SetQdevicePower() for node in numbers]
+    elif verb == "stop":
+        interventions = [PauseProcess(node=int(numbers[0]), duration=seconds(10 * SETTLE_TIME_S))]
+    elif verb == "expect":
+        interventions = [SetExpectedVotes(node=int(numbers[0]), votes=1)]
+    elif verb == "mend":
         change_links(world, -1, lambda *pair: pair in cuts[int(numbers[0]) - 1], cut=False)
     else:
-        sides = [(one, other) for a, b in combinations(groups(text), 2) for one in a for other in b]
+        sides = [(left, right) for a, b in combinations(parse_node_groups(text), 2) for left in a for right in b]
         cuts.append([*sides, *(pair[::-1] for pair in sides)])
-        deeds = [CutOneWay(source=source, target=target) for source, target in cuts[-1]]
-    for deed in deeds:
-        world.intervene(deed)
+        interventions = [CutLinkOneWay(source=source, target=target) for source, target in cuts[-1]]
+    for intervention in interventions:
+        world.intervene(intervention)
 
 
-def verdict(world: World, node: int, since_s: float) -> Verdict:
+def get_verdict(world: World, node: int, since_s: float) -> QuorumOutcome:
     daemon = world.hosts[node].daemon
     if daemon is None:
-        return Verdict("off")
-    logged = found(world.timeline, Log, node=node)
-    last_s = [event.time_ns / 1e9 for event, body in logged if re.search(SAID, body.text)][-1] - since_s
-    return Verdict("yes" if daemon.votequorum.quorate else "no", round(max(last_s, 0), 1))
+        return QuorumOutcome("off")
+    logged = find_events(world.timeline, Log, node=node)
+    last_s = [event.time_ns / 1e9 for event, body in logged if re.search(QUORUM_LOG_PATTERN, body.text)][-1] - since_s
+    return QuorumOutcome("yes" if daemon.votequorum.quorate else "no", round(max(last_s, 0), 1))
 
 
 @cache
-def play(story: str, phase_s: int) -> list[list[Verdict]]:
-    """What the nodes say after each deed."""
-    cluster, _, deeds = story.partition(": ")
+def simulate_case(case: str, phase_s: int) -> list[list[QuorumOutcome]]:
+    """Simulate a case, and return the quorum state of each node after each action."""
+    cluster, _, actions = case.partition(": ")
     nodes, algorithm = cluster.split()
-    conf = parse(conf_text(int(nodes), algorithm), "home")
+    conf = parse(build_conf(int(nodes), algorithm), "home")
     world = World(Scenario(start=StartSpec(pmxcfs_after=seconds(10**6))), conf)
     now_s = START_S + phase_s
-    lines: list[list[Verdict]] = []
+    verdicts: list[list[QuorumOutcome]] = []
     cuts: list[list[tuple[int, int]]] = []
-    for deed in deeds.split(", "):
+    for action in actions.split(", "):
         world.run_until(int(seconds(now_s)))
-        do(world, deed, cuts)
-        world.run_until(int(seconds(now_s + PATIENCE_S)))
-        lines.append([verdict(world, node, now_s) for node in world.hosts])
-        now_s += PATIENCE_S
-    return lines
+        apply_action(world, action, cuts)
+        world.run_until(int(seconds(now_s + SETTLE_TIME_S)))
+        verdicts.append([get_verdict(world, node, now_s) for node in world.hosts])
+        now_s += SETTLE_TIME_S
+    return verdicts
 
 
 INTRODUCTION = """
@@ -87,24 +101,25 @@ Where in its heartbeat a node was is chance, so the simulated ones are given fro
 """
 
 
-def table() -> str:
-    """What the real nodes did, and the simulated ones."""
-    return INTRODUCTION + "".join(f"{row}\n" for row in _rows())
+def format_table() -> str:
+    """Return a Markdown table that compares the real and simulated results."""
+    return INTRODUCTION + "".join(f"{row}\n" for row in _format_rows())
 
 
-def _rows() -> Iterator[str]:
-    for story, real in recorded().items():
-        cluster, _, deeds = story.partition(": ")
-        ours = [play(story, phase_s) for phase_s in PHASES_S]
-        for deed, verdicts, *simulated in zip(deeds.split(", "), real, *ours, strict=True):
-            told = " · ".join(f"{node}: {verdict}" for node, verdict in enumerate(verdicts, 1))
+def _format_rows() -> Iterator[str]:
+    for case, real in load_recording().items():
+        cluster, _, actions = case.partition(": ")
+        simulations = [simulate_case(case, phase_s) for phase_s in PHASES_S]
+        for action, verdicts, *simulated in zip(actions.split(", "), real, *simulations, strict=True):
+            real_text = " · ".join(f"{node}: {verdict}" for node, verdict in enumerate(verdicts, 1))
             ranges = (
-                f"{node}: {one[0].quorate}" + f" {min(one).after_s:g}–{max(one).after_s:g}" * (max(one).after_s > 0)
-                for node, one in enumerate(zip(*simulated, strict=True), 1)
+                f"{node}: {results[0].quorate}"
+                + f" {min(results).after_s:g}–{max(results).after_s:g}" * (max(results).after_s > 0)
+                for node, results in enumerate(zip(*simulated, strict=True), 1)
             )
-            yield f"| {cluster} | {deed.replace('0', 'device').replace('|', '╳')} | {told} | {' · '.join(ranges)} |"
+            yield f"| {cluster} | {action.replace('0', 'device').replace('|', '╳')} | {real_text} | {' · '.join(ranges)} |"
             cluster = ""
 
 
 if __name__ == "__main__":
-    print(table())
+    print(format_table())

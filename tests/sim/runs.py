@@ -1,4 +1,4 @@
-"""Helpers for tests that run whole clusters."""
+"""Helpers for tests that simulate a whole cluster."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from typing import TypeVar
 
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention
-from totemviz.sim.scenario import ClusterSpec, Scenario, cluster_conf, load_scenario
+from totemviz.sim.scenario import ClusterSpec, Scenario, build_cluster_conf, load_scenario
 from totemviz.sim.world import World
-from totemviz.totem.config import COEFFICIENTS_MS
+from totemviz.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS
 from totemviz.trace.events import Event
 from totemviz.trace.timeline import Timeline
 from totemviz.units import Duration
@@ -22,41 +22,43 @@ Body = TypeVar("Body")
 
 
 def seconds(value: float) -> Duration:
-    """Virtual time."""
+    """Convert seconds to a `Duration`."""
     return Duration(round(value * 1e9))
 
 
 @cache
 def run_file(name: str) -> World:
-    """Run a scenario file to its end, once for all who ask: only look at it."""
+    """Run a scenario file to its end. The result is cached, so callers must not modify it."""
     scenario, conf = load_scenario(SCENARIOS / f"{name}.toml")
     world = World(scenario, conf)
     world.run_until(int(scenario.stop_after))
     return world
 
 
-def lab(nodes: int = 3) -> ClusterSpec:
-    """A cluster like most recorded ones, which were made before pve-cluster 9.1."""
-    return ClusterSpec(nodes=nodes, totem={"token_coefficient": COEFFICIENTS_MS[0]})
+def make_lab_cluster(nodes: int = 3) -> ClusterSpec:
+    """Return a cluster with the token timeouts of most recordings, which predate pve-cluster 9.1."""
+    return ClusterSpec(nodes=nodes, totem={"token_coefficient": DEFAULT_TOKEN_COEFFICIENTS_MS[0]})
 
 
-def run(until_s: float, *interventions: AnyIntervention, **scenario: object) -> World:
-    """Run a cluster with these interventions for so many virtual seconds."""
-    made = Scenario(interventions=interventions, **scenario)  # type: ignore[arg-type]
-    world = World(made, cluster_conf(made))
+def run_cluster(until_s: float, *interventions: AnyIntervention, **scenario: object) -> World:
+    """Simulate a cluster with the given interventions and scenario fields until `until_s`."""
+    full_scenario = Scenario(interventions=interventions, **scenario)  # type: ignore[arg-type]
+    world = World(full_scenario, build_cluster_conf(full_scenario))
     world.run_until(int(seconds(until_s)))
     return world
 
 
-def lab_run(until_s: float, *interventions: AnyIntervention, nodes: int = 3, **scenario: object) -> World:
-    """The same in a cluster like the recorded ones."""
-    return run(until_s, *interventions, cluster=lab(nodes), host_model=HostModel.MEASURED, **scenario)
+def run_lab_cluster(until_s: float, *interventions: AnyIntervention, nodes: int = 3, **scenario: object) -> World:
+    """Simulate a cluster that is configured like the recorded ones until `until_s`."""
+    return run_cluster(
+        until_s, *interventions, cluster=make_lab_cluster(nodes), host_model=HostModel.MEASURED, **scenario
+    )
 
 
-def found(
+def find_events(
     timeline: Timeline, body: type[Body], node: int | None = None, after_s: float = 0.0
 ) -> list[tuple[Event, Body]]:
-    """All events with this kind of body."""
+    """Return (event, body) for each event with the given body type, optionally by node and start time."""
     return [
         (event, event.body)
         for event in timeline

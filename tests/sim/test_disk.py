@@ -1,4 +1,4 @@
-"""What survives what: page cache, syncs, process death, power cut."""
+"""Tests for which writes survive a process exit or a power loss, and for I/O latency."""
 
 import sqlite3
 from random import Random
@@ -9,20 +9,20 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from totemviz.pmxcfs.effects import DiskIo
-from totemviz.sim.storage.disk import WRITE_NS, Disk
-from totemviz.sim.storage.disk_profiles import PROFILES
+from totemviz.sim.storage.disk import PAGE_WRITE_NS, Disk
+from totemviz.sim.storage.disk_profiles import DISK_PROFILES
 
 SCHEMA = "CREATE TABLE IF NOT EXISTS tree (inode INTEGER PRIMARY KEY, parent, version, writer, mtime, type, name, data)"
 DB = "config.db"
 SECOND = 1_000_000_000
 
 
-def disk_of(profile="hdd-2.5", seed="disk/1", files=None):
-    return Disk(PROFILES[profile], Random(seed), files)
+def make_disk(profile="hdd-2.5", seed="disk/1", files=None):
+    return Disk(DISK_PROFILES[profile], Random(seed), files)
 
 
-def opened(disk, synchronous="normal"):
-    """The database as pmxcfs opens it: WAL, synchronous, the table."""
+def open_database(disk, synchronous="normal"):
+    """Open the database with the journal mode and table that pmxcfs uses."""
     connection = disk.connect(DB)
     assert connection.pragma("journal_mode", "wal") == "wal"
     connection.pragma("synchronous", synchronous)
@@ -31,7 +31,7 @@ def opened(disk, synchronous="normal"):
 
 
 def commit(connection, inode, data=b"x"):
-    """One change as pmxcfs writes it: the row and the version row, in one transaction."""
+    """Write a row and the version row in one transaction, as pmxcfs does."""
     with connection:
         row = (inode, 0, inode, 1, 1_700_000_000, 8, f"file{inode}", data)
         connection.execute("REPLACE INTO tree VALUES (?,?,?,?,?,?,?,?)", row)
@@ -45,29 +45,32 @@ def complete_all(disk):
     return drained
 
 
-def inodes(disk):
-    """Open the database as a restarted pmxcfs does, check it, and list its files' inodes."""
-    connection = opened(disk)
+def read_inodes(disk):
+    """Reopen the database, check its integrity, and return the inodes of its files."""
+    connection = open_database(disk)
     assert connection.pragma("integrity_check") == "ok"
     rows = [inode for (inode,) in connection.execute("SELECT inode FROM tree WHERE inode > 0 ORDER BY inode")]
     version = connection.execute("SELECT version FROM tree WHERE inode = 0").get
-    assert version == (rows[-1] if rows else None)  # both rows of a transaction or neither
+    assert version == (rows[-1] if rows else None)  # A transaction must have written both rows or neither.
     connection.close()
     disk.drain_io()
     return rows
 
 
-def vfs_count():
+def count_registered_vfs():
     return sum(name.startswith("totemviz-") for name in apsw.vfs_names())
 
 
-# ------------------------------------------------------------------------------------------- power cut
+# Power loss
 
 
-def history(synchronous, transactions, data=b"x" * 300):
-    """A disk with a workload issued and not completed; the records; and how many records each commit had behind it."""
-    disk = disk_of()
-    connection = opened(disk, synchronous)
+def issue_workload(synchronous, transactions, data=b"x" * 300):
+    """Issue transactions without completing them.
+
+    Returns the disk, the I/O operations, and the number of operations issued after each commit.
+    """
+    disk = make_disk()
+    connection = open_database(disk, synchronous)
     connection.pragma("wal_autocheckpoint", 20)
     complete_all(disk)
     records, acknowledged_at = [], []
@@ -80,32 +83,32 @@ def history(synchronous, transactions, data=b"x" * 300):
 
 @pytest.mark.parametrize("torn", [False, True], ids=["clean", "torn"])
 @pytest.mark.parametrize("synchronous", ["normal", "full"])
-def test_power_cut_at_every_few_operations(synchronous, torn):
-    total = len(history(synchronous, 40)[1])
+def test_power_loss_at_any_point_leaves_a_consistent_prefix(synchronous, torn):
+    total = len(issue_workload(synchronous, 40)[1])
     lost_something = False
     for cut in range(0, total + 1, 5):
-        disk, records, acknowledged_at = history(synchronous, 40)
+        disk, records, acknowledged_at = issue_workload(synchronous, 40)
         for io in records[:cut]:
             disk.complete(io)
         acknowledged = sum(at <= cut for at in acknowledged_at)
         survivor = disk.crash(Random(cut) if torn else None)
-        found = inodes(survivor)
-        assert found == list(range(1, len(found) + 1))  # a prefix: nothing from the middle is missing
-        assert len(found) <= acknowledged + 1  # the transaction under way may have made it
+        surviving = read_inodes(survivor)
+        assert surviving == list(range(1, len(surviving) + 1))  # No transaction in the middle is missing.
+        assert len(surviving) <= acknowledged + 1  # The transaction in progress might have survived.
         if synchronous == "full":
-            assert len(found) >= acknowledged
-        lost_something |= len(found) < acknowledged
+            assert len(surviving) >= acknowledged
+        lost_something |= len(surviving) < acknowledged
         survivor.close()
     assert lost_something == (synchronous == "normal")
 
 
 @settings(max_examples=40)
 @given(cuts=st.lists(st.integers(0, 120), min_size=1, max_size=4))
-def test_a_life_of_power_cuts_never_loses_an_acknowledged_full_commit(cuts):
-    disk = disk_of()
+def test_repeated_power_loss_never_loses_a_synced_commit(cuts):
+    disk = make_disk()
     promised = 0
     for cut in cuts:
-        connection = opened(disk, "full")
+        connection = open_database(disk, "full")
         connection.pragma("wal_autocheckpoint", 7)
         assert connection.pragma("integrity_check") == "ok"
         count = connection.execute("SELECT count(*) FROM tree WHERE inode > 0").get
@@ -121,28 +124,28 @@ def test_a_life_of_power_cuts_never_loses_an_acknowledged_full_commit(cuts):
                 break
             promised = inode
         disk = disk.crash()
-    assert len(inodes(disk)) >= promised
+    assert len(read_inodes(disk)) >= promised
     disk.close()
 
 
-def test_unsynced_commits_survive_once_the_kernel_wrote_them_back():
-    disk = disk_of()
-    connection = opened(disk)
+def test_unsynced_commits_survive_after_writeback():
+    disk = make_disk()
+    connection = open_database(disk)
     commit(connection, 1)
     complete_all(disk)
-    assert disk.next_write_back_ns(0) == 35 * SECOND  # dirty since 0: the flusher wakes at 30 s and finds it too young
+    assert disk.get_next_writeback_ns(0) == 35 * SECOND  # At 30 s, the data isn't yet older than 30 s.
     assert disk.write_back(30 * SECOND) == []
     assert disk.write_back(35 * SECOND) == [f"{DB}-wal"]
-    assert disk.next_write_back_ns(0) is None
+    assert disk.get_next_writeback_ns(0) is None
     commit(connection, 2)
     complete_all(disk)
     disk = disk.crash()
-    assert inodes(disk) == [1]
+    assert read_inodes(disk) == [1]
     disk.close()
 
 
-def content(disk, name):
-    """The file's content, None if there is none."""
+def read_if_exists(disk, name):
+    """Return a file's content, or None if it doesn't exist."""
     try:
         return disk.read_file(name)
     except FileNotFoundError:
@@ -150,53 +153,52 @@ def content(disk, name):
 
 
 @pytest.mark.parametrize(("sync", "left"), [(False, b"old"), (True, None)])
-def test_a_sync_of_any_file_commits_earlier_deletes(sync, left):
-    disk = disk_of(files={"f": b"old"})
+def test_sync_of_any_file_commits_earlier_deletes(sync, left):
+    disk = make_disk(files={"f": b"old"})
     disk._vfs.xDelete("f", False)
     records = disk.drain_io() + disk.write_file("g", b"1", sync=sync)
     for io in records:
         disk.complete(io)
     survivor = disk.crash()
-    assert content(survivor, "f") == left
+    assert read_if_exists(survivor, "f") == left
     survivor.close()
 
 
-def test_a_delete_with_directory_sync_is_durable():
-    disk = disk_of(files={"f": b"old"})
+def test_delete_with_directory_sync_is_durable():
+    disk = make_disk(files={"f": b"old"})
     disk._vfs.xDelete("f", True)
     assert [io.op for io in complete_all(disk)] == ["delete", "sync"]
     survivor = disk.crash()
-    assert content(survivor, "f") is None
+    assert read_if_exists(survivor, "f") is None
     survivor.close()
 
 
-def test_a_crashed_disk_is_gone_and_its_open_connection_reaches_nothing():
-    disk = disk_of()
-    connection = opened(disk, "full")
+def test_crash_closes_the_old_disk_and_its_connections():
+    disk = make_disk()
+    connection = open_database(disk, "full")
     commit(connection, 1)
     complete_all(disk)
-    commit(connection, 2)  # under way
-    registered = vfs_count()
+    commit(connection, 2)  # This commit is still in progress.
+    registered = count_registered_vfs()
     survivor = disk.crash()
-    assert vfs_count() == registered  # one out, one in
+    assert count_registered_vfs() == registered  # The new VFS replaced the old one.
     with pytest.raises(apsw.ConnectionClosedError):
         commit(connection, 3)
     with pytest.raises(ValueError, match="gone"):
         disk.connect(DB)
-    assert inodes(survivor) == [1]
+    assert read_inodes(survivor) == [1]
     assert survivor.drain_io() == []
     survivor.close()
-    assert vfs_count() == registered - 1
+    assert count_registered_vfs() == registered - 1
 
 
-def test_a_connection_left_open_on_a_dead_view_cannot_write():
-    """Even SQLite itself, still holding the dead process's file handles, changes nothing."""
-    disk = disk_of()
-    connection = opened(disk)
+def test_abandoned_vfs_cannot_change_the_disk():
+    disk = make_disk()
+    connection = open_database(disk)
     commit(connection, 1)
     complete_all(disk)
     dead = disk._vfs
-    disk.process_died()
+    disk.handle_process_exit()
     before = (disk.read_file(DB), disk.read_file(f"{DB}-wal"))
     flags = [apsw.SQLITE_OPEN_MAIN_DB | apsw.SQLITE_OPEN_READWRITE, 0]
     handle = dead.xOpen(DB, flags)
@@ -205,59 +207,60 @@ def test_a_connection_left_open_on_a_dead_view_cannot_write():
     dead.xDelete(f"{DB}-wal", False)
     assert (disk.read_file(DB), disk.read_file(f"{DB}-wal")) == before
     assert disk.drain_io() == []
-    assert inodes(disk) == [1]
+    assert read_inodes(disk) == [1]
     disk.close()
 
 
-# ------------------------------------------------------------------------------------------- process death
+# Process exit
 
 
-def test_process_death_keeps_every_completed_write():
-    disk = disk_of()
-    connection = opened(disk)
+def test_process_exit_keeps_completed_writes():
+    disk = make_disk()
+    connection = open_database(disk)
     for inode in range(1, 51):
         commit(connection, inode)
     complete_all(disk)
     wal = disk.read_file(f"{DB}-wal")
-    disk.process_died()
-    assert disk.read_file(f"{DB}-wal") == wal  # closing did not checkpoint
+    disk.handle_process_exit()
+    assert disk.read_file(f"{DB}-wal") == wal  # Closing didn't checkpoint the WAL.
     with pytest.raises(apsw.ConnectionClosedError):
         commit(connection, 51)
-    assert inodes(disk) == list(range(1, 51))
+    assert read_inodes(disk) == list(range(1, 51))
     disk.close()
 
 
-def test_process_death_cancels_what_was_not_reached():
-    disk = disk_of()
-    connection = opened(disk)
+def test_process_exit_discards_incomplete_writes():
+    disk = make_disk()
+    connection = open_database(disk)
     commit(connection, 1)
     complete_all(disk)
     commit(connection, 2)
     records = disk.drain_io()
-    disk.complete(records[0])  # half a frame
+    disk.complete(records[0])  # Only half of a WAL frame is written.
     ring_id = disk.write_file("ringid_1", b"\1" * 8)
     commit(connection, 3)
-    disk.process_died()
+    disk.handle_process_exit()
     assert disk.drain_io() == []
     with pytest.raises(ValueError, match="not the next"):
         disk.complete(records[1])
-    assert disk.read_file("ringid_1") == b"\1" * 8  # another process wrote it and lives on
+    # This file belongs to another process, which is still running.
+    assert disk.read_file("ringid_1") == b"\1" * 8
     for io in ring_id:
         disk.complete(io)
-    assert inodes(disk) == [1]
+    assert read_inodes(disk) == [1]
     disk.close()
 
 
-# ------------------------------------------------------------------------------------------- files, export, isolation
+# Plain files and export
 
 
-def test_plain_files():
-    disk = disk_of(files={"ringid_1": b"\0" * 8})
+def test_plain_file_is_durable_only_after_sync():
+    disk = make_disk(files={"ringid_1": b"\0" * 8})
     with pytest.raises(FileNotFoundError):
         disk.read_file("ringid_2")
     first = disk.write_file("ringid_1", b"\1" * 8, sync=True)
     assert [io.op for io in first] == ["truncate", "write", "sync"]
-    assert disk.drain_io() == []  # they belong to their writer
+    assert disk.drain_io() == []  # These operations are returned only to their writer.
     assert disk.read_file("ringid_1") == b"\1" * 8
     for io in first:
         disk.complete(io)
@@ -271,7 +274,7 @@ def test_plain_files():
 
 
 def test_operations_of_a_file_complete_in_order():
-    disk = disk_of()
+    disk = make_disk()
     truncate, write = disk.write_file("f", b"1")
     with pytest.raises(ValueError, match="not the next"):
         disk.complete(write)
@@ -282,51 +285,51 @@ def test_operations_of_a_file_complete_in_order():
     disk.close()
 
 
-def test_exported_database_opens_elsewhere(tmp_path):
-    disk = disk_of()
-    connection = opened(disk)
+def test_exported_database_opens_with_standard_sqlite(tmp_path):
+    disk = make_disk()
+    connection = open_database(disk)
     for inode in range(1, 31):
         commit(connection, inode, bytes([inode]) * inode * 100)
     complete_all(disk)
     rows = list(connection.execute("SELECT * FROM tree ORDER BY inode"))
-    commit(connection, 31)  # issued, not yet on the disk
-    registered = vfs_count()
+    commit(connection, 31)  # This commit is issued but not completed.
+    registered = count_registered_vfs()
     path = tmp_path / "config.db"
     path.write_bytes(disk.export(DB))
-    assert vfs_count() == registered
+    assert count_registered_vfs() == registered
     with sqlite3.connect(path) as database:
         assert database.execute("SELECT * FROM tree ORDER BY inode").fetchall() == rows
         assert database.execute("PRAGMA integrity_check").fetchone() == ("ok",)
         assert len(rows) == 31
-        # As pmxcfs opens it.
+        # Open the database as pmxcfs does.
         assert database.execute("PRAGMA journal_mode = WAL").fetchone() == ("wal",)
         database.execute("REPLACE INTO tree VALUES (0,0,99,1,1,8,'__version__',NULL)")
-    commit(connection, 32)  # the export disturbed nothing
+    commit(connection, 32)  # The export must not affect the open connection.
     complete_all(disk)
-    disk.process_died()
-    assert inodes(disk) == list(range(1, 33))
+    disk.handle_process_exit()
+    assert read_inodes(disk) == list(range(1, 33))
     with pytest.raises(FileNotFoundError):
         disk.export("nothing.db")
     disk.close()
 
 
-# ------------------------------------------------------------------------------------------- cost and faults
+# Latency and faults
 
 
-def test_the_stream_of_latencies_goes_on_after_a_crash():
+def test_latency_sequence_continues_after_a_crash():
     sync = DiskIo("sync", "f", 0, 0)
-    through, straight = disk_of(), disk_of()
-    expected = [straight.cost_ns(sync, turn * SECOND) for turn in range(6)]
-    drawn = [through.cost_ns(sync, turn * SECOND) for turn in range(3)]
-    through = through.crash()
-    assert drawn + [through.cost_ns(sync, turn * SECOND) for turn in range(3, 6)] == expected
-    through.close()
-    straight.close()
+    crashed, reference = make_disk(), make_disk()
+    expected = [reference.cost_ns(sync, turn * SECOND) for turn in range(6)]
+    drawn = [crashed.cost_ns(sync, turn * SECOND) for turn in range(3)]
+    crashed = crashed.crash()
+    assert drawn + [crashed.cost_ns(sync, turn * SECOND) for turn in range(3, 6)] == expected
+    crashed.close()
+    reference.close()
 
 
-def test_writes_cost_memory_speed_and_a_stall_delays_what_waits_for_the_device():
-    disk = disk_of()
-    write_ns = WRITE_NS
+def test_writes_are_fast_until_they_wait_for_a_stalled_device():
+    disk = make_disk()
+    write_ns = PAGE_WRITE_NS
     frame, header, blob = (DiskIo("write", "f", 0, length) for length in (4096, 24, 8193))
     truncate, sync = DiskIo("truncate", "f", 0, 0), DiskIo("sync", "f", 0, 0)
     assert [disk.cost_ns(io, 0) for io in (frame, header, blob)] == [write_ns, write_ns, 3 * write_ns]
@@ -337,7 +340,7 @@ def test_writes_cost_memory_speed_and_a_stall_delays_what_waits_for_the_device()
     assert disk.cost_ns(truncate, 11_000_000_000) == write_ns
     assert disk.cost_ns(truncate, 11_000_000_000) == 3_000_000_000 + write_ns, "the second one always waits"
     assert disk.cost_ns(truncate, 15_000_000_000) == write_ns
-    reference = disk_of()
+    reference = make_disk()
     assert disk.cost_ns(sync, 16_000_000_000) == reference.cost_ns(sync, 0)
     disk.device.hang(17_000_000_000, until_ns=22_000_000_000)
     assert disk.cost_ns(sync, 18_000_000_000) == 4_000_000_000 + reference.cost_ns(sync, 5_000_000_000)
@@ -346,9 +349,9 @@ def test_writes_cost_memory_speed_and_a_stall_delays_what_waits_for_the_device()
     reference.close()
 
 
-def test_full_disk():
-    disk = disk_of()
-    connection = opened(disk)
+def test_full_disk_rejects_only_writes_that_need_space():
+    disk = make_disk()
+    connection = open_database(disk)
     commit(connection, 1)
     ring_id = disk.write_file("ringid_1", b"\1" * 8)
     complete_all(disk)
@@ -357,18 +360,19 @@ def test_full_disk():
         commit(connection, 2)
     with pytest.raises(OSError, match="No space left"):
         disk.write_file("new", b"1")
-    assert [io.op for io in disk.write_file("ringid_1", b"\2" * 8)] == [io.op for io in ring_id]  # overwriting works
+    # Overwriting still works.
+    assert [io.op for io in disk.write_file("ringid_1", b"\2" * 8)] == [io.op for io in ring_id]
     disk.full = False
     commit(connection, 3)
     complete_all(disk)
-    disk.process_died()
-    assert inodes(disk) == [1, 3]
+    disk.handle_process_exit()
+    assert read_inodes(disk) == [1, 3]
     disk.close()
 
 
-def test_io_error():
-    disk = disk_of()
-    connection = opened(disk)
+def test_io_error_rejects_writes_but_not_reads():
+    disk = make_disk()
+    connection = open_database(disk)
     commit(connection, 1)
     complete_all(disk)
     disk.io_error = True
@@ -377,15 +381,15 @@ def test_io_error():
     with pytest.raises(OSError, match="Input/output"):
         disk.write_file("ringid_1", b"\1" * 8)
     assert disk.drain_io() == []
-    assert connection.execute("SELECT count(*) FROM tree WHERE inode > 0").get == 1  # reading works
-    disk.process_died()
+    assert connection.execute("SELECT count(*) FROM tree WHERE inode > 0").get == 1  # Reading still works.
+    disk.handle_process_exit()
     disk.io_error = False
-    assert inodes(disk) == [1]
+    assert read_inodes(disk) == [1]
     disk.close()
 
 
-def test_faults_belong_to_the_device():
-    disk = disk_of()
+def test_faults_survive_a_crash():
+    disk = make_disk()
     for io in disk.write_file("f", b"12345678", sync=True):
         disk.complete(io)
     disk.full, disk.io_error = True, True
@@ -395,21 +399,21 @@ def test_faults_belong_to_the_device():
     disk.close()
 
 
-def test_writes_stand_in_one_order_whatever_sqlite_makes_them():
-    """SQLite 3.55 writes a WAL frame's page before its header, older ones after it."""
+def test_wal_frame_order_is_independent_of_sqlite_version():
+    """Cover SQLite 3.55, which writes a frame's page first, and older versions, which write it last."""
     header, page = DiskIo("write", DB, 32, 24), DiskIo("write", DB, 56, 4096)
-    for made in ([header, page], [page, header]):
-        disk = disk_of()
-        for io in made:
+    for order in ([header, page], [page, header]):
+        disk = make_disk()
+        for io in order:
             disk._vfs.perform(io.op, io.file, io.offset, io.length, bytes(io.length))
         assert complete_all(disk) == [header, page]
 
 
-def test_a_lying_disk_loses_what_it_acknowledged():
-    disk, records, acknowledged_at = history("full", 10)
+def test_disk_that_ignores_syncs_loses_acknowledged_commits():
+    disk, records, acknowledged_at = issue_workload("full", 10)
     disk.lies = True
     for io in records:
         disk.complete(io)
     survivor = disk.crash()
-    assert len(inodes(survivor)) < len(acknowledged_at)
+    assert len(read_inodes(survivor)) < len(acknowledged_at)
     survivor.close()

@@ -1,17 +1,17 @@
-"""The simulated cluster must stay as close to the real one as assets/fidelity.md says."""
+"""Tests that the simulation matches the real cluster within the published tolerances."""
 
 from __future__ import annotations
 
 import pytest
 
-from tests.sim.fidelity import FIGURES, TABLE, Figure, agrees, table
+from tests.sim.fidelity import MEASUREMENTS, TABLE_PATH, Measurement, format_table, is_within_tolerance
 
 
-@pytest.mark.parametrize("figure", FIGURES, ids=lambda figure: f"{figure.scenario}: {figure.what}")
-def test_figure(figure: Figure) -> None:
-    ours = figure.measure()
-    assert agrees(figure, ours), f"real {figure.real:g} {figure.unit}, simulated {ours:g}"
+@pytest.mark.parametrize("figure", MEASUREMENTS, ids=lambda figure: f"{figure.scenario}: {figure.quantity}")
+def test_measurement_is_within_tolerance(figure: Measurement) -> None:
+    simulated = figure.measure()
+    assert is_within_tolerance(figure, simulated), f"real {figure.real:g} {figure.unit}, simulated {simulated:g}"
 
 
-def test_published_table_is_the_present_one() -> None:
-    assert TABLE.read_text(encoding="utf-8").startswith(table()), "run: python -m tests.sim.fidelity"
+def test_published_table_is_up_to_date() -> None:
+    assert TABLE_PATH.read_text(encoding="utf-8").startswith(format_table()), "run: python -m tests.sim.fidelity"

@@ -1,6 +1,7 @@
-"""Golden transcripts: whole scenarios as text, and no log line in them without a meaning.
+"""Golden transcripts of whole scenarios. Every log line in them must be in the log catalog.
 
-``UPDATE_GOLDEN=1 pytest tests/sim/test_golden.py`` writes them anew."""
+To update the files, run `UPDATE_GOLDEN=1 pytest tests/sim/test_golden.py`.
+"""
 
 from __future__ import annotations
 
@@ -10,22 +11,24 @@ import tomllib
 import pytest
 
 from tests.sim.runs import GOLDEN, SCENARIOS, run_file
-from totemviz.export.transcript import Only, transcript
-from totemviz.logcatalog.matcher import meaning_of
-from totemviz.totem.effects import Level, Log
+from totemviz.export.transcript import TranscriptFilter, format_transcript
+from totemviz.logcatalog.matcher import find_template
+from totemviz.totem.effects import Log, LogLevel
 
-SHOWN = tomllib.loads((GOLDEN / "kinds.toml").read_text(encoding="utf-8"))
+EVENT_FILTERS = tomllib.loads((GOLDEN / "kinds.toml").read_text(encoding="utf-8"))
 
 
 @pytest.mark.parametrize("name", sorted(path.stem for path in SCENARIOS.glob("*.toml")))
-def test_transcript(name: str) -> None:
+def test_transcript_matches_golden_file(name: str) -> None:
     timeline = run_file(name).timeline
-    said = {(event.body.subsystem, event.body.text) for event in timeline if isinstance(event.body, Log)}
-    assert len(said) > 20
-    assert [pair for pair in sorted(said) if meaning_of(Log(Level.NOTICE, *pair)) is None] == []
-    groups, shown = SHOWN["groups"], SHOWN["scenarios"][name]
-    lines = list(transcript(timeline, Only({kind for part in shown for kind in groups.get(part, [part])})))
-    if shown == ["merge"]:  # pmxcfs' own lines tell the story
+    log_messages = {(event.body.subsystem, event.body.text) for event in timeline if isinstance(event.body, Log)}
+    assert len(log_messages) > 20
+    assert [pair for pair in sorted(log_messages) if find_template(Log(LogLevel.NOTICE, *pair)) is None] == []
+    groups, selection = EVENT_FILTERS["groups"], EVENT_FILTERS["scenarios"][name]
+    lines = list(
+        format_transcript(timeline, TranscriptFilter({kind for part in selection for kind in groups.get(part, [part])}))
+    )
+    if selection == ["merge"]:  # Only the dcdb log lines are relevant to a merge.
         lines = [line for line in lines if "  log  " not in line or "[dcdb  ]" in line]
     text = "\n".join(line for line in lines if " debug   " not in line) + "\n"
     golden = GOLDEN / f"{name}.txt"

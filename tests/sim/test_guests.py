@@ -1,12 +1,12 @@
-"""Guests through Proxmox' own tools: which system calls they make, and how each waits."""
+"""Tests for the system calls and waits of the Proxmox VE guest commands."""
 
 from __future__ import annotations
 
 import pytest
 
-from tests.sim.runs import run
+from tests.sim.runs import run_cluster
 from totemviz.debugger.cursor import Cursor
-from totemviz.narration.event_text import sentence
+from totemviz.narration.event_text import describe_event
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ScenarioError, load_scenario
@@ -15,16 +15,16 @@ from totemviz.trace.events import SystemCalled, WriteFinished, WriteStarted
 from totemviz.units import SECOND, Duration
 
 
-def world(*interventions, seconds: int = 20) -> World:
-    return run(seconds, *interventions, host_model=HostModel.MEASURED)
+def run_measured(*interventions, seconds: int = 20) -> World:
+    return run_cluster(seconds, *interventions, host_model=HostModel.MEASURED)
 
 
 def at(seconds: float) -> Duration:
     return Duration(int(seconds * SECOND))
 
 
-def calls(world: World) -> list[list[str]]:
-    """The system calls of each program, as one text each."""
+def list_syscalls(world: World) -> list[list[str]]:
+    """Return the system calls of each program, as `operation path` strings."""
     programs: dict[int, list[str]] = {}
     for event in world.timeline:
         if isinstance(event.body, WriteStarted):
@@ -34,51 +34,56 @@ def calls(world: World) -> list[list[str]]:
     return list(programs.values())
 
 
-def ends(world: World) -> list[tuple[int, float]]:
-    """Result and duration in seconds of each program, in the order they ended."""
+def list_results(world: World) -> list[tuple[int, float]]:
+    """Return the (result, duration in seconds) of each program, in order of completion."""
     bodies = [event.body for event in world.timeline]
     return [(body.result, body.took_ns / SECOND) for body in bodies if isinstance(body, WriteFinished)]
 
 
-def replaced(path: str, pid: int) -> list[str]:
+def make_replace_calls(path: str, pid: int) -> list[str]:
     return [f"create {path}.tmp.{pid}", f"write {path}.tmp.{pid}", f"rename {path}.tmp.{pid}"]
 
 
-def test_the_life_of_a_guest():
-    run = world(
+def test_guest_is_created_and_migrated():
+    run = run_measured(
         do.CreateGuest(at=at(5), node=1, storage="ceph", config="memory: 2048\ncores: 2\n"),
         do.MigrateGuest(at=at(9), node=1, target=2),
         seconds=13,
     )
-    one, two = "nodes/pve1/qemu-server/100.conf", "nodes/pve2/qemu-server/100.conf"
-    assert calls(run) == [
-        [*replaced(one, 1003), "mkdir priv/lock/storage-ceph", "delete priv/lock/storage-ceph", *replaced(one, 1003)],
-        [*replaced(one, 1004), *replaced(one, 1004), f"rename {one}"],
-        replaced(two, 2003),
+    source_path, target_path = "nodes/pve1/qemu-server/100.conf", "nodes/pve2/qemu-server/100.conf"
+    assert list_syscalls(run) == [
+        [
+            *make_replace_calls(source_path, 1003),
+            "mkdir priv/lock/storage-ceph",
+            "delete priv/lock/storage-ceph",
+            *make_replace_calls(source_path, 1003),
+        ],
+        [*make_replace_calls(source_path, 1004), *make_replace_calls(source_path, 1004), f"rename {source_path}"],
+        make_replace_calls(target_path, 2003),
     ]
-    assert all(result >= 0 for result, _ in ends(run))
+    assert all(result >= 0 for result, _ in list_results(run))
     for host in run.hosts.values():
-        assert host.pmxcfs.memdb.read(two) == b"cores: 2\nmemory: 2048\n"
-        assert host.pmxcfs.memdb.lookup(one) is None
+        assert host.pmxcfs.memdb.read(target_path) == b"cores: 2\nmemory: 2048\n"
+        assert host.pmxcfs.memdb.lookup(source_path) is None
         assert host.pmxcfs.memdb.guests.guests[100].node == "pve2"
     log = run.hosts[3].pmxcfs.status_data.log.entries[::-1]
     assert [entry.message.partition("UPID")[0] for entry in log][:4] == 2 * ["end task ", "starting task "]
 
 
-def test_a_large_configuration_is_one_write():
-    run = world(do.CreateGuest(at=at(5), node=1, config="#" + "x" * 20_000 + "\n"), seconds=8)
-    assert len([call for call in calls(run)[0] if call.startswith("write")]) == 2
+def test_large_configuration_is_written_in_one_call():
+    run = run_measured(do.CreateGuest(at=at(5), node=1, config="#" + "x" * 20_000 + "\n"), seconds=8)
+    assert len([call for call in list_syscalls(run)[0] if call.startswith("write")]) == 2
 
 
-def test_a_guest_whose_disks_fail_is_gone_again():
-    run = world(
+def test_guest_is_removed_if_disk_creation_fails():
+    run = run_measured(
         do.MakeDirectory(at=at(5), node=3, path="priv/lock/storage-ceph"),
         do.CreateGuest(at=at(5.5), node=1, storage="ceph"),
         seconds=20,
     )
     path = "nodes/pve1/qemu-server/100.conf"
-    assert calls(run)[1][-1] == f"delete {path}"
-    assert ends(run)[1][0] == -110
+    assert list_syscalls(run)[1][-1] == f"delete {path}"
+    assert list_results(run)[1][0] == -110
     newest = run.hosts[2].pmxcfs.status_data.log.entries[-1].message
     assert newest.endswith(
         ":root@pam: unable to create VM 100 - cfs-lock 'storage-ceph' error: got lock request timeout"
@@ -86,75 +91,74 @@ def test_a_guest_whose_disks_fail_is_gone_again():
     assert run.hosts[2].pmxcfs.memdb.lookup(path) is None
 
 
-def test_the_kernel_breaks_off_what_a_dead_daemon_has_not_answered():
-    """ECONNABORTED for the call under way, ENOTCONN for all later ones: as measured with a daemon killed on purpose."""
-    run = world(
-        do.Cut(at=at(5), nodes=(3,)),
+def test_calls_fail_when_pmxcfs_is_killed():
+    """Match a real node, where the pending call gets ECONNABORTED and later calls get ENOTCONN."""
+    run = run_measured(
+        do.CutLinks(at=at(5), nodes=(3,)),
         do.CreateGuest(at=at(5.1), node=3),
-        do.Kill(at=at(5.2), node=3, process="pmxcfs"),
-        do.Delete(at=at(5.4), node=3, path="corosync.conf"),
+        do.KillProcess(at=at(5.2), node=3, process="pmxcfs"),
+        do.DeleteFile(at=at(5.4), node=3, path="corosync.conf"),
         seconds=6,
     )
-    assert calls(run) == [["create nodes/pve3/qemu-server/100.conf.tmp.3003"], ["delete corosync.conf"]]
-    assert [result for result, _ in ends(run)] == [-103, -107]
+    assert list_syscalls(run) == [["create nodes/pve3/qemu-server/100.conf.tmp.3003"], ["delete corosync.conf"]]
+    assert [result for result, _ in list_results(run)] == [-103, -107]
 
 
-def test_a_program_dies_with_its_host():
-    run = world(
+def test_power_loss_terminates_running_commands():
+    run = run_measured(
         do.CreateGuest(at=at(5), node=3, takes=at(4)),
-        do.Cut(at=at(6), nodes=(3,)),
+        do.CutLinks(at=at(6), nodes=(3,)),
         do.CreateGuest(at=at(6.1), node=3, vmid=101),
-        do.PowerCut(at=at(6.2), node=3),
-        do.Restart(at=at(7), node=3),
+        do.CutPower(at=at(6.2), node=3),
+        do.StartNode(at=at(7), node=3),
         seconds=20,
     )
-    assert [result for result, _ in ends(run)] == [None, None], "one slept, one waited"
+    assert [result for result, _ in list_results(run)] == [None, None], "one slept, one waited"
     cursor = Cursor(run.timeline)
     cursor.move_to(len(run.timeline))
-    view = cursor.view
-    assert all(write.finished_ns > 0 and write.failed for write in view.writes.values())
-    dead = [event for event in run.timeline if isinstance(event.body, WriteFinished)]
-    assert all("dies with its host" in sentence(event, view) for event in dead)
+    state = cursor.state
+    assert all(write.finished_ns > 0 and write.failed for write in state.writes.values())
+    finished = [event for event in run.timeline if isinstance(event.body, WriteFinished)]
+    assert all("dies with its host" in describe_event(event, state) for event in finished)
 
 
-def test_a_vmid_exists_once_in_the_cluster():
-    """Both create at the same moment: the order decides, and the loser cleans up behind itself."""
-    run = world(do.CreateGuest(at=at(5), node=1), do.CreateGuest(at=at(5), node=3), seconds=8)
-    assert sorted(result for result, _ in ends(run)) == [-17, 0]
+def test_concurrent_creation_of_one_vmid_has_one_winner():
+    run = run_measured(do.CreateGuest(at=at(5), node=1), do.CreateGuest(at=at(5), node=3), seconds=8)
+    assert sorted(result for result, _ in list_results(run)) == [-17, 0]
     guests = [path for path, _ in run.hosts[2].pmxcfs.memdb.walk() if path.endswith(".conf") and "nodes" in path]
     assert len(guests) == 1
     assert not [path for path, _ in run.hosts[2].pmxcfs.memdb.walk() if ".tmp." in path]
 
 
-def test_a_lock_makes_others_wait():
-    run = world(
+def test_storage_lock_makes_other_commands_wait():
+    run = run_measured(
         do.CreateGuest(at=at(5), node=1, vmid=100, storage="ceph", takes=at(3)),
         do.CreateGuest(at=at(5.5), node=2, vmid=101, storage="ceph", takes=at(1)),
         do.CreateGuest(at=at(5.5), node=3, vmid=102, storage="other", takes=at(1)),
         seconds=14,
     )
-    assert [round(took) for _, took in ends(run)] == [1, 3, 4]
-    asked = [call for call in calls(run)[1] if call.startswith("mtime")]
-    assert len(asked) == 3, "the lock's time is set to 0 about once a second"
+    assert [round(took) for _, took in list_results(run)] == [1, 3, 4]
+    expiry_requests = [call for call in list_syscalls(run)[1] if call.startswith("mtime")]
+    assert len(expiry_requests) == 3, "the lock's time is set to 0 about once a second"
 
 
-def test_a_dead_holder_blocks_a_lock_until_it_expires():
-    run = world(
+def test_lock_of_a_dead_node_blocks_until_it_expires():
+    run = run_measured(
         do.MakeDirectory(at=at(5), node=3, path="priv/lock/storage-ceph"),
-        do.Kill(at=at(6), node=3),
+        do.KillProcess(at=at(6), node=3),
         do.CreateGuest(at=at(20), node=1, storage="ceph"),
         do.CreateGuest(at=at(127), node=1, vmid=101, storage="ceph"),
         seconds=140,
     )
-    assert [result for result, _ in ends(run)] == [0, -110, 0]
-    assert round(ends(run)[1][1]) == 10, "ten seconds of patience"
+    assert [result for result, _ in list_results(run)] == [0, -110, 0]
+    assert round(list_results(run)[1][1]) == 10, "ten seconds of patience"
     assert run.hosts[1].pmxcfs.memdb.lookup("priv/lock/storage-ceph") is None
 
 
-def test_without_quorum_nothing_is_changed():
-    run = world(do.Cut(at=at(5), nodes=(3,)), do.CreateGuest(at=at(15), node=3), seconds=17)
-    assert [result for result, _ in ends(run)] == [-13]
-    assert calls(run) == [["create nodes/pve3/qemu-server/100.conf.tmp.3003"]]
+def test_guest_creation_fails_without_quorum():
+    run = run_measured(do.CutLinks(at=at(5), nodes=(3,)), do.CreateGuest(at=at(15), node=3), seconds=17)
+    assert [result for result, _ in list_results(run)] == [-13]
+    assert list_syscalls(run) == [["create nodes/pve3/qemu-server/100.conf.tmp.3003"]]
 
 
 @pytest.mark.parametrize(
@@ -166,7 +170,7 @@ def test_without_quorum_nothing_is_changed():
         ('action = "migrate_guest"\nnode = 1\ntarget = 9', "there is no node 9"),
     ],
 )
-def test_bad_input_is_one_line(tmp_path, table, words):
+def test_invalid_guest_intervention_gives_one_line_error(tmp_path, table, words):
     file = tmp_path / "s.toml"
     file.write_text(f"[[interventions]]\nat = '5s'\n{table}\n")
     with pytest.raises(ScenarioError, match=words) as caught:

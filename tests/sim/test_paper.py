@@ -1,4 +1,4 @@
-"""Where corosync differs from Totem's paper: each quirk has a run that shows it, and that shows nothing without it."""
+"""Tests for the scenarios that demonstrate where corosync differs from the Totem paper."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from totemviz.session.serialize import unopened
-from totemviz.sim.scenario import cluster_conf, without
+from totemviz.session.serialize import prepare_session
+from totemviz.sim.scenario import build_cluster_conf, disable_quirks
 from totemviz.totem.config import Quirks
 from totemviz.web import paper_differences
 
@@ -15,21 +15,21 @@ RUNS = paper_differences.runs()
 
 
 @pytest.mark.parametrize("name", RUNS)
-def test_the_run_of_a_quirk_stops_with_it_and_never_without(name: str) -> None:
-    halts = []
-    for off in ([], [name]):
-        scenario, conf = without(RUNS[name], cluster_conf(RUNS[name]), off)
-        session, _ = unopened(scenario, conf, name)
+def test_breakpoint_is_hit_only_with_the_quirk(name: str) -> None:
+    pause_reasons = []
+    for disabled in ([], [name]):
+        scenario, conf = disable_quirks(RUNS[name], build_cluster_conf(RUNS[name]), disabled)
+        session, _ = prepare_session(scenario, conf, name)
         session.advance(int(scenario.stop_after))
-        halts.append(session.halt and session.halt.why)
-    assert halts == [paper_differences.stop_of(RUNS[name]), None]
+        pause_reasons.append(session.pause_reason and session.pause_reason.text)
+    assert pause_reasons == [paper_differences.stop_of(RUNS[name]), None]
 
 
-def test_all_is_on_as_in_the_real_program() -> None:
+def test_all_quirks_are_enabled_by_default() -> None:
     assert Quirks() == Quirks(**dict.fromkeys(Quirks.__struct_fields__, True))
 
 
-def test_the_page_is_that_of_these_runs() -> None:
-    """``python -m tests.update_golden paper`` writes it anew."""
+def test_published_page_is_up_to_date() -> None:
+    """Compare the page with its source. `python -m tests.update_golden paper` regenerates it."""
     page = (Path(__file__).parents[2] / "assets" / "paper.md").read_text(encoding="utf-8")
     assert page == paper_differences.told(paper_differences.command)

@@ -1,4 +1,4 @@
-"""Does SQLite on the virtual file system do what it does on a real one?"""
+"""Tests that SQLite behaves on the simulated VFS as it does on a real file system."""
 
 import sqlite3
 
@@ -6,7 +6,7 @@ import apsw
 import pytest
 
 from totemviz.pmxcfs.effects import DiskIo
-from totemviz.sim.storage.sqlite_vfs import DiskVfs, Operation
+from totemviz.sim.storage.sqlite_vfs import DiskOperation, DiskVfs
 
 
 @pytest.fixture
@@ -25,7 +25,7 @@ def vfs(issued):
     vfs.abandon()
 
 
-def ops(issued):
+def list_operations(issued):
     return [(operation.io.op, operation.io.file) for operation in issued]
 
 
@@ -36,8 +36,8 @@ def test_commit_in_wal_mode_issues_writes_and_no_sync(vfs, issued):
     connection.execute("CREATE TABLE t (a)")
     issued.clear()
     connection.execute("INSERT INTO t VALUES (1)")
-    # One page: a frame header and the page behind it, appended to the log. Which is written first is SQLite's business.
-    assert ops(issued) == [("write", "config.db-wal")] * 2
+    # One WAL frame is a header followed by a page. Their write order depends on the SQLite version.
+    assert list_operations(issued) == [("write", "config.db-wal")] * 2
     header, page = sorted(issued, key=lambda operation: operation.io.offset)
     assert (header.io.length, page.io.length) == (len(header.data), len(page.data)) == (24, 4096)
     assert header.io.offset + 24 == page.io.offset
@@ -49,14 +49,14 @@ def test_closing_checkpoints_and_removes_the_wal(vfs, issued):
     connection.execute("CREATE TABLE t (a)")
     issued.clear()
     connection.close()
-    order = ops(issued)
+    order = list_operations(issued)
     assert order[0] == ("sync", "config.db-wal")
     assert order[-1] == ("delete", "config.db-wal")
     assert order.index(("sync", "config.db")) > order.index(("write", "config.db"))
     assert set(vfs.files) == {"config.db"}
 
 
-def test_a_dead_process_does_not_checkpoint(vfs, issued):
+def test_abandoned_vfs_does_not_checkpoint(vfs, issued):
     connection = vfs.connect("config.db")
     connection.pragma("journal_mode", "wal")
     connection.execute("CREATE TABLE t (a)")
@@ -69,7 +69,7 @@ def test_a_dead_process_does_not_checkpoint(vfs, issued):
         connection.execute("SELECT 1")
 
 
-def test_the_operations_alone_rebuild_the_image(vfs, issued):
+def test_replaying_the_operations_rebuilds_the_files(vfs, issued):
     connection = vfs.connect("config.db")
     connection.pragma("journal_mode", "wal")
     connection.pragma("wal_autocheckpoint", 10)
@@ -85,7 +85,7 @@ def test_the_operations_alone_rebuild_the_image(vfs, issued):
     assert rebuilt == vfs.files
     database = sqlite3.connect(":memory:")
     assert {operation.io.op for operation in issued} == {"write", "truncate", "sync", "delete"}
-    rebuilt["config.db"][18:20] = b"\1\1"  # read as a database without WAL: there is none any more
+    rebuilt["config.db"][18:20] = b"\1\1"  # Clear the WAL flag, because the WAL no longer exists.
     database.deserialize(bytes(rebuilt["config.db"]))
     assert database.execute("SELECT count(*) FROM t").fetchone() == (66,)
     assert database.execute("PRAGMA integrity_check").fetchone() == ("ok",)
@@ -103,13 +103,13 @@ def test_the_operations_alone_rebuild_the_image(vfs, issued):
         (DiskIo("sync", "f", 0, 0), b"", b"abcd", b"abcd"),
     ],
 )
-def test_operations(io, data, before, after):
+def test_operation_is_applied_to_file_contents(io, data, before, after):
     files = {"f": bytearray(before)}
-    Operation(io, data).apply(files)
+    DiskOperation(io, data).apply(files)
     assert files == ({} if after is None else {"f": after})
 
 
-def test_the_device_looks_like_the_unix_one(vfs, tmp_path):
+def test_device_characteristics_match_the_unix_vfs(vfs, tmp_path):
     flags = [apsw.SQLITE_OPEN_MAIN_DB | apsw.SQLITE_OPEN_CREATE | apsw.SQLITE_OPEN_READWRITE, 0]
     real = apsw.VFSFile("unix", str(tmp_path / "real.db"), list(flags))
     virtual = vfs.xOpen("virtual.db", list(flags))
@@ -119,7 +119,7 @@ def test_the_device_looks_like_the_unix_one(vfs, tmp_path):
     real.xClose()
 
 
-def test_no_clock_and_no_chance():
+def test_time_and_randomness_are_deterministic():
     images = []
     for _ in range(2):
         vfs = DiskVfs({}, lambda _: 0)
@@ -130,11 +130,11 @@ def test_no_clock_and_no_chance():
         assert connection.execute("SELECT b FROM t").get == "1970-01-01 00:00:00"
         images.append({name: bytes(content) for name, content in vfs.files.items()})
         vfs.abandon()
-    assert images[0] == images[1]  # the log's random salts included
+    assert images[0] == images[1]  # This includes the random salts in the WAL.
     assert len(images[0]["config.db-wal"]) > 0
 
 
-def test_a_database_is_open_once(vfs):
+def test_database_can_be_open_only_once(vfs):
     connection = vfs.connect("config.db")
     with pytest.raises(apsw.BusyError):
         vfs.connect("config.db")
@@ -143,13 +143,13 @@ def test_a_database_is_open_once(vfs):
     vfs.connect("config.db").close()
 
 
-def test_names_are_unique_and_given_back():
+def test_vfs_names_are_unique_and_unregistered():
     first, second = DiskVfs({}, lambda _: 0), DiskVfs({}, lambda _: 0)
     assert first.name != second.name
     assert {first.name, second.name} <= set(apsw.vfs_names())
     default = apsw.vfs_names()
     first.connect("a").close()
-    assert apsw.vfs_names() == default  # seeding leaves the default file system in place
+    assert apsw.vfs_names() == default  # Seeding must not change the default VFS.
     first.abandon()
     second.abandon()
     assert not {first.name, second.name} & set(apsw.vfs_names())

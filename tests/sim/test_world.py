@@ -1,4 +1,4 @@
-"""Determinism, scenarios as save files, branches, errors."""
+"""Tests for the determinism of the simulation, scenario files, and stepping."""
 
 from __future__ import annotations
 
@@ -11,53 +11,52 @@ from pathlib import Path
 
 import pytest
 
-from tests.sim.runs import SCENARIOS, found, run, run_file, seconds
+from tests.sim.runs import SCENARIOS, find_events, run_cluster, run_file, seconds
 from totemviz.corosync.conf import parse
-from totemviz.debugger.cursor import Step
+from totemviz.debugger.cursor import StepUnit
 from totemviz.session.session import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import (
     Scenario,
     ScenarioError,
-    check,
-    cluster_conf,
+    build_cluster_conf,
     dump_scenario,
+    generate_proxmox_conf,
     load_scenario,
     parse_scenario,
-    proxmox_conf,
+    validate_scenario,
 )
 from totemviz.sim.world import World
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
 
 DATA = Path(__file__).parent / "data"
-REFUSED = tomllib.loads((DATA / "scenarios-refused.toml").read_text(encoding="utf-8"))["refused"]
+INVALID_SCENARIOS = tomllib.loads((DATA / "scenarios-refused.toml").read_text(encoding="utf-8"))["refused"]
 
 
-def digest_of(name: str, cwd: Path, hash_seed: str) -> str:
-    """Digest of a headless run in a process of its own."""
+def run_in_subprocess(name: str, cwd: Path, hash_seed: str) -> str:
+    """Run a scenario headless in a new process, and return the digest of its timeline."""
     root = Path(__file__).parents[2]
     environment = os.environ | {"PYTHONHASHSEED": hash_seed, "PYTHONPATH": str(root)}
     command = [sys.executable, "-m", "totemviz", "run", str(SCENARIOS / f"{name}.toml"), "--headless", "--json"]
-    done = subprocess.run(command, cwd=cwd, env=environment, capture_output=True, check=True)
-    return str(json.loads(done.stdout)["digest"])
+    result = subprocess.run(command, cwd=cwd, env=environment, capture_output=True, check=True)
+    return str(json.loads(result.stdout)["digest"])
 
 
-def test_same_run_everywhere(tmp_path: Path) -> None:
-    """Same scenario and seed: the same bytes, whatever the hash seed and the working directory."""
-    first = digest_of("domino-article", Path.cwd(), "0")
-    assert digest_of("domino-article", tmp_path, "4711") == first
+def test_run_is_independent_of_hash_seed_and_working_directory(tmp_path: Path) -> None:
+    first = run_in_subprocess("domino-article", Path.cwd(), "0")
+    assert run_in_subprocess("domino-article", tmp_path, "4711") == first
     assert run_file("domino-article").timeline.digest() == first
 
 
-def test_another_seed_is_another_run() -> None:
-    loss = do.Loss(at=seconds(2), percent=5)
-    assert run(8, loss, seed=1).timeline.digest() != run(8, loss, seed=2).timeline.digest()
+def test_different_seed_gives_a_different_run() -> None:
+    loss = do.SetPacketLoss(at=seconds(2), percent=5)
+    assert run_cluster(8, loss, seed=1).timeline.digest() != run_cluster(8, loss, seed=2).timeline.digest()
 
 
 def test_jsonl_round_trip(tmp_path: Path) -> None:
-    world = run(3, do.Write(at=seconds(2), node=1))
+    world = run_cluster(3, do.WriteFile(at=seconds(2), node=1))
     path = tmp_path / "run.jsonl"
     world.timeline.save(path)
     loaded = Timeline.load(path)
@@ -65,24 +64,24 @@ def test_jsonl_round_trip(tmp_path: Path) -> None:
     assert loaded.digest() == world.timeline.digest()
 
 
-def test_causes_lie_before_their_effects() -> None:
+def test_causes_precede_their_effects() -> None:
     world = run_file("kill-restart")
     assert all(event.cause < event.id for event in world.timeline)
     times = [event.time_ns for event in world.timeline]
     assert times == sorted(times)
 
 
-def test_folders_renames_and_deletions_reach_every_node() -> None:
-    world = run(
+def test_mkdir_rename_and_delete_reach_every_node() -> None:
+    world = run_cluster(
         10,
-        do.Write(at=seconds(3), node=1, path="qemu-server/100.conf"),
+        do.WriteFile(at=seconds(3), node=1, path="qemu-server/100.conf"),
         do.MakeDirectory(at=seconds(4), node=2, path="notes"),
-        do.Rename(at=seconds(5), node=3, path="nodes/pve1/qemu-server/100.conf", to="local/qemu-server/100.conf"),
-        do.Write(at=seconds(6), node=1, path="notes/old.txt"),
-        do.Delete(at=seconds(7), node=2, path="notes/old.txt"),
-        do.Delete(at=seconds(8), node=1, path="nodes/pve3"),
+        do.RenameFile(at=seconds(5), node=3, path="nodes/pve1/qemu-server/100.conf", to="local/qemu-server/100.conf"),
+        do.WriteFile(at=seconds(6), node=1, path="notes/old.txt"),
+        do.DeleteFile(at=seconds(7), node=2, path="notes/old.txt"),
+        do.DeleteFile(at=seconds(8), node=1, path="nodes/pve3"),
     )
-    results = [body.result for _, body in found(world.timeline, ev.WriteFinished)]
+    results = [body.result for _, body in find_events(world.timeline, ev.WriteFinished)]
     assert results == [22, 0, 0, 22, 0, -39], "a folder that is not empty stays"
     for host in world.hosts.values():
         assert host.pmxcfs is not None
@@ -91,17 +90,17 @@ def test_folders_renames_and_deletions_reach_every_node() -> None:
         assert not {"notes/old.txt", "nodes/pve1/qemu-server/100.conf"} & paths
 
 
-# ------------------------------------------------------------------------------------------------------------ scenarios
+# Scenarios
 
 
-def test_every_scenario_survives_being_written_and_read() -> None:
+def test_every_scenario_survives_a_toml_round_trip() -> None:
     for path in sorted(SCENARIOS.glob("*.toml")):
         scenario, _ = load_scenario(path)
         assert parse_scenario(dump_scenario(scenario), "again") == scenario
 
 
-@pytest.mark.parametrize(("text", "line", "words"), REFUSED)
-def test_bad_scenarios_get_one_line(tmp_path: Path, text: str, line: int, words: str) -> None:
+@pytest.mark.parametrize(("text", "line", "words"), INVALID_SCENARIOS)
+def test_invalid_scenario_gives_one_line_error(tmp_path: Path, text: str, line: int, words: str) -> None:
     path = tmp_path / "bad.toml"
     path.write_text(text)
     with pytest.raises(ScenarioError) as caught:
@@ -112,33 +111,33 @@ def test_bad_scenarios_get_one_line(tmp_path: Path, text: str, line: int, words:
     assert words in message
 
 
-def test_built_in_cluster_is_proxmox_form() -> None:
-    conf = parse(proxmox_conf(3, {}), "corosync.conf")
+def test_default_cluster_has_proxmox_timeouts() -> None:
+    conf = parse(generate_proxmox_conf(3, {}), "corosync.conf")
     assert (conf.totem.token_ms, conf.totem.consensus_ms, conf.totem.hold_ms) == (3125, 3750, 585)
-    check(Scenario(), conf, "test")
+    validate_scenario(Scenario(), conf, "test")
 
 
-# ------------------------------------------------------------------------------------------------------------ sessions
+# Sessions
 
 
-def simulation(**changes: object) -> Simulation:
+def make_simulation(**changes: object) -> Simulation:
     scenario = Scenario(host_model=HostModel.MEASURED, **changes)  # type: ignore[arg-type]
-    return Simulation(scenario, cluster_conf(scenario))
+    return Simulation(scenario, build_cluster_conf(scenario))
 
 
-def test_a_rotation_at_the_end_of_the_timeline_is_one_rotation() -> None:
-    session = simulation()
+def test_rotation_step_at_the_end_advances_one_rotation() -> None:
+    session = make_simulation()
     session.advance(5_000_000_000)
-    session.forward(Step.HOP)
-    before, node = session.cursor.view.time_ns, session.cursor.view.visit.node  # type: ignore[union-attr]
-    assert session.forward(Step.ROTATION)
-    assert session.cursor.view.visit is not None
-    assert session.cursor.view.visit.node == node
-    assert session.cursor.view.time_ns - before < 700_000_000
+    session.step_forward(StepUnit.HOP)
+    before, node = session.cursor.state.time_ns, session.cursor.state.visit.node  # type: ignore[union-attr]
+    assert session.step_forward(StepUnit.ROTATION)
+    assert session.cursor.state.visit is not None
+    assert session.cursor.state.visit.node == node
+    assert session.cursor.state.time_ns - before < 700_000_000
 
 
-def test_time_passes_between_events_in_the_past_too() -> None:
-    session = simulation()
+def test_time_advances_between_events_in_the_past() -> None:
+    session = make_simulation()
     session.advance(10_000_000_000)
     session.cursor.seek_time(5_000_000_000)
     began = session.cursor_time_ns
@@ -147,8 +146,7 @@ def test_time_passes_between_events_in_the_past_too() -> None:
     assert session.cursor_time_ns - began == 1_000_000_000
 
 
-def test_ids_made_of_addresses_and_two_nodes_with_one_name() -> None:
-    """Both are legal for corosync."""
+def test_address_based_ids_and_duplicate_names_are_supported() -> None:
     nodes = "".join(f"node {{\nname: {name}\nring0_addr: 10.0.0.{n}\n}}\n" for n, name in enumerate(("a", "b", "b"), 1))
     head = "totem {\nversion: 2\ntransport: udpu\n}\nquorum {\nprovider: corosync_votequorum\n}\n"
     world = World(Scenario(), parse(f"{head}nodelist {{\n{nodes}}}\n", "c"))

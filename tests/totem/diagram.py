@@ -1,9 +1,9 @@
-"""The membership states as a picture, drawn from ``table.TABLE``.
+"""A generator of the SVG diagram of the Totem membership states.
 
-``python -m tests.totem.diagram assets/states.svg``
+Usage: `python -m tests.totem.diagram assets/states.svg`
 
-Arrows are the cells that lead to another state; what is written at them is the input. Nothing here knows more than the
-table, so the picture cannot say anything else than the code does.
+The arrows come from the transition table, so they always match the code. Each arrow is labeled with the inputs that can
+cause it.
 """
 
 from __future__ import annotations
@@ -13,22 +13,22 @@ import sys
 from html import escape
 from pathlib import Path
 
-from totemviz.totem.states import State
-from totemviz.totem.transitions import TABLE
+from totemviz.totem.states import MembershipState
+from totemviz.totem.transitions import TRANSITIONS
 
 WIDTH, HEIGHT = 1080, 720
 BOX_WIDTH, BOX_HEIGHT = 230, 66
-_PLACES = {
-    State.OPERATIONAL: (190, 180),
-    State.GATHER: (850, 180),
-    State.COMMIT: (850, 560),
-    State.RECOVERY: (190, 560),
+_POSITIONS = {
+    MembershipState.OPERATIONAL: (190, 180),
+    MembershipState.GATHER: (850, 180),
+    MembershipState.COMMIT: (850, 560),
+    MembershipState.RECOVERY: (190, 560),
 }
-_WORDS = {
-    State.OPERATIONAL: "the token goes round",
-    State.GATHER: "who is there?",
-    State.COMMIT: "who holds what?",
-    State.RECOVERY: "bring the old ring to an end",
+_CAPTIONS = {
+    MembershipState.OPERATIONAL: "the token goes round",
+    MembershipState.GATHER: "who is there?",
+    MembershipState.COMMIT: "who holds what?",
+    MembershipState.RECOVERY: "bring the old ring to an end",
 }
 _STYLE = (
     "text{font-family:ui-monospace,Menlo,Consolas,monospace;fill:#d7dde5}"
@@ -40,21 +40,21 @@ BEND = 0.25
 LINE_HEIGHT = 15
 
 
-def transitions() -> dict[tuple[State, State], list[str]]:
-    """(from, to) → the inputs that may lead there, in the table's order; a state to itself left out."""
-    found: dict[tuple[State, State], list[str]] = {}
-    for kind, row in TABLE.items():
-        for state, cell in row.items():
-            for target in cell.to:
+def inputs_by_transition() -> dict[tuple[MembershipState, MembershipState], list[str]]:
+    """Return the inputs that can cause each (source, target) transition between different states."""
+    inputs: dict[tuple[MembershipState, MembershipState], list[str]] = {}
+    for kind, row in TRANSITIONS.items():
+        for state, transition in row.items():
+            for target in transition.to:
                 if target is not state:
-                    found.setdefault((state, target), []).append(str(kind))
-    return found
+                    inputs.setdefault((state, target), []).append(str(kind))
+    return inputs
 
 
-def svg() -> str:
-    """The diagram as one SVG document."""
-    arrows = [_arrow(source, target, inputs) for (source, target), inputs in transitions().items()]
-    boxes = [_box(state) for state in State]
+def render_svg() -> str:
+    """Return the diagram as an SVG document."""
+    arrows = [_render_arrow(source, target, inputs) for (source, target), inputs in inputs_by_transition().items()]
+    boxes = [_render_box(state) for state in MembershipState]
     marker = (
         '<defs><marker id="tip" viewBox="0 0 10 10" refX="9" refY="5" markerWidth="8" markerHeight="8" orient="auto">'
         '<path d="M0 0L10 5L0 10z" fill="#6cb6ff"/></marker></defs>'
@@ -66,30 +66,30 @@ def svg() -> str:
     )
 
 
-def _box(state: State) -> str:
-    x, y = _PLACES[state]
+def _render_box(state: MembershipState) -> str:
+    x, y = _POSITIONS[state]
     left, top = x - BOX_WIDTH / 2, y - BOX_HEIGHT / 2
     return (
         f'<rect class="box" x="{left:g}" y="{top:g}" width="{BOX_WIDTH}" height="{BOX_HEIGHT}" rx="12"/>'
         f'<text class="name" x="{x}" y="{y - 4}" text-anchor="middle">{state.value}</text>'
-        f'<text class="words" x="{x}" y="{y + 17}" text-anchor="middle">{_WORDS[state]}</text>'
+        f'<text class="words" x="{x}" y="{y + 17}" text-anchor="middle">{_CAPTIONS[state]}</text>'
     )
 
 
-def _arrow(source: State, target: State, inputs: list[str]) -> str:
-    """A curve bent to its right-hand side, so that there and back do not meet, with its inputs beside it."""
-    (x1, y1), (x2, y2) = _PLACES[source], _PLACES[target]
+def _render_arrow(source: MembershipState, target: MembershipState, inputs: list[str]) -> str:
+    """Return a labeled arrow that curves to one side, so that opposite arrows don't overlap."""
+    (x1, y1), (x2, y2) = _POSITIONS[source], _POSITIONS[target]
     length = math.hypot(x2 - x1, y2 - y1)
     normal_x, normal_y = (y1 - y2) / length, (x2 - x1) / length
     middle_x = (x1 + x2) / 2 - normal_x * BEND * length
     middle_y = (y1 + y2) / 2 - normal_y * BEND * length
-    start_x, start_y = _edge(source, middle_x, middle_y)
-    end_x, end_y = _edge(target, middle_x, middle_y)
+    start_x, start_y = _edge_point(source, middle_x, middle_y)
+    end_x, end_y = _edge_point(target, middle_x, middle_y)
     text_x, text_y = (start_x + 2 * middle_x + end_x) / 4, (start_y + 2 * middle_y + end_y) / 4
     top = text_y - LINE_HEIGHT * (len(inputs) - 1) / 2
-    spots = [(top + LINE_HEIGHT * i, escape(words)) for i, words in enumerate(inputs)]
+    spots = [(top + LINE_HEIGHT * i, escape(label)) for i, label in enumerate(inputs)]
     lines = "".join(
-        f'<text class="label" x="{text_x:.0f}" y="{y:.0f}" text-anchor="middle">{words}</text>' for y, words in spots
+        f'<text class="label" x="{text_x:.0f}" y="{y:.0f}" text-anchor="middle">{label}</text>' for y, label in spots
     )
     width = 7.4 * max(map(len, inputs)) + 8
     height = LINE_HEIGHT * len(inputs) + 5
@@ -101,9 +101,9 @@ def _arrow(source: State, target: State, inputs: list[str]) -> str:
     return f'<path class="arrow" d="{path}" marker-end="url(#tip)"/>{plate}{lines}'
 
 
-def _edge(state: State, toward_x: float, toward_y: float) -> tuple[float, float]:
-    """Where a line from the middle of a box towards a point leaves it."""
-    x, y = _PLACES[state]
+def _edge_point(state: MembershipState, toward_x: float, toward_y: float) -> tuple[float, float]:
+    """Return the point at which a line from the center of a state's box toward a point leaves the box."""
+    x, y = _POSITIONS[state]
     dx, dy = toward_x - x, toward_y - y
     scale = min(
         (BOX_WIDTH / 2 + 6) / abs(dx) if dx else math.inf,
@@ -113,4 +113,4 @@ def _edge(state: State, toward_x: float, toward_y: float) -> tuple[float, float]
 
 
 if __name__ == "__main__":
-    Path(sys.argv[1]).write_text(svg(), encoding="utf-8")
+    Path(sys.argv[1]).write_text(render_svg(), encoding="utf-8")

@@ -1,4 +1,4 @@
-"""A fixed set of things that happen to small clusters, and what must be so at the end: the net for mutants."""
+"""Scenarios on small clusters that check their own results, used to detect mutants."""
 
 from __future__ import annotations
 
@@ -7,198 +7,203 @@ from zlib import crc32
 
 import msgspec
 
-from tests.totem.cluster import MS, Cluster, Hook, config
+from tests.totem.cluster import MS, PacketHook, RingCluster, make_config
 from totemviz.totem.config import Quirks, TotemConfig, Transport
 from totemviz.totem.effects import RingId, StateEntered, TokenReceived
-from totemviz.totem.states import State
-from totemviz.totem.wire import EMPTY_ENTRY, ORDINARY, CommitToken, Join, Mcast, Message, Token
+from totemviz.totem.states import MembershipState
+from totemviz.totem.wire import EMPTY_ENTRY, ORDINARY, CommitToken, Join, Mcast, Token, TotemMessage
 
 EVENTS_MAX = 150_000
 CPG_MCAST = (2 << 16 | 3).to_bytes(4, "little")
 
 
-class BrokenError(Exception):
-    """Something is not as it must be."""
+class ScenarioCheckError(Exception):
+    """A scenario didn't produce the expected result."""
 
 
-class Story(Cluster):
-    """A cluster whose clients wait for sync, as corosync makes them, and that never runs away."""
+class ScenarioCluster(RingCluster):
+    """A cluster whose clients wait for the sync, as in corosync, and that limits its number of events."""
 
     def __init__(self, nodes: int, conf: TotemConfig | None = None) -> None:
         super().__init__(nodes, conf)
         self.written: list[tuple[int, bytes]] = []
-        self._wishes: dict[int, list[bytes]] = {nodeid: [] for nodeid in self.nodeids}
+        self._pending_writes: dict[int, list[bytes]] = {nodeid: [] for nodeid in self.nodeids}
 
     def record(self, node: int, cause: int, body: object) -> int:
         if len(self.timeline) > EVENTS_MAX:
-            raise BrokenError("it runs away")
+            raise ScenarioCheckError("it runs away")
         return super().record(node, cause, body)
 
     def write(self, nodeid: int, text: bytes, size: int = 0) -> None:
-        """A client's message; waits until its node lets clients send."""
-        self._wishes[nodeid].append(text.ljust(size, b"."))
+        """Queue a client message, padded to `size` bytes, and send it when the node allows it."""
+        self._pending_writes[nodeid].append(text.ljust(size, b"."))
         self.flush(nodeid)
 
     def flush(self, nodeid: int) -> None:
         ring = self.rings.get(nodeid)
         if ring is None or ring.waiting_trans_ack:
             return
-        wishes = self._wishes[nodeid]
-        while wishes and ring.packer.slots(len(wishes[0]) + 9) <= ring.send_queue_free - 2:
-            text = wishes.pop(0)
+        pending = self._pending_writes[nodeid]
+        while pending and ring.packer.slots_needed(len(pending[0]) + 9) <= ring.send_queue_free - 2:
+            text = pending.pop(0)
             self.written.append((nodeid, text))
             self.submit(nodeid, CPG_MCAST, text)
 
-    def pass_time(self, ms: int) -> None:
-        """Run, and let clients that waited go on."""
+    def run_ms(self, ms: int) -> None:
+        """Run for `ms` milliseconds, and send waiting client messages whenever possible."""
         for _ in range(max(1, ms // 5)):
             self.run(min(ms, 5) * MS)
             for nodeid in self.nodeids:
                 self.flush(nodeid)
 
-    def judge(self, *, everywhere: bool = True) -> None:
-        """Raise the first thing that is wrong; ``everywhere``: all that was written is on all nodes."""
-        if not self.is_whole():
-            raise BrokenError("not all are in one ring")
+    def verify(self, *, everywhere: bool = True) -> None:
+        """Raise `ScenarioCheckError` if the ring hasn't converged or an invariant is violated.
+
+        If `everywhere` is true, also check that every node has delivered every message.
+        """
+        if not self.is_converged():
+            raise ScenarioCheckError("not all are in one ring")
         if everywhere:
             for nodeid in self.nodeids:
-                have = [message[9:] for message in self.delivered[nodeid]]
-                if sorted(have) != sorted(text for _, text in self.written):
-                    raise BrokenError(f"node {nodeid} has {len(have)} of {len(self.written)} messages")
+                delivered = [message[9:] for message in self.delivered[nodeid]]
+                if sorted(delivered) != sorted(text for _, text in self.written):
+                    raise ScenarioCheckError(f"node {nodeid} has {len(delivered)} of {len(self.written)} messages")
         violations = self.check()
         if violations:
-            raise BrokenError(str(violations[0]))
+            raise ScenarioCheckError(str(violations[0]))
 
 
-def life() -> None:
-    """Idle, sends while the token is held, a death, a return, a clean leave, another return."""
-    story = Story(3)
-    story.form(idle=True)
-    if operational_hops(story, story.rings[1].ring_id) != {2: 9, 3: 10, 1: 11}:
-        raise BrokenError("the ring is not installed at its 10th, 11th and 12th hop")
-    story.pass_time(400)
+def node_lifecycle() -> None:
+    """Send on an idle ring, kill and restart one node, and then shut down and restart another."""
+    cluster = ScenarioCluster(3)
+    cluster.form(idle=True)
+    if operational_token_seqs(cluster, cluster.rings[1].ring_id) != {2: 9, 3: 10, 1: 11}:
+        raise ScenarioCheckError("the ring is not installed at its 10th, 11th and 12th hop")
+    cluster.run_ms(400)
     for nodeid in (2, 1, 3):
-        story.write(nodeid, b"from %d" % nodeid)
-        story.pass_time(200)
-    story.run(story_settle(story))
-    story.judge()
-    story.kill(3)
-    story.run(400 * MS)
-    story.write(1, b"while there is no ring")
-    story.pass_time(1500)
-    story.judge(everywhere=False)
-    story.start(3)
-    story.pass_time(2500)
-    story.leave(2)
-    story.pass_time(600)
-    story.judge(everywhere=False)
-    story.start(2)
-    story.run(story_settle(story))
-    story.judge(everywhere=False)
+        cluster.write(nodeid, b"from %d" % nodeid)
+        cluster.run_ms(200)
+    cluster.run(convergence_time_ns(cluster))
+    cluster.verify()
+    cluster.kill(3)
+    cluster.run(400 * MS)
+    cluster.write(1, b"while there is no ring")
+    cluster.run_ms(1500)
+    cluster.verify(everywhere=False)
+    cluster.start(3)
+    cluster.run_ms(2500)
+    cluster.leave(2)
+    cluster.run_ms(600)
+    cluster.verify(everywhere=False)
+    cluster.start(2)
+    cluster.run(convergence_time_ns(cluster))
+    cluster.verify(everywhere=False)
 
 
-def operational_hops(story: Cluster, ring_id: RingId) -> dict[int, int]:
-    """token_seq of the visit at which each member became OPERATIONAL."""
+def operational_token_seqs(cluster: RingCluster, ring_id: RingId) -> dict[int, int]:
+    """Return the `token_seq` of the visit at which each member became OPERATIONAL, by node ID."""
     visits: dict[int, int] = {}
-    found: dict[int, int] = {}
-    for event in story.timeline:
+    token_seqs: dict[int, int] = {}
+    for event in cluster.timeline:
         if isinstance(event.body, TokenReceived) and event.body.ring_id == ring_id:
             visits[event.node] = event.body.token_seq
         elif isinstance(event.body, StateEntered) and event.body.state == "OPERATIONAL" and event.node in visits:
-            found[event.node] = visits[event.node]
-    return found
+            token_seqs[event.node] = visits[event.node]
+    return token_seqs
 
 
-def story_settle(story: Cluster) -> int:
-    """Quiet time after which liveness and accuracy are judged."""
-    return (story.config.silent_death_ms * (len(story.nodeids) + 1) + 1500) * MS
+def convergence_time_ns(cluster: RingCluster) -> int:
+    """Return how long a cluster must run without faults before its liveness and accuracy are checked."""
+    return (cluster.config.failure_detection_ms * (len(cluster.nodeids) + 1) + 1500) * MS
 
 
-def load() -> None:
-    """More than the window can take, from all sides, on a network that loses, doubles and delays."""
-    conf = _udp(config(4))
-    story = Story(4, conf)
-    story.form()
+def heavy_load() -> None:
+    """Exceed the window from all nodes, on a network that drops, duplicates, and delays packets."""
+    conf = _with_udpu(make_config(4))
+    cluster = ScenarioCluster(4, conf)
+    cluster.form()
     counter = 0
 
-    def faults(source: int, target: int, message: Message) -> list[int] | None:
+    def faults(source: int, target: int, message: TotemMessage) -> list[int] | None:
         nonlocal counter
         counter += 1
         dice = crc32(b"%d" % counter) % 1000
         if isinstance(message, Mcast) and dice < 60:
             return []
         if isinstance(message, Token) and dice < 30:
-            return [] if dice < 4 else [story.delay_ns, 3 * story.delay_ns]
-        return [story.delay_ns * 4] if dice > 900 else None
+            return [] if dice < 4 else [cluster.delay_ns, 3 * cluster.delay_ns]
+        return [cluster.delay_ns * 4] if dice > 900 else None
 
     for number in range(400):
-        story.write(1 + number % 4, b"message %d" % number, 1300)
-    story.hooks.append(faults)
-    story.pass_time(900)
-    story.hooks.clear()
-    story.run(story_settle(story))
-    story.judge()
+        cluster.write(1 + number % 4, b"message %d" % number, 1300)
+    cluster.hooks.append(faults)
+    cluster.run_ms(900)
+    cluster.hooks.clear()
+    cluster.run(convergence_time_ns(cluster))
+    cluster.verify()
 
 
-def deaf() -> None:
-    """One node hears no messages for a while, only tokens: a long list of holes."""
-    story = Story(3, _udp(config(3)))
-    story.form()
-    story.hooks.append(lambda source, target, message: [] if target == 3 and isinstance(message, Mcast) else None)
+def node_misses_messages() -> None:
+    """Drop all messages to one node for a while, but not tokens, to create a long retransmit list."""
+    cluster = ScenarioCluster(3, _with_udpu(make_config(3)))
+    cluster.form()
+    cluster.hooks.append(lambda source, target, message: [] if target == 3 and isinstance(message, Mcast) else None)
     for number in range(90):
-        story.write(1 + number % 2, b"message %d" % number, 1300)
-    story.run(3 * MS)
-    story.hooks.clear()
-    story.run(story_settle(story))
-    story.judge()
+        cluster.write(1 + number % 2, b"message %d" % number, 1300)
+    cluster.run(3 * MS)
+    cluster.hooks.clear()
+    cluster.run(convergence_time_ns(cluster))
+    cluster.verify()
 
 
-def _udp(conf: TotemConfig) -> TotemConfig:
-    """Small packets; and without the known anomaly, so that invariant 18 must hold too."""
+def _with_udpu(conf: TotemConfig) -> TotemConfig:
+    """Return `conf` with small packets, and without the quirks that would violate invariant 18."""
     quirks = Quirks(token_copy_frees_messages=False, recovery_counters_survive=False)
     return msgspec.structs.replace(conf, transport=Transport.UDPU, quirks=quirks)
 
 
-def holes_at_the_break(*, failing_attempts: int = 0, seqno_start: int = 0) -> None:
-    """The ring breaks while nodes lack different messages; the originator of some of them is dead."""
-    story = Story(4, _udp(config(4, seqno_start_msg=seqno_start, seqno_start_token=seqno_start)))
-    ring_id = story.form()
+def failure_with_missing_messages(*, failing_attempts: int = 0, seqno_start: int = 0) -> None:
+    """Kill a node while the others are missing different messages, including some from that node."""
+    cluster = ScenarioCluster(4, _with_udpu(make_config(4, seqno_start_msg=seqno_start, seqno_start_token=seqno_start)))
+    ring_id = cluster.form()
     lost = {1: (4,), 2: (1, 4), 3: (2,)}
 
-    def some_are_lost(source: int, target: int, message: Message) -> list[int] | None:
+    def drop_some(source: int, target: int, message: TotemMessage) -> list[int] | None:
         if isinstance(message, Mcast) and message.ring_id == ring_id:
             if source == 4 and message.seq % 2:
-                return []  # nobody has these but the one that dies
+                return []  # Only the node that is about to be killed has these messages.
             if target in lost.get(source, ()) and message.seq % 3 == 0:
                 return []
         return None
 
-    story.hooks.append(some_are_lost)
+    cluster.hooks.append(drop_some)
     for number in range(24):
-        story.write(1 + number % 4, b"message %d" % number, 1300)
-    story.run(2 * story.delay_ns * 4)
-    story.kill(4)
-    story.hooks.append(_breaks_recovery(story, failing_attempts))
-    story.pass_time(1500 + 500 * failing_attempts)
-    story.hooks.clear()
-    story.start(4)
-    story.run(story_settle(story))
-    story.judge(everywhere=False)
-    histories = {frozenset(p for p in story.packets[n] if p[0] == ring_id) for n in (1, 2, 3)}
+        cluster.write(1 + number % 4, b"message %d" % number, 1300)
+    cluster.run(2 * cluster.delay_ns * 4)
+    cluster.kill(4)
+    cluster.hooks.append(_breaks_recovery(cluster, failing_attempts))
+    cluster.run_ms(1500 + 500 * failing_attempts)
+    cluster.hooks.clear()
+    cluster.start(4)
+    cluster.run(convergence_time_ns(cluster))
+    cluster.verify(everywhere=False)
+    histories = {
+        frozenset(packet for packet in cluster.packets[nodeid] if packet[0] == ring_id) for nodeid in (1, 2, 3)
+    }
     if len(histories) != 1:
-        raise BrokenError("survivors delivered different messages of the old ring")
+        raise ScenarioCheckError("survivors delivered different messages of the old ring")
     for nodeid in (1, 2, 3):
-        have = [message[9:] for message in story.delivered[nodeid]]
-        missing = [text for source, text in story.written if source != 4 and text not in have]
+        delivered = [message[9:] for message in cluster.delivered[nodeid]]
+        missing = [text for source, text in cluster.written if source != 4 and text not in delivered]
         if missing:
-            raise BrokenError(f"node {nodeid} lacks {len(missing)} messages of survivors")
+            raise ScenarioCheckError(f"node {nodeid} lacks {len(missing)} messages of survivors")
 
 
-def _breaks_recovery(story: Story, attempts: int) -> Hook:
+def _breaks_recovery(cluster: ScenarioCluster, attempts: int) -> PacketHook:
     failed: set[RingId] = set()
 
-    def hook(source: int, target: int, message: Message) -> list[int] | None:
-        if isinstance(message, Token) and story.rings[source].state is State.RECOVERY:
+    def hook(source: int, target: int, message: TotemMessage) -> list[int] | None:
+        if isinstance(message, Token) and cluster.rings[source].state is MembershipState.RECOVERY:
             if message.ring_id not in failed and len(failed) < attempts:
                 failed.add(message.ring_id)
             if message.ring_id in failed:
@@ -208,186 +213,188 @@ def _breaks_recovery(story: Story, attempts: int) -> Hook:
     return hook
 
 
-def two_halves() -> None:
-    """A partition with traffic and losses on both sides, then the merge; a token of the old ring comes late."""
-    story = Story(4, _udp(config(4)))
-    ring_id = story.form()
-    late: list[Message] = []
+def partition_with_traffic() -> None:
+    """Partition and merge a ring with traffic and packet loss, while old tokens arrive late."""
+    cluster = ScenarioCluster(4, _with_udpu(make_config(4)))
+    ring_id = cluster.form()
+    late: list[TotemMessage] = []
 
-    def hook(source: int, target: int, message: Message) -> list[int] | None:
+    def hook(source: int, target: int, message: TotemMessage) -> list[int] | None:
         if isinstance(message, Token) and message.ring_id == ring_id and len(late) < 3:
             late.append(message)
-            return [story.delay_ns, 900 * MS, 1600 * MS]
+            return [cluster.delay_ns, 900 * MS, 1600 * MS]
         return None
 
-    story.hooks.append(hook)
-    story.run(5 * MS)
-    story.cut(1, 2)
-    story.pass_time(1500)
+    cluster.hooks.append(hook)
+    cluster.run(5 * MS)
+    cluster.cut(1, 2)
+    cluster.run_ms(1500)
     for number in range(60):
-        story.write((1, 3, 3)[number % 3], b"message %d" % number, 1300)
+        cluster.write((1, 3, 3)[number % 3], b"message %d" % number, 1300)
 
-    def one_is_deaf(source: int, target: int, message: Message) -> list[int] | None:
+    def drop_to_node_4(source: int, target: int, message: TotemMessage) -> list[int] | None:
         lossy = isinstance(message, Mcast) and message.encapsulated == ORDINARY and message.seq % 4 == 0
         return [] if lossy and (source, target) == (3, 4) else None
 
-    story.hooks.append(one_is_deaf)
-    story.run(story.delay_ns * 40)
-    story.heal()
-    story.hooks.append(one_is_deaf)
-    story.run(200 * MS)
-    story.heal()
-    story.run(story_settle(story))
-    story.judge(everywhere=False)
+    cluster.hooks.append(drop_to_node_4)
+    cluster.run(cluster.delay_ns * 40)
+    cluster.heal()
+    cluster.hooks.append(drop_to_node_4)
+    cluster.run(200 * MS)
+    cluster.heal()
+    cluster.run(convergence_time_ns(cluster))
+    cluster.verify(everywhere=False)
 
 
-def quiet_halves() -> None:
-    """Two idle halves that have to find each other."""
-    story = Story(4)
-    story.form()
-    story.cut(1, 2)
-    story.run(story_settle(story))
-    violations = story.check()
+def idle_partitions_merge() -> None:
+    """Partition an idle ring, and check that the halves find each other after the network heals."""
+    cluster = ScenarioCluster(4)
+    cluster.form()
+    cluster.cut(1, 2)
+    cluster.run(convergence_time_ns(cluster))
+    violations = cluster.check()
     if violations:
-        raise BrokenError(str(violations[0]))
-    story.heal()
-    story.run(story_settle(story))
-    story.judge()
+        raise ScenarioCheckError(str(violations[0]))
+    cluster.heal()
+    cluster.run(convergence_time_ns(cluster))
+    cluster.verify()
 
 
-def dark() -> None:
-    """All die, and come back one after the other."""
-    story = Story(3)
-    story.form()
-    for nodeid in story.nodeids:
-        story.kill(nodeid)
-    for nodeid in story.nodeids:
-        story.start(nodeid)
-        story.pass_time(700)
-    story.run(story_settle(story))
-    story.judge()
+def full_outage() -> None:
+    """Kill all nodes, and restart them one at a time."""
+    cluster = ScenarioCluster(3)
+    cluster.form()
+    for nodeid in cluster.nodeids:
+        cluster.kill(nodeid)
+    for nodeid in cluster.nodeids:
+        cluster.start(nodeid)
+        cluster.run_ms(700)
+    cluster.run(convergence_time_ns(cluster))
+    cluster.verify()
 
 
-def unreachable_message() -> None:
-    """One node never gets one message: it gives up on itself, and comes back."""
-    story = Story(3, config(3, fail_recv_const=40))
-    ring_id = story.form()
-    story.run(200 * MS)
-    story.hooks.append(
+def failed_to_receive() -> None:
+    """Keep one message from a node until the node marks itself as failed and then rejoins."""
+    cluster = ScenarioCluster(3, make_config(3, fail_recv_const=40))
+    ring_id = cluster.form()
+    cluster.run(200 * MS)
+    cluster.hooks.append(
         lambda source, target, message: (
             [] if target == 2 and isinstance(message, Mcast) and message.ring_id == ring_id else None
         )
     )
-    story.write(1, b"lost on node 2")
-    entered = lambda: [e for e in story.timeline if type(e.body) is StateEntered and e.body.reason == 6]  # noqa: E731
-    story.until(lambda: bool(entered()), 6000 * MS)
+    cluster.write(1, b"lost on node 2")
+    entered = lambda: [
+        event for event in cluster.timeline if type(event.body) is StateEntered and event.body.reason == 6
+    ]  # noqa: E731
+    cluster.run_until(lambda: bool(entered()), 6000 * MS)
     if (entered()[0].node, entered()[0].body.failed) != (2, (2,)):
-        raise BrokenError("somebody else is given up on")
-    story.hooks.clear()
-    story.run(story_settle(story))
-    story.judge(everywhere=False)
+        raise ScenarioCheckError("somebody else is given up on")
+    cluster.hooks.clear()
+    cluster.run(convergence_time_ns(cluster))
+    cluster.verify(everywhere=False)
 
 
 def large_messages() -> None:
-    """Messages of many fragments, packed with small ones."""
-    story = Story(3, _udp(config(3)))
-    story.form()
+    """Send a mix of small messages and messages that need many fragments."""
+    cluster = ScenarioCluster(3, _with_udpu(make_config(3)))
+    cluster.form()
     for number in range(30):
-        story.write(1 + number % 3, b"%d" % number, (20, 1394, 5000, 1402, 300, 9000)[number % 6])
-    story.run(story_settle(story))
-    story.judge()
+        cluster.write(1 + number % 3, b"%d" % number, (20, 1394, 5000, 1402, 300, 9000)[number % 6])
+    cluster.run(convergence_time_ns(cluster))
+    cluster.verify()
 
 
-def one_knows_nothing() -> None:
-    """A message nobody has, then one that all but one survivor have: it must skip what it never missed."""
-    story = Story(4)
-    ring_id = story.form()
-    story.hooks.append(
+def recovery_skips_lost_message() -> None:
+    """Check that a node skips a message that no survivor has, and still recovers the next message."""
+    cluster = ScenarioCluster(4)
+    ring_id = cluster.form()
+    cluster.hooks.append(
         lambda source, target, message: (
             [] if isinstance(message, Mcast) and message.ring_id == ring_id and (source == 4 or target == 1) else None
         )
     )
-    story.write(4, b"nobody hears this")
-    story.run(4 * story.delay_ns)
-    story.write(2, b"node 1 does not hear this")
-    story.run(4 * story.delay_ns)
-    story.kill(4)
-    story.pass_time(1500)
-    story.hooks.clear()
-    story.start(4)
-    story.run(story_settle(story))
-    story.judge(everywhere=False)
+    cluster.write(4, b"nobody hears this")
+    cluster.run(4 * cluster.delay_ns)
+    cluster.write(2, b"node 1 does not hear this")
+    cluster.run(4 * cluster.delay_ns)
+    cluster.kill(4)
+    cluster.run_ms(1500)
+    cluster.hooks.clear()
+    cluster.start(4)
+    cluster.run(convergence_time_ns(cluster))
+    cluster.verify(everywhere=False)
     for nodeid in (1, 2, 3):
-        if not any(b"node 1 does not" in message for message in story.delivered[nodeid]):
-            raise BrokenError(f"node {nodeid} does not deliver what the others have")
+        if not any(b"node 1 does not" in message for message in cluster.delivered[nodeid]):
+            raise ScenarioCheckError(f"node {nodeid} does not deliver what the others have")
 
 
-def strange_commit_token() -> None:
-    """A commit token for a ring of others than one's candidates."""
-    story = Story(2)
-    story.form()
-    story.kill(1)
-    story.until(lambda: story.rings[2].state is State.GATHER)
-    old = story.rings[2].ring_id
+def invalid_commit_token() -> None:
+    """Check that a node ignores a commit token with the wrong members or an old ring ID."""
+    cluster = ScenarioCluster(2)
+    cluster.form()
+    cluster.kill(1)
+    cluster.run_until(lambda: cluster.rings[2].state is MembershipState.GATHER)
+    old = cluster.rings[2].ring_id
     for ring_id, addr in ((RingId(1, 1000), (1, 2, 9)), (old, (1, 2))):
-        story.inject(2, CommitToken(1, 2, 1, ring_id, 1, addr, (EMPTY_ENTRY,) * len(addr)))
-        if story.rings[2].state is not State.GATHER:
-            raise BrokenError("commits to a ring with a node it does not know, or to one that was")
+        cluster.inject(2, CommitToken(1, 2, 1, ring_id, 1, addr, (EMPTY_ENTRY,) * len(addr)))
+        if cluster.rings[2].state is not MembershipState.GATHER:
+            raise ScenarioCheckError("commits to a ring with a node it does not know, or to one that was")
 
 
-def joins_without_effect() -> None:
-    """A join a ring mate sent before the ring was there; news from one that was given up on."""
-    story = Story(3)
-    ring_id = story.form()
-    story.inject(1, Join(2, 0, 2, ring_id.seq - 4, (1, 2, 3, 9), ()))
-    if story.rings[1].state is not State.OPERATIONAL:
-        raise BrokenError("an old join breaks the ring")
-    story.kill(3)
-    story.until(lambda: story.rings[1].state is State.GATHER)
-    node = story.rings[1]
+def ignored_joins() -> None:
+    """Check that a node ignores a stale join, and a join from a node that it has marked as failed."""
+    cluster = ScenarioCluster(3)
+    ring_id = cluster.form()
+    cluster.inject(1, Join(2, 0, 2, ring_id.seq - 4, (1, 2, 3, 9), ()))
+    if cluster.rings[1].state is not MembershipState.OPERATIONAL:
+        raise ScenarioCheckError("an old join breaks the ring")
+    cluster.kill(3)
+    cluster.run_until(lambda: cluster.rings[1].state is MembershipState.GATHER)
+    node = cluster.rings[1]
     node.failed = [3]
-    story.inject(1, Join(3, 0, 3, ring_id.seq, (1, 2, 3, 9), (2,)))
+    cluster.inject(1, Join(3, 0, 3, ring_id.seq, (1, 2, 3, 9), (2,)))
     if 9 in node.proc:
-        raise BrokenError("listens to one it has given up on")
+        raise ScenarioCheckError("listens to one it has given up on")
 
 
-def a_new_life() -> None:
-    """What a node says after its restart has a ring seq above any it stored."""
-    story = Story(1)
-    story.form()
-    story.kill(1)
-    restarted, stored = len(story.timeline), story.stored[1]
-    story.start(1)
-    story.run(200 * MS)
-    joins = [message for _, message in story.sent(restarted) if isinstance(message, Join)]
+def restart_increments_ring_id() -> None:
+    """Check that a restarted node uses a ring sequence number above the one that it stored."""
+    cluster = ScenarioCluster(1)
+    cluster.form()
+    cluster.kill(1)
+    restarted, stored = len(cluster.timeline), cluster.stored[1]
+    cluster.start(1)
+    cluster.run(200 * MS)
+    joins = [message for _, message in cluster.sent_messages(restarted) if isinstance(message, Join)]
     if joins[0].ring_seq <= stored:
-        raise BrokenError("begins with the number of its last ring")
+        raise ScenarioCheckError("begins with the number of its last ring")
 
 
-def numbers_wrap() -> None:
-    """Message and token numbers begin just below 2**32."""
-    holes_at_the_break(seqno_start=0xFFFFFFF0)
+def sequence_numbers_wrap() -> None:
+    """Run a recovery with message and token sequence numbers that start just below 2**32."""
+    failure_with_missing_messages(seqno_start=0xFFFFFFF0)
 
 
-def two_failed_attempts() -> None:
-    """Recovery fails twice before it succeeds."""
-    holes_at_the_break(failing_attempts=2)
+def recovery_fails_twice() -> None:
+    """Make recovery fail twice before it succeeds."""
+    failure_with_missing_messages(failing_attempts=2)
 
 
-STORIES: tuple[Callable[[], None], ...] = (
-    life,
-    load,
-    deaf,
-    holes_at_the_break,
-    two_failed_attempts,
-    two_halves,
-    unreachable_message,
+SCENARIOS: tuple[Callable[[], None], ...] = (
+    node_lifecycle,
+    heavy_load,
+    node_misses_messages,
+    failure_with_missing_messages,
+    recovery_fails_twice,
+    partition_with_traffic,
+    failed_to_receive,
     large_messages,
-    quiet_halves,
-    dark,
-    one_knows_nothing,
-    strange_commit_token,
-    joins_without_effect,
-    a_new_life,
-    numbers_wrap,
+    idle_partitions_merge,
+    full_outage,
+    recovery_skips_lost_message,
+    invalid_commit_token,
+    ignored_joins,
+    restart_increments_ring_id,
+    sequence_numbers_wrap,
 )

@@ -1,13 +1,13 @@
-"""Timeouts by cluster size, row by row, and what is refused."""
+"""Tests for the Totem timeouts at different cluster sizes, and for invalid values."""
 
 from __future__ import annotations
 
 import pytest
 
-from totemviz.totem.config import KEYS, TotemConfig, Transport
+from totemviz.totem.config import TOTEM_KEYS, TotemConfig, Transport
 
-ROWS = [
-    # nodes, coefficient, token, warning, retransmit, hold, consensus, token + consensus
+TIMEOUTS_BY_CLUSTER_SIZE = [
+    # Columns: nodes, coefficient, token, warning, retransmit, hold, consensus, and token + consensus.
     (1, 650, 3000, 2250, 714, 561, 3600, 6600),
     (2, 125, 3000, 2250, 714, 561, 3600, 6600),
     (3, 650, 3650, 2737, 869, 685, 4380, 8030),
@@ -21,7 +21,7 @@ ROWS = [
 ]
 
 
-@pytest.mark.parametrize("row", ROWS, ids=lambda row: f"{row[0]} nodes, coefficient {row[1]}")
+@pytest.mark.parametrize("row", TIMEOUTS_BY_CLUSTER_SIZE, ids=lambda row: f"{row[0]} nodes, coefficient {row[1]}")
 def test_values_by_cluster_size(row: tuple[int, ...]) -> None:
     nodes, coefficient, *expected = row
     config = TotemConfig.derive(nodes, {"token_coefficient": coefficient})
@@ -31,11 +31,11 @@ def test_values_by_cluster_size(row: tuple[int, ...]) -> None:
         config.token_retransmit_ms,
         config.hold_ms,
         config.consensus_ms,
-        config.silent_death_ms,
+        config.failure_detection_ms,
     ] == expected
 
 
-def test_the_coefficient_counts_with_an_explicit_token_too() -> None:
+def test_coefficient_is_added_to_explicit_token() -> None:
     assert TotemConfig.derive(3, {"token": 1500}).token_ms == 2150
     lab = TotemConfig.derive(3, {"token": 1500})
     assert (lab.hold_ms, lab.token_warning_ms, lab.consensus_ms, lab.token_retransmit_ms) == (398, 1612, 2580, 511)
@@ -52,12 +52,12 @@ def test_other_defaults() -> None:
     )
 
 
-@pytest.mark.parametrize("name", sorted(key for key, rule in KEYS.items() if rule.zero_is_default))
+@pytest.mark.parametrize("name", sorted(key for key, rule in TOTEM_KEYS.items() if rule.zero_is_default))
 def test_zero_means_default(name: str) -> None:
     assert TotemConfig.derive(4, {name: 0}) == TotemConfig.derive(4)
 
 
-def test_zero_coefficient_and_zero_warning_are_taken_at_their_word() -> None:
+def test_zero_disables_coefficient_and_warning() -> None:
     config = TotemConfig.derive(8, {"token_coefficient": 0, "token_warning": 0})
     assert (config.token_ms, config.token_warning_ms) == (3000, 0)
 
@@ -76,7 +76,7 @@ def test_zero_coefficient_and_zero_warning_are_taken_at_their_word() -> None:
         ({"token_retransmits_before_loss_const": -1}, "totem.token_retransmits_before_loss_const: -1 is too small"),
     ],
 )
-def test_refused(given: dict[str, int], says: str) -> None:
+def test_invalid_values_are_rejected(given: dict[str, int], says: str) -> None:
     with pytest.raises(ValueError, match="^" + says):
         TotemConfig.derive(2, given)
 

@@ -1,64 +1,76 @@
-"""Forming rings: hops, ring ids, deaths, leaves, merges, recovery of lost messages, wrap-around."""
+"""Tests for forming rings, ring IDs, leave messages, and the recovery of lost messages."""
 
 from __future__ import annotations
 
 import pytest
 
-from tests.totem.cluster import MS, Cluster, config
-from tests.totem.stories import operational_hops
+from tests.totem.cluster import MS, RingCluster, make_config
+from tests.totem.stories import operational_token_seqs
 from totemviz.totem.config import Quirks
-from totemviz.totem.effects import RingId, Send, TokenReceived
+from totemviz.totem.effects import RingId, SendPacket, TokenReceived
 from totemviz.totem.recovery import _unwrap_recovered
-from totemviz.totem.sort_queue import Slot
-from totemviz.totem.states import State
+from totemviz.totem.sort_queue import StoredMessage
+from totemviz.totem.states import MembershipState
 from totemviz.totem.wire import ENCAPSULATED, Join, Mcast, Token, decode
 from totemviz.trace.events import DatagramSent
 
 
-def test_first_ordinary_message_at_the_fifth_visit() -> None:
-    cluster = Cluster(3)
+def test_first_regular_message_is_sent_at_fifth_visit() -> None:
+    cluster = RingCluster(3)
     cluster.start()
-    cluster.until(lambda: cluster.rings[2].state is State.OPERATIONAL and len(cluster.rings[2].members) == 3)
+    cluster.run_until(
+        lambda: cluster.rings[2].state is MembershipState.OPERATIONAL and len(cluster.rings[2].members) == 3
+    )
     cluster.submit(2, b"first of the ring")
     cluster.run(10 * MS)
     ring_id = cluster.rings[2].ring_id
-    visits = [b.token_seq for b in cluster.bodies(TokenReceived, 2) if b.ring_id == ring_id]
-    sends = [e for e in cluster.timeline if e.node == 2 and isinstance(e.body, DatagramSent) and e.body.kind == "mcast"]
+    visits = [body.token_seq for body in cluster.bodies(TokenReceived, 2) if body.ring_id == ring_id]
+    sends = [
+        event
+        for event in cluster.timeline
+        if event.node == 2 and isinstance(event.body, DatagramSent) and event.body.kind == "mcast"
+    ]
     token_seqs = [
-        e.body.token_seq for e in cluster.timeline[: sends[0].id] if e.node == 2 and type(e.body) is TokenReceived
+        event.body.token_seq
+        for event in cluster.timeline[: sends[0].id]
+        if event.node == 2 and type(event.body) is TokenReceived
     ]
     assert token_seqs[-1] == 12 == visits[4]
 
 
-# ----------------------------------------------------------------------------------------------------------- ring ids
+# Ring IDs
 
 
-def test_the_next_ring_is_four_above_the_highest_heard_of() -> None:
-    cluster = Cluster(2)
+def test_new_ring_seq_is_four_above_highest_seen() -> None:
+    cluster = RingCluster(2)
     cluster.stored[2] = 1000
     assert cluster.form() == RingId(1, 1001 + 4 + 4), "node 2 was a ring of its own before, 2.3ed"
     assert cluster.check() == []
 
 
-# ----------------------------------------------------------------------------------------------- deaths, leaves, merges
+# Leave messages
 
 
-def test_a_leave_names_the_leaver_last() -> None:
-    cluster = Cluster(3)
+def test_leave_message_lists_sender_as_failed() -> None:
+    cluster = RingCluster(3)
     cluster.form()
     outputs = cluster.rings[2].leave(cluster.now_ns)
-    (leave,) = [decode(output.datagram) for output in outputs if isinstance(output, Send)]
+    (leave,) = [decode(output.datagram) for output in outputs if isinstance(output, SendPacket)]
     assert isinstance(leave, Join)
     assert leave.is_leave
     assert (leave.system_from, leave.proc, leave.failed) == (2, (1, 3), (2,))
 
 
-# ------------------------------------------------------------------------------------------------------------ recovery
+# Recovery
 
 
-def broken_with_holes(**keys: object) -> tuple[Cluster, RingId]:
-    """Node 3 lacks what node 2 sent; node 4 sent something only it has, and something more; then it dies."""
-    cluster = Cluster(4, config(4, **keys))
+def fail_ring_with_missing_messages(**keys: object) -> tuple[RingCluster, RingId]:
+    """Kill node 4 while node 3 is missing a message and only node 4 has another one.
+
+    Returns:
+        The cluster and the ID of the failed ring.
+    """
+    cluster = RingCluster(4, make_config(4, **keys))
     ring_id = cluster.form(idle=True)
 
     def faults(source: int, target: int, message: object) -> list[int] | None:
@@ -80,9 +92,9 @@ def broken_with_holes(**keys: object) -> tuple[Cluster, RingId]:
     return cluster, ring_id
 
 
-def test_order_of_what_a_member_is_told() -> None:
-    cluster, _ = broken_with_holes()
-    cluster.until(cluster.is_whole)
+def test_order_of_deliveries_and_configuration_changes() -> None:
+    cluster, _ = fail_ring_with_missing_messages()
+    cluster.run_until(cluster.is_converged)
     assert cluster.rings[3].waiting_trans_ack, "clients wait for sync"
     transitional, regular = cluster.configurations[3][-2:]
     assert (transitional.transitional, transitional.members, transitional.left) == (True, (1, 2, 3), (4,))
@@ -96,29 +108,29 @@ def test_order_of_what_a_member_is_told() -> None:
 
 
 @pytest.mark.parametrize("own", [True, False])
-def test_only_messages_of_the_own_old_ring_are_recovered(own: bool) -> None:
-    cluster = Cluster(1)
+def test_node_recovers_only_messages_of_its_own_old_ring(own: bool) -> None:
+    cluster = RingCluster(1)
     node = cluster.rings[1] if cluster.form() else None
     inner = Mcast(9, 0, 9, node.aru + 1, 0, node.ring_id if own else RingId(9, 4), b"x")
     node.recovery.reset()
-    node.recovery.insert(1, Slot(Mcast(9, 0, 9, 1, 0, node.ring_id, inner.encode(), ENCAPSULATED), b""))
+    node.recovery.insert(1, StoredMessage(Mcast(9, 0, 9, 1, 0, node.ring_id, inner.encode(), ENCAPSULATED), b""))
     node.aru = 1
     _unwrap_recovered(node)
     assert (inner.seq in node.regular) is own
 
 
 @pytest.mark.parametrize("faithful", [True, False])
-def test_counters_of_a_failed_recovery(faithful: bool) -> None:
-    """What a failed recovery counted is counted on in the next one, and the node is OPERATIONAL before the others."""
-    cluster = Cluster(3, config(3, quirks=Quirks(recovery_counters_survive=faithful)))
+def test_counters_survive_failed_recovery(faithful: bool) -> None:
+    """With the quirk, the leftover counters make the node OPERATIONAL too early in the next recovery."""
+    cluster = RingCluster(3, make_config(3, quirks=Quirks(recovery_counters_survive=faithful)))
     cluster.form(idle=True)
     cluster.kill(3)
     node = cluster.rings[2]
-    cluster.until(lambda: node.state is State.RECOVERY and node.retrans_flg_count == 2)
+    cluster.run_until(lambda: node.state is MembershipState.RECOVERY and node.retrans_flg_count == 2)
     lost = node.ring_id
-    cluster.hooks.append(lambda _s, _t, m: [] if isinstance(m, Token) and m.ring_id == lost else None)
-    cluster.until(cluster.is_whole)
-    hops = operational_hops(cluster, cluster.rings[1].ring_id)
+    cluster.hooks.append(lambda _s, _t, message: [] if isinstance(message, Token) and message.ring_id == lost else None)
+    cluster.run_until(cluster.is_converged)
+    hops = operational_token_seqs(cluster, cluster.rings[1].ring_id)
     ordinary = {2: 6, 1: 7}
     assert (hops == ordinary) is not faithful
     assert hops[2] < ordinary[2] if faithful else hops[2] == ordinary[2]

@@ -1,4 +1,4 @@
-"""The six messages: their exact bytes, and every check of a receiver."""
+"""Tests for the exact bytes of the six Totem message types, and for the receiver's checks."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ BARRIER = bytes.fromhex(
     "00 00 00 00 00 00 00 00 20 00 00 00 00 00 00 00 01 00 00 00 09 00 00 00 00 00 00 00 00 00 00 00"
 )
 
-# put together from the structs of totemsrp.c; recorded messages have the same form
+# These bytes were derived from the structs in totemsrp.c. Recorded messages have the same layout.
 EXAMPLES = {
     "join of a fresh node": (
         wire.Join(1, 0, 1, 1, (1,), ()),
@@ -67,7 +67,7 @@ def test_the_exact_bytes(name: str) -> None:
     assert wire.decode(data).is_leave is (name == "leave of node 3") if isinstance(message, wire.Join) else True
 
 
-# ---------------------------------------------------------------------------------------------- round trips
+# Round trips
 
 u32 = st.integers(0, 2**32 - 1)
 i32 = st.integers(-(2**31), 2**31 - 1)
@@ -97,11 +97,11 @@ messages = st.one_of(
 
 
 @given(messages)
-def test_round_trip(message: wire.Message) -> None:
+def test_round_trip(message: wire.TotemMessage) -> None:
     assert wire.decode(message.encode()) == message
 
 
-# --------------------------------------------------------------------------------------------- sanity checks
+# Sanity checks
 
 TOKEN = EXAMPLES["token with one request"][0].encode()
 COMMIT = EXAMPLES["commit token of node 1 alone"][0].encode()
@@ -109,79 +109,80 @@ HOLD = EXAMPLES["hold cancel"][0].encode()
 LEAVE = EXAMPLES["leave of node 3"][0].encode()
 
 
-def patched(data: bytes, offset: int, *values: int) -> bytes:
+def patch_bytes(data: bytes, offset: int, *values: int) -> bytes:
     return data[:offset] + bytes(values) + data[offset + len(values) :]
 
 
-def rejects(data: bytes, line: str) -> None:
+def assert_rejected(data: bytes, line: str) -> None:
     with pytest.raises(wire.WireError) as caught:
         wire.decode(data, "10.0.0.9")
     assert str(caught.value) == line
 
 
 @pytest.mark.parametrize("length", [0, 1, 12])
-def test_shorter_than_a_header(length: int) -> None:
-    rejects(TOKEN[:length], f"Message received from 10.0.0.9 is too short...  Ignoring {length}.")
+def test_packet_shorter_than_header_is_rejected(length: int) -> None:
+    assert_rejected(TOKEN[:length], f"Message received from 10.0.0.9 is too short...  Ignoring {length}.")
 
 
-def test_bad_magic() -> None:
+def test_bad_magic_is_rejected() -> None:
     guess = "encrypted Kronosnet/Corosync 2.0/2.1/1.x/OpenAIS or unknown"
     line = f"Message received from 10.0.0.9 has bad magic number (probably sent by {guess}).. Ignoring"
-    rejects(patched(TOKEN, 0, 0x9A, 0x11), line)
+    assert_rejected(patch_bytes(TOKEN, 0, 0x9A, 0x11), line)
 
 
-def test_other_version() -> None:
-    rejects(patched(TOKEN, 2, 4), "Message received from 10.0.0.9 has unsupported version 4... Ignoring")
+def test_unsupported_version_is_rejected() -> None:
+    assert_rejected(patch_bytes(TOKEN, 2, 4), "Message received from 10.0.0.9 has unsupported version 4... Ignoring")
 
 
 @pytest.mark.parametrize("kind", [6, 255])
-def test_unknown_type(kind: int) -> None:
-    rejects(patched(TOKEN, 3, kind), f"Message received from 10.0.0.9 has wrong type...  ignoring {kind}.")
+def test_unknown_type_is_rejected(kind: int) -> None:
+    assert_rejected(patch_bytes(TOKEN, 3, kind), f"Message received from 10.0.0.9 has wrong type...  ignoring {kind}.")
 
 
 FIXED_SIZES = dict(zip(wire.TYPE_NAMES, (57, 45, 29, 33, 41, 25), strict=True))
 
 
 @pytest.mark.parametrize("name", wire.TYPE_NAMES)
-def test_shorter_than_the_fixed_part(name: str) -> None:
+def test_truncated_fixed_part_is_rejected(name: str) -> None:
     kind, size = wire.TYPE_NAMES.index(name), FIXED_SIZES[name]
-    empty = patched(HOLD, 3, kind)[:13] + bytes(size - 13)
+    empty = patch_bytes(HOLD, 3, kind)[:13] + bytes(size - 13)
     assert wire.decode(empty).encode() == empty
-    rejects(empty[:-1], f"Received {name} message is too short...  ignoring.")
+    assert_rejected(empty[:-1], f"Received {name} message is too short...  ignoring.")
 
 
 @pytest.mark.parametrize(("name", "data"), [("orf_token", TOKEN), ("memb_join", LEAVE), ("memb_commit_token", COMMIT)])
-def test_shorter_than_the_announced_lists(name: str, data: bytes) -> None:
-    rejects(data[:-1], f"Received {name} message is too short...  ignoring.")
+def test_truncated_list_is_rejected(name: str, data: bytes) -> None:
+    assert_rejected(data[:-1], f"Received {name} message is too short...  ignoring.")
 
 
-def test_token_with_more_requests_than_fit() -> None:
+def test_oversized_token_is_rejected() -> None:
     full = wire.Token(2, 3, 7, 20, 6, 2, RING, rtr=tuple((RING, seq) for seq in range(31)))
-    rejects(full.encode(), "Received orf_token message rtr_entries is corrupted...  ignoring.")
+    assert_rejected(full.encode(), "Received orf_token message rtr_entries is corrupted...  ignoring.")
     assert len(wire.decode(TOKEN + bytes(1500 - len(TOKEN))).rtr) == 1
-    rejects(TOKEN + bytes(1501 - len(TOKEN)), "Received orf_token message is too long...  ignoring.")
-    rejects(
+    assert_rejected(TOKEN + bytes(1501 - len(TOKEN)), "Received orf_token message is too long...  ignoring.")
+    assert_rejected(
         wire.Token(2, 3, 7, 20, 6, 2, RING).encode().ljust(1501), "Received orf_token message is too long...  ignoring."
     )
 
 
-def test_token_with_a_negative_request_count() -> None:
-    corrupted = patched(TOKEN, 53, 0xFF, 0xFF, 0xFF, 0xFF)
-    rejects(corrupted, "Received orf_token message rtr_entries is corrupted...  ignoring.")
+def test_token_with_negative_request_count_is_rejected() -> None:
+    corrupted = patch_bytes(TOKEN, 53, 0xFF, 0xFF, 0xFF, 0xFF)
+    assert_rejected(corrupted, "Received orf_token message rtr_entries is corrupted...  ignoring.")
 
 
 @pytest.mark.parametrize("offset", [17, 21])
-def test_join_with_too_long_a_list(offset: int) -> None:
+def test_join_with_oversized_list_is_rejected(offset: int) -> None:
     longest = wire.Join(1, 0, 1, 1, tuple(range(384)), tuple(range(384))).encode()
     assert wire.decode(longest).encode() == longest
     line = "Received memb_join message list_entries exceeds the maximum allowed value...  ignoring."
-    rejects(patched(longest, offset, 0x81, 0x01), line)
+    assert_rejected(patch_bytes(longest, offset, 0x81, 0x01), line)
 
 
 @pytest.mark.parametrize("count", [(0x81, 0x01, 0, 0), (0xFF, 0xFF, 0xFF, 0xFF)])
-def test_commit_token_with_an_impossible_count(count: tuple[int, ...]) -> None:
-    rejects(
-        patched(COMMIT, 37, *count) + bytes(385 * 28), "Received memb_commit_token message is too short...  ignoring."
+def test_commit_token_with_invalid_member_count_is_rejected(count: tuple[int, ...]) -> None:
+    assert_rejected(
+        patch_bytes(COMMIT, 37, *count) + bytes(385 * 28),
+        "Received memb_commit_token message is too short...  ignoring.",
     )
 
 
@@ -192,13 +193,17 @@ headers = st.builds(
 )
 
 
-@given(st.binary(max_size=200) | headers | st.builds(lambda m, n: m.encode()[:n], messages, st.integers(0, 200)))
-def test_arbitrary_bytes_raise_nothing_else(data: bytes) -> None:
+@given(
+    st.binary(max_size=200)
+    | headers
+    | st.builds(lambda message, n: message.encode()[:n], messages, st.integers(0, 200))
+)
+def test_arbitrary_bytes_decode_or_raise_wire_error(data: bytes) -> None:
     try:
         message = wire.decode(data)
     except wire.WireError as error:
         assert "\n" not in str(error)
     else:
-        again = message.encode()
-        assert data[:4] == again[:4]
-        assert data[5:].startswith(again[5:])  # byte 4 means something in a mcast only
+        encoded = message.encode()
+        assert data[:4] == encoded[:4]
+        assert data[5:].startswith(encoded[5:])  # Byte 4 is significant only in mcast messages.

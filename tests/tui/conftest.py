@@ -10,9 +10,9 @@ from tests.tui.pictures import stalled_disk, started
 from tests.tui.synthetic import Playable, Session, Story, domino, recording
 from totemviz.session.session import Simulation
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.interventions import Pause, Write
+from totemviz.sim.interventions import PauseProcess, WriteFile
 from totemviz.sim.scenario import Scenario
-from totemviz.tui.app import Cockpit
+from totemviz.tui.app import TotemvizApp
 from totemviz.tui.screens import dialogs as progress
 from totemviz.tui.settings import Settings
 from totemviz.tui.tabs import source
@@ -38,7 +38,7 @@ def still_cursor(monkeypatch):
 @pytest.fixture(autouse=True)
 def patience(monkeypatch):
     """However busy the machine: what a test does is done at once, not behind a bar."""
-    monkeypatch.setattr(progress, "AT_ONCE_S", 3600.0)
+    monkeypatch.setattr(progress, "PROGRESS_DELAY_S", 3600.0)
 
 
 @pytest.fixture(autouse=True)
@@ -64,7 +64,7 @@ class TextPicture(SingleFileSnapshotExtension):
 def all_accepted(snapshot):
     """Take a picture per step and compare each with its own; names those that differ.
 
-    ``--snapshot-update`` accepts the present ones.
+    `--snapshot-update` accepts the present ones.
     """
     kept = snapshot.use_extension(TextPicture)
 
@@ -75,14 +75,14 @@ def all_accepted(snapshot):
     return compare
 
 
-def cockpit_on(session: Session, settings: Settings | None = None) -> Cockpit:
+def cockpit_on(session: Session, settings: Settings | None = None) -> TotemvizApp:
     """A cockpit that does not move by itself."""
-    app = Cockpit(session, settings=settings)
+    app = TotemvizApp(session, settings=settings)
     app.animation_level = "none"
     return app
 
 
-def cockpit_at(mark: str | int = "held", kind: str = "domino", settings: Settings | None = None) -> Cockpit:
+def cockpit_at(mark: str | int = "held", kind: str = "domino", settings: Settings | None = None) -> TotemvizApp:
     """A cockpit on the hand-made run, at one of its marks."""
     story = domino() if kind == "domino" else recording()
     session = Playable(story.timeline) if kind == "domino" else Session(story.timeline)
@@ -90,14 +90,14 @@ def cockpit_at(mark: str | int = "held", kind: str = "domino", settings: Setting
     return cockpit_on(session, settings)
 
 
-def cockpit_after(story: Story, settings: Settings | None = None) -> Cockpit:
+def cockpit_after(story: Story, settings: Settings | None = None) -> TotemvizApp:
     """A cockpit at the end of a hand-made run."""
     session = Playable(story.timeline)
     session.cursor.move_to(len(story.timeline) - 1)
     return cockpit_on(session, settings)
 
 
-def warm() -> Cockpit:
+def warm() -> TotemvizApp:
     """A cockpit on a cluster that is up."""
     return cockpit_on(started())
 
@@ -106,11 +106,11 @@ def branched() -> Simulation:
     """A run in which C's pmxcfs stands still while a file is written, and the same run without the pause."""
     session = started(Scenario(title="one write", seed=7, host_model=HostModel.MEASURED))
     before = session.cursor.position
-    session.intervene(Write(node=1))
+    session.intervene(WriteFile(node=1))
     session.advance(20 * MS)
     session.cursor.move_to(before)
-    session.intervene(Pause(node=3, process="pmxcfs", duration=Duration(10 * SECOND)))
-    session.intervene(Write(node=1))
+    session.intervene(PauseProcess(node=3, process="pmxcfs", duration=Duration(10 * SECOND)))
+    session.intervene(WriteFile(node=1))
     session.advance(400 * MS)
     return session
 
@@ -128,7 +128,7 @@ def stalled():
 
 
 STILL = '''def visit(node: Instance, token: Token) -> None:
-    """An example (``message_handler_orf_token``): pictures must not change with every line of the real one."""
+    """An example (`message_handler_orf_token`): pictures must not change with every line of the real one."""
     if token.seq < node.token_seq:
         return  # an old copy
     node.out.append(TokenReceived(token.seq, token.aru))
@@ -143,8 +143,8 @@ def still_code(request, monkeypatch, tmp_path):
         return
     (tmp_path / "totem").mkdir()
     (tmp_path / "totem" / "token.py").write_text(STILL)
-    source._lines.cache_clear()
-    monkeypatch.setattr(source, "ROOT", tmp_path)
-    function = source.Function("totem/token.py", "visit", 1, STILL.count("\n"), (5,))
-    monkeypatch.setattr(source, "functions_of", lambda event: (function,))
-    request.addfinalizer(source._lines.cache_clear)
+    source._read_source_lines.cache_clear()
+    monkeypatch.setattr(source, "PACKAGE_ROOT", tmp_path)
+    function = source.SourceFunction("totem/token.py", "visit", 1, STILL.count("\n"), (5,))
+    monkeypatch.setattr(source, "find_event_sources", lambda event: (function,))
+    request.addfinalizer(source._read_source_lines.cache_clear)

@@ -2,7 +2,7 @@
 
 A picture has the rows of the screen, then one line of style runs per row, then the legend of the styles. Rows whose
 runs are those of the row above share a line. A picture takes a tenth of the same screen in SVG; to look at colours,
-export a screenshot from the app (``^p``, screenshot).
+export a screenshot from the app (`^p`, screenshot).
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ def screen_rows(app: App[Any]) -> Rows:
 
 
 def screen_text(app: App[Any], without: Region | None = None) -> str:
-    """The screen as a person reads it; ``without`` the rows of a region, from its left edge on."""
+    """The screen as a person reads it; `without` the rows of a region, from its left edge on."""
     rows = ["".join(segment.text for segment in strip) for strip in app.screen._compositor.render_strips()]
     if without is not None:
         rows = [row[: without.x] if without.y <= y < without.bottom else row for y, row in enumerate(rows)]

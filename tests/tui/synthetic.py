@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from totemviz.corosync import effects as corosync
 from totemviz.pmxcfs import effects as pmxcfs
-from totemviz.session.jobs import Instalments
+from totemviz.session.jobs import Job
 from totemviz.session.session import Session
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.totem import effects as totem
 from totemviz.totem import wire
 from totemviz.totem.config import TotemConfig
-from totemviz.totem.effects import Level, RingId
+from totemviz.totem.effects import LogLevel, RingId
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
 from totemviz.units import MS
@@ -111,7 +111,7 @@ class Story:
                     what = "Members left: 3" if left else "Members joined: 1 2 3"
                     self.add(
                         node,
-                        totem.Log(Level.NOTICE, "TOTEM", f"A new membership ({ring}) was formed. {what}"),
+                        totem.Log(LogLevel.NOTICE, "TOTEM", f"A new membership ({ring}) was formed. {what}"),
                     )
         for node in members:
             self.add(node, self.quorum_of(members, ring))
@@ -132,7 +132,7 @@ class Story:
         self.add(node, totem.TokenReceived(self.ring, self.token_seq, self.seq, self.aru, 0, 0, 0, (), self.aru, 0))
 
     def visit(self, node: int, numbers: tuple[int, ...] = (), held: bool = False, send: bool = True) -> None:
-        """The four stages; ``numbers`` are the messages sent."""
+        """The four stages; `numbers` are the messages sent."""
         self.receive(node)
         self.wait(4 * US)
         self.add(node, totem.RetransmitChecked((), (), (), 17))
@@ -239,7 +239,7 @@ def domino() -> Story:
         story.add(
             node,
             totem.Log(
-                Level.NOTICE,
+                LogLevel.NOTICE,
                 "TOTEM",
                 "A processor failed, forming new configuration: token timed out (3650ms), "
                 "waiting 4380ms for consensus.",
@@ -284,7 +284,7 @@ class Playable(Session):
         super().__init__(timeline)
         self.commands: list[AnyIntervention] = []
 
-    def intervening(self, intervention: AnyIntervention) -> Instalments[None]:
+    def intervene_job(self, intervention: AnyIntervention) -> Job[None]:
         yield 0.0
         self.commands.append(intervention)
         last = self.timeline[len(self.timeline) - 1]

@@ -9,16 +9,16 @@ import pytest
 from tests.tui.conftest import cockpit_at
 from tests.tui.picture import screen_text
 from tests.tui.pictures import started
-from totemviz.debugger.cursor import Step
+from totemviz.debugger.cursor import StepUnit
 from totemviz.lessons.catalog import find_lesson
-from totemviz.session.autosave import sittings
-from totemviz.session.paths import kept_sessions
-from totemviz.session.serialize import restore
-from totemviz.sim.interventions import PowerCut, Write
+from totemviz.session.autosave import list_autosaves
+from totemviz.session.paths import list_autosave_paths
+from totemviz.session.serialize import restore_session
+from totemviz.sim.interventions import CutPower, WriteFile
 from totemviz.sim.scenario import Scenario, load_scenario
-from totemviz.tui.app import Cockpit, run_cockpit
+from totemviz.tui.app import TotemvizApp, run_app
 from totemviz.tui.controllers.layout import ALONE, ONE
-from totemviz.tui.controllers.main_menu import built_in
+from totemviz.tui.controllers.main_menu import create_default_simulation
 from totemviz.tui.settings import Settings
 
 
@@ -39,7 +39,7 @@ async def test_keys_and_theme_are_those_of_the_settings():
 async def test_any_panel_as_large_as_can_be(size):
     app = cockpit_at("late")
     async with app.run_test(size=size) as pilot:
-        app.arrangement.open("log")
+        app.layout.open("log")
         await pilot.pause()
         for panel in ("#ring", "#stages", "#writes", "#nodes", "#page-log"):
             widget = app.query_one(panel)
@@ -54,20 +54,20 @@ async def test_any_panel_as_large_as_can_be(size):
             assert widget.region == before, panel
             assert not app.screen.query(f".{ALONE}")
         await pilot.press("question_mark")
-        assert "What corosync and pmxcfs write to their logs" in app.screen._lines[0], "help begins with the panel"
+        assert "What corosync and pmxcfs write to their logs" in app.screen._fields[0], "help begins with the panel"
 
 
 def test_leaving_keeps_the_session_and_resume_opens_it(monkeypatch):
     session = started(Scenario(seed=3))
 
     async def played(app):
-        app.doors.open_first(lambda: (session, None))
-        app.session.intervene(Write(node=2))
-        app.session.back(Step.HOP)
+        app.main_menu.load_initial_session(lambda: (session, None))
+        app.session.intervene(WriteFile(node=2))
+        app.session.step_back(StepUnit.HOP)
 
-    monkeypatch.setattr(Cockpit, "run_async", played)
-    asyncio.run(run_cockpit(lambda: (session, None)))
-    again = restore(*load_scenario(kept_sessions()[0]))
+    monkeypatch.setattr(TotemvizApp, "run_async", played)
+    asyncio.run(run_app(lambda: (session, None)))
+    again = restore_session(*load_scenario(list_autosave_paths()[0]))
     assert again.cursor.position == session.cursor.position
     kept = len(session.timeline)  # what else happens at the same moment may have happened in the one made again
     assert [again.timeline[index] for index in range(kept)] == [session.timeline[index] for index in range(kept)]
@@ -98,14 +98,14 @@ def test_each_cluster_is_kept_also_that_of_a_lesson(monkeypatch, back):
     async def played(app):
         async with app.run_test() as pilot:
             await pilot.pause()
-            app.changes.do(PowerCut(node=1))
+            app.interventions.apply(CutPower(node=1))
             await pilot.press("L", "down", "enter")
-            app.changes.do(PowerCut(node=2))
-            app.lesson.take(find_lesson("one-token"))
+            app.interventions.apply(CutPower(node=2))
+            app.lesson.start(find_lesson("one-token"))
             await pilot.press("F")
-            app.changes.do(PowerCut(node=3))
+            app.interventions.apply(CutPower(node=3))
             await pilot.press(*back)
 
-    monkeypatch.setattr(Cockpit, "run_async", played)
-    asyncio.run(run_cockpit(lambda: (built_in(), None)))
-    assert {left.done[0][-1] for left in sittings()} == {"1", "2", "3"}
+    monkeypatch.setattr(TotemvizApp, "run_async", played)
+    asyncio.run(run_app(lambda: (create_default_simulation(), None)))
+    assert {left.interventions[0][-1] for left in list_autosaves()} == {"1", "2", "3"}

@@ -9,10 +9,10 @@ from tests.tui.synthetic import Playable, domino
 from totemviz.corosync import effects as corosync
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.totem import effects as totem
-from totemviz.trace.events import kind_of
-from totemviz.tui.render.context import Moment
+from totemviz.trace.events import get_event_kind
+from totemviz.tui.render.context import RenderContext
 from totemviz.tui.render.spans import ON_CURSOR
-from totemviz.tui.tabs.source import CodePanel, counterpart_of, functions_of, makers_of
+from totemviz.tui.tabs.source import SourcePanel, find_callers, find_event_sources, find_upstream_reference
 
 PROTOCOL = [module.__name__ for module in (totem, corosync, pmxcfs)]
 
@@ -25,7 +25,7 @@ def run():
 def one_of_each(timeline):
     found = {}
     for event in timeline:
-        key = (kind_of(event.body), getattr(event.body, "kind", "") or getattr(event.body, "state", ""))
+        key = (get_event_kind(event.body), getattr(event.body, "kind", "") or getattr(event.body, "state", ""))
         found.setdefault(key, event)
     return list(found.values())
 
@@ -33,18 +33,18 @@ def one_of_each(timeline):
 def test_the_four_stages_are_told_by_what_does_them():
     """A helper that only makes the struct would be shown instead: such structs are made where the work is done."""
     stages = ("TokenReceived", "RetransmitChecked", "MessagesMulticast", "TokenPassed")
-    assert [[function.name for function in makers_of(stage)] for stage in stages] == [
+    assert [[function.name for function in find_callers(stage)] for stage in stages] == [
         ["visit"],
-        ["_retransmit_check"],
+        ["_check_retransmits"],
         ["_multicast"],
-        ["_pass"],
+        ["_pass_token"],
     ]
 
 
 def test_every_event_of_a_run_has_a_function_with_lit_lines(run):
     for event in one_of_each(run):
-        functions = functions_of(event)
-        assert functions, kind_of(event.body)
+        functions = find_event_sources(event)
+        assert functions, get_event_kind(event.body)
         assert all(function.marked for function in functions)
         assert all(function.first <= min(function.marked) <= function.last for function in functions)
 
@@ -52,32 +52,32 @@ def test_every_event_of_a_run_has_a_function_with_lit_lines(run):
 def test_what_a_protocol_says_has_a_name_in_the_real_programs(run):
     for event in one_of_each(run):
         if type(event.body).__module__ in PROTOCOL:
-            names = [counterpart_of(event, function) for function in functions_of(event)]
-            assert any(names), (kind_of(event.body), functions_of(event))
+            names = [find_upstream_reference(event, function) for function in find_event_sources(event)]
+            assert any(names), (get_event_kind(event.body), find_event_sources(event))
 
 
 def test_a_state_is_said_by_the_function_that_enters_it(run):
     for event in run:
         if isinstance(event.body, totem.StateEntered):
-            names = [function.name for function in functions_of(event)]
+            names = [function.name for function in find_event_sources(event)]
             assert names == [f"enter_{event.body.state.lower()}"]
 
 
 def test_a_log_line_is_found_by_its_text(run):
     lines = {event.body.text: event for event in run if isinstance(event.body, totem.Log)}
-    assert all(functions_of(event) for event in lines.values())
+    assert all(find_event_sources(event) for event in lines.values())
     for begin, name in {
         "A new membership": "enter_operational",
         "entering GATHER": "enter_gather",
-        "Service engine loaded": "service_loaded",
+        "Service engine loaded": "service_loaded_messages",
     }.items():
-        assert {functions_of(event)[0].name for text, event in lines.items() if text.startswith(begin)} == {name}
+        assert {find_event_sources(event)[0].name for text, event in lines.items() if text.startswith(begin)} == {name}
 
 
 def test_the_page_shows_the_lit_lines_at_every_event():
-    session, panel = Playable(domino().timeline), CodePanel()
+    session, panel = Playable(domino().timeline), SourcePanel()
     for position in range(0, len(session.timeline), 5):
         session.cursor.move_to(position)
-        if functions_of(session.cursor.event):
-            lines = panel.draw(Moment(session, session.cursor.view.time_ns), 78, 12).lines
+        if find_event_sources(session.cursor.event):
+            lines = panel.draw(RenderContext(session, session.cursor.state.time_ns), 78, 12).lines
             assert any(ON_CURSOR in role for line in lines for _, role in line)

@@ -10,15 +10,15 @@ from tests.tui.conftest import branched, cockpit_at, cockpit_on
 from tests.tui.picture import screen_text
 from tests.tui.synthetic import C
 from totemviz.sim import interventions as do
-from totemviz.state.node import NodeView
+from totemviz.state.node import NodeSnapshot
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
-from totemviz.trace.incremental_index import Follower
-from totemviz.tui.keymap import FOOTER, FOOTER_ALWAYS, KEYS, LESSON
-from totemviz.tui.screens.fault_menu import MENU, FaultMenu
-from totemviz.tui.screens.help import help_lines
-from totemviz.tui.tabs import PAGES
-from totemviz.tui.tabs.events import EventIndex
+from totemviz.trace.incremental_index import IncrementalIndex
+from totemviz.tui.keymap import FOOTER_KEYS, KEY_BINDINGS, LESSON_GROUP, PINNED_FOOTER_KEYS
+from totemviz.tui.screens.fault_menu import ALL_FAULTS, FaultMenu
+from totemviz.tui.screens.help import format_help
+from totemviz.tui.tabs import TABS
+from totemviz.tui.tabs.events import FilteredEventIndex
 from totemviz.tui.widgets.base import Panel
 from totemviz.tui.widgets.footer import KeyFooter
 from totemviz.tui.widgets.scrubber import Scrubber
@@ -27,7 +27,9 @@ SIZE = (120, 40)
 
 
 def words(app, selector: str) -> str:
-    return "\n".join("".join(text for text, _ in line) for line in app.base.query_one(selector, Panel).drawing.lines)
+    return "\n".join(
+        "".join(text for text, _ in line) for line in app.main_screen.query_one(selector, Panel).drawing.lines
+    )
 
 
 async def test_write_dialog_for_who_types_ahead():
@@ -36,7 +38,7 @@ async def test_write_dialog_for_who_types_ahead():
         for key in ("w", "enter"):
             app.post_message(events.Key(key, None))
         await pilot.pause()
-        assert app.session.commands == [do.Write(node=1)]
+        assert app.session.commands == [do.WriteFile(node=1)]
         assert words(app, "#headline").split("\n") == [
             " You: write /etc/pve/qemu-server/100.conf on A.",
             " → or space shows what comes of it.",
@@ -70,19 +72,19 @@ async def test_every_fault():
     """On one node, the last; and on all of them, where it is about nodes at all."""
     app = cockpit_at("held")
     async with app.run_test(size=SIZE) as pilot:
-        for fault in MENU:
+        for fault in ALL_FAULTS:
             if fault.key == "g":  # about several nodes
                 continue
             done = app.session.commands
             done.clear()
-            await pilot.press("x", "C", fault.key, *(["enter"] if fault.ask else []))
+            await pilot.press("x", "C", fault.key, *(["enter"] if fault.prompt else []))
             assert [getattr(command, "node", C) in (C, 0) for command in done] == [True], fault.label
         done.clear()
         await pilot.press("x", "right", "P")  # it opens on C again
-        assert done == [do.PowerCut(node=nodeid, together=nodeid > 1) for nodeid in (1, 2, 3)], "one deed"
+        assert done == [do.CutPower(node=nodeid, together=nodeid > 1) for nodeid in (1, 2, 3)], "one deed"
         assert app.notice.startswith("You: cut the power of A, B and C.")
     many = FaultMenu(
-        [NodeView(ev.NodeInfo(n + 1, f"pve{n}", letter=letter), 0) for n, letter in enumerate("ABCDEFGH")], 1
+        [NodeSnapshot(ev.NodeInfo(n + 1, f"pve{n}", letter=letter), 0) for n, letter in enumerate("ABCDEFGH")], 1
     )
     assert " " not in many._keys.values(), "a node's letter takes no fault its key"
 
@@ -124,7 +126,9 @@ async def test_filter(monkeypatch):
         await pilot.press("escape")
         assert len(words(app, "#page-events").splitlines()) > len(lines)
         monkeypatch.setattr(
-            EventIndex, "sync", lambda index, timeline: Follower.sync(index, timeline, 50 - index._seen)
+            FilteredEventIndex,
+            "sync",
+            lambda index, timeline: IncrementalIndex.sync(index, timeline, 50 - index._processed_count),
         )
         await pilot.press("slash", *"corosync")
         assert "being read" in words(app, "#page-events"), "the first lines of a long run are not those at the cursor"
@@ -134,17 +138,17 @@ async def test_what_is_clicked_is_chosen_pressed_or_gone_to():
     app = cockpit_at("late")
     cursor = app.session.cursor
     async with app.run_test(size=SIZE) as pilot:
-        hit = next(hit for hit in app.query_one("#ring", Panel).drawing.hits if hit.value == 2)
+        hit = next(hit for hit in app.query_one("#ring", Panel).drawing.regions if hit.value == 2)
         await pilot.click("#ring", offset=(hit.x + 1, hit.y + 1))
-        assert app.chosen == 2
+        assert app.selected_node == 2
         start = cursor.position
         await pilot.click(KeyFooter, offset=(4, 0))
         assert cursor.position > start
         for column, begin_s, end_s in ((2, 0, 0.2), (70, 8, 99)):
             await pilot.click(Scrubber, offset=(column, 0))
-            assert begin_s <= cursor.view.time_ns / 1e9 < end_s
+            assert begin_s <= cursor.state.time_ns / 1e9 < end_s
         await pilot.press("2")
-        hit = app.query_one("#page-events", Panel).drawing.hits[0]
+        hit = app.query_one("#page-events", Panel).drawing.regions[0]
         await pilot.click("#page-events", offset=(20, 0))
         assert cursor.position == hit.value
         await pilot.press("up", "up", "enter")  # look around in the list, and go
@@ -155,23 +159,23 @@ async def test_palette_offers_every_command():
     app = cockpit_at("held")
     async with app.run_test(size=SIZE):
         titles = {command.title for command in app.get_system_commands(app.screen)}
-    assert {key.help for key in KEYS if key.id != "palette" and key.group != LESSON} <= titles
+    assert {key.help for key in KEY_BINDINGS if key.id != "palette" and key.group != LESSON_GROUP} <= titles
     assert "the guests on a node crash" in titles, "also what can happen to a cluster"
 
 
 def test_keys_have_ids_and_no_two_share_a_key():
-    assert not re.search(r"\w…", "\n".join(help_lines(KEYS))), "the help page cuts no words off"
-    keys = [name for key in KEYS for name in key.keys.split(",")]
+    assert not re.search(r"\w…", "\n".join(format_help(KEY_BINDINGS))), "the help page cuts no words off"
+    keys = [name for key in KEY_BINDINGS for name in key.keys.split(",")]
     assert len(keys) == len(set(keys))
-    ids = {key.id for key in KEYS}
-    assert len(ids) == len(KEYS)
-    assert {name for entry in (*FOOTER, *FOOTER_ALWAYS) for name in entry.split()} <= ids
+    ids = {key.id for key in KEY_BINDINGS}
+    assert len(ids) == len(KEY_BINDINGS)
+    assert {name for entry in (*FOOTER_KEYS, *PINNED_FOOTER_KEYS) for name in entry.split()} <= ids
 
 
 async def test_ha_manager_status_is_answered():
     app = cockpit_on(branched())
     async with app.run_test(size=(80, 24)) as pilot:
-        app.changes.ask_fault("j")
+        app.interventions.show_fault_menu("j")
         await pilot.press("enter", *["backspace"] * 40, *"status", "enter")
         assert "quorum OK" in screen_text(app)
 
@@ -192,7 +196,7 @@ async def test_the_log_explains_its_lines_and_leads_to_the_event():
 
 def test_no_key_means_two_things():
     """Only what moves in a list, or takes a line of it, is the same key everywhere."""
-    known = {name: key.id for key in KEYS for name in key.keys.split(",") if key.group != LESSON}
-    for page, panel in PAGES.values():
+    known = {name: key.id for key in KEY_BINDINGS for name in key.keys.split(",") if key.group != LESSON_GROUP}
+    for page, panel in TABS.values():
         own = {name for _, binding in panel._merged_bindings or () for name in binding.key.split(",")}
         assert not own & known.keys(), page.name

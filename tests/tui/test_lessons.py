@@ -7,23 +7,23 @@ from pathlib import Path
 import pytest
 
 from tests.tui.picture import screen_text
-from totemviz.lessons.actions import StepBack, StepOn, Undo, Wait, WhatIf
-from totemviz.lessons.catalog import all_lessons
-from totemviz.lessons.placeholders import PLACEHOLDER
-from totemviz.lessons.progress import Progress
-from totemviz.lessons.runner import Part
-from totemviz.lessons.solver import replies, take
-from totemviz.sim.interventions import Cut, Intervention
+from totemviz.lessons.actions import StepBackAction, StepForwardAction, UndoAction, WaitAction, WhatIfAction
+from totemviz.lessons.catalog import load_all_lessons
+from totemviz.lessons.placeholders import PLACEHOLDER_PATTERN
+from totemviz.lessons.progress import ProgressStore
+from totemviz.lessons.runner import Phase
+from totemviz.lessons.solver import choose_answers, complete_phase
+from totemviz.sim.interventions import CutLinks, Intervention
 from totemviz.trace.events import NodeFenced
-from totemviz.tui.app import Cockpit
+from totemviz.tui.app import TotemvizApp
 from totemviz.tui.controllers.layout import FEW
-from totemviz.tui.controllers.lesson import lesson_cockpit
-from totemviz.tui.controllers.playback_clock import Player
+from totemviz.tui.controllers.lesson import create_lesson_app
+from totemviz.tui.controllers.playback_clock import PlaybackClock
 from totemviz.tui.screens.fault_menu import FaultMenu
-from totemviz.tui.widgets.lesson import LessonPanel, TimeField
+from totemviz.tui.widgets.lesson import DurationInput, LessonPanel
 from totemviz.units import SECOND
 
-LESSONS = all_lessons()
+LESSONS = load_all_lessons()
 FAST = 1000.0
 SIZE = (80, 24)
 """The smallest: what is in sight there is in sight everywhere."""
@@ -42,11 +42,11 @@ UNIT_KEYS = {
 class ScriptedLearner:
     """Takes the lesson in a cockpit: keys for everything that has one, and the deeds the dialogs would give."""
 
-    def __init__(self, app: Cockpit, pilot: object, *, crooked: bool = False) -> None:
+    def __init__(self, app: TotemvizApp, pilot: object, *, crooked: bool = False) -> None:
         self.app, self.pilot, self.crooked = app, pilot, crooked
         self.has_left = self.has_missed = not crooked
         self.now_s = 0.0
-        app.travel.player = Player(lambda: self.now_s, FAST)
+        app.playback.clock = PlaybackClock(lambda: self.now_s, FAST)
         self.wanted: set[str] = set()
         self.seen: set[str] = set()
 
@@ -65,12 +65,12 @@ class ScriptedLearner:
     def look(self) -> None:
         """What is asked is in sight, what the step is about is there, and so is what the texts speak of."""
         step = self.run.step
-        if step is None or self.run.left:
+        if step is None or self.run.in_free_play:
             return
-        view = self.app.session.cursor.view
-        if isinstance(view.last.body, NodeFenced):
-            assert view.nodes[view.last.node].state == "DOWN", "what has just been reset does not run"
-            assert not any(view.last.node in guest.runs_on for guest in view.guests.values())
+        view = self.app.session.cursor.state
+        if isinstance(view.last_event.body, NodeFenced):
+            assert view.nodes[view.last_event.node].state == "DOWN", "what has just been reset does not run"
+            assert not any(view.last_event.node in guest.runs_on for guest in view.guests.values())
         question = self.run.question
         asked = (
             [question.question, question.because, *(choice.because for choice in question.choices)]
@@ -78,14 +78,14 @@ class ScriptedLearner:
             else [text for text, _ in self.run.tasks]
         )
         texts = " ".join([step.text, *asked, *step.hints])
-        wanted = {what for kind, what in PLACEHOLDER.findall(texts) if kind == "see"}
+        wanted = {what for kind, what in PLACEHOLDER_PATTERN.findall(texts) if kind == "see"}
         self.wanted |= wanted
         if wanted - self.seen:
             screen = screen_text(self.app, without=self.app.query_one(LessonPanel).region)
             self.seen |= {word for word in wanted if word in screen}
         ask = self.app.query_one("#lesson-ask").region
         assert ask.height and self.app.query_one(LessonPanel).region.contains_region(ask), f"{step.title}: not in sight"
-        for name in (FEW.get(name, name) for name in self.run.lesson.shown(self.run.index)):
+        for name in (FEW.get(name, name) for name in self.run.lesson.get_visible_panels(self.run.index)):
             selectors = (f"#{name}", f"#large-{name}", "#strip" if name == "ring" else f"#page-{name}")
             panels = [panel for selector in selectors for panel in self.app.query(selector)]
             assert any(panel.region.area for panel in panels), f"{step.title}: {name} is not there"
@@ -100,8 +100,8 @@ class ScriptedLearner:
         await self.press("space")
         for _ in range(8):
             self.now_s += 1.0
-            self.app.travel._frame()
-            if not self.app.travel.player.playing:
+            self.app.playback._play_frame()
+            if not self.app.playback.clock.playing:
                 break
 
     async def worked(self) -> None:
@@ -112,23 +112,23 @@ class ScriptedLearner:
     async def act(self, acts) -> None:
         index = self.run.index
         for act in acts:
-            for _ in range(act.times if isinstance(act, StepOn | StepBack) else 1):
-                if self.run.index != index or self.run.part is not Part.TASK:
+            for _ in range(act.times if isinstance(act, StepForwardAction | StepBackAction) else 1):
+                if self.run.index != index or self.run.phase is not Phase.TASK:
                     return
-                if isinstance(act, Wait):
-                    self.app.travel.way_to(f"+{act.duration}")()
+                if isinstance(act, WaitAction):
+                    self.app.playback.parse_target(f"+{act.duration}")()
                     await self.worked()
-                elif isinstance(act, StepOn):
+                elif isinstance(act, StepForwardAction):
                     await self.press(UNIT_KEYS[act.unit][0])
-                elif isinstance(act, StepBack):
+                elif isinstance(act, StepBackAction):
                     await self.press(UNIT_KEYS[act.unit][1])
-                elif isinstance(act, Undo):
+                elif isinstance(act, UndoAction):
                     await self.press("u")
-                elif isinstance(act, WhatIf):
+                elif isinstance(act, WhatIfAction):
                     await self.press("W")
                     await self.worked()
                 else:
-                    self.app.changes.do(act)
+                    self.app.interventions.apply(act)
 
     async def miss(self) -> None:
         """The first near miss of the task is told, and undone."""
@@ -136,18 +136,18 @@ class ScriptedLearner:
         assert step is not None
         for near in step.near[:1]:
             await self.act(near.example)
-            while not self.run.missed:
-                assert self.run.part is Part.TASK, f"{step.title}: the near miss is not told before the task is done"
-                self.app.travel.way_to("+100ms")()
+            while not self.run.near_miss_text:
+                assert self.run.phase is Phase.TASK, f"{step.title}: the near miss is not told before the task is done"
+                self.app.playback.parse_target("+100ms")()
             for act in near.example:
                 if isinstance(act, Intervention):
                     await self.press("u")
-            assert not self.run.missed
+            assert not self.run.near_miss_text
 
     async def leave_and_return(self) -> None:
         event, time_ns = self.app.session.cursor.event, self.app.session.cursor_time_ns
         await self.press("F")
-        self.app.travel.way_to("+1s")()
+        self.app.playback.parse_target("+1s")()
         assert self.app.session.cursor_time_ns > time_ns
         await self.press("F")
         assert (self.app.session.cursor.event, self.app.session.cursor_time_ns) == (event, time_ns)
@@ -155,12 +155,12 @@ class ScriptedLearner:
     async def reply(self, *, right: bool) -> None:
         """Answer, by a letter or by what is typed."""
         question = self.run.question
-        for number in replies(self.run, right):
+        for number in choose_answers(self.run, right):
             if question.span:
                 await self.pilot.press("escape", *"quitX3", "enter")
-                assert self.app.query_one(TimeField).value.strip() == "quitX3", "what is typed is text"
+                assert self.app.query_one(DurationInput).value.strip() == "quitX3", "what is typed is text"
                 assert self.run.question is question
-                self.app.query_one(TimeField).value = f"{number / SECOND:.9f} seconds"
+                self.app.query_one(DurationInput).value = f"{number / SECOND:.9f} seconds"
                 await self.pilot.press("enter")
             else:
                 await self.press("abcdef"[number])
@@ -169,7 +169,7 @@ class ScriptedLearner:
         """Do what the lesson asks for now."""
         run = self.run
         question = run.question
-        if run.wants_model is not None or run.part is Part.WHY:
+        if run.required_host_model is not None or run.phase is Phase.EXPLAIN:
             text = self.app.query_one("#lesson-text")
             assert not (run.step.saw and text.query(".wrong")), "a right answer is not followed by a cross"
             if text.max_scroll_y > 0:
@@ -178,48 +178,48 @@ class ScriptedLearner:
             await self.press("enter")
         elif question is not None:
             self.app.refresh_panels()  # a header that was hidden until now draws itself a moment later
-            now, asked_before = self.app.query_one("#header").drawing.lines, run.part is Part.PREDICT
+            now, asked_before = self.app.query_one("#header").drawing.lines, run.phase is Phase.PREDICT
             if not question.span:  # there it is text
                 await self.press("space")
             assert self.app.query_one("#header").drawing.lines == now, "the clock runs while a question is open"
-            if self.crooked and (run.part is not Part.PREDICT or run.index % 2):  # a prediction has no second try
+            if self.crooked and (run.phase is not Phase.PREDICT or run.index % 2):  # a prediction has no second try
                 await self.reply(right=False)
                 if run.question is question:
-                    assert run.look_again
+                    assert run.retry_feedback
             if run.question is question:
                 await self.reply(right=True)
-            if asked_before and run.part is Part.TASK:
+            if asked_before and run.phase is Phase.TASK:
                 assert self.app.notice.startswith("Noted: ")
         else:
             assert run.step is not None
             if not self.has_left:
                 await self.press("a")  # an answer that comes too early is nothing else either
-                assert len(self.app.screen_stack) == 1 and run.wants_model is None
+                assert len(self.app.screen_stack) == 1 and run.required_host_model is None
                 self.has_left = True
                 await self.leave_and_return()
             if run.step.near and not self.has_missed:
                 self.has_missed = True
                 await self.miss()
             await self.act(run.step.solution)
-            if run.part is Part.TASK:
+            if run.phase is Phase.TASK:
                 await self.play_on()
 
 
 async def test_a_lesson_uses_known_words_and_its_menus_begin_with_the_task():
     """With the node that the task names, and the command that it tells."""
-    app = lesson_cockpit(LESSONS["majority"])
+    app = create_lesson_app(LESSONS["majority"])
     async with app.run_test(size=SIZE) as pilot:
         assert not {"seed", "model", "1.d"} & {*screen_text(app).split()}, "words that nobody has explained"
         await pilot.press("x")
         assert isinstance(app.screen, FaultMenu) and app.screen.node == 3
         await pilot.press("r")
         assert app.notice == "That cannot be done: C runs already."
-        app.changes.do(Cut(nodes=(3,)))
-        app.travel.way_to("+4s")()
+        app.interventions.apply(CutLinks(nodes=(3,)))
+        app.playback.parse_target("+4s")()
         assert "searches" in screen_text(app) and "gather" not in screen_text(app)
-        app.lesson.take(LESSONS["error"])
+        app.lesson.start(LESSONS["error"])
         while app.lesson.run.index == 0:
-            take(app.lesson.run)
+            complete_phase(app.lesson.run)
         await pilot.press("x", "enter")
         assert app.screen.query_one("#line").value == "set vm:130 --state disabled"
 
@@ -227,19 +227,21 @@ async def test_a_lesson_uses_known_words_and_its_menus_begin_with_the_task():
 @pytest.mark.parametrize("name", LESSONS)
 async def test_every_lesson_to_its_end(name: str, tmp_path: Path) -> None:
     """With wrong answers, a near miss, an undo, and leaving and returning; one of them straight at first."""
-    progress = Progress(tmp_path)
-    app = lesson_cockpit(LESSONS[name], progress)
+    progress = ProgressStore(tmp_path)
+    app = create_lesson_app(LESSONS[name], progress)
     async with app.run_test(size=SIZE) as pilot:
         ways = (False, True) if name == TAKEN_TWICE else (True,)
         for rounds, crooked in enumerate(ways, start=1):
             if rounds > 1:
-                app.lesson.take(LESSONS[name])
+                app.lesson.start(LESSONS[name])
             learner = ScriptedLearner(app, pilot, crooked=crooked)
             while not learner.run.finished:
-                before = (learner.run.index, learner.run.part, learner.run.wants_model)
+                before = (learner.run.index, learner.run.phase, learner.run.required_host_model)
                 await learner.drawn()
                 learner.look()
                 await learner.take_part()
-                assert (learner.run.index, learner.run.part, learner.run.wants_model) != before, f"stuck at {before}"
+                assert (learner.run.index, learner.run.phase, learner.run.required_host_model) != before, (
+                    f"stuck at {before}"
+                )
             assert learner.wanted == learner.seen, learner.wanted - learner.seen
             assert progress.records[name].rounds == rounds

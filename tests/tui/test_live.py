@@ -13,13 +13,13 @@ from threading import Thread
 
 import pytest
 
-from tests.replay.pcaps import later_part
+from tests.replay.pcaps import write_capture_tail
 from tests.tui.conftest import cockpit_on
 from tests.tui.test_travel import until
 from totemviz.replay.capture.pcap import CaptureError
-from totemviz.replay.loader import Recorder, load_recording
+from totemviz.replay.loader import CaptureLoader, load_recording
 from totemviz.session import live
-from totemviz.session.live import Live
+from totemviz.session.live import LiveSession
 from totemviz.trace.events import NodeSilent
 from totemviz.trace.timeline import Timeline
 from totemviz.units import MS, SECOND
@@ -55,12 +55,12 @@ def _time_s(data: bytes, at: int) -> float:
     return float(seconds + micros / 1e6)
 
 
-def watched() -> tuple[Pipe, Live]:
+def watched() -> tuple[Pipe, LiveSession]:
     """A ring that has been watched for some seconds; the clock goes on a little whenever somebody looks at it."""
     pipe = Pipe(KILL)
-    session = Live(Recorder([pipe.path]), count(step=0.02).__next__)
+    session = LiveSession(CaptureLoader([pipe.path]), count(step=0.02).__next__)
     pipe.send(8)
-    assert session.settle() is None
+    assert session.wait_for_start() is None
     return pipe, session
 
 
@@ -72,15 +72,15 @@ def lines(told: Timeline) -> Counter[tuple[int, int, type]]:
 
 @pytest.mark.parametrize("name", ["coldboot-knet-pve2", "delay-kill-pve1", "middle"])
 def test_what_is_told_as_it_comes_is_what_the_whole_file_tells(name: str, tmp_path: Path) -> None:
-    source = later_part(KILL, 8.0, tmp_path / "middle") if name == "middle" else DATA / f"{name}.pcap.gz"
-    recorder, due_ns = Recorder([source]), 0
-    for file, datagram in recorder.datagrams():
-        recorder.take(file, datagram)
-        due_ns = due_ns or datagram.time_ns + live.SETTLED_NS
+    source = write_capture_tail(KILL, 8.0, tmp_path / "middle") if name == "middle" else DATA / f"{name}.pcap.gz"
+    recorder, due_ns = CaptureLoader([source]), 0
+    for file, datagram in recorder.iter_datagrams():
+        recorder.add_datagram(file, datagram)
+        due_ns = due_ns or datagram.time_ns + live.DISCOVERY_NS
         if datagram.time_ns >= due_ns:
-            recorder.tell(datagram.time_ns - live.AHEAD_NS)
+            recorder.build_events(datagram.time_ns - live.LOOKAHEAD_NS)
             due_ns = datagram.time_ns + 100 * MS
-    recorder.end()
+    recorder.finish()
     times = [event.time_ns for event in recorder.timeline]
     assert times == sorted(times)
     assert lines(recorder.timeline) == lines(load_recording([source]).timeline)
@@ -92,17 +92,17 @@ async def test_the_ring_is_followed_held_and_followed_again() -> None:
 
     async with app.run_test(size=(120, 40)) as pilot:
         pipe.send(10)
-        await until(pilot, lambda: session.follows and session.cursor_time_ns > 6 * SECOND)
+        await until(pilot, lambda: session.is_following and session.cursor_time_ns > 6 * SECOND)
         await pilot.press("left")
         held = session.cursor.position
         pipe.send(14)
         await until(pilot, lambda: session.now_ns > 12 * SECOND)
         assert session.cursor.position == held
-        assert not session.follows
+        assert not session.is_following
         await pilot.press("end")
-        await until(pilot, lambda: session.follows and session.cursor_time_ns > 9 * SECOND)
+        await until(pilot, lambda: session.is_following and session.cursor_time_ns > 9 * SECOND)
         pipe.end()
-        await until(pilot, lambda: not session.goes_on)
+        await until(pilot, lambda: not session.is_live)
         assert "has ended" in session.warning
         assert lines(session.timeline) == lines(load_recording([KILL]).timeline)
 
@@ -118,18 +118,18 @@ async def test_a_killed_node_is_named_at_once_and_what_was_seen_can_be_kept(
         pipe.send(9.8)
         await until(pilot, lambda: "nothing from node 2 for 1." in session.warning)
         await pilot.press("s", "enter")
-        await until(pilot, lambda: Path("seen.jsonl.gz").exists() and app.screen is app.base)
+        await until(pilot, lambda: Path("seen.jsonl.gz").exists() and app.screen is app.main_screen)
     pipe.end()  # leaving while time runs is no trouble
     seen = Timeline.load(tmp_path / "seen.jsonl.gz")
-    assert list(seen.lines()) == [*session.timeline.lines()][: len(seen)]
+    assert list(seen.encode_jsonl()) == [*session.timeline.encode_jsonl()][: len(seen)]
     assert len(seen) > 100
 
 
 def test_what_comes_faster_than_time_is_a_file() -> None:
     pipe = Pipe(KILL)
     Thread(target=pipe.end, daemon=True).start()
-    recording = Live(Recorder([pipe.path]), time.monotonic).settle()
+    recording = LiveSession(CaptureLoader([pipe.path]), time.monotonic).wait_for_start()
     assert recording is not None
     assert recording.summary == load_recording([KILL]).summary
     with pytest.raises(CaptureError, match="neither text nor a capture"):
-        Live(Recorder(["/dev/zero"]), time.monotonic).settle()
+        LiveSession(CaptureLoader(["/dev/zero"]), time.monotonic).wait_for_start()

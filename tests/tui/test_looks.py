@@ -1,6 +1,6 @@
 """Pages, dialogs and states in the light theme, states without colours: all at the smallest size, one at the widest.
 
-Pictures of the dark theme are kept (``test_snapshots``). The other looks may change nothing but colour, so nothing of
+Pictures of the dark theme are kept (`test_snapshots`). The other looks may change nothing but colour, so nothing of
 them is kept: each is drawn, and compared with the picture of the dark one. The characters must be the same; cells of
 one dark style must be of one style in the other look, wherever they stand (so that nothing keeps the colours of
 another theme, and no second meaning hides in a colour); and what a person reads must stand out from its ground on the
@@ -29,11 +29,11 @@ from tests.tui.synthetic import domino
 from tests.tui.test_snapshots import DIALOGS, PAGES, SIMULATED, SIZES, STATES, STORIES, STRING
 from tests.tui.test_theme import contrast
 from totemviz.session.session import Simulation
-from totemviz.tui.app import Cockpit
+from totemviz.tui.app import TotemvizApp
 from totemviz.tui.controllers import branches
 from totemviz.tui.render import spans
 from totemviz.tui.settings import Settings
-from totemviz.tui.theme import DARK, LIGHT, look
+from totemviz.tui.theme import DARK, LIGHT, get_role_style
 
 KEPT = Path(__file__).parent / "__snapshots__" / "test_snapshots"
 TEXT, MARK = 4.5, 3.0
@@ -84,7 +84,7 @@ class Screen(NamedTuple):
 class Run(NamedTuple):
     """A cockpit, and what to look at in it: keys → the picture that is kept; before each the cursor may be moved."""
 
-    app: Cockpit
+    app: TotemvizApp
     steps: list[tuple[str, tuple[str, ...], str]]
 
 
@@ -120,7 +120,7 @@ def screens(run: Run, size: tuple[int, int]) -> list[Screen]:
             await pilot.pause()
             for mark, keys, name in run.steps:
                 if mark:
-                    app.travel.jump(marks[mark])
+                    app.playback.seek_to_event(marks[mark])
                 await pilot.press(*keys)
                 await pilot.wait_for_scheduled_animations()
                 await pilot.pause()
@@ -156,7 +156,7 @@ def unreadable(screen: Screen, faint: str) -> set[tuple[str, str, float]]:
 
 def faint_of(theme: str) -> str:
     """The colour of what stands back."""
-    style = look(spans.FAINT, LIGHT if theme == "light" else DARK)
+    style = get_role_style(spans.FAINT, LIGHT if theme == "light" else DARK)
     style = style if theme == "light" else monochrome_style(style)
     return style.color.get_truecolor().hex
 
@@ -164,7 +164,7 @@ def faint_of(theme: str) -> str:
 @pytest.mark.parametrize("size", [SIZES[0], SIZES[-1]], ids=["small", "wide"])
 @each_look
 def test_only_colours_differ_from_the_dark_pictures(monkeypatch, two_branches, theme, size):
-    monkeypatch.setattr(branches, "share_string", lambda kept: STRING)
+    monkeypatch.setattr(branches, "encode_share_string", lambda kept: STRING)
     if theme == "monochrome":
         monkeypatch.setenv("NO_COLOR", "1")
     other_styles: dict[str, set[str]] = defaultdict(set)

@@ -9,11 +9,11 @@ from tests.tui.conftest import warm
 from tests.tui.test_keys import SIZE
 from tests.tui.test_travel import press, until
 from totemviz.debugger.conditions import compile_condition
-from totemviz.debugger.cursor import Step
+from totemviz.debugger.cursor import StepUnit
 from totemviz.session import jobs
-from totemviz.sim.interventions import Kill
+from totemviz.sim.interventions import KillProcess
 from totemviz.tui.screens import dialogs as progress
-from totemviz.tui.screens.dialogs import Progress
+from totemviz.tui.screens.dialogs import ProgressDialog
 
 S = 1_000_000_000
 
@@ -21,19 +21,19 @@ S = 1_000_000_000
 @pytest.fixture
 def slow(patience, monkeypatch):
     """Every instalment is one event, and a frame does none until a test lets it."""
-    monkeypatch.setattr(progress, "AT_ONCE_S", 0.0)
-    monkeypatch.setattr(progress, "INSTALMENT_S", 0.0)
-    monkeypatch.setattr(jobs, "INSTALMENT_EVENTS", 1)
+    monkeypatch.setattr(progress, "PROGRESS_DELAY_S", 0.0)
+    monkeypatch.setattr(progress, "JOB_SLICE_S", 0.0)
+    monkeypatch.setattr(jobs, "EVENTS_PER_CHUNK", 1)
 
 
 async def begun(pilot, app):
     """Change the past, and see the bar."""
     app.session.advance(3 * S)
-    app.session.retreat(S)
+    app.session.rewind(S)
     app.refresh_panels()
-    app.changes.do(Kill(node=2))
+    app.interventions.apply(KillProcess(node=2))
     await pilot.pause()
-    assert isinstance(app.screen, Progress)
+    assert isinstance(app.screen, ProgressDialog)
 
 
 async def test_a_change_of_the_past_can_be_given_up_or_is_made_at_its_end(slow, monkeypatch):
@@ -47,8 +47,8 @@ async def test_a_change_of_the_past_can_be_given_up_or_is_made_at_its_end(slow, 
         assert (app.session.timeline.digest(), app.session.cursor.position) == (digest, position)
         await begun(pilot, app)
         assert "░" in str(app.screen.query_one("#bar", Label).render())
-        monkeypatch.setattr(progress, "INSTALMENT_S", 5.0)
-        await until(pilot, lambda: not isinstance(app.screen, Progress))
+        monkeypatch.setattr(progress, "JOB_SLICE_S", 5.0)
+        await until(pilot, lambda: not isinstance(app.screen, ProgressDialog))
         assert "On a branch of its own" in app.notice
         assert len(app.session.branches) == 2
 
@@ -60,23 +60,23 @@ async def test_a_mistake_is_told_after_the_bar_too(slow, monkeypatch):
 
     app = warm()
     async with app.run_test(size=SIZE) as pilot:
-        monkeypatch.setattr(app.session, "intervening", lambda intervention: wrong())
-        app.changes.do(Kill(node=2))
-        monkeypatch.setattr(progress, "INSTALMENT_S", 5.0)
+        monkeypatch.setattr(app.session, "intervene_job", lambda intervention: wrong())
+        app.interventions.apply(KillProcess(node=2))
+        monkeypatch.setattr(progress, "JOB_SLICE_S", 5.0)
         await until(pilot, lambda: app.notice)
         assert app.notice == "That cannot be done: no such thing."
 
 
 @pytest.mark.parametrize("stop", [False, True], ids=["free", "with a stop"])
 async def test_a_long_way_forward_can_be_stopped_where_it_is(slow, stop, monkeypatch):
-    monkeypatch.setattr(progress, "INSTALMENT_S", 0.001)
+    monkeypatch.setattr(progress, "JOB_SLICE_S", 0.001)
     app = warm()
     if stop:
-        app.session.stops["quorum_changed"] = compile_condition("quorum_changed", ())
+        app.session.breakpoints["quorum_changed"] = compile_condition("quorum_changed", ())
     async with app.run_test(size=SIZE) as pilot:
         begin_ns = app.session.cursor_time_ns
         await press(pilot, "m")
-        assert isinstance(app.screen, Progress)
+        assert isinstance(app.screen, ProgressDialog)
         assert "the run goes on" in str(app.screen.query_one(".box").border_title)
         for _ in range(20):
             await pilot.pause(0.02)
@@ -84,20 +84,20 @@ async def test_a_long_way_forward_can_be_stopped_where_it_is(slow, stop, monkeyp
         assert app.notice == "Stopped: so far the run has come."
         assert app.session.cursor.at_end
         assert begin_ns < app.session.cursor_time_ns < begin_ns + 120 * S
-        app.changes.do(Kill(node=2))
-        await until(pilot, lambda: not isinstance(app.screen, Progress))
+        app.interventions.apply(KillProcess(node=2))
+        await until(pilot, lambda: not isinstance(app.screen, ProgressDialog))
         assert len(app.session.branches) == 1, "what is done where the run stands is no change of the past"
 
 
 async def test_a_long_way_forward_ends_where_it_should(slow, monkeypatch):
     app, straight = warm(), warm()
     for each in (app, straight):
-        each.session.intervene(Kill(node=2))
-    straight.session.forward(Step.MEMBERSHIP)
+        each.session.intervene(KillProcess(node=2))
+    straight.session.step_forward(StepUnit.MEMBERSHIP)
     async with app.run_test(size=SIZE) as pilot:
         await press(pilot, "m")
-        assert isinstance(app.screen, Progress)
-        monkeypatch.setattr(progress, "INSTALMENT_S", 5.0)
-        await until(pilot, lambda: not isinstance(app.screen, Progress))
+        assert isinstance(app.screen, ProgressDialog)
+        monkeypatch.setattr(progress, "JOB_SLICE_S", 5.0)
+        await until(pilot, lambda: not isinstance(app.screen, ProgressDialog))
         assert app.session.cursor.position == straight.session.cursor.position
         assert app.session.timeline.digest() == straight.session.timeline.digest()

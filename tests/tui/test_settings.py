@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from totemviz.tui.keymap import KEYS
-from totemviz.tui.settings import Settings, as_toml, load_settings, remapped
+from totemviz.tui.keymap import KEY_BINDINGS
+from totemviz.tui.settings import Settings, apply_keymap, format_settings, load_settings
 
 
 @pytest.fixture
@@ -49,10 +49,10 @@ def test_of_what_is_no_toml_nothing_counts(read):
 
 def test_keys_may_change_places(read):
     settings = read("[keys]\nplay = 'w'\nwrite = 'space'")
-    by_id = {key.id: key for key in remapped(settings.keys)}
-    assert (by_id["play"].keys, by_id["play"].shown) == ("w", "w")
-    assert by_id["write"].shown == "space"
-    assert by_id["help"] in KEYS
+    by_id = {key.id: key for key in apply_keymap(settings.keys)}
+    assert (by_id["play"].keys, by_id["play"].label) == ("w", "w")
+    assert by_id["write"].label == "space"
+    assert by_id["help"] in KEY_BINDINGS
 
 
 def test_the_environment_wins_over_the_file(read, tmp_path):
@@ -68,7 +68,7 @@ def test_the_environment_wins_over_the_file(read, tmp_path):
 
 def test_what_is_written_names_everything_and_reads_the_same(read):
     for settings in (Settings(), Settings("nord", 2.0, False, "https://a", {"play": "w", "write": "space"})):
-        text = as_toml(settings)
-        assert as_toml(read(text)) == text
-        assert all(f'"{key.id}"' in text for key in KEYS)
-        assert read(as_toml(settings, "# ")) == Settings()
+        text = format_settings(settings)
+        assert format_settings(read(text)) == text
+        assert all(f'"{key.id}"' in text for key in KEY_BINDINGS)
+        assert read(format_settings(settings, "# ")) == Settings()

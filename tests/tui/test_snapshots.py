@@ -1,6 +1,6 @@
-"""Pictures of the cockpit at the three sizes, in the dark theme; ``test_looks`` compares the other looks with them.
+"""Pictures of the cockpit at the three sizes, in the dark theme; `test_looks` compares the other looks with them.
 
-After ``--snapshot-update``, look at them.
+After `--snapshot-update`, look at them.
 """
 
 from __future__ import annotations
@@ -100,5 +100,5 @@ def test_dialogs(all_accepted, size):
 
 @each_size
 def test_files_and_branches(all_accepted, two_branches, monkeypatch, size):
-    monkeypatch.setattr(branches, "share_string", lambda kept: STRING)
+    monkeypatch.setattr(branches, "encode_share_string", lambda kept: STRING)
     assert all_accepted(cockpit_on(two_branches), SIMULATED, size) == []

@@ -8,9 +8,9 @@ from pathlib import Path
 from textual import events
 
 from tests.tui.conftest import cockpit_at
-from totemviz.tui.app import Cockpit
-from totemviz.tui.terminal.frame_throttle import ASK
-from totemviz.tui.terminal.line_filters import SIGNS
+from totemviz.tui.app import TotemvizApp
+from totemviz.tui.terminal.frame_throttle import CURSOR_POSITION_REQUEST
+from totemviz.tui.terminal.line_filters import CONSOLE_TRANSLATION
 from totemviz.tui.widgets.header import HeaderLine
 
 IN_FONTS = "•…–—‘’“”‼←↑→↓−≤≥≠①②③④⑤⑥⑦⑧⑨■▲▶▸▼▾◀◂●♦█░▒╳" + "".join(map(chr, range(0x2500, 0x2574)))
@@ -18,13 +18,15 @@ IN_FONTS = "•…–—‘’“”‼←↑→↓−≤≥≠①②③④⑤�
 
 
 def test_no_frame_before_the_terminal_has_taken_the_last_one(monkeypatch):
-    monkeypatch.setattr(Cockpit, "is_headless", False)
+    monkeypatch.setattr(TotemvizApp, "is_headless", False)
     asked: list[str] = []
 
     async def run() -> None:
         app = cockpit_at("held")
         async with app.run_test(size=(120, 40)) as pilot:
-            monkeypatch.setattr(app._driver, "write", lambda data: asked.append(data) if data == ASK else None)
+            monkeypatch.setattr(
+                app._driver, "write", lambda data: asked.append(data) if data == CURSOR_POSITION_REQUEST else None
+            )
             seen = [""]
 
             async def is_drawn() -> bool:
@@ -51,6 +53,6 @@ def test_no_frame_before_the_terminal_has_taken_the_last_one(monkeypatch):
 def test_a_console_has_every_sign():
     pictures = Path(__file__).parent / "__snapshots__" / "test_snapshots"
     drawn = set("".join(path.read_text(encoding="utf-8") for path in pictures.glob("*.txt")))
-    missing = {sign for sign in "".join(drawn).translate(SIGNS) if sign > "\xff"} - set(IN_FONTS)
+    missing = {sign for sign in "".join(drawn).translate(CONSOLE_TRANSLATION) if sign > "\xff"} - set(IN_FONTS)
     assert not missing
-    assert len({sign.translate(SIGNS) for sign in "◆○◌✓✖✎●▲■□◧◫"}) == 12, "and each looks different"
+    assert len({sign.translate(CONSOLE_TRANSLATION) for sign in "◆○◌✓✖✎●▲■□◧◫"}) == 12, "and each looks different"

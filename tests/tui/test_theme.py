@@ -7,7 +7,7 @@ from rich.color import Color
 from textual.theme import BUILTIN_THEMES
 
 from totemviz.tui.render import spans
-from totemviz.tui.theme import THEMES, look
+from totemviz.tui.theme import THEMES, get_role_style
 
 ROLES = [
     value
@@ -34,7 +34,7 @@ def contrast(one: Color, other: Color) -> float:
 @pytest.mark.parametrize("theme", [*THEMES, *BUILTIN_THEMES.values()], ids=lambda theme: theme.name)
 def test_every_role_has_a_look_and_in_our_themes_can_be_read_on_every_ground(theme):
     for role in ROLES:
-        style = look(role, theme)
+        style = get_role_style(role, theme)
         assert style.color is not None or style.reverse
         if theme not in THEMES:
             continue
@@ -42,13 +42,13 @@ def test_every_role_has_a_look_and_in_our_themes_can_be_read_on_every_ground(the
         own = [style.bgcolor] if style.bgcolor else [Color.parse(theme.background), Color.parse(theme.surface)]
         assert min(contrast(style.color, ground) for ground in own) >= least, role
         if style.bgcolor is None and role not in MARKS:
-            on_grounds = [look(role + name, theme) for name in GROUNDS]
+            on_grounds = [get_role_style(role + name, theme) for name in GROUNDS]
             grounds = [Color.parse(theme.panel), *(other.bgcolor for other in on_grounds)]
             assert min(contrast(style.color, ground) for ground in grounds) >= least, role
 
 
 @pytest.mark.parametrize("theme", THEMES, ids=lambda theme: theme.name)
 def test_token_trouble_and_yours_differ_in_more_than_hue(theme):
-    token, trouble, you = (look(role, theme) for role in (spans.TOKEN, spans.TROUBLE, spans.YOU))
+    token, trouble, you = (get_role_style(role, theme) for role in (spans.TOKEN, spans.ERROR, spans.USER))
     assert token.color != trouble.color != you.color
     assert (token.bold, trouble.bold, you.bold) == (True, True, None)

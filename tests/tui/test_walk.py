@@ -1,6 +1,6 @@
 """Keys, clicks, drags and resizes at random: nothing is ever raised, and timeline, cursor and screen agree.
 
-``TOTEMVIZ_SEARCH=deep`` takes some thousands of steps in one app instead of some hundreds.
+`TOTEMVIZ_SEARCH=deep` takes some thousands of steps in one app instead of some hundreds.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ from tests.tui.picture import drawn, screen_rows
 from tests.tui.test_keys import SIZE, words
 from totemviz.sim.interventions import DropToken
 from totemviz.tui.controllers import playback
-from totemviz.tui.controllers.playback_clock import Player
-from totemviz.tui.keymap import KEYS
+from totemviz.tui.controllers.playback_clock import PlaybackClock
+from totemviz.tui.keymap import KEY_BINDINGS
 from totemviz.tui.render.spans import Drawing
 from totemviz.tui.widgets.base import Panel
 from totemviz.tui.widgets.scrubber import Scrubber
@@ -34,7 +34,7 @@ EVENTS_MAX = 40_000
 RETURN_TO = 5000
 FRAME_S = 1 / 12
 
-WALK = [name for key in KEYS for name in key.keys.split(",")]
+WALK = [name for key in KEY_BINDINGS for name in key.keys.split(",")]
 WALK += ["enter", "enter", "escape", "escape", "escape", "up", "down", "tab", "shift+tab", "backspace", "pageup"]
 WALK += ["right", "right", "full_stop", *string.digits, *"krdluoscpg", "pagedown", "delete", *["space"] * 4]
 SIZES = ((120, 40), (80, 24), (200, 60), (60, 20), (100, 50), (181, 30))
@@ -52,7 +52,7 @@ class Walker:
         self.time_s = 0.0
         self.last = ""
         self.steps = 0
-        app.travel.player = Player(self.clock)
+        app.playback.clock = PlaybackClock(self.clock)
 
     def clock(self) -> float:
         self.time_s += 0.0005  # a machine that takes its time
@@ -61,7 +61,7 @@ class Walker:
     def place(self) -> Offset:
         """Anywhere, but every fourth time on the time bar."""
         width, height = self.size
-        bar = self.app.base.query_one(Scrubber).region
+        bar = self.app.main_screen.query_one(Scrubber).region
         y = bar.y if self.chance.random() < 0.25 else self.chance.randrange(height)
         return Offset(self.chance.randrange(width), min(y, height - 1))
 
@@ -87,10 +87,10 @@ class Walker:
             key = self.chance.choice(WALK)
             self.noted(key, "pressed")
             await self.pilot.press(key)
-        if self.app.travel.player.playing and self.chance.random() < 0.5:
+        if self.app.playback.clock.playing and self.chance.random() < 0.5:
             self.time_s += FRAME_S
             self.done["frame"] += 1
-            self.app.travel._frame()
+            self.app.playback._play_frame()
         self.turn_back()
 
     def noted(self, what: str, how: str) -> None:
@@ -101,18 +101,18 @@ class Walker:
         """A walk, not an endurance test: a long run is left for a branch that begins early in it."""
         if len(self.app.session.timeline) > EVENTS_MAX and len(self.app.screen_stack) == 1:
             self.app.session.cursor.move_to(RETURN_TO)
-            self.app.changes.do(DropToken())
+            self.app.interventions.apply(DropToken())
             self.done["turned back"] += 1
 
     def check(self) -> None:
         app, session = self.app, self.app.session
-        branch = session.family.current
+        branch = session.branch_tree.current
         assert session.cursor is branch.cursor and session.timeline is branch.timeline, self.last
         assert session.cursor.timeline is session.timeline is session.world.timeline, self.last
-        assert -1 <= session.cursor.position < len(session.timeline) == session.world.events, self.last
-        assert session.cursor_time_ns >= session.cursor.view.time_ns, self.last
-        assert app.base.query_one("#header", Panel).moment.position == session.cursor.position, self.last
-        assert (app.travel._frames is not None) == app.travel.player.playing, self.last
+        assert -1 <= session.cursor.position < len(session.timeline) == session.world.event_count, self.last
+        assert session.cursor_time_ns >= session.cursor.state.time_ns, self.last
+        assert app.main_screen.query_one("#header", Panel).context.position == session.cursor.position, self.last
+        assert (app.playback._frame_timer is not None) == app.playback.clock.playing, self.last
 
     async def check_screen(self) -> None:
         """What stands there is what would be drawn on an empty screen."""
@@ -130,7 +130,7 @@ class Walker:
 
     async def home(self) -> None:
         """Leave every dialog; whatever is asked, escape is an answer."""
-        self.app.travel.pause()
+        self.app.playback.pause()
         for _ in range(40):
             if len(self.app.screen_stack) == 1:
                 break
@@ -167,7 +167,7 @@ async def test_random_walk(walked, seed):
         await walker.home()
         walker.check()
         session = app.session
-        assert state(session.cursor.view) == state(folded(session.timeline, session.cursor.position))
+        assert state(session.cursor.state) == state(folded(session.timeline, session.cursor.position))
         await pilot.resize_terminal(*SIZE)
         while app.query_one("#header").size.width != SIZE[0]:
             await pilot.pause()

@@ -1,8 +1,7 @@
-"""Damaged and made-up inputs for the program, by the thousand: ``python -m tests.untrusted_input.fuzz --count 500``.
+"""A fuzzer for all of totemviz's inputs: `python -m tests.untrusted_input.fuzz --count 500`.
 
-Every input is tried in a worker process with limits. It must end in a result or in one clear line: no traceback, no
-more than 10 s of computing and 1 GB of memory, no raw control character in what is printed. What fails is kept in a
-folder, to be tried again with ``--replay FILE``.
+Each input runs in a worker process. It must produce a result or a one-line error, without a traceback or raw control
+characters, within 10 s of CPU time and 1 GB of memory. Failing inputs are saved, and `--replay FILE` runs one again.
 """
 
 from __future__ import annotations
@@ -26,16 +25,16 @@ from pathlib import Path
 from random import Random
 from typing import Any, NamedTuple
 
-from tests.untrusted_input.kinds import KINDS, Kind
+from tests.untrusted_input.kinds import FUZZ_TARGETS, FuzzTarget
 
-SECONDS, HANGS_S = 10, 90
-"""Computing time of one input; and so long it may take on a busy machine, before the worker is taken for dead."""
-MEMORY = 1 << 30
+CPU_LIMIT_S, HANG_TIMEOUT_S = 10, 90
+"""The CPU time limit per input, and the real time after which a worker is considered hung."""
+MEMORY_LIMIT_BYTES = 1 << 30
 INPUTS_PER_WORKER = 2000
-RAW = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
+RAW_CONTROL = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
 EXIT_CODES = (0, 1, 2)
 
-WORDS = (
+TEXT_FRAGMENTS = (
     b"0",
     b"-1",
     b"4294967296",
@@ -52,125 +51,127 @@ WORDS = (
     b"..",
     b"=",
 )
-NUMBERS = (b"\0\0\0\0", b"\xff\xff\xff\xff", b"\x7f\xff\xff\xff", b"\x80\0\0\0", b"\x01", b"\xff")
+BINARY_FRAGMENTS = (b"\0\0\0\0", b"\xff\xff\xff\xff", b"\x7f\xff\xff\xff", b"\x80\0\0\0", b"\x01", b"\xff")
 
 
-class Failure(NamedTuple):
-    """An input that did harm: ``why`` is short and the same for the same fault."""
+class FuzzFailure(NamedTuple):
+    """An input that failed. `reason` is short, and is the same for all inputs that hit the same bug."""
 
     number: int
-    why: str
-    told: str
-    given: bytes
+    reason: str
+    details: str
+    data: bytes
 
 
-class TooLongError(BaseException):
-    """An input took more computing time than it may."""
+class CpuLimitExceededError(BaseException):
+    """An input exceeded the CPU time limit."""
 
 
-# ------------------------------------------------------------------------------------------------------------- making
+# Input generation
 
 
-def make(kind: Kind, chance: Random) -> bytes:
-    """One input: made from nothing by its form, or a good one with a few things wrong."""
-    if kind.made is not None and chance.random() < 0.5:
-        given = kind.made(chance)
-        return given if chance.random() < 0.8 else damaged(given, chance, text=kind.text)
-    samples = kind.samples()
-    given = damaged(chance.choice(samples), chance, text=kind.text)
-    if chance.random() < 0.1:
-        other, cut = chance.choice(samples), chance.random()
-        given = given[: int(len(given) * cut)] + other[int(len(other) * cut) :]
-    return given
-
-
-def damaged(data: bytes, chance: Random, *, text: bool) -> bytes:
-    """The same with one to eight small damages."""
-    for _ in range(chance.choice([1, 1, 1, 2, 5])):
-        if text and chance.random() < 0.6:
-            data = _with_other_lines(data, chance)
-            continue
-        at = chance.randrange(len(data) + 1)
-        end = min(len(data), at + chance.choice([1, 1, 2, 4, 16, 200]))
-        way = chance.randrange(6)
-        if way == 0:
-            data = data[:at] + bytes(chance.randrange(256) for _ in range(end - at)) + data[end:]
-        elif way == 1:
-            data = data[:at] + data[end:]
-        elif way == 2:
-            data = data[:end] + data[at:end] * chance.choice([1, 2, 50]) + data[end:]
-        elif way == 3:
-            data = data[:at] if chance.random() < 0.2 else data
-        else:
-            new = chance.choice(WORDS if text else NUMBERS)
-            data = data[:at] + new + data[at + (0 if text else len(new)) :]
+def generate_input(target: FuzzTarget, rng: Random) -> bytes:
+    """Generate an input, either from the target's grammar or by mutating a valid sample."""
+    if target.generate is not None and rng.random() < 0.5:
+        data = target.generate(rng)
+        return data if rng.random() < 0.8 else mutate(data, rng, text=target.text)
+    samples = target.samples()
+    data = mutate(rng.choice(samples), rng, text=target.text)
+    if rng.random() < 0.1:
+        other, cut = rng.choice(samples), rng.random()
+        data = data[: int(len(data) * cut)] + other[int(len(other) * cut) :]
     return data
 
 
-def _with_other_lines(data: bytes, chance: Random) -> bytes:
-    """A line more, less or elsewhere, or another value in one: what is still well formed gets further."""
+def mutate(data: bytes, rng: Random, *, text: bool) -> bytes:
+    """Apply one to five small random mutations to `data`."""
+    for _ in range(rng.choice([1, 1, 1, 2, 5])):
+        if text and rng.random() < 0.6:
+            data = _mutate_lines(data, rng)
+            continue
+        position = rng.randrange(len(data) + 1)
+        end = min(len(data), position + rng.choice([1, 1, 2, 4, 16, 200]))
+        mutation = rng.randrange(6)
+        if mutation == 0:
+            data = data[:position] + bytes(rng.randrange(256) for _ in range(end - position)) + data[end:]
+        elif mutation == 1:
+            data = data[:position] + data[end:]
+        elif mutation == 2:
+            data = data[:end] + data[position:end] * rng.choice([1, 2, 50]) + data[end:]
+        elif mutation == 3:
+            data = data[:position] if rng.random() < 0.2 else data
+        else:
+            new = rng.choice(TEXT_FRAGMENTS if text else BINARY_FRAGMENTS)
+            data = data[:position] + new + data[position + (0 if text else len(new)) :]
+    return data
+
+
+def _mutate_lines(data: bytes, rng: Random) -> bytes:
+    """Delete or duplicate a line, or replace a value. Well-formed input reaches deeper code."""
     lines = data.split(b"\n")
-    at, way = chance.randrange(len(lines)), chance.randrange(6)
-    if way == 0:
-        del lines[at]
-    elif way == 1:
-        lines.insert(at, chance.choice(lines))
+    position, mutation = rng.randrange(len(lines)), rng.randrange(6)
+    if mutation == 0:
+        del lines[position]
+    elif mutation == 1:
+        lines.insert(position, rng.choice(lines))
     else:
-        values = list(re.finditer(rb"(?<=[:= \"])[\w.-]+", lines[at]))
+        values = list(re.finditer(rb"(?<=[:= \"])[\w.-]+", lines[position]))
         if values:
-            found = chance.choice(values)
-            new = chance.choice([*WORDS, b"1", b"2", b"3", b"100", b"65536", b"5s", b"yes", b"a"])
-            lines[at] = lines[at][: found.start()] + new + lines[at][found.end() :]
+            match = rng.choice(values)
+            new = rng.choice([*TEXT_FRAGMENTS, b"1", b"2", b"3", b"100", b"65536", b"5s", b"yes", b"a"])
+            lines[position] = lines[position][: match.start()] + new + lines[position][match.end() :]
     return b"\n".join(lines)
 
 
-# ------------------------------------------------------------------------------------------------------------- trying
+# Execution
 
 
-def try_out(kind: Kind, given: bytes, folder: Path) -> tuple[str, str]:
-    """(why, what was told) if the input does harm, else empty texts."""
-    path = folder / "input"
-    path.write_bytes(given)
+def run_input(target: FuzzTarget, data: bytes, directory: Path) -> tuple[str, str]:
+    """Run one input, and return (reason, details) if it fails, or two empty strings if it passes."""
+    path = directory / "input"
+    path.write_bytes(data)
     printed = io.TextIOWrapper(io.BytesIO(), encoding="utf-8", errors="surrogateescape")
-    begun = time.process_time()
-    signal.signal(signal.SIGPROF, _too_long)
-    signal.setitimer(signal.ITIMER_PROF, SECONDS)
+    start_s = time.process_time()
+    signal.signal(signal.SIGPROF, _raise_cpu_limit)
+    signal.setitimer(signal.ITIMER_PROF, CPU_LIMIT_S)
     try:
         with redirect_stdout(printed), redirect_stderr(printed):
-            _run(kind.arguments(path, given))
-    except SystemExit as ended:
-        if ended.code not in EXIT_CODES:
-            return f"exit code {ended.code}", ""
-    except TooLongError:
-        return "too long: " + _place(), traceback.format_exc()
+            _run(target.arguments(path, data))
+    except SystemExit as exit_request:
+        if exit_request.code not in EXIT_CODES:
+            return f"exit code {exit_request.code}", ""
+    except CpuLimitExceededError:
+        return "too long: " + _locate_exception(), traceback.format_exc()
     except MemoryError:
-        return "too much memory: " + _place(), traceback.format_exc()
+        return "too much memory: " + _locate_exception(), traceback.format_exc()
     except Exception as error:
-        return f"{type(error).__name__}: " + _place(), traceback.format_exc()
+        return f"{type(error).__name__}: " + _locate_exception(), traceback.format_exc()
     finally:
         signal.setitimer(signal.ITIMER_PROF, 0)
     printed.flush()
-    told = printed.buffer.getvalue().decode("utf-8", "surrogateescape")  # type: ignore[attr-defined]
-    if raw := RAW.search(told):
-        return f"raw control character {raw[0]!r}", told[max(0, raw.start() - 200) : raw.end() + 200]
-    return ("too long", "") if time.process_time() - begun > SECONDS else ("", "")
+    output = printed.buffer.getvalue().decode("utf-8", "surrogateescape")  # type: ignore[attr-defined]
+    if raw := RAW_CONTROL.search(output):
+        return f"raw control character {raw[0]!r}", output[max(0, raw.start() - 200) : raw.end() + 200]
+    return ("too long", "") if time.process_time() - start_s > CPU_LIMIT_S else ("", "")
 
 
-def _too_long(_signal: int, _frame: object) -> None:
-    raise TooLongError
+def _raise_cpu_limit(_signal: int, _frame: object) -> None:
+    raise CpuLimitExceededError
 
 
-def _place() -> str:
-    """The last line of the program's own that the present exception came through."""
+def _locate_exception() -> str:
+    """Return the innermost totemviz function in the traceback of the current exception."""
     frames = traceback.extract_tb(sys.exc_info()[2])
-    own = [frame for frame in frames if f"{os.sep}totemviz{os.sep}" in frame.filename and "tests" not in frame.filename]
-    last = (own or list(frames))[-1]
+    totemviz_frames = [
+        frame for frame in frames if f"{os.sep}totemviz{os.sep}" in frame.filename and "tests" not in frame.filename
+    ]
+    last = (totemviz_frames or list(frames))[-1]
     return f"{Path(last.filename).parent.name}/{Path(last.filename).name}: {last.name}"
 
 
 def _run(arguments: list[str]) -> None:
     if arguments[0] == "keys":
-        asyncio.run(_press(arguments[1]))
+        asyncio.run(_send_ui_input(arguments[1]))
         return
     from totemviz.cli import main
 
@@ -178,27 +179,27 @@ def _run(arguments: list[str]) -> None:
     main()
 
 
-async def _press(keys: str) -> None:
-    """Keys, clicks at a place, sizes of the window and pasted text, in a cockpit on a cluster that is up."""
+async def _send_ui_input(keys: str) -> None:
+    """Send keys, clicks, resizes, and pastes to an app that shows a running cluster."""
     from textual import events
 
     from totemviz.session.session import Simulation
-    from totemviz.sim.scenario import Scenario, cluster_conf
-    from totemviz.tui.app import Cockpit
+    from totemviz.sim.scenario import Scenario, build_cluster_conf
+    from totemviz.tui.app import TotemvizApp
 
-    session = Simulation(Scenario(), cluster_conf(Scenario()))
+    session = Simulation(Scenario(), build_cluster_conf(Scenario()))
     session.warm_up()
-    app = Cockpit(session)
+    app = TotemvizApp(session)
     async with app.run_test(size=(80, 24)) as pilot:
         for word in keys.split()[:60]:
-            what, _, rest = word.partition(":")
+            action, _, rest = word.partition(":")
             numbers = [min(300, int(number)) for number in re.findall(r"\d{1,6}", rest)] + [1, 1]
-            if what == "click":
-                with suppress(Exception):  # outside the window: nobody can click there
+            if action == "click":
+                with suppress(Exception):  # The position can be outside the window.
                     await pilot.click(offset=(numbers[0], numbers[1]))
-            elif what == "size":
+            elif action == "size":
                 await pilot.resize_terminal(max(1, numbers[0]), max(1, numbers[1]))
-            elif what == "paste":
+            elif action == "paste":
                 app.post_message(events.Paste("x\x1b[2J\n" * numbers[0]))
             else:
                 with suppress(KeyError):
@@ -208,99 +209,106 @@ async def _press(keys: str) -> None:
         await pilot.pause()
 
 
-# ------------------------------------------------------------------------------------------------------------ workers
+# Workers
 
 
-def _work(channel: Connection, name: str, seed: int) -> None:
-    """Try the inputs whose numbers come in, each in the same folder; the answer to each is why it does harm."""
-    folder = Path(tempfile.mkdtemp(prefix="fuzz-"))
-    os.chdir(folder)
-    os.environ |= {"TOTEMVIZ_STATE_DIR": str(folder / "state"), "TOTEMVIZ_CONFIG": str(folder / "config.toml")}
-    kind = KINDS[name]
-    kind.samples()
+def _run_worker(channel: Connection, name: str, seed: int) -> None:
+    """Receive input numbers from `channel`, run each input, and send back the result."""
+    directory = Path(tempfile.mkdtemp(prefix="fuzz-"))
+    os.chdir(directory)
+    os.environ |= {"TOTEMVIZ_STATE_DIR": str(directory / "state"), "TOTEMVIZ_CONFIG": str(directory / "config.toml")}
+    target = FUZZ_TARGETS[name]
+    target.samples()
     if sys.platform == "linux":
         pages = int(Path("/proc/self/statm").read_text(encoding="ascii").split()[0])
-        most = pages * resource.getpagesize() + MEMORY
-        resource.setrlimit(resource.RLIMIT_AS, (most, most))
+        limit = pages * resource.getpagesize() + MEMORY_LIMIT_BYTES
+        resource.setrlimit(resource.RLIMIT_AS, (limit, limit))
     with suppress(EOFError):
         while True:
-            channel.send(try_out(kind, _input(kind, name, seed, channel.recv()), folder))
+            channel.send(run_input(target, _generate_numbered_input(target, name, seed, channel.recv()), directory))
 
 
-def _input(kind: Kind, name: str, seed: int, number: int) -> bytes:
-    return make(kind, Random(f"{name}/{seed}/{number}"))
+def _generate_numbered_input(target: FuzzTarget, name: str, seed: int, number: int) -> bytes:
+    return generate_input(target, Random(f"{name}/{seed}/{number}"))
 
 
 class _Worker:
     def __init__(self, name: str, seed: int) -> None:
         self.channel, other = multiprocessing.Pipe()
-        self.process = multiprocessing.get_context("spawn").Process(target=_work, args=(other, name, seed), daemon=True)
+        self.process = multiprocessing.get_context("spawn").Process(
+            target=_run_worker, args=(other, name, seed), daemon=True
+        )
         self.process.start()
         other.close()
         self.tried = 0
 
-    def ask(self, number: int) -> tuple[str, str]:
+    def run(self, number: int) -> tuple[str, str]:
         self.tried += 1
         self.channel.send(number)
         try:
-            if self.channel.poll(HANGS_S):
+            if self.channel.poll(HANG_TIMEOUT_S):
                 answer: tuple[str, str] = self.channel.recv()
                 return answer
         except EOFError:
             return "the process died", ""
         return "it hangs", ""
 
-    def end(self) -> None:
+    def stop(self) -> None:
         self.process.kill()
         self.process.join()
         self.channel.close()
 
 
-def fuzz(name: str, count: int, seed: int = 0, first: int = 0) -> list[Failure]:
-    """Try ``count`` inputs of a kind; those that do harm. The same seed makes the same inputs."""
+def fuzz(name: str, count: int, seed: int = 0, first: int = 0) -> list[FuzzFailure]:
+    """Run `count` inputs for the target `name`, and return the failures. A seed determines the inputs."""
     failures = []
     worker = _Worker(name, seed)
     for number in range(first, first + count):
-        why, told = worker.ask(number)
-        if why:
-            failures.append(Failure(number, why, told, _input(KINDS[name], name, seed, number)))
-        if not worker.process.is_alive() or why == "it hangs" or worker.tried >= INPUTS_PER_WORKER:
-            worker.end()
+        reason, details = worker.run(number)
+        if reason:
+            failures.append(
+                FuzzFailure(number, reason, details, _generate_numbered_input(FUZZ_TARGETS[name], name, seed, number))
+            )
+        if not worker.process.is_alive() or reason == "it hangs" or worker.tried >= INPUTS_PER_WORKER:
+            worker.stop()
             worker = _Worker(name, seed)
-    worker.end()
+    worker.stop()
     return failures
 
 
 def main() -> int:
-    """The command; 1 if anything did harm."""
+    """Run the fuzzer, and return 1 if any input failed."""
     parser = argparse.ArgumentParser(prog="python -m tests.untrusted_input.fuzz", description=__doc__.split("\n\n")[0])
-    parser.add_argument("--kind", action="append", choices=KINDS, help="only this kind (repeatable)")
+    parser.add_argument("--kind", action="append", choices=FUZZ_TARGETS, help="only this kind (repeatable)")
     parser.add_argument("--count", type=int, default=100, help="inputs of each kind (100)")
     parser.add_argument("--seed", type=int, default=0, help="another seed makes other inputs")
     parser.add_argument("--keep", type=Path, default=Path("fuzz-failures"), help="where failing inputs are kept")
     parser.add_argument("--replay", type=Path, metavar="FILE", help="try one kept input again, without limits")
-    given: Any = parser.parse_args()
-    if given.replay is not None:
-        kind = KINDS[given.replay.name.split("-")[0]]
+    options: Any = parser.parse_args()
+    if options.replay is not None:
+        target = FUZZ_TARGETS[options.replay.name.split("-")[0]]
         os.environ.setdefault("TOTEMVIZ_STATE_DIR", tempfile.mkdtemp(prefix="fuzz-"))
-        _run(kind.arguments(given.replay.resolve(), given.replay.read_bytes()))
+        _run(target.arguments(options.replay.resolve(), options.replay.read_bytes()))
         return 0
-    harm = 0
-    for name in given.kind or KINDS:
-        begun = time.monotonic()
-        failures = fuzz(name, given.count, given.seed)
-        harm += len(failures)
+    failure_count = 0
+    for name in options.kind or FUZZ_TARGETS:
+        start_s = time.monotonic()
+        failures = fuzz(name, options.count, options.seed)
+        failure_count += len(failures)
         print(
-            f"{name:<12} {given.count} inputs, {len(failures)} did harm, {time.monotonic() - begun:.0f} s", flush=True
+            f"{name:<12} {options.count} inputs, {len(failures)} did harm, {time.monotonic() - start_s:.0f} s",
+            flush=True,
         )
-        for why, times in Counter(failure.why for failure in failures).most_common():
-            first = next(failure for failure in failures if failure.why == why)
-            given.keep.mkdir(parents=True, exist_ok=True)
-            path = given.keep / f"{name}-{given.seed}-{first.number}"
-            path.write_bytes(first.given)
-            path.with_suffix(".txt").write_text(f"{why}\n\n{first.told}", encoding="utf-8", errors="backslashreplace")
-            print(f"  {times:>6} × {why}   {path}", flush=True)
-    return 1 if harm else 0
+        for reason, times in Counter(failure.reason for failure in failures).most_common():
+            first = next(failure for failure in failures if failure.reason == reason)
+            options.keep.mkdir(parents=True, exist_ok=True)
+            path = options.keep / f"{name}-{options.seed}-{first.number}"
+            path.write_bytes(first.data)
+            path.with_suffix(".txt").write_text(
+                f"{reason}\n\n{first.details}", encoding="utf-8", errors="backslashreplace"
+            )
+            print(f"  {times:>6} × {reason}   {path}", flush=True)
+    return 1 if failure_count else 0
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""What is fuzzed: one entry of ``KINDS`` says where good samples come from, and what is done with a damaged one."""
+"""The fuzz targets. Each entry of `FUZZ_TARGETS` provides valid samples and the command to run."""
 
 from __future__ import annotations
 
@@ -21,59 +21,63 @@ from typing import Any, NamedTuple, Union, get_args, get_origin, get_type_hints
 
 import msgspec
 
-from totemviz.units import Duration, Offset
+from totemviz.units import Duration, SignedDuration
 
 TESTS = Path(__file__).parents[1]
-FRAMES = 120
-"""So many frames of a capture are enough to find what breaks, and fast."""
+FRAMES_PER_SAMPLE = 120
+"""The number of frames taken from each capture, which is enough to find bugs and keeps runs fast."""
 
 
-class Kind(NamedTuple):
-    """One kind of input: ``samples`` are good ones; ``arguments`` are the command's, once the input is in a file.
+class FuzzTarget(NamedTuple):
+    """A type of input to fuzz.
 
-    ``made`` makes one from nothing by its form; ``text`` tells the mutations that it has lines and words.
+    Attributes:
+        samples: Returns valid inputs to mutate.
+        arguments: Returns the command line, given the path and the content of the input.
+        text: Whether the input consists of lines and words.
+        generate: Generates an input from the grammar, or is None.
     """
 
     samples: Callable[[], Sequence[bytes]]
     arguments: Callable[[Path, bytes], list[str]]
     text: bool = False
-    made: Callable[[Random], bytes] | None = None
+    generate: Callable[[Random], bytes] | None = None
 
 
-# ------------------------------------------------------------------------------------------------------------ captures
+# Captures
 
 
 @lru_cache
-def captures() -> list[bytes]:
-    """The first frames of recordings of real clusters."""
-    found = []
+def load_pcap_samples() -> list[bytes]:
+    """Return the first frames of captures from real clusters."""
+    samples = []
     for path in sorted((TESTS / "replay" / "data").glob("*.pcap.gz"))[:5]:
-        data, at = gzip.decompress(path.read_bytes()), 24
+        data, offset = gzip.decompress(path.read_bytes()), 24
         order = "<" if data[:1] in b"\xd4\x4d" else ">"
-        for _ in range(FRAMES):
-            at += 16 + (struct.unpack_from(f"{order}I", data, at + 8)[0] if at + 16 <= len(data) else 0)
-        found.append(data[:at])
-    return found
+        for _ in range(FRAMES_PER_SAMPLE):
+            offset += 16 + (struct.unpack_from(f"{order}I", data, offset + 8)[0] if offset + 16 <= len(data) else 0)
+        samples.append(data[:offset])
+    return samples
 
 
 @lru_cache
-def captures_ng() -> list[bytes]:
-    """The same as pcapng."""
+def load_pcapng_samples() -> list[bytes]:
+    """Return the pcap samples converted to pcapng."""
     from totemviz.export.pcapng import write_capture
-    from totemviz.fileio.streams import Source
-    from totemviz.replay.capture.decrypted_export import plain_packets
+    from totemviz.fileio.streams import InputSource
+    from totemviz.replay.capture.decrypted_export import iter_decrypted_packets
 
-    path, found = Path(f"sample-{os.getpid()}.pcapng"), []
-    for data in captures():
-        write_capture(path, plain_packets([Source("", "sample", 0, data)], None))
-        found.append(path.read_bytes())
+    path, samples = Path(f"sample-{os.getpid()}.pcapng"), []
+    for data in load_pcap_samples():
+        write_capture(path, iter_decrypted_packets([InputSource("", "sample", 0, data)], None))
+        samples.append(path.read_bytes())
     path.unlink()
-    return found
+    return samples
 
 
-# ----------------------------------------------------------------------------------------------------------- scenarios
+# Scenarios
 
-ODD = (
+UNUSUAL_VALUES = (
     "nan",
     "-inf",
     "1e400",
@@ -88,7 +92,7 @@ ODD = (
     "9" * 400,
 )
 
-FITTING = {
+PLAUSIBLE_VALUES = {
     "profile": ["nvme", "usb-stick"],
     "process": ["corosync", "pmxcfs"],
     "path": ["qemu-server/7.conf", "nodes/pve2/lxc/8.conf", "priv", "a/b", "..", "", "é", "x" * 300],
@@ -100,131 +104,133 @@ FITTING = {
     "kind": ["qemu", "lxc"],
     "transport": ["knet", "udpu", "udp"],
 }
-"""Words that mean something in a key of this name."""
+"""Meaningful values for scenario fields, by field name."""
 
 
 @lru_cache
-def scenarios() -> list[bytes]:
-    """Those of the test suite."""
+def load_scenario_samples() -> list[bytes]:
+    """Return the scenario files of the test suite."""
     return [path.read_bytes() for path in sorted((TESTS / "sim" / "scenarios").glob("*.toml"))]
 
 
-def made_scenario(chance: Random) -> bytes:
-    """A scenario with keys that exist, and values that mostly fit them."""
+def generate_scenario(rng: Random) -> bytes:
+    """Generate a scenario with valid keys and mostly plausible values."""
     from totemviz.sim.interventions import AnyIntervention
     from totemviz.sim.scenario import Scenario
 
-    lines = [f"seed = {chance.randrange(9)}"]
+    lines = [f"seed = {rng.randrange(9)}"]
     types = get_type_hints(Scenario)
-    for name in chance.sample(["cluster", "start", "ha", "network", "quirks"], 2):
-        lines += [f"[{name}]", *_fields(types[name], chance)]
-    for _ in range(chance.randrange(5)):
-        kind = chance.choice(get_args(AnyIntervention))
+    for name in rng.sample(["cluster", "start", "ha", "network", "quirks"], 2):
+        lines += [f"[{name}]", *_generate_fields(types[name], rng)]
+    for _ in range(rng.randrange(5)):
+        kind = rng.choice(get_args(AnyIntervention))
         lines += [
             "[[interventions]]",
             f'action = "{kind.__struct_config__.tag}"',
-            *_fields(kind, chance, required=True),
+            *_generate_fields(kind, rng, required=True),
         ]
     return "\n".join(lines).encode()
 
 
-def _fields(form: type, chance: Random, *, required: bool = False) -> Iterator[str]:
-    for field in msgspec.structs.fields(form):
-        wanted = required and field.required
-        if field.name in ("after_event", "after_step") or not (wanted or chance.random() < 0.3):
+def _generate_fields(annotation: type, rng: Random, *, required: bool = False) -> Iterator[str]:
+    for field in msgspec.structs.fields(annotation):
+        is_needed = required and field.required
+        if field.name in ("after_event", "after_step") or not (is_needed or rng.random() < 0.3):
             continue
-        fitting = FITTING.get(field.name)
-        value = f'"{chance.choice(fitting)}"' if fitting else _value(get_type_hints(form)[field.name], chance)
+        plausible = PLAUSIBLE_VALUES.get(field.name)
+        value = (
+            f'"{rng.choice(plausible)}"' if plausible else _generate_value(get_type_hints(annotation)[field.name], rng)
+        )
         if field.name in ("node", "nodes", "source", "target") and value.isdecimal():
-            value = str(chance.randrange(1, 4))
-        if chance.random() < 0.03:
-            value = chance.choice(ODD)
+            value = str(rng.randrange(1, 4))
+        if rng.random() < 0.03:
+            value = rng.choice(UNUSUAL_VALUES)
         yield f"{field.name} = {value}"
 
 
-def _value(form: Any, chance: Random) -> str:
-    if get_origin(form) in (Union, UnionType):
-        form = get_args(form)[0]
-    if get_origin(form) is tuple:
-        return f"[{', '.join(_value(get_args(form)[0], chance) for _ in range(chance.randrange(4)))}]"
-    if get_origin(form) is dict or not isinstance(form, type):
+def _generate_value(annotation: Any, rng: Random) -> str:
+    if get_origin(annotation) in (Union, UnionType):
+        annotation = get_args(annotation)[0]
+    if get_origin(annotation) is tuple:
+        return f"[{', '.join(_generate_value(get_args(annotation)[0], rng) for _ in range(rng.randrange(4)))}]"
+    if get_origin(annotation) is dict or not isinstance(annotation, type):
         return "{ token = 1000 }"
-    if issubclass(form, Duration):
-        sign = "-" if issubclass(form, Offset) and chance.random() < 0.5 else ""
-        return f'"{sign}{chance.choice([0, 1, 3, 50, 700])}{chance.choice(["ns", "us", "ms", "s"])}"'
-    if hasattr(form, "__members__"):
-        return f'"{chance.choice(list(form))}"'  # type: ignore[call-overload]
-    if issubclass(form, bool):
-        return chance.choice(["true", "false"])
-    if issubclass(form, int):
-        return str(chance.choice([0, 1, 1, 2, 2, 3, 3, 5, 64, 255, 65_536, 2**32]))
-    if issubclass(form, float):
-        return str(chance.choice([0.0, 0.5, 10.0, 100.0]))
+    if issubclass(annotation, Duration):
+        sign = "-" if issubclass(annotation, SignedDuration) and rng.random() < 0.5 else ""
+        return f'"{sign}{rng.choice([0, 1, 3, 50, 700])}{rng.choice(["ns", "us", "ms", "s"])}"'
+    if hasattr(annotation, "__members__"):
+        return f'"{rng.choice(list(annotation))}"'  # type: ignore[call-overload]
+    if issubclass(annotation, bool):
+        return rng.choice(["true", "false"])
+    if issubclass(annotation, int):
+        return str(rng.choice([0, 1, 1, 2, 2, 3, 3, 5, 64, 255, 65_536, 2**32]))
+    if issubclass(annotation, float):
+        return str(rng.choice([0.0, 0.5, 10.0, 100.0]))
     words = ["", "a", "pmxcfs", "corosync", "host", "nvme", "qemu-server/7.conf", "nodes/pve1", "..", "é" * 9, "full"]
-    return f'"{chance.choice(words)}"'
+    return f'"{rng.choice(words)}"'
 
 
-def string(text: bytes) -> bytes:
-    """A share string, whatever is in it."""
-    packed = zlib.crc32(text).to_bytes(4, "big") + zlib.compress(text)
-    return b"totemviz1." + base64.urlsafe_b64encode(packed).rstrip(b"=")
+def encode_share_string(text: bytes) -> bytes:
+    """Encode arbitrary bytes as a share string with a valid checksum."""
+    compressed = zlib.crc32(text).to_bytes(4, "big") + zlib.compress(text)
+    return b"totemviz1." + base64.urlsafe_b64encode(compressed).rstrip(b"=")
 
 
-def run_for(given: bytes) -> list[str]:
-    """How a scenario is run: mostly its first moments, now and then until something was done in it.
+def choose_run_options(data: bytes) -> list[str]:
+    """Return the options for running a scenario: usually for 50 ms, and sometimes for 4 s.
 
-    A token that never rests gives a million lines in that time: whoever asks for them may wait.
+    A scenario whose token is never held always runs briefly, because it legitimately prints a million lines in 4 s.
     """
-    is_long = zlib.crc32(given) % 8 == 0 and b"idle_token_is_held" not in given
+    is_long = zlib.crc32(data) % 8 == 0 and b"idle_token_is_held" not in data
     return ["--headless", "--transcript", "--for", "4s" if is_long else "50ms"]
 
 
-# ---------------------------------------------------------------------------------------------------- runs, databases
+# Saved runs and databases
 
 
 @lru_cache
-def runs() -> list[bytes]:
-    """A short run as ``--out`` saves it, plain and packed."""
-    from tests.sim.runs import run
-    from totemviz.sim.interventions import Write
+def load_run_samples() -> list[bytes]:
+    """Return a short run as `--out` saves it, both uncompressed and compressed."""
+    from tests.sim.runs import run_cluster
+    from totemviz.sim.interventions import WriteFile
     from totemviz.units import SECOND
 
     path = Path(f"sample-{os.getpid()}.jsonl")
-    run(1.5, Write(at=Duration(1.3 * SECOND), node=1)).timeline.save(path)
+    run_cluster(1.5, WriteFile(at=Duration(1.3 * SECOND), node=1)).timeline.save(path)
     data = b"".join(path.read_bytes().splitlines(keepends=True)[:400])
     path.unlink()
     return [data, gzip.compress(data)]
 
 
 @lru_cache
-def databases() -> list[bytes]:
-    """The config.db of a small cluster."""
-    from totemviz.sim.scenario import Scenario, cluster_conf
-    from totemviz.sim.storage.initial_database import seed_database
+def load_database_samples() -> list[bytes]:
+    """Return the config.db of a small cluster."""
+    from totemviz.sim.scenario import Scenario, build_cluster_conf
+    from totemviz.sim.storage.initial_database import create_initial_database
 
-    return [seed_database(cluster_conf(Scenario()), 1, {})]
+    return [create_initial_database(build_cluster_conf(Scenario()), 1, {})]
 
 
-def with_database(path: Path, given: bytes) -> list[str]:
-    """A scenario beside the config.db that begins with it."""
+def build_database_command(path: Path, data: bytes) -> list[str]:
+    """Write a scenario that starts from the config.db at `path`, and return the command to run it."""
     scenario = path.with_suffix(".toml")
     scenario.write_text(f'[start]\ndatabase = "{path.name}"\n')
     return ["run", str(scenario), "--headless", "--for", "1100ms"]
 
 
-def made_database(chance: Random) -> bytes:
-    """A config.db whose rows have other values."""
+def generate_database(rng: Random) -> bytes:
+    """Generate a config.db with random values in some rows."""
     path = Path(f"made-{os.getpid()}.db")
-    path.write_bytes(databases()[0])
+    path.write_bytes(load_database_samples()[0])
     connection = sqlite3.connect(path)
-    for _ in range(chance.choice([1, 1, 2, 5])):
-        column = chance.choice(["inode", "parent", "version", "writer", "mtime", "type", "name", "data"])
-        value = chance.choice(
+    for _ in range(rng.choice([1, 1, 2, 5])):
+        column = rng.choice(["inode", "parent", "version", "writer", "mtime", "type", "name", "data"])
+        value = rng.choice(
             [0, 1, 4, 8, -1, 2**62, 2**40, "", "a/b", "..", "\x1b[2J", "pve1", b"", b"\0" * 99, 0.5, None]
         )
         with suppress(sqlite3.Error):
             row = "(SELECT inode FROM tree ORDER BY inode LIMIT 1 OFFSET ?)"
-            connection.execute(f"UPDATE tree SET {column} = ? WHERE inode = {row}", (value, chance.randrange(20)))
+            connection.execute(f"UPDATE tree SET {column} = ? WHERE inode = {row}", (value, rng.randrange(20)))
     connection.commit()
     connection.close()
     data = path.read_bytes()
@@ -232,40 +238,45 @@ def made_database(chance: Random) -> bytes:
     return data
 
 
-# ---------------------------------------------------------------------------------------------------------------- logs
+# Logs
 
 
 @lru_cache
-def logs() -> list[bytes]:
-    """Small logs of every kind of trouble, and one line in every form."""
+def load_log_samples() -> list[bytes]:
+    """Return a short log for each kind of finding, and one line in each log format."""
     from tests.diagnosis.incident.test_kinds import CASES
-    from tests.replay.logs.test_forms import FORMS
+    from tests.replay.logs.test_forms import FORMATS
 
     stories = sorted((TESTS / "diagnosis" / "incident" / "stories").glob("*.log"))
     kinds = ["\n".join(lines) for _, _, lines in CASES.values()]
-    return [*(path.read_bytes() for path in stories), *(text.encode() for text in (*kinds, *FORMS.values()))]
+    return [*(path.read_bytes() for path in stories), *(text.encode() for text in (*kinds, *FORMATS.values()))]
 
 
 @lru_cache
-def archives() -> list[bytes]:
-    """The same logs in a zip, and in a packed tar."""
-    packed, tar = BytesIO(), BytesIO()
-    with zipfile.ZipFile(packed, "w") as members, tarfile.open(fileobj=tar, mode="w:xz") as others:
-        for number, log in enumerate(logs()[:3]):
+def load_archive_samples() -> list[bytes]:
+    """Return some log samples in a zip file and in a compressed tar file."""
+    compressed, tar = BytesIO(), BytesIO()
+    with zipfile.ZipFile(compressed, "w") as members, tarfile.open(fileobj=tar, mode="w:xz") as others:
+        for number, log in enumerate(load_log_samples()[:3]):
             members.writestr(f"{number}", log)
             info = tarfile.TarInfo(f"{number}")
             info.size = len(log)
             others.addfile(info, BytesIO(log))
-    return [packed.getvalue(), tar.getvalue()]
+    return [compressed.getvalue(), tar.getvalue()]
 
 
-def log_command(path: Path, given: bytes) -> list[str]:
-    """What is asked of a log: an answer in each form, or to be shown."""
-    asked = (["explain"], ["explain", "--markdown", "--anonymous"], ["explain", "--json"], ["replay", "--transcript"])
-    return [*asked[zlib.crc32(given) % len(asked)], str(path)]
+def build_log_command(path: Path, data: bytes) -> list[str]:
+    """Return a command that explains a log in one of the output formats, or replays it."""
+    commands = (
+        ["explain"],
+        ["explain", "--markdown", "--anonymous"],
+        ["explain", "--json"],
+        ["replay", "--transcript"],
+    )
+    return [*commands[zlib.crc32(data) % len(commands)], str(path)]
 
 
-# ------------------------------------------------------------------------------------------------ words, settings, keys
+# Conditions, settings, and keys
 
 CONDITIONS = (
     b"membership_installed",
@@ -274,7 +285,7 @@ CONDITIONS = (
     b"token.age > 2s and not (node(2).aru < 3)",
     b"fsync(3) > 500ms or count(token_received) >= 3",
 )
-TOKENS = [
+CONDITION_TOKENS = [
     "(",
     ")",
     "and",
@@ -316,7 +327,7 @@ TOKENS = [
     "99999999999999999999",
     "1e999",
 ]
-KEYS = (
+KEY_SEQUENCES = (
     b"space space n N t T right left w enter escape x enter enter escape",
     b"click:10,5 click:40,20 tab tab m m slash a b enter escape",
     b"s escape b enter v enter escape u U question_mark escape ctrl+p a enter escape",
@@ -325,59 +336,64 @@ KEYS = (
 )
 
 
-def made_condition(chance: Random) -> bytes:
-    """Words of the language in any order, or many of one in each other."""
-    if chance.random() < 0.05:
-        return (chance.choice(["(", "not ", "3 == ", "count("]) * chance.choice([50, 5000])).encode()
-    return " ".join(chance.choice(TOKENS) for _ in range(chance.randrange(1, 9))).encode()
+def generate_condition(rng: Random) -> bytes:
+    """Generate a random sequence of condition tokens, or a deeply nested expression."""
+    if rng.random() < 0.05:
+        return (rng.choice(["(", "not ", "3 == ", "count("]) * rng.choice([50, 5000])).encode()
+    return " ".join(rng.choice(CONDITION_TOKENS) for _ in range(rng.randrange(1, 9))).encode()
 
 
 @lru_cache
-def all_settings() -> list[bytes]:
-    """A file with every setting in it."""
-    from totemviz.tui.settings import Settings, as_toml
+def load_settings_samples() -> list[bytes]:
+    """Return a settings file that contains every setting."""
+    from totemviz.tui.settings import Settings, format_settings
 
-    return [as_toml(Settings()).encode()]
+    return [format_settings(Settings()).encode()]
 
 
-def settings(path: Path, given: bytes) -> list[str]:
-    """The file is where the settings are."""
+def build_settings_command(path: Path, data: bytes) -> list[str]:
+    """Make `path` the settings file, and return the command that reads it."""
     os.environ["TOTEMVIZ_CONFIG"] = str(path)
     return ["settings"]
 
 
-KINDS: dict[str, Kind] = {
-    "capture": Kind(captures, lambda path, _: ["replay", str(path), "--transcript"]),
-    "pcapng": Kind(captures_ng, lambda path, _: ["replay", str(path), "--transcript"]),
-    "conf": Kind(
+FUZZ_TARGETS: dict[str, FuzzTarget] = {
+    "capture": FuzzTarget(load_pcap_samples, lambda path, _: ["replay", str(path), "--transcript"]),
+    "pcapng": FuzzTarget(load_pcapng_samples, lambda path, _: ["replay", str(path), "--transcript"]),
+    "conf": FuzzTarget(
         lambda: [path.read_bytes() for path in sorted((TESTS / "corosync" / "data").rglob("*.conf"))],
         lambda path, _: ["lint", str(path)],
         text=True,
     ),
-    "log": Kind(logs, log_command, text=True),
-    "post": Kind(
+    "log": FuzzTarget(load_log_samples, build_log_command, text=True),
+    "post": FuzzTarget(
         lambda: [path.read_bytes() for path in sorted((TESTS / "session" / "posts").glob("*.txt"))],
-        log_command,
+        build_log_command,
         text=True,
     ),
-    "archive": Kind(archives, lambda path, _: [str(path)]),
-    "scenario": Kind(scenarios, lambda path, given: ["run", str(path), *run_for(given)], True, made_scenario),
-    "string": Kind(
-        scenarios, lambda _, given: ["run", string(given).decode(), *run_for(given)], text=True, made=made_scenario
+    "archive": FuzzTarget(load_archive_samples, lambda path, _: [str(path)]),
+    "scenario": FuzzTarget(
+        load_scenario_samples, lambda path, data: ["run", str(path), *choose_run_options(data)], True, generate_scenario
     ),
-    "characters": Kind(
-        lambda: [string(b"seed = 3")],
-        lambda _, given: ["run", f"totemviz1.{given.decode('latin-1')}".replace("\0", ""), *run_for(given)],
+    "string": FuzzTarget(
+        load_scenario_samples,
+        lambda _, data: ["run", encode_share_string(data).decode(), *choose_run_options(data)],
+        text=True,
+        generate=generate_scenario,
     ),
-    "run": Kind(runs, lambda path, _: ["replay", str(path), "--transcript"], text=True),
-    "database": Kind(databases, with_database, made=made_database),
-    "condition": Kind(
+    "characters": FuzzTarget(
+        lambda: [encode_share_string(b"seed = 3")],
+        lambda _, data: ["run", f"totemviz1.{data.decode('latin-1')}".replace("\0", ""), *choose_run_options(data)],
+    ),
+    "run": FuzzTarget(load_run_samples, lambda path, _: ["replay", str(path), "--transcript"], text=True),
+    "database": FuzzTarget(load_database_samples, build_database_command, generate=generate_database),
+    "condition": FuzzTarget(
         lambda: CONDITIONS,
-        lambda _, given: ["run", "--headless", "--for", "150ms", f"--until={given.decode('latin-1')}"],
+        lambda _, data: ["run", "--headless", "--for", "150ms", f"--until={data.decode('latin-1')}"],
         text=True,
-        made=made_condition,
+        generate=generate_condition,
     ),
-    "settings": Kind(all_settings, settings, text=True),
-    "keys": Kind(lambda: KEYS, lambda _, given: ["keys", given.decode("latin-1")], text=True),
+    "settings": FuzzTarget(load_settings_samples, build_settings_command, text=True),
+    "keys": FuzzTarget(lambda: KEY_SEQUENCES, lambda _, data: ["keys", data.decode("latin-1")], text=True),
 }
-"""Every kind by the name that the command knows."""
+"""The fuzz targets, by the name that `--kind` accepts."""

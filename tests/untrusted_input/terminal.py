@@ -1,4 +1,4 @@
-"""A real terminal's place: runs a command in a pty, presses keys, and says which orders the terminal was given."""
+"""A pseudoterminal that runs a command, sends keys, and records the escape sequences it receives."""
 
 from __future__ import annotations
 
@@ -14,21 +14,21 @@ import termios
 import time
 from collections.abc import Callable, Mapping
 
-OWN = re.compile(
-    r"\x1b\[[0-9;]*[mH]"  # colours, moving the cursor
-    r"|\x1b\[[?>=<][0-9;]*(?:\$p|[hlu])"  # modes
-    r"|\x1b\[6n"  # where is the cursor: is the frame there?
-    r"|\x1b\[<u|\x1b\]22;[a-z-]*\x07"  # keyboard protocol, shape of the pointer
-    r"|\x1b\]52;c;[A-Za-z0-9+/=]*\x07"  # the clipboard, of our own copying
+TEXTUAL_SEQUENCES = re.compile(
+    r"\x1b\[[0-9;]*[mH]"  # Colors and cursor movement
+    r"|\x1b\[[?>=<][0-9;]*(?:\$p|[hlu])"  # Modes
+    r"|\x1b\[6n"  # Cursor position request
+    r"|\x1b\[<u|\x1b\]22;[a-z-]*\x07"  # Keyboard protocol and pointer shape
+    r"|\x1b\]52;c;[A-Za-z0-9+/=]*\x07"  # Copy to clipboard
 )
-"""What the screen library sends by itself."""
+"""The escape sequences that Textual and totemviz send on purpose."""
 
 
 ESCAPE = "\x1b"
 
 
-class Terminal:
-    """A command on a terminal of ``columns`` × ``rows``. Use it in a ``with``: at its end nothing runs any more."""
+class PtyProcess:
+    """A totemviz process on a pseudoterminal. Use it in a `with` statement, which kills the process."""
 
     PROGRAM = (sys.executable, "-m", "totemviz")
 
@@ -39,25 +39,25 @@ class Terminal:
         self.status: int | None = None
         self.pid, self._file = pty.fork()
         if not self.pid:
-            own = {"TERM": "xterm-256color", "TOTEMVIZ_TOUR": "false", **(env or {})}
-            # with what Python knows: readline puts COLUMNS and LINES into the C library's environment
-            os.execvpe(self.PROGRAM[0], [*self.PROGRAM, *arguments], os.environ | own)
+            overrides = {"TERM": "xterm-256color", "TOTEMVIZ_TOUR": "false", **(env or {})}
+            # Pass os.environ explicitly, because readline adds COLUMNS and LINES to the C environment.
+            os.execvpe(self.PROGRAM[0], [*self.PROGRAM, *arguments], os.environ | overrides)
         self.resize(columns, rows)
 
-    def __enter__(self) -> Terminal:
+    def __enter__(self) -> PtyProcess:
         return self
 
     def __exit__(self, *_: object) -> None:
         if self.status is None:
             os.kill(self.pid, signal.SIGKILL)
-            self.ended(10)
+            self.wait_for_exit(10)
         self.close()
 
     def resize(self, columns: int, rows: int) -> None:
         fcntl.ioctl(self._file, termios.TIOCSWINSZ, struct.pack("HHHH", rows, columns, 0, 0))
 
     def press(self, *keys: str) -> None:
-        """Keys as the terminal sends them, one after the other; whatever is printed meanwhile is taken in."""
+        """Send each key as raw terminal input, and collect the output in the meantime."""
         self._pressed_at = len(self.output)
         for key in keys:
             data = key.encode()
@@ -69,7 +69,7 @@ class Terminal:
             self.read(0.25 if key == ESCAPE else 0.1)
 
     def read(self, seconds: float) -> bool:
-        """Take in what is printed for some time; False once the other end is closed."""
+        """Collect output for `seconds`. Return False if the process has closed the terminal."""
         until_s = time.monotonic() + seconds
         while (left_s := max(0.0, until_s - time.monotonic())) or select.select([self._file], [], [], 0)[0]:
             if self.read_once(left_s) == b"":
@@ -77,7 +77,7 @@ class Terminal:
         return True
 
     def read_once(self, seconds: float) -> bytes | None:
-        """What is printed next; None if nothing is in this time, no bytes once the other end is closed."""
+        """Return the next output, None if there is none within `seconds`, or b"" at the end of the output."""
         if not select.select([self._file], [], [], seconds)[0]:
             return None
         try:
@@ -88,50 +88,50 @@ class Terminal:
         self.output += data
         return data
 
-    def wait(self, done: Callable[[], bool] | str, seconds: float = 60) -> bool:
-        """Read until something is true, or a text was printed since the last keys were pressed."""
+    def wait_for(self, condition: Callable[[], bool] | str, seconds: float = 60) -> bool:
+        """Read until a predicate is true or a text appears after the last key, or return False on timeout."""
         until_s = time.monotonic() + seconds
         while time.monotonic() < until_s:
-            if done.encode() in self.output[self._pressed_at :] if isinstance(done, str) else done():
+            if condition.encode() in self.output[self._pressed_at :] if isinstance(condition, str) else condition():
                 return True
             if not self.read(0.05):
                 time.sleep(0.05)
         return False
 
-    def ended(self, seconds: float = 30) -> int | None:
-        """The exit status, negative for a signal; None if it still runs after this time."""
+    def wait_for_exit(self, seconds: float = 30) -> int | None:
+        """Return the exit status (negative for a signal), or None if the process is still running."""
 
-        def over() -> bool:
+        def has_exited() -> bool:
             pid, status = os.waitpid(self.pid, os.WNOHANG)
             if pid:
                 self.status = os.waitstatus_to_exitcode(status)
             return bool(pid)
 
         if self.status is None:
-            self.wait(over, seconds)
+            self.wait_for(has_exited, seconds)
         return self.status
 
-    def leave(self) -> int | None:
-        """Out of whatever is open, and quit; the exit status. On a busy machine a key may come too early."""
+    def quit(self) -> int | None:
+        """Close any dialogs, quit the app, and return its exit status."""
         for _ in range(10):
             self.press(ESCAPE, ESCAPE, "\x11")
-            if self.ended(3) is not None:
+            if self.wait_for_exit(3) is not None:
                 break
         return self.status
 
     def close(self) -> None:
-        """The window is closed: the command is told so by the system."""
+        """Close the terminal, which makes the kernel send SIGHUP to the process."""
         if self._file >= 0:
             os.close(self._file)
             self._file = -1
 
-    def orders(self) -> set[str]:
-        """Control characters the terminal was sent, but for the screen library's own sequences and line breaks."""
-        text = OWN.sub("", self.output.decode("utf-8", "replace"))
+    def find_unexpected_controls(self) -> set[str]:
+        """Return the control sequences in the output, other than line breaks and `TEXTUAL_SEQUENCES`."""
+        text = TEXTUAL_SEQUENCES.sub("", self.output.decode("utf-8", "replace"))
         return {match[0] for match in re.finditer(r"[^\n\r -~\xa0-\uffff\U00010000-\U0001ffff]{1}.{0,12}", text)}
 
 
-class Shell(Terminal):
-    """A shell on a terminal."""
+class PtyShell(PtyProcess):
+    """An interactive Bash shell on a pseudoterminal."""
 
     PROGRAM = ("bash", "--norc", "-i")

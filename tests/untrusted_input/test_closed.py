@@ -1,4 +1,4 @@
-"""What comes from a stranger opens nothing, takes no more than there is, and gets one line."""
+"""Tests that untrusted scenarios can't read arbitrary files or exhaust resources."""
 
 from __future__ import annotations
 
@@ -12,28 +12,28 @@ import pytest
 from totemviz.errors import UserError
 from totemviz.fileio import streams
 from totemviz.session.serialize import load_share_string
-from totemviz.sim.limits import SCENARIO_BYTES_MAX
+from totemviz.sim.limits import MAX_SCENARIO_BYTES
 from totemviz.sim.scenario import (
     load_scenario,
     parse_scenario,
 )
 
 
-def refusal(text: str, folder: Path | None = None) -> str:
-    """The line with which a scenario is refused: as a file in a folder, or as a share string."""
-    with pytest.raises(UserError) as refused:
-        if folder is None:
-            load_share_string(packed(text))
+def get_load_error(text: str, directory: Path | None = None) -> str:
+    """Return the error message for loading a scenario as a file in `directory`, or as a share string."""
+    with pytest.raises(UserError) as raised:
+        if directory is None:
+            load_share_string(encode_share_string(text))
         else:
-            (folder / "scenario.toml").write_text(text, encoding="utf-8")
-            load_scenario(folder / "scenario.toml")
-    line = str(refused.value)
+            (directory / "scenario.toml").write_text(text, encoding="utf-8")
+            load_scenario(directory / "scenario.toml")
+    line = str(raised.value)
     assert "\n" not in line
     assert len(line) < 700
     return line
 
 
-def packed(text: str) -> str:
+def encode_share_string(text: str) -> str:
     import base64
     import zlib
 
@@ -43,14 +43,14 @@ def packed(text: str) -> str:
 
 
 @pytest.mark.parametrize("key", ["[cluster]\nconf", "[start]\ndatabase"])
-def test_a_share_string_opens_no_file(key: str, tmp_path: Path) -> None:
+def test_share_string_cannot_read_files(key: str, tmp_path: Path) -> None:
     (tmp_path / "there").write_text("totem {\n}\n")
     for name in (str(tmp_path / "there"), "corosync.conf", "/nonexistent", "/dev/zero"):
-        assert "opens none" in refusal(f'{key} = "{name}"')
+        assert "opens none" in get_load_error(f'{key} = "{name}"')
 
 
 @pytest.mark.parametrize("key", ["[cluster]\nconf", "[start]\ndatabase"])
-def test_a_scenario_file_reads_only_plain_files_of_its_own_folder(key: str, tmp_path: Path) -> None:
+def test_scenario_reads_only_regular_files_in_its_directory(key: str, tmp_path: Path) -> None:
     home = tmp_path / "home"
     home.mkdir()
     (tmp_path / "secret").write_text("x")
@@ -72,8 +72,8 @@ def test_a_scenario_file_reads_only_plain_files_of_its_own_folder(key: str, tmp_
         "a\\u0000b": "no file can have this name",
         "a" * 5000: "cannot read",
     }
-    for name, words in cases.items():
-        assert words in refusal(f'{key} = "{name}"', home), name
+    for name, expected in cases.items():
+        assert expected in get_load_error(f'{key} = "{name}"', home), name
 
 
 @pytest.mark.parametrize(
@@ -83,7 +83,7 @@ def test_a_scenario_file_reads_only_plain_files_of_its_own_folder(key: str, tmp_
         "x = " + "[" * 100_000,
         "x = " + "{a=" * 100_000,
         "[[a]]\n" * 1_000_000,
-        'title = "' + "x" * SCENARIO_BYTES_MAX + '"',
+        'title = "' + "x" * MAX_SCENARIO_BYTES + '"',
         "seed = " + "9" * 5000,
         "seed = 0x" + "F" * 100_000,
         f'stop_after = "{"9" * 400}s"',
@@ -96,16 +96,16 @@ def test_a_scenario_file_reads_only_plain_files_of_its_own_folder(key: str, tmp_
     ],
     ids=lambda text: text[:16].encode("unicode_escape").decode(),
 )
-def test_what_asks_for_too_much_is_refused_at_once(text: str) -> None:
-    begun = time.process_time()
-    refusal(text)
-    assert time.process_time() - begun < 5
+def test_oversized_scenario_is_rejected_quickly(text: str) -> None:
+    start_s = time.process_time()
+    get_load_error(text)
+    assert time.process_time() - start_s < 5
 
 
-def test_a_line_that_unpacks_without_end_comes_in_parts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(streams, "_LINE_MAX", 1000)
+def test_overlong_decompressed_line_is_split(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(streams, "_MAX_LINE_BYTES", 1000)
     (tmp_path / "run.gz").write_bytes(gzip.compress(b'{"title":"' + b"x" * 10_000))
-    assert max(map(len, streams.Source(tmp_path / "run.gz").lines())) == 1000
+    assert max(map(len, streams.InputSource(tmp_path / "run.gz").iter_lines())) == 1000
 
 
 @pytest.mark.parametrize(
@@ -117,13 +117,15 @@ def test_a_line_that_unpacks_without_end_comes_in_parts(tmp_path: Path, monkeypa
         'action = "stall_disk"\nnode = 1\nduration = "99999h"',
     ],
 )
-def test_interventions_have_limits_in_a_run_and_in_saved_branches(asked: str) -> None:
+def test_intervention_limits_also_apply_to_saved_branches(asked: str) -> None:
     field = asked.splitlines()[-1].split()[0]
     for table in ("[[interventions]]", '[[session.branches]]\nname = "b"\n[[session.branches.interventions]]'):
-        assert f"{field} " in refusal(f'{table}\nat = "1s"\n{asked}') or "with this one" in refusal(f"{table}\n{asked}")
+        assert f"{field} " in get_load_error(f'{table}\nat = "1s"\n{asked}') or "with this one" in get_load_error(
+            f"{table}\n{asked}"
+        )
 
 
-def test_all_together_have_a_limit_too() -> None:
-    one = '[[interventions]]\naction = "write"\nnode = 1\ncount = 9000\n'
-    assert parse_scenario(one, "one")
-    assert "with this one" in refusal(one * 3)
+def test_total_of_all_interventions_is_limited() -> None:
+    intervention = '[[interventions]]\naction = "write"\nnode = 1\ncount = 9000\n'
+    assert parse_scenario(intervention, "one")
+    assert "with this one" in get_load_error(intervention * 3)

@@ -1,4 +1,4 @@
-"""A few inputs of every kind, each time the same ones; the command tries thousands."""
+"""A short, deterministic run of every fuzz target, and tests of the fuzzer itself."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from random import Random
 import pytest
 
 from tests.untrusted_input import fuzz
-from tests.untrusted_input.kinds import KINDS, Kind
+from tests.untrusted_input.kinds import FUZZ_TARGETS, FuzzTarget
 
 
 @pytest.fixture(autouse=True)
@@ -20,31 +20,32 @@ def elsewhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "argv", [])
 
 
-@pytest.mark.parametrize(("name", "count"), [(name, 1 if name == "keys" else 8) for name in KINDS])
-def test_damaged_inputs_do_no_harm(name: str, count: int, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("name", "count"), [(name, 1 if name == "keys" else 8) for name in FUZZ_TARGETS])
+def test_mutated_inputs_are_handled_cleanly(name: str, count: int, tmp_path: Path) -> None:
     for number in range(count):
-        given = fuzz.make(KINDS[name], Random(f"{name}/{number}"))
-        assert fuzz.try_out(KINDS[name], given, tmp_path) == ("", ""), given
+        data = fuzz.generate_input(FUZZ_TARGETS[name], Random(f"{name}/{number}"))
+        assert fuzz.run_input(FUZZ_TARGETS[name], data, tmp_path) == ("", ""), data
 
 
-def raises(path: Path, _: bytes) -> list[str]:
+def raise_key_error(path: Path, _: bytes) -> list[str]:
     raise KeyError(path)
 
 
-def never_ends(path: Path, _: bytes) -> list[str]:
+def loop_forever(path: Path, _: bytes) -> list[str]:
     while path:
         pass
     return []
 
 
-def speaks_raw(_: Path, given: bytes) -> list[str]:
+def print_escape_sequence(_: Path, data: bytes) -> list[str]:
     print("\x1b[2J")
-    raise SystemExit(given == b"")
+    raise SystemExit(data == b"")
 
 
 @pytest.mark.parametrize(
-    ("arguments", "why"), [(raises, "KeyError"), (never_ends, "too long"), (speaks_raw, "raw control character")]
+    ("arguments", "why"),
+    [(raise_key_error, "KeyError"), (loop_forever, "too long"), (print_escape_sequence, "raw control character")],
 )
-def test_harm_is_noticed(arguments: object, why: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(fuzz, "SECONDS", 0.2)
-    assert fuzz.try_out(Kind(lambda: [b"x"], arguments), b"x", tmp_path)[0].startswith(why)  # type: ignore[arg-type]
+def test_fuzzer_detects_failures(arguments: object, why: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(fuzz, "CPU_LIMIT_S", 0.2)
+    assert fuzz.run_input(FuzzTarget(lambda: [b"x"], arguments), b"x", tmp_path)[0].startswith(why)  # type: ignore[arg-type]

@@ -1,4 +1,4 @@
-"""What people do to a screen: tiny windows, names that are too long, a megabyte pasted, a folder that is missing."""
+"""Tests of the UI with tiny windows, invalid file names, and huge pastes."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from textual import events
 from textual.widgets import Input, Label
 
 from totemviz.session.session import Simulation
-from totemviz.sim.scenario import Scenario, cluster_conf
-from totemviz.tui.app import Cockpit
-from totemviz.tui.base_app import PASTE_MAX
+from totemviz.sim.scenario import Scenario, build_cluster_conf
+from totemviz.tui.app import TotemvizApp
+from totemviz.tui.base_app import MAX_PASTE_CHARS
 from totemviz.tui.settings import Settings
 
 
@@ -20,13 +20,13 @@ def app(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_DOWNLOAD_DIR", str(tmp_path / "missing"))
     monkeypatch.chdir(tmp_path)
     scenario = Scenario(seed=3, title="[/b] [@click=app.quit]x[/]")
-    cockpit = Cockpit(Simulation(scenario, cluster_conf(scenario)), settings=Settings())
-    cockpit.session.warm_up()
-    cockpit.animation_level = "none"
-    return cockpit
+    tui = TotemvizApp(Simulation(scenario, build_cluster_conf(scenario)), settings=Settings())
+    tui.session.warm_up()
+    tui.animation_level = "none"
+    return tui
 
 
-async def test_saving_says_what_is_wrong_with_a_name_and_asks_again(app, tmp_path):
+async def test_save_prompt_rejects_invalid_names_and_stays_open(app, tmp_path):
     (tmp_path / "mine.txt").write_text("mine")
     async with app.run_test() as pilot:
         await pilot.press("s")
@@ -42,19 +42,19 @@ async def test_saving_says_what_is_wrong_with_a_name_and_asks_again(app, tmp_pat
 
 
 @pytest.mark.parametrize("key", ["g", "slash"])
-async def test_a_megabyte_pasted_is_cut_and_plain(app, key):
+async def test_huge_paste_is_truncated_and_sanitized(app, key):
     async with app.run_test() as pilot:
         await pilot.press(key)
         app.post_message(events.Paste("a\x1b[2Jb\nc" * 131_072))
         await pilot.pause()
         value = app.screen.query_one(Input).value
         assert (value[:8], value.isprintable()) == ("a[2Jb ca", True)
-        assert PASTE_MAX / 2 < len(value) <= PASTE_MAX
+        assert MAX_PASTE_CHARS / 2 < len(value) <= MAX_PASTE_CHARS
         await pilot.press("enter", "escape", "escape")
 
 
 @pytest.mark.parametrize("key", ["ctrl+p", "x", "s"])
-async def test_a_window_of_hardly_any_cells(app, key):
+async def test_dialogs_survive_tiny_window(app, key):
     async with app.run_test(size=(12, 4)) as pilot:
         await pilot.press(key, "a")
         for size in ((1, 1), (300, 1), *((width, 4) for width in range(2, 13))):

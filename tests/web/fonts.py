@@ -1,8 +1,8 @@
-"""Makes the two fonts of the page out of the DejaVu fonts: ``python -m tests.web.fonts FOLDER-WITH-DEJAVU``.
+"""Makes the two fonts of the page out of the DejaVu fonts: `python -m tests.web.fonts FOLDER-WITH-DEJAVU`.
 
 Every sign must be exactly one cell wide. DejaVu Sans Mono lacks a few that the cockpit draws with (circled digits,
 braille for the ring); those come from DejaVu Sans, squeezed into a cell. ⏳ takes two and is drawn
-here. Needs ``fonttools`` and ``brotli``.
+here. Needs `fonttools` and `brotli`.
 """
 
 from __future__ import annotations

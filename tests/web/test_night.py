@@ -10,10 +10,10 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from tests.diagnosis import explained
-from totemviz.diagnosis.incident.finding import Fate
-from totemviz.diagnosis.incident.outage_chart import night
-from totemviz.session.inputs import Opener
+from tests.diagnosis import diagnose_logs
+from totemviz.diagnosis.incident.finding import NodeCondition
+from totemviz.diagnosis.incident.outage_chart import build_outage_chart
+from totemviz.session.inputs import InputOpener
 from totemviz.web import report
 from totemviz.web.outage_chart import MOST, picture
 
@@ -24,7 +24,7 @@ LOGS = sorted([*STORIES.glob("*.log"), *DIAGNOSIS.glob("cases/log-*/*.txt")])
 
 def away(story: str) -> dict[str, list[tuple[str, int, int | None]]]:
     """Each node's spells of a story, in seconds from its first one."""
-    seen = night(explained(STORIES / story))
+    seen = build_outage_chart(diagnose_logs(STORIES / story))
     assert seen is not None
     first_s = min(spell.since_ns for spells in seen.nodes.values() for spell in spells) // 10**9
     return {
@@ -34,9 +34,13 @@ def away(story: str) -> dict[str, list[tuple[str, int, int | None]]]:
 
 
 def test_who_was_away_is_drawn_from_when_to_when() -> None:
-    assert away("card-hangs.log") == {"2": [], "3": [], "alpha": [(Fate.CUT_OFF, 0, 61), (Fate.RESET, 61, None)]}
-    assert away("guest-paused.log") == {"beta": [(Fate.STILL, 0, 12)]}
-    assert away("planned-reboot.log") == {"3": [(Fate.OFF, 0, 173)], "alpha": []}
+    assert away("card-hangs.log") == {
+        "2": [],
+        "3": [],
+        "alpha": [(NodeCondition.CUT_OFF, 0, 61), (NodeCondition.RESET, 61, None)],
+    }
+    assert away("guest-paused.log") == {"beta": [(NodeCondition.STILL, 0, 12)]}
+    assert away("planned-reboot.log") == {"3": [(NodeCondition.OFF, 0, 173)], "alpha": []}
 
 
 def test_a_link_shows_the_film_and_nobodys_names() -> None:
@@ -51,13 +55,13 @@ def test_a_link_shows_the_film_and_nobodys_names() -> None:
 
 
 def test_a_log_of_a_start_alone_has_no_picture() -> None:
-    assert night(explained(STORIES / "stale-conf.log")) is None
+    assert build_outage_chart(diagnose_logs(STORIES / "stale-conf.log")) is None
 
 
 @pytest.mark.parametrize("log", LOGS, ids=lambda log: f"{log.parent.name}-{log.stem}")
 def test_any_night_can_be_drawn(log: Path) -> None:
-    with Opener() as opener:
-        seen = night(opener.files([str(log)]).account)
+    with InputOpener() as opener:
+        seen = build_outage_chart(opener.open_inputs([str(log)]).diagnosis)
     if seen is None:
         return
     for spells in seen.nodes.values():

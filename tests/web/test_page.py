@@ -20,12 +20,12 @@ from threading import Thread
 import pytest
 from click.testing import CliRunner
 
-from tests.commands import totemviz
-from tests.replay.test_crypto import encrypted
+from tests.commands import run_totemviz
+from tests.replay.test_crypto import write_encrypted_capture
 from tests.tui.conftest import cockpit_at
 from tests.web.visitor import ADDRESS, CHROMIUM, PATIENCE_S, Visitor, visiting
 from totemviz.lessons.catalog import find_lesson
-from totemviz.tui.terminal.frame_throttle import LAST_S, Pace
+from totemviz.tui.terminal.frame_throttle import EXIT_TIMEOUT_S, FrameThrottle
 from totemviz.web import bundler
 from totemviz.web.__main__ import main
 from totemviz.web.build import RELEASES, serving
@@ -89,9 +89,9 @@ async def test_a_screen_is_left_that_waits_for_its_terminal(monkeypatch: pytest.
     app = cockpit_at("late")
     async with app.run_test() as pilot:
         monkeypatch.setattr(PageDriver, "running", PageDriver(app))
-        monkeypatch.setattr(Pace, "_owes", True)
+        monkeypatch.setattr(FrameThrottle, "_is_awaiting_reply", True)
         Context().run(done, "left")
-        await pilot.pause(2 * LAST_S)
+        await pilot.pause(2 * EXIT_TIMEOUT_S)
         assert not app.is_running
 
 
@@ -172,12 +172,12 @@ def _files(visitor: Visitor, folder: Path) -> None:
     page = visitor.page
     key = b"".join(hashlib.sha256(bytes([part])).digest() for part in range(8))
     (folder / "authkey").write_bytes(key)
-    page.set_input_files("#files", [encrypted(folder / "ring.pcap", keys=(key,) * 4), folder / "authkey"])
+    page.set_input_files("#files", [write_encrypted_capture(folder / "ring.pcap", keys=(key,) * 4), folder / "authkey"])
     visitor.sees("ring.pcap")
 
     with page.expect_download() as given:
         page.evaluate("totemviz.run({ command: ['run', '--headless', '--for', '10s', '--out', 'run.jsonl'] })")
-    assert not totemviz("run", "--headless", "--for", "10s", "--out", folder / "run.jsonl").returncode
+    assert not run_totemviz("run", "--headless", "--for", "10s", "--out", folder / "run.jsonl").returncode
     assert given.value.path().read_bytes() == (folder / "run.jsonl").read_bytes()
 
     other = serving(folder)

@@ -1,6 +1,6 @@
 """Somebody at the page, in a real browser, who reads there what to press next: by finger or by keyboard alone.
 
-``python -m tests.web.visitor --help`` takes lessons to their end in any size, and says how long that took.
+`python -m tests.web.visitor --help` takes lessons to their end in any size, and says how long that took.
 """
 
 from __future__ import annotations

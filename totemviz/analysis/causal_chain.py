@@ -1,7 +1,7 @@
-"""Why something happened, told: the turning points of the chain of causes, with times, in plain sentences.
+"""Explanations of why an event happened, as a timed chain of causes in plain sentences.
 
-Ordinary links of the chain (token hops, mostly) are folded; what remains are people, disks, processes, timers, losses
-and memberships. A story has a beginning: what somebody did, chance, or the start of the cluster.
+Routine steps (mostly token hops) are collapsed. The remaining steps are interventions, disks, processes, timers, packet
+losses, and membership changes. A chain starts with an intervention, a random packet loss, or the start of the cluster.
 """
 
 from __future__ import annotations
@@ -10,75 +10,89 @@ from collections.abc import Iterator
 
 import msgspec
 
-from totemviz.analysis.causal_graph import CHAIN_MAX, Causes
+from totemviz.analysis.causal_graph import MAX_CHAIN_STEPS, CausalGraph
 from totemviz.corosync.effects import DaemonExited
 from totemviz.debugger.cursor import Cursor
-from totemviz.narration.event_text import is_turning_point, sentence
-from totemviz.narration.formatting import AGAIN, folded_words, span, who
-from totemviz.state.cluster import ClusterView
+from totemviz.narration.event_text import describe_event, is_milestone
+from totemviz.narration.formatting import RETRANSMIT_TIMEOUT, format_collapsed_steps, format_duration, format_node
+from totemviz.state.cluster import ClusterState
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
 from totemviz.units import MS
 
-NEAR = 3
-LATER_NS = 100 * MS
+UNCOLLAPSED_FINAL_STEPS = 3
+"""Number of steps at the end of a chain that are always shown."""
+MIN_REPORTED_DELAY_NS = 100 * MS
+"""Shortest delay between two steps that the text mentions."""
 
 
-class Link(msgspec.Struct, frozen=True):
-    """One step of a story: an event, how it led to the next one, and how many ordinary steps came before it."""
+class ChainStep(msgspec.Struct, frozen=True):
+    """One step of a causal chain.
+
+    Attributes:
+        event: The event of this step.
+        relation: How the event led to the next step.
+        collapsed: The number of routine steps that were omitted before this step.
+    """
 
     event: ev.Event
     relation: str
-    folded: int
+    collapsed: int
 
 
-class Story(msgspec.Struct, frozen=True):
-    """A chain of causes, the first cause first; the last link is the event that was asked about.
+class CausalChain(msgspec.Struct, frozen=True):
+    """The causes of an event, from the root cause to the event itself.
 
-    ``begin`` says what kind of thing the first cause is: ``done`` (somebody did it), ``chance`` (the dice of a lossy
-    link), ``start`` (so the cluster began), ``unknown`` (a recording does not show it), ``far`` (not followed so far).
+    Attributes:
+        steps: The steps in time order. The last step is the event that is being explained.
+        root_kind: The kind of root cause: `done` (an intervention), `chance` (random packet loss), `start` (the start
+            of the cluster), `unknown` (the recording doesn't show it), or `far` (the step limit was reached).
     """
 
-    links: tuple[Link, ...]
-    begin: str
+    steps: tuple[ChainStep, ...]
+    root_kind: str
 
     @property
     def first(self) -> ev.Event:
-        return self.links[0].event
+        return self.steps[0].event
 
     @property
     def last(self) -> ev.Event:
-        return self.links[-1].event
+        return self.steps[-1].event
 
 
-def story(causes: Causes, event_id: int, links_max: int = CHAIN_MAX) -> Story:
-    """Why an event happened, following at most ``links_max`` causes. Raises IndexError if there is no such event."""
-    chain = causes.chain(event_id, links_max)
+def build_causal_chain(graph: CausalGraph, event_id: int, max_steps: int = MAX_CHAIN_STEPS) -> CausalChain:
+    """Build the causal chain of an event, following at most `max_steps` causes.
+
+    Raises:
+        IndexError: The timeline has no event with this ID.
+    """
+    chain = graph.trace_back(event_id, max_steps)
     if not chain:
         raise IndexError(event_id)
     for index, (event, _) in enumerate(chain):
-        if is_chance(event) or (index and _never_came_back(event, chain[index - 1][0])):
+        if is_random_loss(event) or (index and _is_unreturned_token(event, chain[index - 1][0])):
             chain = chain[: index + 1]
             break
-    kept: list[Link] = []
-    folded = 0
+    steps: list[ChainStep] = []
+    collapsed = 0
     forward = chain[::-1]
     for index, (event, relation) in enumerate(forward):
-        if 0 < index < len(forward) - 1 and _is_told_by(event, forward[index + 1][0]):
+        if 0 < index < len(forward) - 1 and _is_restated_by(event, forward[index + 1][0]):
             continue
-        near = index == 0 or index >= len(chain) - NEAR
-        if near or is_turning_point(event) or (relation not in ("", "because", "sent")):
-            kept.append(Link(event, relation, folded))
-            folded = 0
+        is_at_end = index == 0 or index >= len(chain) - UNCOLLAPSED_FINAL_STEPS
+        if is_at_end or is_milestone(event) or (relation not in ("", "because", "sent")):
+            steps.append(ChainStep(event, relation, collapsed))
+            collapsed = 0
         else:
-            folded += 1
-    begin = "far" if len(chain) == links_max and kept[0].event.cause >= 0 else _kind_of_beginning(kept[0].event)
-    return Story(tuple(kept), begin)
+            collapsed += 1
+    root_kind = "far" if len(chain) == max_steps and steps[0].event.cause >= 0 else _classify_root_cause(steps[0].event)
+    return CausalChain(tuple(steps), root_kind)
 
 
-def _is_told_by(event: ev.Event, following: ev.Event) -> bool:
-    """Whether the next event says it all again: a timer that makes its node look for members."""
+def _is_restated_by(event: ev.Event, following: ev.Event) -> bool:
+    """Return whether `event` is a timer whose expiry the `following` state change already describes."""
     return (
         isinstance(event.body, ev.TimerExpired)
         and isinstance(following.body, totem.StateEntered)
@@ -86,80 +100,97 @@ def _is_told_by(event: ev.Event, following: ev.Event) -> bool:
     )
 
 
-def _never_came_back(event: ev.Event, effect: ev.Event) -> bool:
-    """Whether this is a recorded token that somebody waits for in vain: how it got there explains nothing."""
-    waits = isinstance(effect.body, totem.StateEntered | ev.NodeSilent) or getattr(effect.body, "reason", "") == AGAIN
+def _is_unreturned_token(event: ev.Event, effect: ev.Event) -> bool:
+    """Return whether `event` passed a recorded token that never came back.
+
+    The chain stops at such an event, because the earlier hops of the token explain nothing.
+    """
+    waits = (
+        isinstance(effect.body, totem.StateEntered | ev.NodeSilent)
+        or getattr(effect.body, "reason", "") == RETRANSMIT_TIMEOUT
+    )
     return waits and event.inferred and isinstance(event.body, totem.TokenPassed)
 
 
-def is_chance(event: ev.Event) -> bool:
-    """Whether the event is a datagram that the dice of a lossy link have lost."""
-    return isinstance(event.body, ev.DatagramDropped) and event.body.why == ev.BY_CHANCE
+def is_random_loss(event: ev.Event) -> bool:
+    """Return whether the event is a packet that a lossy link dropped at random."""
+    return isinstance(event.body, ev.DatagramDropped) and event.body.why == ev.RANDOM_LOSS_REASON
 
 
-def _kind_of_beginning(event: ev.Event) -> str:
+def _classify_root_cause(event: ev.Event) -> str:
     if isinstance(event.body, ev.Intervened):
         return "done"
-    if is_chance(event):
+    if is_random_loss(event):
         return "chance"
     return "start" if isinstance(event.body, ev.RunStarted | ev.ProcessStarted) else "unknown"
 
 
-BEGINNINGS = {
+ROOT_CAUSE_NOTES = {
     "done": "",
     "chance": "that was chance: the link loses datagrams",
     "start": "so the cluster began",
     "far": "further back it goes on in the same way",
     "unknown": "nothing earlier is known to have led to it",
 }
+"""The note that follows the first step, by `CausalChain.root_kind`."""
 
 
-def told(tale: Story, view: ClusterView) -> Iterator[tuple[ev.Event | None, str]]:
-    """The story line by line, the first cause first: (its event, what it says); folded steps have no event."""
-    before_ns = tale.first.time_ns
-    for index, link in enumerate(tale.links):
-        if link.folded:
-            steps = folded_words(link.folded)
-            yield None, f"⋮ {steps}: the token and messages go their way"
-        text = sentence(link.event, view)
-        gap_ns = link.event.time_ns - before_ns
-        later = f"{span(gap_ns)} later, " if gap_ns >= LATER_NS else ""
-        before_ns = link.event.time_ns
-        joint = _joint(tale.links[index - 1].event, link.event, view) if index else ""
-        yield link.event, (f"→ {later}{joint}{text}" if index else text)
-        if index == 0 and BEGINNINGS[tale.begin]:
-            yield None, f"({BEGINNINGS[tale.begin]})"
+def narrate_chain(chain: CausalChain, state: ClusterState) -> Iterator[tuple[ev.Event | None, str]]:
+    """Yield (event, text) for each line of a causal chain, starting with the root cause.
+
+    The event is None for notes and for lines that summarize collapsed steps.
+    """
+    before_ns = chain.first.time_ns
+    for index, step in enumerate(chain.steps):
+        if step.collapsed:
+            label = format_collapsed_steps(step.collapsed)
+            yield None, f"⋮ {label}: the token and messages go their way"
+        text = describe_event(step.event, state)
+        gap_ns = step.event.time_ns - before_ns
+        later = f"{format_duration(gap_ns)} later, " if gap_ns >= MIN_REPORTED_DELAY_NS else ""
+        before_ns = step.event.time_ns
+        connector = _describe_implicit_cause(chain.steps[index - 1].event, step.event, state) if index else ""
+        yield step.event, (f"→ {later}{connector}{text}" if index else text)
+        if index == 0 and ROOT_CAUSE_NOTES[chain.root_kind]:
+            yield None, f"({ROOT_CAUSE_NOTES[chain.root_kind]})"
 
 
-def _joint(before: ev.Event, event: ev.Event, view: ClusterView) -> str:
-    """What is between two links of a story and no event, since it is something that does not happen."""
+def _describe_implicit_cause(before: ev.Event, event: ev.Event, state: ClusterState) -> str:
+    """Describe a cause between two steps that has no event, such as a lock that wasn't renewed.
+
+    Returns an empty string if there is no such cause.
+    """
     if isinstance(before.body, ev.ProcessBlocked) and isinstance(event.body, ev.WatchdogWarned):
         processes = before.body.processes
         waits = f"waits for {processes[0]}" if len(processes) == 1 else "stands still with them"
-        return f"the HA manager on {who(view, event.node)} {waits} and cannot renew its lock; "
+        return f"the HA manager on {format_node(state, event.node)} {waits} and cannot renew its lock; "
     if isinstance(event.body, DaemonExited) and event.body.old_conf:
-        return f"{who(view, event.node)} has an older corosync.conf than the others; "
+        return f"{format_node(state, event.node)} has an older corosync.conf than the others; "
     return ""
 
 
-def last_of_kind(timeline: Timeline, kind: str, node: int = 0, until: int | None = None) -> int | None:
-    """The id of the latest event of a kind, up to that id, on a node if one is named; None if there is none."""
+def find_last_event(timeline: Timeline, kind: str, node: int = 0, until: int | None = None) -> int | None:
+    """Return the ID of the latest event of a given kind, or None if there is none.
+
+    The search goes backward from the event ID `until` (by default, the end of the timeline). If `node` is 0, events on
+    all nodes match.
+    """
     for event_id in range(len(timeline) - 1 if until is None else until, -1, -1):
         event = timeline[event_id]
-        if node in (0, event.node) and ev.kind_of(event.body) == kind:
+        if node in (0, event.node) and ev.get_event_kind(event.body) == kind:
             return event_id
     return None
 
 
-def tell(timeline: Timeline, event_id: int) -> list[str]:
-    """Why an event happened: its first cause, what that led to, and so on to the event itself, a line each."""
+def explain_event(timeline: Timeline, event_id: int) -> list[str]:
+    """Return the lines of text that explain an event, from its root cause to the event itself."""
     cursor = Cursor(timeline)
     cursor.move_to(event_id)
-    return list(lines(story(Causes(timeline), event_id), cursor.view))
+    return list(format_chain(build_causal_chain(CausalGraph(timeline), event_id), cursor.state))
 
 
-def lines(tale: Story, view: ClusterView) -> Iterator[str]:
-    """The story as text, one step a line, with times."""
-    for event, text in told(tale, view):
+def format_chain(chain: CausalChain, state: ClusterState) -> Iterator[str]:
+    """Yield a causal chain as text, with one timestamped line for each step."""
+    for event, text in narrate_chain(chain, state):
         stamp = f"{event.time_ns / 1e9:12.6f} s" if event is not None else ""
         yield f"{stamp:14}  {text}"

@@ -1,4 +1,4 @@
-"""Two runs, or two nodes, side by side: where they part, and what came of it."""
+"""Side-by-side comparison of two runs or two nodes."""
 
 from __future__ import annotations
 
@@ -6,20 +6,20 @@ from collections.abc import Callable
 
 import msgspec
 
-from totemviz.analysis.provenance import VALUES
+from totemviz.analysis.provenance import NODE_VALUE_FORMATTERS
 from totemviz.debugger.cursor import Cursor
-from totemviz.narration.formatting import guest_name, names, node_state, span
-from totemviz.state.cluster import ClusterView
-from totemviz.state.node import GuestView
+from totemviz.narration.formatting import format_duration, format_guest, format_node_state, format_nodes
+from totemviz.state.cluster import ClusterState
+from totemviz.state.node import GuestSnapshot
 from totemviz.totem import effects as totem
 from totemviz.trace.events import Event
 from totemviz.trace.timeline import Timeline
 
 
-class Row(msgspec.Struct, frozen=True):
-    """One thing compared: what it is, and the two values in words."""
+class DiffRow(msgspec.Struct, frozen=True):
+    """One row of a comparison, with a label and two formatted values."""
 
-    what: str
+    label: str
     first: str
     second: str
 
@@ -29,16 +29,21 @@ class Row(msgspec.Struct, frozen=True):
 
 
 class Comparison(msgspec.Struct, frozen=True):
-    """Two runs up to one time: the first events that differ (None where a run has ended), then the rows."""
+    """The differences between two runs at a given time.
+
+    Attributes:
+        first_difference: The first pair of events that differ, or None if one run is a prefix of the other.
+        rows: The compared values.
+    """
 
     first_difference: tuple[Event | None, Event | None] | None
-    rows: tuple[Row, ...]
+    rows: tuple[DiffRow, ...]
 
 
-def first_difference(first: Timeline, second: Timeline) -> int | None:
-    """Id of the first event in which two runs differ, None if one is the beginning of the other.
+def find_first_difference(first: Timeline, second: Timeline) -> int | None:
+    """Return the ID of the first event that differs, or None if one run is a prefix of the other.
 
-    The very first event only names the settings, which are told elsewhere.
+    Event 0 is skipped, because it only holds the settings.
     """
     for index in range(1, min(len(first), len(second))):
         if first[index] is not second[index] and first[index] != second[index]:
@@ -47,91 +52,104 @@ def first_difference(first: Timeline, second: Timeline) -> int | None:
 
 
 def compare_runs(first: Cursor, second: Cursor, time_ns: int) -> Comparison:
-    """What two runs have come to at a virtual time. The cursors are not moved."""
-    at = first_difference(first.timeline, second.timeline)
-    views = [cursor.forked(cursor.timeline, cursor.timeline.position_at(time_ns)).view for cursor in (first, second)]
+    """Compare the states of two runs at a virtual time, without moving their cursors."""
+    diverged_id = find_first_difference(first.timeline, second.timeline)
+    states = [cursor.fork(cursor.timeline, cursor.timeline.position_at(time_ns)).state for cursor in (first, second)]
     rows = []
-    for guest in sorted({*views[0].guests, *views[1].guests}):
-        one, other = (_off(view, guest, time_ns) for view in views)
-        if one or other:
-            rows.append(Row(f"{guest_name(guest)} was off", one or "never", other or "never"))
-    for what, told in _RUN_ROWS.items():
-        one, other = (told(view, cursor.timeline) for view, cursor in zip(views, (first, second), strict=True))
-        rows.append(Row(what, one, other))
-    for nodeid in sorted({*views[0].nodes, *views[1].nodes}):
-        one, other = (_node_line(view, nodeid) for view in views)
-        rows.append(Row(names(views[0], [nodeid]), one, other))
-    parted = None if at is None else (first.timeline[at], second.timeline[at])
-    return Comparison(parted, tuple(rows))
+    for guest in sorted({*states[0].guests, *states[1].guests}):
+        first_text, second_text = (_format_downtime(state, guest, time_ns) for state in states)
+        if first_text or second_text:
+            rows.append(DiffRow(f"{format_guest(guest)} was off", first_text or "never", second_text or "never"))
+    for label, format_value in _RUN_ROWS.items():
+        first_text, second_text = (
+            format_value(state, cursor.timeline) for state, cursor in zip(states, (first, second), strict=True)
+        )
+        rows.append(DiffRow(label, first_text, second_text))
+    for nodeid in sorted({*states[0].nodes, *states[1].nodes}):
+        first_text, second_text = (_describe_node(state, nodeid) for state in states)
+        rows.append(DiffRow(format_nodes(states[0], [nodeid]), first_text, second_text))
+    diverging_events = None if diverged_id is None else (first.timeline[diverged_id], second.timeline[diverged_id])
+    return Comparison(diverging_events, tuple(rows))
 
 
-def _node_line(view: ClusterView, nodeid: int) -> str:
-    node = view.nodes.get(nodeid)
+def _describe_node(cluster: ClusterState, nodeid: int) -> str:
+    node = cluster.nodes.get(nodeid)
     if node is None:
         return "–"
-    ring = f", ring {node.ring_id} of {names(view, node.ring_members)}" if node.ring_members else ""
+    ring = f", ring {node.ring_id} of {format_nodes(cluster, node.ring_members)}" if node.ring_members else ""
     quorum = "" if node.quorate is None else ", quorum" if node.quorate else ", no quorum"
     if not node.is_blocked:
-        return f"{node_state(node)}{ring}{quorum}"
-    up = [other for other, peer in view.nodes.items() if other != nodeid and peer.state == "OPERATIONAL"]
-    without = [other for other in up if nodeid not in view.nodes[other].members]
+        return f"{format_node_state(node)}{ring}{quorum}"
+    up = [other for other, peer in cluster.nodes.items() if other != nodeid and peer.state == "OPERATIONAL"]
+    excluded_by = [other for other in up if nodeid not in cluster.nodes[other].members]
     state = f"{' and '.join(node.blocked_processes) or 'all of it'} blocked"
-    return f"{state}, given up by {names(view, without)}" if without else f"{state}{ring}{quorum}"
+    return f"{state}, given up by {format_nodes(cluster, excluded_by)}" if excluded_by else f"{state}{ring}{quorum}"
 
 
-def _off(view: ClusterView, name: str, now_ns: int) -> str:
-    """How long a guest ran nowhere, all in all; empty if it always ran."""
-    guest = view.guests.get(name) or GuestView(name)
+def _format_downtime(state: ClusterState, name: str, now_ns: int) -> str:
+    """Format the total downtime of a guest, or return an empty string if it had none."""
+    guest = state.guests.get(name) or GuestSnapshot(name)
     if len(guest.runs_on) > 1:
-        return f"{span(guest.was_off_ns) if guest.was_off_ns else 'never'}, but it runs twice"
-    if guest.off_ns >= 0:
-        return f"{span(guest.was_off_ns + now_ns - guest.off_ns)} so far"
-    return span(guest.was_off_ns) if guest.was_off_ns else ""
+        return f"{format_duration(guest.total_downtime_ns) if guest.total_downtime_ns else 'never'}, but it runs twice"
+    if guest.down_since_ns >= 0:
+        return f"{format_duration(guest.total_downtime_ns + now_ns - guest.down_since_ns)} so far"
+    return format_duration(guest.total_downtime_ns) if guest.total_downtime_ns else ""
 
 
-def _memberships(view: ClusterView, timeline: Timeline) -> str:
-    """Each once, on however many nodes."""
-    bodies = (event.body for event in timeline[: view.event_id + 1])
+def _format_membership_count(state: ClusterState, timeline: Timeline) -> str:
+    """Format the number of distinct memberships, counting each once across all nodes."""
+    bodies = (event.body for event in timeline[: state.event_id + 1])
     return str(len({(body.ring_id, body.members) for body in bodies if isinstance(body, totem.MembershipInstalled)}))
 
 
-def _longest_wait(view: ClusterView, timeline: Timeline) -> str:
-    """The longest time in which no node accepted a token, once there had been one."""
+def _format_longest_token_gap(state: ClusterState, timeline: Timeline) -> str:
+    """Format the longest time in which no node accepted a token, after the first token."""
     longest, before_ns = 0, -1
-    for index in range(view.event_id + 1):
+    for index in range(state.event_id + 1):
         event = timeline[index]
         if isinstance(event.body, totem.TokenReceived):
             if before_ns >= 0:
                 longest = max(longest, event.time_ns - before_ns)
             before_ns = event.time_ns
     if before_ns >= 0:
-        longest = max(longest, view.time_ns - before_ns)  # it may be missing still
-    return span(longest)
+        longest = max(longest, state.time_ns - before_ns)  # The token might still be missing.
+    return format_duration(longest)
 
 
-def _writes(view: ClusterView, timeline: Timeline) -> str:
-    done = [write for write in view.writes.values() if write.finished_ns >= 0 and not write.failed]
-    failed = sum(write.failed for write in view.writes.values())
-    return f"{len(done)} of {len(view.writes)} done" + (f", {failed} failed" if failed else "")
+def _format_write_counts(state: ClusterState, timeline: Timeline) -> str:
+    done = [write for write in state.writes.values() if write.finished_ns >= 0 and not write.failed]
+    failed = sum(write.failed for write in state.writes.values())
+    return f"{len(done)} of {len(state.writes)} done" + (f", {failed} failed" if failed else "")
 
 
-def _latency(view: ClusterView, timeline: Timeline) -> str:
-    from statistics import median  # noqa: PLC0415 - slow to import, and asked for by hand
+def _format_write_latency(state: ClusterState, timeline: Timeline) -> str:
+    from statistics import median  # noqa: PLC0415 - slow to import and rarely needed
 
-    took = [write.finished_ns - write.started_ns for write in view.writes.values() if write.result is not None]
-    return f"{span(round(median(took)))}, at most {span(max(took))}" if took else "–"
+    latencies_ns = [write.finished_ns - write.started_ns for write in state.writes.values() if write.result is not None]
+    return (
+        f"{format_duration(round(median(latencies_ns)))}, at most {format_duration(max(latencies_ns))}"
+        if latencies_ns
+        else "–"
+    )
 
 
-_RUN_ROWS: dict[str, Callable[[ClusterView, Timeline], str]] = {
-    "rings installed": _memberships,
-    "longest time without a token": _longest_wait,
-    "writes": _writes,
-    "write latency, median": _latency,
+_RUN_ROWS: dict[str, Callable[[ClusterState, Timeline], str]] = {
+    "rings installed": _format_membership_count,
+    "longest time without a token": _format_longest_token_gap,
+    "writes": _format_write_counts,
+    "write latency, median": _format_write_latency,
 }
 
 
-def compare_nodes(view: ClusterView, first: int, second: int) -> tuple[Row, ...]:
-    """Two nodes at one moment. Raises KeyError if there is no such node."""
-    nodes = (view.nodes[first], view.nodes[second])
-    members = Row("members", *(names(view, node.ring_members) for node in nodes))
-    return (members, *(Row(what, *map(told, nodes)) for what, told in VALUES.items()))
+def compare_nodes(state: ClusterState, first: int, second: int) -> tuple[DiffRow, ...]:
+    """Compare two nodes, given by their IDs, in one cluster state.
+
+    Raises:
+        KeyError: One of the nodes doesn't exist.
+    """
+    nodes = (state.nodes[first], state.nodes[second])
+    members = DiffRow("members", *(format_nodes(state, node.ring_members) for node in nodes))
+    return (
+        members,
+        *(DiffRow(label, *map(format_value, nodes)) for label, format_value in NODE_VALUE_FORMATTERS.items()),
+    )

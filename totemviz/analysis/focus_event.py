@@ -1,76 +1,96 @@
-"""What ``y`` explains: the event that the headline speaks of."""
+"""Selection of the event that the Why tab explains, based on the current headline."""
 
 from __future__ import annotations
 
 from totemviz.corosync import effects as corosync
 from totemviz.debugger.idle import is_idle
-from totemviz.narration.event_text import KINDS, is_turning_point
-from totemviz.narration.headline import MERGE_DETECT, claims, is_told_as_it_is
-from totemviz.narration.statements import Claim, guests, nodes, ring
+from totemviz.narration.event_text import EVENT_TEXTS, is_milestone
+from totemviz.narration.headline import MERGE_DETECT, is_headline_event, select_statements
+from totemviz.narration.statements import Statement, guests, nodes, ring
 from totemviz.pmxcfs import effects as pmxcfs
-from totemviz.state.cluster import ClusterView
-from totemviz.state.watchdog import danger
+from totemviz.state.cluster import ClusterState
+from totemviz.state.watchdog import get_watchdog_countdown
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
 
-_BEHIND: dict[type[Claim], tuple[type, ...]] = {
+_EVENTS_BY_STATEMENT: dict[type[Statement], tuple[type, ...]] = {
     ring.TokenLost: (ev.DatagramDropped, ev.ProcessKilled),
-    guests.Back: (ev.GuestStarted,),
-    nodes.Gone: (ev.NodeFenced, ev.ProcessKilled, corosync.DaemonExited),
-    nodes.SaveLost: (pmxcfs.TreeLoaded, pmxcfs.ChangeCommitted),
-    guests.Off: (ev.GuestStopped, ev.NodeFenced),
+    guests.GuestsRecovered: (ev.GuestStarted,),
+    nodes.NodeOffline: (ev.NodeFenced, ev.ProcessKilled, corosync.DaemonExited),
+    nodes.WritesLost: (pmxcfs.TreeLoaded, pmxcfs.ChangeCommitted),
+    guests.GuestsDown: (ev.GuestStopped, ev.NodeFenced),
 }
-"""What the headline claims, first things first, and the events that it speaks of; all else is the latest news."""
+"""The event types that each headline statement refers to, in order of priority.
+
+For all other statements, the latest notable event is used.
+"""
 
 
-def subject(timeline: Timeline, view: ClusterView, picked: int = -1) -> int:
-    """The event to explain at the cursor; while the ring idles the latest news, or what last changed the cluster.
+def find_focus_event(timeline: Timeline, state: ClusterState, picked: int = -1) -> int:
+    """Return the ID of the event to explain at the cursor.
 
-    An event that somebody has ``picked`` is explained itself, as long as the cursor stands there.
+    If the current event is routine, the result is the event that the headline refers to, or the latest notable event.
+    `picked` is the ID of an event that the user selected, or -1. That event is always returned while the cursor is on
+    it.
     """
-    here, now_ns = view.event_id, view.time_ns
-    if view.last is None or here == picked or is_told_as_it_is(view.last):
-        return here
-    is_routine = is_idle(view.last) or getattr(view.last.body, "kind", "") == MERGE_DETECT
-    is_routine = is_routine or isinstance(view.last.body, ev.DiskWrittenBack) or _is_of_a_reset(timeline, view.last)
-    is_routine = is_routine or (view.token.how == "lost" and not is_turning_point(view.last))
-    if not is_routine and not any(ring.new_ring(view, now_ns)):
-        return here
-    claimed = claims(view)
-    if all(isinstance(claim, ring.OfToken) for claim in claimed):
-        return view.turn if view.turn >= 0 else here
-    in_danger = {nodeid for nodeid, node in view.nodes.items() if danger(node, now_ns)}
-    known = {type(claim) for claim in claimed}
-    kinds = next((kinds for claim, kinds in _BEHIND.items() if not in_danger and claim in known), ())
-    for event in map(timeline.__getitem__, range(here, -1, -1) if kinds else ()):
-        is_it = isinstance(event.body, kinds) and _is_whole(event) and not _is_of_a_reset(timeline, event)
-        if is_it and getattr(event.body, "source", view.token.node) == view.token.node:
+    current_id, now_ns = state.event_id, state.time_ns
+    if state.last_event is None or current_id == picked or is_headline_event(state.last_event):
+        return current_id
+    is_routine = is_idle(state.last_event) or getattr(state.last_event.body, "kind", "") == MERGE_DETECT
+    is_routine = (
+        is_routine
+        or isinstance(state.last_event.body, ev.DiskWrittenBack)
+        or _is_caused_by_reset(timeline, state.last_event)
+    )
+    is_routine = is_routine or (state.token.status == "lost" and not is_milestone(state.last_event))
+    if not is_routine and not any(ring.report_new_ring(state, now_ns)):
+        return current_id
+    statements = select_statements(state)
+    if all(isinstance(statement, ring.TokenStatement) for statement in statements):
+        return state.milestone_event_id if state.milestone_event_id >= 0 else current_id
+    facing_reset = {nodeid for nodeid, node in state.nodes.items() if get_watchdog_countdown(node, now_ns)}
+    statement_types = {type(statement) for statement in statements}
+    kinds = next(
+        (
+            kinds
+            for statement, kinds in _EVENTS_BY_STATEMENT.items()
+            if not facing_reset and statement in statement_types
+        ),
+        (),
+    )
+    for event in map(timeline.__getitem__, range(current_id, -1, -1) if kinds else ()):
+        is_match = isinstance(event.body, kinds) and _is_significant(event) and not _is_caused_by_reset(timeline, event)
+        if is_match and getattr(event.body, "source", state.token.node) == state.token.node:
             return int(event.id)
     hanging = {
         nodeid
-        for nodeid, node in view.nodes.items()
-        if node.disk_trouble or node.disk_hangs(now_ns) or node.loaded_until_ns > now_ns
+        for nodeid, node in state.nodes.items()
+        if node.disk_fault or node.is_disk_hung(now_ns) or node.loaded_until_ns > now_ns
     }
-    left_behind = {nodeid for nodeid, node in view.nodes.items() if node.state == "DOWN" and node.old_conf}
-    about = in_danger or hanging or left_behind or {*view.nodes}
-    events = map(timeline.__getitem__, range(here, -1, -1))
-    again = () if in_danger else ev.GuestStarted  # what became of it, wherever that is
-    news = (event for event in events if _is_news(event) and (event.node in about or isinstance(event.body, again)))
-    return next((event.id for event in news if not _is_of_a_reset(timeline, event)), here)
+    left_behind = {nodeid for nodeid, node in state.nodes.items() if node.state == "DOWN" and node.has_outdated_conf}
+    relevant_nodes = facing_reset or hanging or left_behind or {*state.nodes}
+    events = map(timeline.__getitem__, range(current_id, -1, -1))
+    any_node_types = () if facing_reset else ev.GuestStarted  # A guest's restart is relevant on any node.
+    notable = (
+        event
+        for event in events
+        if _is_notable(event) and (event.node in relevant_nodes or isinstance(event.body, any_node_types))
+    )
+    return next((event.id for event in notable if not _is_caused_by_reset(timeline, event)), current_id)
 
 
-def _is_news(event: ev.Event) -> bool:
-    return KINDS[type(event.body)].news and _is_whole(event)
+def _is_notable(event: ev.Event) -> bool:
+    return EVENT_TEXTS[type(event.body)].is_notable and _is_significant(event)
 
 
-def _is_whole(event: ev.Event) -> bool:
-    """Of what a node commits only a tree that it took from another is news; of what gets lost, only the token."""
+def _is_significant(event: ev.Event) -> bool:
+    """Return False for dropped packets other than tokens, and for commits other than a full sync."""
     body = event.body
     if isinstance(body, ev.DatagramDropped):
         return body.kind == "orf_token"
     return not isinstance(body, pmxcfs.ChangeCommitted) or bool(body.rows)
 
 
-def _is_of_a_reset(timeline: Timeline, event: ev.Event) -> bool:
-    """What dies with its host is no news beside the reset."""
+def _is_caused_by_reset(timeline: Timeline, event: ev.Event) -> bool:
+    """Return whether the event is a direct consequence of a watchdog reset."""
     return event.cause >= 0 and isinstance(timeline[event.cause].body, ev.NodeFenced)

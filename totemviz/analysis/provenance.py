@@ -1,4 +1,4 @@
-"""Where a value on the screen comes from: the event that made it what it is."""
+"""Provenance of displayed values: the event that last set each value."""
 
 from __future__ import annotations
 
@@ -6,137 +6,160 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from totemviz.debugger.cursor import Cursor
-from totemviz.narration.formatting import aru_text, errno_text, node_state, numbers, span, votes, who
+from totemviz.narration.formatting import (
+    format_aru,
+    format_duration,
+    format_errno,
+    format_node,
+    format_node_state,
+    format_seqs,
+    format_votes,
+)
 from totemviz.pmxcfs import effects as pmxcfs
-from totemviz.state.node import NodeView
+from totemviz.state.node import NodeSnapshot
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 
-WINDOWS = (500, 5_000, 50_000)
-"""How many events are looked through for the latest changes: most values are young."""
+SEARCH_WINDOWS = (500, 5_000, 50_000)
+"""The numbers of recent events to search, tried in order. Most values changed recently."""
 
 
-WRITES_MAX = 4
-"""Of so many writes, the latest, it is told where each mark comes from."""
+MAX_TRACED_WRITES = 4
+"""Maximum number of recent writes whose progress marks are traced to events."""
 
 
-def _of(number: int) -> str:
+def _format_number(number: int) -> str:
     return "?" if number < 0 else str(number)
 
 
-def _timer(node: NodeView) -> str:
+def _format_token_timer(node: NodeSnapshot) -> str:
     return f"until {node.token_deadline_ns / 1e9:.3f} s" if node.token_deadline_ns >= 0 else "not running"
 
 
-def _fsync(node: NodeView) -> str:
-    return "waits" if node.fsync_since_ns >= 0 else span(node.last_fsync_ns) if node.last_fsync_ns >= 0 else "–"
+def _format_fsync(node: NodeSnapshot) -> str:
+    return (
+        "waits" if node.fsync_since_ns >= 0 else format_duration(node.last_fsync_ns) if node.last_fsync_ns >= 0 else "–"
+    )
 
 
-VALUES: dict[str, Callable[[NodeView], str]] = {
-    "state": node_state,
+NODE_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
+    "state": format_node_state,
     "ring id": lambda node: str(node.ring_id or "–"),
-    "aru": lambda node: _of(node.aru),
-    "seq": lambda node: _of(node.seq),
-    "token timer": _timer,
-    "fsync": _fsync,
-    "queue": lambda node: _of(node.queue),
+    "aru": lambda node: _format_number(node.aru),
+    "seq": lambda node: _format_number(node.seq),
+    "token timer": _format_token_timer,
+    "fsync": _format_fsync,
+    "queue": lambda node: _format_number(node.queue),
     "pmxcfs": lambda node: node.dcdb_mode.lower().replace("_", " ") if node.pmxcfs_alive else "down",
-    "disk": lambda node: f"{node.disk} {node.disk_trouble}".strip(),
-    "quorum": lambda node: "–" if node.quorate is None else f"{votes(node)} {'✓' if node.quorate else '✖'}".strip(),
-    "/etc/pve": lambda node: f"version {_of(node.version)}",
+    "disk": lambda node: f"{node.disk} {node.disk_fault}".strip(),
+    "quorum": lambda node: (
+        "–" if node.quorate is None else f"{format_votes(node)} {'✓' if node.quorate else '✖'}".strip()
+    ),
+    "/etc/pve": lambda node: f"version {_format_number(node.version)}",
 }
-"""What can be asked of a node, by the words of the node table."""
+"""Functions that format each value of a node, by its label in the node table."""
 
 
-class Origin(NamedTuple):
-    """A value on the screen, and the event that set it; None if that is too long ago, or never happened."""
+class ValueOrigin(NamedTuple):
+    """A displayed value and the event that set it.
+
+    `event` is None if the value was never set, or was set before the search window.
+    """
 
     name: str
     value: str
     event: ev.Event | None
 
 
-def origins(cursor: Cursor, nodeid: int) -> list[Origin]:
-    """Every value of a node at the cursor, each with the event that made it so."""
+def find_node_origins(cursor: Cursor, nodeid: int) -> list[ValueOrigin]:
+    """Return each value of a node at the cursor, with the event that last changed it."""
     timeline, position = cursor.timeline, cursor.position
-    values = {name: read(cursor.view.nodes[nodeid]) for name, read in VALUES.items()}
-    found: dict[str, int] = {}
-    for window in WINDOWS:
+    values = {name: format_value(cursor.state.nodes[nodeid]) for name, format_value in NODE_VALUE_FORMATTERS.items()}
+    event_ids: dict[str, int] = {}
+    for window in SEARCH_WINDOWS:
         start = max(-1, position - window)
-        view = cursor.forked(timeline, start).view
+        state = cursor.fork(timeline, start).state
         before: dict[str, str] = {}
-        if nodeid in view.nodes:
-            before = {name: read(view.nodes[nodeid]) for name, read in VALUES.items()}
+        if nodeid in state.nodes:
+            before = {name: format_value(state.nodes[nodeid]) for name, format_value in NODE_VALUE_FORMATTERS.items()}
         for index in range(start + 1, position + 1):
             event = timeline[index]
-            view.apply(event)
-            node = view.nodes.get(nodeid)
+            state.apply(event)
+            node = state.nodes.get(nodeid)
             if node is None:
                 continue
-            for name, read in VALUES.items():
-                if (now := read(node)) != before.get(name):
-                    before[name], found[name] = now, index
-        if start < 0 or len(found) == len(VALUES):
+            for name, format_value in NODE_VALUE_FORMATTERS.items():
+                if (current := format_value(node)) != before.get(name):
+                    before[name], event_ids[name] = current, index
+        if start < 0 or len(event_ids) == len(NODE_VALUE_FORMATTERS):
             break
-    return [Origin(name, value, timeline[found[name]] if name in found else None) for name, value in values.items()]
+    return [
+        ValueOrigin(name, value, timeline[event_ids[name]] if name in event_ids else None)
+        for name, value in values.items()
+    ]
 
 
-def other_origins(cursor: Cursor) -> Iterator[Origin]:
-    """What belongs to no node: the numbers of the token, the marks of the latest writes, and what was done to links."""
-    yield from _of_token(cursor)
-    view = cursor.view
-    for number in sorted(view.writes, reverse=True)[:WRITES_MAX]:
-        yield from _of_write(cursor, number)
-    for (source, target), link in sorted(view.links.items()):
-        state = "cut" if link.cut else f"{link.loss_percent:g} % lost, {span(link.delay_ns)}"
-        event = _latest(cursor, ev.LinkChanged, lambda body, at=(source, target): (body.source, body.target) == at)
-        ends = (who(view, end) if end else "device" for end in (source, target))
-        yield Origin(" → ".join(ends), state, event)
-    for (nodeid, host, number), event in sorted(view.host_links.items()):
-        name = f"{who(view, nodeid)} → {who(view, host)} link {number}"
-        yield Origin(name, getattr(event.body, "change", ""), event)
+def iter_cluster_origins(cursor: Cursor) -> Iterator[ValueOrigin]:
+    """Yield the origins of the values that belong to no node: the token, recent writes, and links."""
+    yield from _iter_token_origins(cursor)
+    cluster = cursor.state
+    for number in sorted(cluster.writes, reverse=True)[:MAX_TRACED_WRITES]:
+        yield from _iter_write_origins(cursor, number)
+    for (source, target), link in sorted(cluster.links.items()):
+        state = "cut" if link.cut else f"{link.loss_percent:g} % lost, {format_duration(link.delay_ns)}"
+        event = _find_latest(cursor, ev.LinkChanged, lambda body, at=(source, target): (body.source, body.target) == at)
+        ends = (format_node(cluster, end) if end else "device" for end in (source, target))
+        yield ValueOrigin(" → ".join(ends), state, event)
+    for (nodeid, host, number), event in sorted(cluster.host_links.items()):
+        name = f"{format_node(cluster, nodeid)} → {format_node(cluster, host)} link {number}"
+        yield ValueOrigin(name, getattr(event.body, "change", ""), event)
 
 
-def _latest(cursor: Cursor, kind: type, wanted: Callable[..., bool], time_ns: int = -1) -> ev.Event | None:
-    """The latest event of a kind whose body is wanted; at ``time_ns``, if that is given."""
+def _find_latest(cursor: Cursor, kind: type, predicate: Callable[..., bool], time_ns: int = -1) -> ev.Event | None:
+    """Return the latest event of a type whose body satisfies `predicate`, or None.
+
+    If `time_ns` isn't negative, only events at exactly that time match.
+    """
     timeline = cursor.timeline
     last = min(cursor.position, timeline.position_at(time_ns)) if time_ns >= 0 else cursor.position
-    for index in range(last, max(-1, last - WINDOWS[-1]), -1):
+    for index in range(last, max(-1, last - SEARCH_WINDOWS[-1]), -1):
         event: ev.Event = timeline[index]
         if time_ns >= 0 and event.time_ns < time_ns:
             return None
-        if isinstance(event.body, kind) and wanted(event.body):
+        if isinstance(event.body, kind) and predicate(event.body):
             return event
     return None
 
 
-def _of_token(cursor: Cursor) -> Iterator[Origin]:
-    """Each number as the token has it now, with the visit that left it so."""
-    holder = cursor.view.nodes.get(cursor.view.token.node)
+def _iter_token_origins(cursor: Cursor) -> Iterator[ValueOrigin]:
+    """Yield each current field of the token, with the token visit that set it."""
+    holder = cursor.state.nodes.get(cursor.state.token.node)
     ring = {holder.info.nodeid, *holder.members} if holder is not None else set()
-    back = map(cursor.timeline.__getitem__, range(cursor.position, max(-1, cursor.position - WINDOWS[1]), -1))
-    passed = [event for event in back if isinstance(event.body, totem.TokenPassed) and event.node in ring]
+    recent = map(cursor.timeline.__getitem__, range(cursor.position, max(-1, cursor.position - SEARCH_WINDOWS[1]), -1))
+    passed = [event for event in recent if isinstance(event.body, totem.TokenPassed) and event.node in ring]
     fields: dict[str, Callable[[totem.TokenPassed], str]] = {
         "token's seq": lambda body: str(body.seq),
-        "token's aru": lambda body: aru_text(body.aru),
-        "rtr list": lambda body: numbers(body.rtr) if body.rtr else "–",
+        "token's aru": lambda body: format_aru(body.aru),
+        "rtr list": lambda body: format_seqs(body.rtr) if body.rtr else "–",
     }
-    for name, read in fields.items():
-        values = [read(event.body) for event in passed if isinstance(event.body, totem.TokenPassed)]
+    for name, format_value in fields.items():
+        values = [format_value(event.body) for event in passed if isinstance(event.body, totem.TokenPassed)]
         if values:
             since = next((index for index, value in enumerate(values) if value != values[0]), len(values))
-            yield Origin(name, values[0], passed[since - 1])
+            yield ValueOrigin(name, values[0], passed[since - 1])
 
 
-def _of_write(cursor: Cursor, number: int) -> Iterator[Origin]:
-    """From its beginning on; a mark for each node that has the change, or has lost it."""
-    view = cursor.view
-    write, name = view.writes[number], f"w{number}"
-    yield Origin(f"{name} file", write.path, _latest(cursor, ev.WriteStarted, lambda body: body.write == number))
-    if (change := write.latest) is not None:
+def _iter_write_origins(cursor: Cursor, number: int) -> Iterator[ValueOrigin]:
+    """Yield the origin of each stage of a write, including one for each node that has or lost it."""
+    state = cursor.state
+    write, name = state.writes[number], f"w{number}"
+    yield ValueOrigin(
+        f"{name} file", write.path, _find_latest(cursor, ev.WriteStarted, lambda body: body.write == number)
+    )
+    if (change := write.latest_change) is not None:
         if change.seq >= 0:
-            ordered = _latest(cursor, totem.MessageOrdered, lambda body: body.seq == change.seq, change.ordered_ns)
-            yield Origin(f"{name} ordered", f"seq {change.seq}", ordered)
+            ordered = _find_latest(cursor, totem.MessageOrdered, lambda body: body.seq == change.seq, change.ordered_ns)
+            yield ValueOrigin(f"{name} ordered", f"seq {change.seq}", ordered)
         stages: tuple[tuple[str, dict[int, int], tuple[type, ...]], ...] = (
             ("delivered", change.delivered, (totem.PacketDelivered,)),
             ("applied", change.applied, (pmxcfs.ChangeApplied, pmxcfs.TreeLoaded)),
@@ -145,20 +168,27 @@ def _of_write(cursor: Cursor, number: int) -> Iterator[Origin]:
         )
         for stage, nodes, kinds in stages:
             for nodeid, time_ns in sorted(nodes.items()):
-                yield Origin(f"{name} {stage}", who(view, nodeid), _at(cursor, time_ns, nodeid, kinds))
+                yield ValueOrigin(
+                    f"{name} {stage}", format_node(state, nodeid), _find_event_at(cursor, time_ns, nodeid, kinds)
+                )
     if write.finished_ns >= 0:
-        result = "died" if write.result is None else errno_text(write.result) if write.result < 0 else "OK"
-        yield Origin(f"{name} caller", result, _latest(cursor, ev.WriteFinished, lambda body: body.write == number))
+        result = "died" if write.result is None else format_errno(write.result) if write.result < 0 else "OK"
+        yield ValueOrigin(
+            f"{name} caller", result, _find_latest(cursor, ev.WriteFinished, lambda body: body.write == number)
+        )
 
 
-def _at(cursor: Cursor, time_ns: int, nodeid: int, kinds: tuple[type, ...]) -> ev.Event | None:
-    """What happened on a node at this very time: the first of these kinds, else its last event then."""
-    found: ev.Event | None = None
+def _find_event_at(cursor: Cursor, time_ns: int, nodeid: int, kinds: tuple[type, ...]) -> ev.Event | None:
+    """Return a node's event of one of these types at exactly `time_ns`.
+
+    If there is none, return the node's last event at that time, or None.
+    """
+    fallback: ev.Event | None = None
     for index in range(cursor.timeline.position_at(time_ns), -1, -1):
         event: ev.Event = cursor.timeline[index]
         if event.time_ns != time_ns:
             break
         if event.node == nodeid and isinstance(event.body, kinds):
             return event
-        found = found or (event if event.node == nodeid else None)
-    return found
+        fallback = fallback or (event if event.node == nodeid else None)
+    return fallback

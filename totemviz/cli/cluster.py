@@ -38,7 +38,7 @@ def build_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
     from msgspec.structs import replace
 
     from totemviz.sim.host.threads import HostModel
-    from totemviz.sim.scenario import SavedSession, without
+    from totemviz.sim.scenario import SavedSession, disable_quirks
 
     scenario, conf = _load_base_scenario(options)
     if options.ha is not None or options.disks or options.host_model or options.seed is not None or options.without:
@@ -49,18 +49,23 @@ def build_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
             disks=_configure_disks(scenario, conf, options.disks),
             seed=scenario.seed if options.seed is None else options.seed,
             host_model=HostModel(options.host_model or scenario.host_model),
-            interventions=tuple(action.loosened() for action in scenario.interventions),
+            interventions=tuple(action.without_position() for action in scenario.interventions),
             session=SavedSession(stops=scenario.session.stops) if scenario.session is not None else None,
         )
-    return without(scenario, conf, options.without)
+    return disable_quirks(scenario, conf, options.without)
 
 
 def _load_base_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
     """Return the cluster that the scenario argument, `--conf`, or `--nodes` selects."""
     from totemviz.corosync.conf import load
     from totemviz.fileio.atomic import read_small_text
-    from totemviz.session.serialize import PREFIX, is_misspelt_share_string, is_share_string, load_share_string
-    from totemviz.sim.scenario import check, load_scenario, new_scenario
+    from totemviz.session.serialize import (
+        SHARE_STRING_PREFIX,
+        is_share_string,
+        load_share_string,
+        resembles_share_string,
+    )
+    from totemviz.sim.scenario import load_scenario, make_default_scenario, validate_scenario
 
     name = options.scenario
     if options.node_count is not None and (name is not None or options.conf is not None):
@@ -71,17 +76,19 @@ def _load_base_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf
     if name is None:
         assert options.conf is not None
         conf = load(options.conf)
-        return new_scenario(conf), conf
+        return make_default_scenario(conf), conf
     if is_share_string(name):
         if options.conf is not None:
             raise UserError("A share string includes its own corosync.conf. Remove --conf.")
         return load_share_string(name)
-    if is_misspelt_share_string(name) and not Path(name).exists():
-        raise UserError(f"{name[:40]} is neither a file nor a share string. A share string starts with {PREFIX}")
+    if resembles_share_string(name) and not Path(name).exists():
+        raise UserError(
+            f"{name[:40]} is neither a file nor a share string. A share string starts with {SHARE_STRING_PREFIX}"
+        )
     scenario, conf = load_scenario(Path(name))
     if options.conf is not None:
         conf = load(options.conf)
-        check(scenario, conf, name, read_small_text(name))
+        validate_scenario(scenario, conf, name, read_small_text(name))
     return scenario, conf
 
 
@@ -89,20 +96,20 @@ def _create_default_cluster(node_count: int | None) -> tuple[Scenario, CorosyncC
     """Return the built-in cluster, which has one HA-managed guest on each node."""
     from msgspec.structs import replace
 
-    from totemviz.sim.limits import NODES_MAX
-    from totemviz.sim.scenario import ClusterSpec, HaSpec, cluster_conf, new_scenario
+    from totemviz.sim.limits import MAX_NODES
+    from totemviz.sim.scenario import ClusterSpec, HaSpec, build_cluster_conf, make_default_scenario
 
-    scenario = new_scenario()
+    scenario = make_default_scenario()
     if node_count is not None and node_count != scenario.cluster.nodes:
-        if not 1 <= node_count <= NODES_MAX:
-            raise UserError(f"--nodes {node_count} is out of range. Use a number from 1 to {NODES_MAX}.")
+        if not 1 <= node_count <= MAX_NODES:
+            raise UserError(f"--nodes {node_count} is out of range. Use a number from 1 to {MAX_NODES}.")
         scenario = replace(
             scenario,
             title="one node" if node_count == 1 else f"{node_count} nodes",
             cluster=ClusterSpec(nodes=node_count),
             ha=HaSpec(tuple(range(1, node_count + 1))),
         )
-    return scenario, cluster_conf(scenario)
+    return scenario, build_cluster_conf(scenario)
 
 
 def _configure_ha(scenario: Scenario, conf: CorosyncConf, *, enabled: bool) -> HaSpec:
@@ -115,29 +122,29 @@ def _configure_ha(scenario: Scenario, conf: CorosyncConf, *, enabled: bool) -> H
         return replace(scenario.ha, protects=False)
     if scenario.start.database_packed:
         raise UserError("--ha can't add guests to a scenario that starts from a config.db. Remove --ha.")
-    guests = scenario.ha.placed(conf) or HaSpec(tuple(node.nodeid for node in conf.nodes)).placed(conf)
+    guests = scenario.ha.get_placement(conf) or HaSpec(tuple(node.nodeid for node in conf.nodes)).get_placement(conf)
     # Listing the guests by name distinguishes this from a bare --conf, for which the UI would ask about HA.
     return replace(scenario.ha, nodes=(), guests=guests, protects=True)
 
 
 def _configure_disks(scenario: Scenario, conf: CorosyncConf, values: tuple[str, ...]) -> dict[str, str]:
     """Return the disk profiles by node ID. A `--disk` value for one node overrides a value for all nodes."""
-    from totemviz.sim.storage.disk_profiles import PROFILES
+    from totemviz.sim.storage.disk_profiles import DISK_PROFILES
 
     disks: dict[str, str] = {}
     for value in values:
         node, has_node, profile = value.rpartition("=")
-        if profile not in PROFILES:
-            raise UserError(f"--disk {value}: unknown disk type {profile!r}. Use one of: {', '.join(PROFILES)}.")
+        if profile not in DISK_PROFILES:
+            raise UserError(f"--disk {value}: unknown disk type {profile!r}. Use one of: {', '.join(DISK_PROFILES)}.")
         disks[str(_find_nodeid(conf, node, value)) if has_node else "default"] = profile
     return disks if "default" in disks else scenario.disks | disks
 
 
 def _find_nodeid(conf: CorosyncConf, node: str, value: str) -> int:
     """Return the ID of the node with the given ID, name, or letter. `value` is the `--disk` value, for errors."""
-    from totemviz.sim.world import node_infos
+    from totemviz.sim.world import build_node_infos
 
-    infos = node_infos(conf)
+    infos = build_node_infos(conf)
     nodeids = {label: info.nodeid for info in infos for label in (info.letter, info.name) if label}
     nodeids |= {str(info.nodeid): info.nodeid for info in infos}
     if node not in nodeids:

@@ -1,4 +1,4 @@
-"""``totemviz database``: a config.db, read only: is it whole, what is in it, its files."""
+"""`totemviz database`: a config.db, read only: is it whole, what is in it, its files."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ import click
 from totemviz.cli.dispatch import files_of
 from totemviz.cli.output import BAD_INPUT, may_write_into, report_options, say, say_report
 from totemviz.errors import UserError
-from totemviz.fileio.filetypes import Kind
+from totemviz.fileio.filetypes import FileType
 
 if TYPE_CHECKING:
-    from totemviz.fileio.streams import Source
+    from totemviz.fileio.streams import InputSource
     from totemviz.pmxcfs.memdb import Memdb
 
 BYTES_MAX = 64 * 1024 * 1024
@@ -39,13 +39,13 @@ def database(file: str, out: str | None, form: str | None, anonymous: bool) -> N
 
     The exit code is 2 if it is damaged.
     """
-    from totemviz.diagnosis.config_db import look, report
+    from totemviz.diagnosis.config_db import build_database_report, inspect_database
 
     content, log = _read(file)
-    found = look(content, log, file)
+    found = inspect_database(content, log, file)
     if out is not None:
         _write(found.tree, out)
-    say_report(report(found, file, has_log=bool(log)), form, anonymous)
+    say_report(build_database_report(found, file, has_wal=bool(log)), form, anonymous)
     if out is not None and form is None:
         say()
         say(f"All of it is in {out}, and only you can read it. Keep it so: there are keys in it.")
@@ -55,25 +55,25 @@ def database(file: str, out: str | None, form: str | None, anonymous: bool) -> N
 
 def _read(file: str) -> tuple[bytes, bytes]:
     """The database and its write-ahead log, from wherever they are. Raises UserError, OSError."""
-    from totemviz.fileio.streams import Source
+    from totemviz.fileio.streams import InputSource
 
-    databases, logs = [Source(file)], {}
+    databases, logs = [InputSource(file)], {}
     with suppress(UserError):  # it is known by its first page, which may be gone
-        found = files_of([file]).found
-        databases = found[Kind.DATABASE] or databases
-        logs = {source.name: source for source in found[Kind.WAL]}
+        found = files_of([file]).sources
+        databases = found[FileType.DATABASE] or databases
+        logs = {source.name: source for source in found[FileType.WAL]}
     beside = f"{databases[0].name}-wal"
     if os.path.exists(beside):
-        logs[beside] = Source(beside)
+        logs[beside] = InputSource(beside)
     return _content(databases[0]), _content(logs[beside]) if beside in logs else b""
 
 
-def _content(source: Source) -> bytes:
+def _content(source: InputSource) -> bytes:
     """All of it; of packed data that is damaged, what comes before that. Raises UserError, OSError."""
-    from totemviz.fileio.streams import PackedError
+    from totemviz.fileio.streams import DecompressionError
 
     content = bytearray()
-    with source, suppress(PackedError):
+    with source, suppress(DecompressionError):
         while part := source.file.read1(1 << 20):
             content += part
             if len(content) > BYTES_MAX:
@@ -106,7 +106,7 @@ def _write(tree: Memdb, out: str) -> None:
 
 def _file_name(name: str) -> str:
     """One name in its folder on every file system; what is odd in it is written as in web addresses."""
-    from totemviz.pmxcfs.index import name_bytes
+    from totemviz.pmxcfs.index import encode_name
 
-    safe = quote(name_bytes(name), safe=" !#$&'()+,;=@[]{}^")[:NAME_MAX]
+    safe = quote(encode_name(name), safe=" !#$&'()+,;=@[]{}^")[:NAME_MAX]
     return safe if safe.strip(".") else safe.replace(".", "%2E") or "%00"

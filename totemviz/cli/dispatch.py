@@ -14,11 +14,11 @@ import click
 
 from totemviz.cli.output import progress, warn
 from totemviz.errors import UserError
-from totemviz.fileio.atomic import is_text
-from totemviz.fileio.filetypes import Kind
+from totemviz.fileio.atomic import is_inline_text
+from totemviz.fileio.filetypes import FileType
 
 if TYPE_CHECKING:
-    from totemviz.session.inputs import Files
+    from totemviz.session.inputs import Inputs
 
 
 REMOVED_COMMANDS = {
@@ -34,24 +34,24 @@ _NOT_READ = ("--out", "--pcap")
 """Behind these stands what is to be written."""
 
 
-def files_of(names: Iterable[str], conf: str | None = None, authkeys: Iterable[str] = ()) -> Files:
-    """The files of one cluster; ``conf`` and ``authkeys`` are what the user says. Raises UserError, OSError."""
-    from totemviz.fileio.streams import Source
-    from totemviz.session.inputs import Opener
+def files_of(names: Iterable[str], conf: str | None = None, authkeys: Iterable[str] = ()) -> Inputs:
+    """The files of one cluster; `conf` and `authkeys` are what the user says. Raises UserError, OSError."""
+    from totemviz.fileio.streams import InputSource
+    from totemviz.session.inputs import InputOpener
 
     root = click.get_current_context().find_root()
     if root.obj is None:  # else they were looked into to find the command, and a pipe can be read once
-        root.obj = root.with_resource(Opener())
-    files: Files = root.obj.files(names)
-    files.found[Kind.CONF] += [Source(conf)] if conf is not None else []
-    files.found[Kind.KEY] += map(Source, authkeys)
+        root.obj = root.with_resource(InputOpener())
+    files: Inputs = root.obj.open_inputs(names)
+    files.sources[FileType.CONF] += [InputSource(conf)] if conf is not None else []
+    files.sources[FileType.KEY] += map(InputSource, authkeys)
     return files
 
 
 @contextmanager
-def reading(files: Files) -> Iterator[None]:
+def reading(files: Inputs) -> Iterator[None]:
     """Progress for a person while files are read; then what is missing from them."""
-    sources = files.found[Kind.CAPTURE] + files.found[Kind.LOG]
+    sources = files.sources[FileType.CAPTURE] + files.sources[FileType.LOG]
     with progress(sum(source.size for source in sources), "reading") as bar:
         for source in sources:
             source.progress = bar.update
@@ -70,9 +70,9 @@ def has_input() -> bool:
 
 
 class FileGroup(click.Group):
-    """The commands, and files in their place: ``totemviz FILE...`` does what suits them, in any order.
+    """The commands, and files in their place: `totemviz FILE...` does what suits them, in any order.
 
-    So does a pipe without any word: ``journalctl | totemviz``.
+    So does a pipe without any word: `journalctl | totemviz`.
     """
 
     def list_commands(self, ctx: click.Context) -> list[str]:
@@ -101,9 +101,9 @@ class FileGroup(click.Group):
             pass
         elif is_share_string(first):
             name = "run"
-        elif first == "-" or os.path.exists(first) or is_text(first):
+        elif first == "-" or os.path.exists(first) or is_inline_text(first):
             given = (arg for before, arg in zip(("", *args), args, strict=False) if before not in _NOT_READ)
-            name = files_of(arg for arg in given if arg == "-" or os.path.exists(arg) or is_text(arg)).command
+            name = files_of(arg for arg in given if arg == "-" or os.path.exists(arg) or is_inline_text(arg)).command
         elif first in REMOVED_COMMANDS:
             raise UserError(REMOVED_COMMANDS[first])
         elif Path(first).suffix or "/" in first:

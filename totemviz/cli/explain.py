@@ -1,4 +1,4 @@
-"""``totemviz explain``: logs of real nodes, and what happened."""
+"""`totemviz explain`: logs of real nodes, and what happened."""
 
 from __future__ import annotations
 
@@ -12,8 +12,8 @@ from totemviz.cli.dispatch import files_of, reading
 from totemviz.cli.lint import say_conf
 from totemviz.cli.output import authkey_option, conf_option, refusal, report_options, say, say_report
 from totemviz.errors import UserError
-from totemviz.fileio.filetypes import Kind
-from totemviz.replay.logs import JOURNAL
+from totemviz.fileio.filetypes import FileType
+from totemviz.replay.logs import JOURNALCTL_COMMAND
 
 MONITORING = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
 """By exit code; a | would begin figures there."""
@@ -49,20 +49,20 @@ def explain(
     log does not tell (a missing year is that of the file); text. Sentences: guests, not_shown, advice, notes.
     recipes: what is advised, by name. node_names: by node id. lines: by file, how many were read, known and unknown.
     """
-    from totemviz.diagnosis.report import Mask
+    from totemviz.diagnosis.report import Anonymizer
 
     if not files and sys.stdin.isatty():
-        raise UserError(f"name a log, or send one: {JOURNAL} | totemviz explain")
+        raise UserError(f"name a log, or send one: {JOURNALCTL_COMMAND} | totemviz explain")
     with _unknown() if check else nullcontext():
         given = files_of(files or ("-",), conf, authkeys)
-        if given.kind is Kind.CONF:
-            say_conf(given.report(), form, anonymous)
+        if given.primary_type is FileType.CONF:
+            say_conf(given.build_report(), form, anonymous)
         with reading(given):
-            found = given.report()
-            state = given.account.state if check else 0
+            found = given.build_report()
+            state = given.diagnosis.health if check else 0
     if check and form != "json":
         headline = f"{MONITORING[state]}: {found.headline.replace('|', '/')}"
-        say(Mask(found.private)(headline) if anonymous else headline)
+        say(Anonymizer(found.pseudonyms)(headline) if anonymous else headline)
     else:
         say_report(found, form, anonymous)
     if check:

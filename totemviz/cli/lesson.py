@@ -1,4 +1,4 @@
-"""``totemviz lesson``: list the lessons, or start one."""
+"""`totemviz lesson`: list the lessons, or start one."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 @click.option("--new", is_flag=True, help="Draft FILE from what was last done in the cockpit; the words are yours.")
 def lesson(name: str | None, check: bool, new: bool) -> Coroutine[None, None, int] | int:
     """List the lessons, or start one."""
-    from totemviz.lessons.catalog import all_lessons, course, find_lesson
+    from totemviz.lessons.catalog import find_lesson, load_all_lessons, sort_in_course_order
     from totemviz.lessons.challenges import CHALLENGE_LESSON, is_challenge, list_challenges
 
     if new:
@@ -36,10 +36,10 @@ def lesson(name: str | None, check: bool, new: bool) -> Coroutine[None, None, in
         return on_screen(run_challenge(found) if is_challenge(found) else run_lesson(found))
     if check:
         raise UserError("--check: name a lesson, or a file.toml")
-    lessons = all_lessons()
+    lessons = load_all_lessons()
     width = max(map(len, lessons), default=0)
     say("Lessons")
-    for known in course(lessons):
+    for known in sort_in_course_order(lessons):
         say(f"{known.place or '·':>2}  {known.name:<{width}}  {known.minutes:>2} min  {known.summary}")
     say()
     say("Challenges")
@@ -52,13 +52,13 @@ def lesson(name: str | None, check: bool, new: bool) -> Coroutine[None, None, in
 
 def _check(found: Lesson) -> int:
     """Say what is wrong with a lesson, a line each; exit code 1 if anything is."""
-    from totemviz.lessons.validate import check_ways
-    from totemviz.tui.lesson_placeholders import check_words
+    from totemviz.lessons.validate import validate_lesson
+    from totemviz.tui.lesson_placeholders import validate_ui_references
 
-    check_words(found)
+    validate_ui_references(found)
     count = 0
     for number in range(max(1, len(found.variants))):
-        for problem in check_ways(found.drawn(number)):
+        for problem in validate_lesson(found.for_attempt(number)):
             variant = f"variant {number + 1}: " if found.variants else ""
             say(f"{found.path}: {variant}{problem}")
             count += 1
@@ -71,8 +71,8 @@ def _draft(name: str | None) -> int:
     """Write a lesson that leads through the session that was kept last."""
     from pathlib import Path
 
-    from totemviz.lessons.scaffold import draft
-    from totemviz.session.paths import kept_sessions
+    from totemviz.lessons.scaffold import generate_lesson
+    from totemviz.session.paths import list_autosave_paths
     from totemviz.sim.scenario import load_scenario
 
     path = Path(name or "")
@@ -80,13 +80,13 @@ def _draft(name: str | None) -> int:
         raise UserError("--new: name the file to write, such as my-lesson.toml")
     if path.exists():
         raise UserError(f"{path}: it is there already; name a new file")
-    if not (kept := kept_sessions()):
+    if not (kept := list_autosave_paths()):
         raise UserError(
             "--new: nothing was done in the cockpit yet; do there what the lesson shall teach (with a lesson open: in "
             "free play), and leave it"
         )
     try:
-        text = draft(*load_scenario(kept[0]), path.stem.replace("-", " "))
+        text = generate_lesson(*load_scenario(kept[0]), path.stem.replace("-", " "))
     except ValueError as error:
         raise UserError(f"{kept[0]}: {error}") from None
     path.write_text(text, encoding="utf-8")

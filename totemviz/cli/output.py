@@ -1,6 +1,6 @@
 """What all commands share: errors of one line, exit codes, and what is printed: no other module writes to the terminal.
 
-A line is a line: breaks and control characters of what came from outside are shown in it (``totemviz.sanitize``).
+A line is a line: breaks and control characters of what came from outside are shown in it (`totemviz.sanitize`).
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 
 from totemviz.errors import UserError
-from totemviz.sanitize import shown
+from totemviz.sanitize import escape_controls
 
 if TYPE_CHECKING:
     from click._termui_impl import ProgressBar
 
     from totemviz.diagnosis.report import Report
     from totemviz.trace.timeline import Timeline
-    from totemviz.tui.terminal.shutdown import Ending
+    from totemviz.tui.terminal.shutdown import ExitResult
 
 
 VIOLATED = 1
@@ -45,7 +45,7 @@ MENDS = {
 
 
 def new_file(name: str | None, force: bool) -> None:
-    """Look before long work whether a file may be written: one that is there stays, unless ``force`` is given.
+    """Look before long work whether a file may be written: one that is there stays, unless `force` is given.
 
     Raises UserError, OSError.
     """
@@ -61,7 +61,7 @@ def new_file(name: str | None, force: bool) -> None:
 
 
 def may_write_into(folder: Path, name: str) -> None:
-    """Look whether files can be made in a folder, or it itself. Raises OSError, about the file ``name``."""
+    """Look whether files can be made in a folder, or it itself. Raises OSError, about the file `name`."""
     there = next(path for path in (folder, *folder.absolute().parents) if path.exists())
     if not there.is_dir() or not os.access(there, os.W_OK):
         problem = errno.EACCES if there.is_dir() else errno.ENOTDIR
@@ -74,7 +74,7 @@ force_option = click.option("--force", is_flag=True, help="Write over files that
 def need_terminal(pipe: bool = False) -> None:
     """Raises UserError where no screen can be drawn: in a pipe, in a script.
 
-    ``pipe``: standard input brings a recording; from now on it is the terminal again, for the keys.
+    `pipe`: standard input brings a recording; from now on it is the terminal again, for the keys.
     """
     if pipe and is_terminal():
         with suppress(OSError):
@@ -87,16 +87,16 @@ def need_terminal(pipe: bool = False) -> None:
         raise UserError(f"TERM={os.environ['TERM']}: nothing can be drawn there; use another terminal, or --headless")
 
 
-async def on_screen(cockpit: Awaitable[Ending]) -> int:
+async def on_screen(cockpit: Awaitable[ExitResult]) -> int:
     """Wait until the user leaves, and say where the work is that was done on the screen. Returns the exit code.
 
-    A command returns this unawaited: ``main`` runs it, and a page, whose loop runs already, awaits it.
+    A command returns this unawaited: `main` runs it, and a page, whose loop runs already, awaits it.
     """
     ending = await cockpit
     with suppress(OSError):  # the terminal may be gone
-        for line in filter(None, ending.warned.split("\n")):
+        for line in filter(None, ending.warning.split("\n")):
             warn(line)
-        for line in filter(None, ending.told.split("\n")):
+        for line in filter(None, ending.message.split("\n")):
             say(line)
     return ending.code
 
@@ -133,11 +133,11 @@ from_option = click.option(
 
 
 def write_diagram(timeline: Timeline, file: str, begin: str | None, until: str | None) -> None:
-    """What ``--diagram`` asks for. Raises UserError, OSError."""
-    from totemviz.fileio.atomic import write_whole
-    from totemviz.tui.svg_export import Figure
+    """What `--diagram` asks for. Raises UserError, OSError."""
+    from totemviz.fileio.atomic import write_atomic
+    from totemviz.tui.svg_export import SpaceTimeFigure
 
-    write_whole(Path(file), [Figure(timeline, begin or "", until or "").svg().encode()])
+    write_atomic(Path(file), [SpaceTimeFigure(timeline, begin or "", until or "").render_svg().encode()])
 
 
 def refusal(error: OSError) -> UserError:
@@ -148,7 +148,7 @@ def refusal(error: OSError) -> UserError:
 
 def say(line: str = "") -> None:
     """One line of what was asked for."""
-    sys.stdout.write(shown(line) + "\n")
+    sys.stdout.write(escape_controls(line) + "\n")
 
 
 def say_json(value: Any) -> None:
@@ -161,12 +161,12 @@ def say_json(value: Any) -> None:
 def warn(line: str) -> None:
     """One line beside what was asked for."""
     sys.stdout.flush()
-    sys.stderr.write(shown(line) + "\n")
+    sys.stderr.write(escape_controls(line) + "\n")
 
 
 @contextmanager
 def progress(length: int, label: str) -> Iterator[ProgressBar[int]]:
-    """A bar on standard error for a person who waits, gone at its end; nothing in a script. ``label`` is ours."""
+    """A bar on standard error for a person who waits, gone at its end; nothing in a script. `label` is ours."""
     terminal = sys.__stderr__  # the bar moves the cursor itself
     hidden = not length or terminal is None or not terminal.isatty() or is_dumb()
     with click.progressbar(
@@ -198,7 +198,7 @@ FC = TypeVar("FC", bound=Callable[..., Any])
 
 
 def report_options(function: FC) -> FC:
-    """``--markdown`` or ``--json`` as ``form``, and ``--anonymous``."""
+    """`--markdown` or `--json` as `form`, and `--anonymous`."""
     for option in (
         click.option("--anonymous", is_flag=True, help="Replace names and addresses, each by the same one everywhere."),
         click.option("--json", "form", flag_value="json", help="Print one JSON object with all that was found."),
@@ -209,7 +209,7 @@ def report_options(function: FC) -> FC:
 
 
 STYLES = {"headline": "bold", "title": "bold cyan", "told": "", "evidence": "dim"}
-"""By what a line of a report is (``diagnosis.report.Part``)."""
+"""By what a line of a report is (`diagnosis.report.Part`)."""
 STANDS_OUT = {r"\b\d\d:\d\d:\d\d(?:\.\d)?": "cyan", r"`[^`]+`": "green"}
 """Times, and what is to be typed."""
 _HEAD = re.compile(r"(?<=^ {6}).*?(?=(?:[\w.-]+ )?[\w.-]+(?:\[\d+\])?: )")
@@ -224,9 +224,9 @@ def _say_in_colour(lines: Iterable[tuple[str, str]], names: Iterable[str]) -> No
     console = Console(file=getattr(sys.stdout, "behind", sys.stdout), highlight=False)
     named = rf"(?<![\w.-])(?:{'|'.join(map(re.escape, names)) or '(?!)'})(?![\w-])"
     for part, line in lines:
-        text = Text(shown(line), STYLES[part])
+        text = Text(escape_controls(line), STYLES[part])
         if part == "evidence":
-            text = text if len(line) <= console.width else Text(_HEAD.sub("…", shown(line)), STYLES[part])
+            text = text if len(line) <= console.width else Text(_HEAD.sub("…", escape_controls(line)), STYLES[part])
             text.truncate(console.width, overflow="ellipsis")
         else:
             for pattern, style in {named: "yellow", **STANDS_OUT}.items():
@@ -239,19 +239,27 @@ def say_report(found: Report, form: str | None, anonymous: bool) -> None:
     import msgspec
     from msgspec.structs import replace
 
-    from totemviz.diagnosis.report import WIDTH, Mask, Part, as_data, as_lines, as_markdown, as_text
+    from totemviz.diagnosis.report import (
+        DEFAULT_WIDTH,
+        Anonymizer,
+        LineType,
+        render_json,
+        render_markdown,
+        render_text,
+        render_typed_lines,
+    )
 
-    mask = Mask(found.private) if anonymous else str
+    mask = Anonymizer(found.pseudonyms) if anonymous else str
     if form == "json":
-        say(mask(msgspec.json.encode(as_data(found)).decode()))
+        say(mask(msgspec.json.encode(render_json(found)).decode()))
     elif form == "markdown" or not is_terminal() or is_dumb():
-        for line in as_markdown(found) if form == "markdown" else as_text(found):
+        for line in render_markdown(found) if form == "markdown" else render_text(found):
             say(mask(line))
     else:
         columns, rows = shutil.get_terminal_size()
-        lines = [(part, mask(line)) for part, line in as_lines(found, min(WIDTH, columns))]
+        lines = [(part, mask(line)) for part, line in render_typed_lines(found, min(DEFAULT_WIDTH, columns))]
         if len(lines) >= rows:
-            first = [replace(one, items=one.items[:1], table=()) for one in found.parts()][:1]
-            again = as_lines(replace(found, sections=tuple(first)), min(WIDTH, columns))
-            lines += [(Part.TITLE, ""), (Part.TITLE, "In short"), *((part, mask(line)) for part, line in again)]
-        _say_in_colour(lines, [mask(name) for name in found.private])
+            first = [replace(one, items=one.items[:1], table=()) for one in found.iter_sections()][:1]
+            again = render_typed_lines(replace(found, sections=tuple(first)), min(DEFAULT_WIDTH, columns))
+            lines += [(LineType.TITLE, ""), (LineType.TITLE, "In short"), *((part, mask(line)) for part, line in again)]
+        _say_in_colour(lines, [mask(name) for name in found.pseudonyms])

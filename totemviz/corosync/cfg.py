@@ -1,12 +1,12 @@
-"""The configuration service (cfg): what ``corosync-cfgtool -R`` does, corosync.conf read again by every daemon at once.
+"""The configuration service (cfg), which reloads corosync.conf for `corosync-cfgtool -R`.
 
-The request is one ordered message; each daemon reads its *own* /etc/corosync/corosync.conf when it is delivered
-(``cfg.c: message_handler_req_exec_cfg_reload_config``). So the files must be in place everywhere before; a node whose
-file is old, or wrong, goes on as it was.
+A reload request is an ordered message. When it is delivered, each daemon reads its own copy of
+/etc/corosync/corosync.conf (`cfg.c: message_handler_req_exec_cfg_reload_config`). The new file must therefore be on
+every node first. A node with an outdated or invalid file keeps its current configuration.
 
-Not every key can change while corosync runs. Those of the totem section that can are read as at a start
-(``totemconfig.c: totem_volatile_config_read``); a timer that runs goes on. ``FIXED_KEYS`` cannot, and the log says so.
-The nodelist can, and of the quorum section what votequorum reads again (``Votequorum.reread``).
+A reload can change the nodelist, some quorum options (see `Votequorum.refresh_config`), and most keys of the `totem`
+section (`totemconfig.c: totem_volatile_config_read`). Running timers are unaffected. Changes to `FIXED_KEYS` are logged
+and ignored.
 """
 
 from __future__ import annotations
@@ -19,49 +19,50 @@ import msgspec
 from totemviz.corosync import log_messages
 from totemviz.corosync.cmap import REASON_NEW_VERSION
 from totemviz.corosync.conf import ConfError, CorosyncConf
-from totemviz.corosync.conf_parser import Section
+from totemviz.corosync.conf_parser import ConfSection
 from totemviz.corosync.conf_schema import FIXED_KEYS
 from totemviz.corosync.effects import ConfigReloaded
-from totemviz.corosync.service import Service
+from totemviz.corosync.service import ServiceEngine
 from totemviz.corosync.wire import CFG, ReloadConfig, ServiceMessage, Shutdown
-from totemviz.totem.effects import Level
+from totemviz.totem.effects import LogLevel
 
 if TYPE_CHECKING:
-    from totemviz.corosync.daemon import Daemon
+    from totemviz.corosync.daemon import CorosyncDaemon
 
 
-class Cfg(Service):
-    """The cfg service of one daemon, which keeps the configuration in force.
+class CfgService(ServiceEngine):
+    """The cfg service, which holds the active configuration of a daemon.
 
-    It begins with ``conf``. ``read_conf`` reads and checks the host's file, as a start would; it raises ConfError.
+    `conf` is the initial configuration. On a reload, `read_conf` is called to read the host's file. It raises
+    `ConfError` if the file is invalid.
     """
 
     service_id = CFG
     subsystem = "CFG"
 
-    def __init__(self, core: Daemon, conf: CorosyncConf, read_conf: Callable[[], CorosyncConf]) -> None:
+    def __init__(self, core: CorosyncDaemon, conf: CorosyncConf, read_conf: Callable[[], CorosyncConf]) -> None:
         super().__init__(core)
         self.conf = conf
-        self.interfaces = conf.interfaces()
+        self.interfaces = conf.format_interfaces()
         self._read_conf = read_conf
 
-    def force(self, conf: CorosyncConf) -> None:
-        """Run on another configuration from now on; votes and quorum stay as they are."""
+    def apply_conf(self, conf: CorosyncConf) -> None:
+        """Make `conf` the active configuration without changing votes or quorum."""
         self.conf = conf
-        self.interfaces = conf.interfaces()
+        self.interfaces = conf.format_interfaces()
         self._core.ring.reconfigure(conf.totem)
         self._core.cmap.config_version = conf.config_version
 
     def request_reload(self) -> None:
-        """A client on this node wants all daemons to read their files again (``corosync-cfgtool -R``)."""
+        """Ask all daemons to reload corosync.conf, as `corosync-cfgtool -R` does."""
         self._core.multicast(ReloadConfig(self._core.nodeid).encode())
 
     def deliver(self, source: int, message: ServiceMessage, seq: int) -> None:
-        """An ordered message of the service; only the reload does more than a line in the log."""
+        """Reload the configuration or log a node's shutdown, depending on the message."""
         if isinstance(message, Shutdown):
-            self._log(f"Node {source} was shut down by sysadmin", Level.NOTICE)
+            self._log(f"Node {source} was shut down by sysadmin", LogLevel.NOTICE)
         elif isinstance(message, ReloadConfig):
-            self._log(f"Config reload requested by node {source}", Level.NOTICE)
+            self._log(f"Config reload requested by node {source}", LogLevel.NOTICE)
             self._reload(source)
 
     def _reload(self, source: int) -> None:
@@ -69,43 +70,46 @@ class Cfg(Service):
         try:
             new = self._read_conf()
         except ConfError as error:
-            self._log(f"Unable to reload config file: {error}", Level.ERROR)
+            self._log(f"Unable to reload config file: {error}", LogLevel.ERROR)
             self._core.emit(ConfigReloaded(source, old.config_version, str(error)))
             return
         for key in changed_fixed_keys(old, new):
-            self._log(f"Modified entry '{key}' in corosync.conf cannot be changed at run-time", Level.NOTICE)
-        for line in log_messages.conf_reloaded(old, new, self._core.nodeid):
+            self._log(f"Modified entry '{key}' in corosync.conf cannot be changed at run-time", LogLevel.NOTICE)
+        for line in log_messages.conf_reloaded_messages(old, new, self._core.nodeid):
             self._core.log(line.level, line.subsystem, line.text)
-        self.force(in_force_after(old, new))
+        self.apply_conf(conf_after_reload(old, new))
         if new.config_version != old.config_version:
-            self._core.cmap.tell(REASON_NEW_VERSION)  # cmap.c: cmap_config_version_track_cb
+            self._core.cmap.send_config_version(REASON_NEW_VERSION)  # See cmap.c: cmap_config_version_track_cb.
         self._core.emit(ConfigReloaded(source, new.config_version))
         if not old.has_quorum:
             return
         votes = next((node.votes for node in new.nodes if node.nodeid == self._core.nodeid), None)
         if votes is None:
-            self._core.votequorum.not_in_nodelist()
+            self._core.votequorum.log_missing_from_nodelist()
         else:
-            self._core.votequorum.reread(votes, new.expected_votes, new.quorum)
+            self._core.votequorum.refresh_config(votes, new.expected_votes, new.quorum)
 
 
 def changed_fixed_keys(old: CorosyncConf, new: CorosyncConf) -> Iterator[str]:
-    """Keys of the new file that cannot change at run time and have; one that is gone is not missed."""
+    """Yield the keys that differ in `new`, but can't change at run time. Removed keys are ignored."""
     for path in FIXED_KEYS:
         section, _, key = path.partition(".")
-        before, after = _value(old.tree, section, key), _value(new.tree, section, key)
+        before, after = _effective_value(old.tree, section, key), _effective_value(new.tree, section, key)
         if after is not None and after != before:
             yield path
 
 
-def _value(tree: Section, section: str, key: str) -> str | None:
-    entry = tree.effective(section, key)
+def _effective_value(tree: ConfSection, section: str, key: str) -> str | None:
+    entry = tree.effective_entry(section, key)
     return entry.value if entry is not None else None
 
 
-def in_force_after(old: CorosyncConf, new: CorosyncConf) -> CorosyncConf:
-    """What a daemon runs on that was started on one file and has read another one: what cannot change has not."""
+def conf_after_reload(old: CorosyncConf, new: CorosyncConf) -> CorosyncConf:
+    """Return the effective configuration of a daemon that started with `old` and reloaded `new`.
+
+    Settings that can't change at run time keep their values from `old`.
+    """
     fixed = msgspec.structs.replace(new.totem, transport=old.totem.transport, netmtu=old.totem.netmtu)
-    totem = fixed.built_as(old.totem)
-    kept: dict[str, Any] = {"transport": old.transport, "cluster_name": old.cluster_name}
-    return msgspec.structs.replace(new, totem=totem, has_quorum=old.has_quorum, **kept)
+    totem = fixed.with_build_options(old.totem)
+    unchangeable: dict[str, Any] = {"transport": old.transport, "cluster_name": old.cluster_name}
+    return msgspec.structs.replace(new, totem=totem, has_quorum=old.has_quorum, **unchangeable)

@@ -1,54 +1,60 @@
-"""cmap: every node tells its totem.config_version; a newcomer with an older file leaves (``cmap.c``)."""
+"""The cmap service, which compares `totem.config_version` between nodes (`cmap.c`).
+
+A node that joins with an older corosync.conf than the other members exits.
+"""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
 from totemviz.corosync.effects import DaemonExited
-from totemviz.corosync.service import Service
+from totemviz.corosync.service import ServiceEngine
 from totemviz.corosync.wire import CMAP, CmapItem, CmapMcast, ServiceMessage
-from totemviz.totem.effects import Level, RingId
+from totemviz.totem.effects import LogLevel, RingId
 
 if TYPE_CHECKING:
-    from totemviz.corosync.daemon import Daemon
+    from totemviz.corosync.daemon import CorosyncDaemon
 
 CONFIG_VERSION = b"totem.config_version"
 KIND_U64 = 8
 REASON_SYNC, REASON_NEW_VERSION = 0, 1
 
 
-class Cmap(Service):
-    """The part of the configuration map that other nodes see."""
+class CmapService(ServiceEngine):
+    """The part of corosync's configuration map that is shared with other nodes: the config version."""
 
     service_id = CMAP
     subsystem = "CMAP"
 
-    def __init__(self, core: Daemon, config_version: int) -> None:
+    def __init__(self, core: CorosyncDaemon, config_version: int) -> None:
         super().__init__(core)
         self.config_version = config_version
-        self._highest = config_version
-        self._has_company = False
+        self._highest_version = config_version
+        self._has_transitional_members = False
         self._first_sync = True
 
     def sync_init(self, transitional: tuple[int, ...], members: tuple[int, ...], ring_id: RingId) -> None:
-        """Forget what other nodes said in earlier rings."""
-        self._has_company = bool(transitional)
-        self._highest = self.config_version
+        """Forget the versions that other nodes sent in earlier rings."""
+        self._has_transitional_members = bool(transitional)
+        self._highest_version = self.config_version
 
     def sync_process(self) -> bool:
-        self.tell(REASON_SYNC)
+        self.send_config_version(REASON_SYNC)
         return True
 
-    def tell(self, reason: int) -> None:
-        """Send the version, or that there is none."""
+    def send_config_version(self, reason: int) -> None:
+        """Multicast this node's config version, or an empty value if it has none.
+
+        `reason` is `REASON_SYNC` or `REASON_NEW_VERSION`.
+        """
         item = CmapItem(CONFIG_VERSION, 0, b"")
         if self.config_version:
             item = CmapItem(CONFIG_VERSION, KIND_U64, self.config_version.to_bytes(8, "little"))
-        self._core.multicast(*CmapMcast(reason, (item,)).parts())
+        self._core.multicast(*CmapMcast(reason, (item,)).encode_parts())
 
     def sync_activate(self) -> None:
-        """At the first sync in company: leave if another node has a newer file."""
-        if not self._has_company:
+        """Exit if another node has a newer config version. Only the first sync with other nodes checks."""
+        if not self._has_transitional_members:
             self._log("Single node sync -> no action")
         elif not self._first_sync:
             self._log("Not first sync -> no action")
@@ -56,12 +62,12 @@ class Cmap(Service):
             self._first_sync = False
             if not self.config_version:
                 self._log("My config version is 0 -> no action")
-            elif self._highest != self.config_version:
+            elif self._highest_version != self.config_version:
                 text = (
-                    f"Received config version ({self._highest}) is different than my config version "
+                    f"Received config version ({self._highest_version}) is different than my config version "
                     f"({self.config_version})! Exiting"
                 )
-                self._log(text, Level.ERROR)
+                self._log(text, LogLevel.ERROR)
                 self._core.exit(DaemonExited(text, old_conf=True))
 
     def deliver(self, source: int, message: ServiceMessage, seq: int) -> None:
@@ -69,4 +75,4 @@ class Cmap(Service):
             return
         for item in message.items:
             if item.key == CONFIG_VERSION and item.kind == KIND_U64:
-                self._highest = max(self._highest, int.from_bytes(item.value, "little"))
+                self._highest_version = max(self._highest_version, int.from_bytes(item.value, "little"))

@@ -1,11 +1,11 @@
-"""corosync.conf as corosync reads it: keys, defaults, limits and the effective values.
+"""Validation of corosync.conf and computation of its effective values.
 
-``keys`` says what each section may hold; a key that is not in it is kept and listed as a warning, as corosync
-keeps it in its map and never looks at it. Everything corosync refuses is a ``ConfError`` with file, line and mend.
-Sources: ``coroparse.c: main_config_parser_cb``, ``totemconfig.c: totem_config_validate``; the quorum section is read in
-``options``.
+`conf_schema` defines the valid keys of each section. An unknown key produces a warning, because corosync stores it but
+never reads it. Anything that corosync rejects raises a `ConfError` with the file, the line, and a suggested fix. The
+checks follow `coroparse.c: main_config_parser_cb` and `totemconfig.c: totem_config_validate`. The `quorum` section is
+read in `votequorum_options`.
 
-What depends on the machine is not checked: whether names resolve, key files, users and groups.
+Anything that depends on the host isn't checked, such as name resolution, key files, users, and groups.
 """
 
 from __future__ import annotations
@@ -20,34 +20,45 @@ from pathlib import Path
 import msgspec
 
 from totemviz.corosync.conf_parser import (
-    Complaints,
+    ConfEntry,
     ConfError,
-    Entry,
-    Section,
+    ConfSection,
+    ErrorCollector,
+    describe_common_typo,
+    fix_common_typos,
+    format_tree,
     parse_tree,
-    trap,
-    without_trap,
-    write_tree,
 )
-from totemviz.corosync.conf_schema import FREE_SECTIONS, KEYS, LINKS_MAX, ONLY, REQUIRED, complaint, with_allowed_word
-from totemviz.corosync.votequorum_options import QuorumOptions, read_options
-from totemviz.fileio.atomic import check_conf, read_small_text
-from totemviz.totem.config import KEYS as TOTEM_KEYS
-from totemviz.totem.config import PROCESSOR_COUNT_MAX, TotemConfig, Transport
+from totemviz.corosync.conf_schema import (
+    ALLOWED_KEYS,
+    CONF_SCHEMA,
+    LINKS_MAX,
+    REQUIRED_KEYS,
+    UNCHECKED_SECTIONS,
+    check_value,
+    correct_keyword,
+)
+from totemviz.corosync.votequorum_options import QuorumOptions, read_quorum_options
+from totemviz.fileio.atomic import check_conf_file_type, read_small_text
+from totemviz.totem.config import PROCESSOR_COUNT_MAX, TOTEM_KEYS, TotemConfig, Transport
 
-__all__ = ["KEYS", "ConfError", "CorosyncConf", "NodeConf", "QuorumOptions", "dump", "load", "parse"]
+__all__ = ["CONF_SCHEMA", "ConfError", "CorosyncConf", "NodeConf", "QuorumOptions", "dump", "load", "parse"]
 
 KNET_NODEID_MAX = 65535
 IP_VERSIONS = {"ipv4": 4, "ipv6": 6}
-_RING_BEYOND = re.compile(r"ring([89]|[1-9][0-9]{1,8})_addr\Z")
+_OUT_OF_RANGE_RING_KEY = re.compile(r"ring([89]|[1-9][0-9]{1,8})_addr\Z")
 _TIE_BREAKER = re.compile(r"lowest|highest|[1-9][0-9]{0,9}")
 _ADDRESS = re.compile(r"[!-~]+\Z")
 
 
 class NodeConf(msgspec.Struct, frozen=True):
-    """One node of the nodelist; ``addresses`` are in the order of ``CorosyncConf.links``; ``line`` opens it.
+    """One node in the nodelist of corosync.conf.
 
-    ``nodeid_made``: the file names no id; corosync makes one of the address, and ``nodeid`` only stands for it.
+    Attributes:
+        addresses: One address for each link, in the order of `CorosyncConf.links`.
+        line: The line number at which the node's section starts.
+        nodeid_generated: Whether the file has no ID for this node. Corosync then derives one from the address, and
+            `nodeid` is only a placeholder.
     """
 
     nodeid: int
@@ -55,14 +66,18 @@ class NodeConf(msgspec.Struct, frozen=True):
     votes: int
     addresses: tuple[str, ...]
     line: int
-    nodeid_made: bool = False
+    nodeid_generated: bool = False
 
 
 class CorosyncConf(msgspec.Struct, frozen=True, kw_only=True):
-    """A checked corosync.conf. ``warnings`` are full lines ``FILE:LINE: …``; ``tree`` keeps the file itself.
+    """A validated corosync.conf.
 
-    ``links`` are the numbers X of the ringX_addr in use. Without ``has_quorum`` no provider is named: corosync runs,
-    and every part of the cluster goes on as if it were quorate.
+    Attributes:
+        links: The numbers X of the `ringX_addr` keys that are in use.
+        warnings: Complete messages in the form `FILE:LINE: text`.
+        tree: The parsed file.
+        has_quorum: Whether a quorum provider is configured. Without one, corosync still runs, and every partition
+            behaves as if it were quorate.
     """
 
     path: str
@@ -75,42 +90,45 @@ class CorosyncConf(msgspec.Struct, frozen=True, kw_only=True):
     quorum: QuorumOptions
     encrypted: bool
     warnings: tuple[str, ...]
-    tree: Section
+    tree: ConfSection
     has_quorum: bool = True
 
     @property
     def expected_votes(self) -> int:
-        """What a node expects at its start: quorum.expected_votes, or the sum of the nodelist.
+        """The expected votes at startup: `quorum.expected_votes`, or else the sum of the nodes' votes.
 
-        A quorum device is in that sum only if the file leaves its votes open; otherwise they are added when it is seen.
+        The sum includes the QDevice only if the file doesn't set its votes. Otherwise, the QDevice's votes are added
+        when it is detected.
         """
         options = self.quorum
-        if options.expected_votes and not options.allow_downscale:  # which implies expected_votes_tracking
+        # allow_downscale implies expected_votes_tracking.
+        if options.expected_votes and not options.allow_downscale:
             return options.expected_votes
         votes = sum(node.votes for node in self.nodes)
-        return votes if options.device_votes_given else votes + (options.device or 0)
+        return votes if options.device_votes_explicit else votes + (options.device or 0)
 
     @property
-    def device_mends(self) -> dict[str, str]:
-        """What must be changed for corosync-qdevice to start, by corosync's names; corosync itself takes the file.
+    def qdevice_fixes(self) -> dict[str, str]:
+        """The changes that corosync-qdevice needs in order to start, as a map from cmap key to new value.
 
-        Source: ``qdevice-net-instance.c``, ``qdevice-net-algo-ffsplit.c: check_cmap_validity, check_vqinfo_validity``.
+        An empty value means that the key must be removed. Corosync itself accepts the file without these changes. See
+        `qdevice-net-instance.c`, and `check_cmap_validity` and `check_vqinfo_validity` in `qdevice-net-algo-ffsplit.c`.
         """
-        options, found = self.quorum, dict[str, str]()
+        options, fixes = self.quorum, dict[str, str]()
         if options.device is None:
-            return found
+            return fixes
         if options.device_algorithm not in ("ffsplit", "lms", "2nodelms"):
-            found["quorum.device.net.algorithm"] = "ffsplit"
+            fixes["quorum.device.net.algorithm"] = "ffsplit"
         if not _TIE_BREAKER.fullmatch(options.device_tie_breaker):
-            found["quorum.device.net.tie_breaker"] = ""
+            fixes["quorum.device.net.tie_breaker"] = ""
         if options.device_algorithm == "ffsplit":
-            found |= {} if options.device == 1 and options.device_votes_given else {"quorum.device.votes": "1"}
-            uneven = (place for place, node in enumerate(self.nodes) if node.votes != 1)
-            found |= {f"nodelist.node.{place}.quorum_votes": "1" for place in uneven}
-        return found
+            fixes |= {} if options.device == 1 and options.device_votes_explicit else {"quorum.device.votes": "1"}
+            wrong_vote_indexes = (index for index, node in enumerate(self.nodes) if node.votes != 1)
+            fixes |= {f"nodelist.node.{index}.quorum_votes": "1" for index in wrong_vote_indexes}
+        return fixes
 
-    def interfaces(self) -> dict[int, str]:
-        """Every node's addresses as corosync prints them, by node id: ``r(0) ip(192.0.2.1) `` for each link."""
+    def format_interfaces(self) -> dict[int, str]:
+        """Return each node's addresses by node ID, in corosync's log format: `r(0) ip(192.0.2.1) `."""
         return {
             node.nodeid: "".join(
                 f"r({link}) ip({address}) " for link, address in zip(self.links, node.addresses, strict=True)
@@ -118,22 +136,30 @@ class CorosyncConf(msgspec.Struct, frozen=True, kw_only=True):
             for node in self.nodes
         }
 
-    def interface(self, link: int) -> Section:
-        """What the interface sections say of a link, as one; a section without linknumber is for link 0."""
-        sections = (section for totem in self.tree.named("totem") for section in totem.named("interface"))
-        mine = (section for section in sections if section.integer("linknumber") == link)
-        return Section("interface", 1, tuple(entry for section in mine for entry in section.entries))
+    def interface_section(self, link: int) -> ConfSection:
+        """Return the `interface` sections of `link`, merged into one.
+
+        A section without a `linknumber` applies to link 0.
+        """
+        sections = (
+            section for totem in self.tree.find_sections("totem") for section in totem.find_sections("interface")
+        )
+        matching = (section for section in sections if section.get_int("linknumber") == link)
+        return ConfSection("interface", 1, tuple(entry for section in matching for entry in section.entries))
 
     def link_priority(self, link: int) -> int:
-        """That of a link in knet; 0 counts as 1."""
-        return self.interface(link).integer("knet_link_priority") or 1
+        """Return the knet priority of `link`. A priority of 0 counts as 1."""
+        return self.interface_section(link).get_int("knet_link_priority") or 1
 
     def best_link(self, links: Iterable[int]) -> int:
-        """Which of these carries all traffic under link_mode passive: the highest priority, then the lowest number."""
+        """Return which of `links` carries the traffic in passive mode.
+
+        The highest priority wins, and the lowest link number breaks a tie.
+        """
         return max(links, key=lambda link: (self.link_priority(link), -link))
 
     def node(self, nodeid: int) -> NodeConf:
-        """The nodelist entry of a node id. Raises KeyError if there is none."""
+        """Return the nodelist entry for `nodeid`, or raise `KeyError` if there is none."""
         for node in self.nodes:
             if node.nodeid == nodeid:
                 return node
@@ -141,277 +167,322 @@ class CorosyncConf(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def load(path: str | Path) -> CorosyncConf:
-    """Read and check a file. Raises OSError if it cannot be read and ConfError if corosync would refuse it."""
+    """Read and validate a corosync.conf file.
+
+    Raises:
+        OSError: The file can't be read.
+        UserError: The file isn't a corosync.conf.
+        ConfError: Corosync would reject the file.
+    """
     return parse(read_text(path), str(path))
 
 
 def read_text(path: str | Path) -> str:
-    """The text of a file. Raises UserError if it is known to be something else, OSError."""
+    """Return the text of a corosync.conf file without parsing it.
+
+    Raises:
+        OSError: The file can't be read.
+        UserError: The file is recognized as some other kind of file.
+    """
     text = read_small_text(path, errors="replace")
-    check_conf(text.encode(), path)
+    check_conf_file_type(text.encode(), path)
     return text
 
 
-def parse(text: str, path: str, faults: list[ConfError] | None = None) -> CorosyncConf:
-    """Check the text of a corosync.conf; ``path`` is only for messages. Raises ConfError.
+def parse(text: str, path: str, errors: list[ConfError] | None = None) -> CorosyncConf:
+    """Parse and validate the text of a corosync.conf.
 
-    With ``faults`` those that leave the rest its meaning are put there, and reading goes on.
+    Args:
+        text: The content of the file.
+        path: The file name to use in messages.
+        errors: If given, recoverable errors are appended to this list and parsing continues.
+
+    Raises:
+        ConfError: Corosync would reject the file.
     """
     try:
-        return _Reader(parse_tree(text, path, faults), path, faults).read()
+        return _ConfValidator(parse_tree(text, path, errors), path, errors).read()
     except ConfError as error:
-        why = trap(_line(text, error.line))
-        raise ConfError(path, error.line, f"{error.message.partition('; ')[0]}: {why}") if why else error from None
+        typo_hint = describe_common_typo(_get_line(text, error.line))
+        raise (
+            ConfError(path, error.line, f"{error.message.partition('; ')[0]}: {typo_hint}") if typo_hint else error
+        ) from None
 
 
-def parse_as_meant(text: str, path: str) -> tuple[CorosyncConf, tuple[ConfError, ...]]:
-    """What a file says although corosync refuses it, and why it does; no reasons: it is accepted.
+def parse_leniently(text: str, path: str) -> tuple[CorosyncConf, tuple[ConfError, ...]]:
+    """Parse a corosync.conf even if corosync would reject it, correcting common typos.
 
-    Lines that only a trap for the eye makes invalid are read as they were meant. Raises ConfError for a fault after
-    which nothing can be said of the rest.
+    Returns:
+        The configuration and the errors that corosync would report. If there are no errors, the file is valid.
+
+    Raises:
+        ConfError: An error makes the rest of the file impossible to interpret.
     """
-    seen: list[ConfError] = []
+    corrected_errors: list[ConfError] = []
     while True:
-        faults: list[ConfError] = []
+        errors: list[ConfError] = []
         try:
-            return parse(text, path, faults), (*seen, *faults)
+            return parse(text, path, errors), (*corrected_errors, *errors)
         except ConfError as error:
             lines = text.split("\n")
-            meant = with_allowed_word(without_trap(_line(text, error.line)))
-            if lines[error.line - 1] == meant:
-                raise [*seen, *faults, error][0] from None
-            seen.append(error)
-            lines[error.line - 1] = meant
+            corrected = correct_keyword(fix_common_typos(_get_line(text, error.line)))
+            if lines[error.line - 1] == corrected:
+                raise [*corrected_errors, *errors, error][0] from None
+            corrected_errors.append(error)
+            lines[error.line - 1] = corrected
             text = "\n".join(lines)
 
 
-def _line(text: str, number: int) -> str:
+def _get_line(text: str, number: int) -> str:
     return text.split("\n")[number - 1]
 
 
 def dump(conf: CorosyncConf) -> str:
-    """The same configuration in Proxmox VE's form: sorted, two spaces of indentation, comments lost."""
-    return write_tree(conf.tree)
+    """Format `conf` as Proxmox VE writes it: sorted, indented by two spaces, and without comments."""
+    return format_tree(conf.tree)
 
 
-class _Reader:
-    """One pass over a tree: checks values against KEYS, then builds the pieces."""
+class _ConfValidator:
+    """A validator that checks a parsed file against the schema and builds a `CorosyncConf`."""
 
-    def __init__(self, tree: Section, path: str, faults: list[ConfError] | None) -> None:
+    def __init__(self, tree: ConfSection, path: str, errors: list[ConfError] | None) -> None:
         self.tree = tree
         self.path = path
-        self.complaints = Complaints(path, faults)
+        self.errors = ErrorCollector(path, errors)
         self.totem = tree.merged("totem")
 
     def read(self) -> CorosyncConf:
         for entry in self.tree.entries:
-            self.complaints.warn(entry, f"key {entry.key} outside a section; corosync ignores it")
+            self.errors.warn(entry, f"key {entry.key} outside a section; corosync ignores it")
         self._check_values(self.tree, "")
         totem = self.totem
-        if totem.integer("version") != 2:
-            self.complaints.fail(totem.get("version") or totem, "totem.version must be 2; write 'version: 2'")
-        transport = Transport(totem.text("transport", Transport.KNET.value))
-        sections = self._node_sections()
-        links = self._links(sections, transport)
-        nodes = self._nodes(sections, links, transport)
+        if totem.get_int("version") != 2:
+            self.errors.fail(totem.get("version") or totem, "totem.version must be 2; write 'version: 2'")
+        transport = Transport(totem.get_text("transport", Transport.KNET.value))
+        sections = self._merge_node_sections()
+        links = self._read_links(sections, transport)
+        nodes = self._read_nodes(sections, links, transport)
         self._check_interfaces(transport, links)
         quorum = self.tree.merged("quorum")
-        has_quorum = quorum.get("provider") is not None  # else votequorum is not loaded, and its options mean nothing
+        # Without a provider, votequorum isn't loaded and its options are ignored.
+        has_quorum = quorum.get("provider") is not None
         votes = [node.votes for node in nodes]
         return CorosyncConf(
             path=self.path,
-            cluster_name=totem.text("cluster_name"),
-            config_version=totem.integer("config_version"),
+            cluster_name=totem.get_text("cluster_name"),
+            config_version=totem.get_int("config_version"),
             transport=transport,
             links=links,
             nodes=nodes,
-            # the token timeout grows with the addresses on link 0 and nothing else (``totem_volatile_config_read``)
-            totem=self._timeouts(transport, len(nodes) + counted_twice(self.tree) if links[0] == 0 else 0),
-            quorum=read_options(quorum, votes, self.complaints) if has_quorum else QuorumOptions(),
-            encrypted=self._crypto(transport),
-            warnings=tuple(self.complaints.warnings),
+            # Only the addresses on link 0 increase the token timeout (totem_volatile_config_read).
+            totem=self._read_totem_config(
+                transport, len(nodes) + count_address_only_nodes(self.tree) if links[0] == 0 else 0
+            ),
+            quorum=read_quorum_options(quorum, votes, self.errors) if has_quorum else QuorumOptions(),
+            encrypted=self._check_encryption(transport),
+            warnings=tuple(self.errors.warnings),
             tree=self.tree,
             has_quorum=has_quorum,
         )
 
-    def _check_values(self, section: Section, path: str) -> None:
-        rules = KEYS.get(path, {})
+    def _check_values(self, section: ConfSection, path: str) -> None:
+        rules = CONF_SCHEMA.get(path, {})
         seen: dict[str, int] = {}
         for entry in section.entries if path else ():
             if entry.key in rules:
-                refused, text = complaint(entry.value, rules[entry.key])
-                text = text or trap(entry.value)
-                if refused:
-                    self.complaints.fail(entry, f"{path}.{entry.key}: {text}")
+                is_fatal, text = check_value(entry.value, rules[entry.key])
+                text = text or describe_common_typo(entry.value)
+                if is_fatal:
+                    self.errors.fail(entry, f"{path}.{entry.key}: {text}")
                 if text:
-                    self.complaints.warn(entry, f"{path}.{entry.key}: {text}")
-            elif path in ONLY and entry.key not in ONLY[path]:
-                self.complaints.fail(entry, f"{path} may hold {' and '.join(ONLY[path])} only; remove {entry.key}")
-            elif not path.startswith(FREE_SECTIONS):
-                self.complaints.warn(entry, f"unknown key {path}.{entry.key}; corosync ignores it")
+                    self.errors.warn(entry, f"{path}.{entry.key}: {text}")
+            elif path in ALLOWED_KEYS and entry.key not in ALLOWED_KEYS[path]:
+                self.errors.fail(entry, f"{path} may hold {' and '.join(ALLOWED_KEYS[path])} only; remove {entry.key}")
+            elif not path.startswith(UNCHECKED_SECTIONS):
+                self.errors.warn(entry, f"unknown key {path}.{entry.key}; corosync ignores it")
             if entry.key in seen:
-                self.complaints.warn(entry, f"{path}.{entry.key} again (line {seen[entry.key]}); the last one counts")
+                self.errors.warn(entry, f"{path}.{entry.key} again (line {seen[entry.key]}); the last one counts")
             seen[entry.key] = entry.line
-        if path in REQUIRED and REQUIRED[path] not in seen:
-            self.complaints.fail(section, f"{path} without {REQUIRED[path]}; add '{REQUIRED[path]}: NAME'")
+        if path in REQUIRED_KEYS and REQUIRED_KEYS[path] not in seen:
+            self.errors.fail(section, f"{path} without {REQUIRED_KEYS[path]}; add '{REQUIRED_KEYS[path]}: NAME'")
         for child in section.sections:
             child_path = f"{path}.{child.name}" if path else child.name
-            if child_path in KEYS or child_path in ONLY:
+            if child_path in CONF_SCHEMA or child_path in ALLOWED_KEYS:
                 self._check_values(child, child_path)
-            elif not child_path.startswith(FREE_SECTIONS):
-                self.complaints.warn(child, f"unknown section {child_path}; corosync ignores it")
+            elif not child_path.startswith(UNCHECKED_SECTIONS):
+                self.errors.warn(child, f"unknown section {child_path}; corosync ignores it")
 
-    def _node_sections(self) -> list[Section]:
-        """The nodes by their place in the nodelist: a second nodelist begins anew at the first place, key by key."""
-        nodelists = list(self.tree.named("nodelist"))
-        nodes: list[Section] = []
+    def _merge_node_sections(self) -> list[ConfSection]:
+        """Return the `node` sections in nodelist order.
+
+        A second nodelist starts again at the first position and overrides those nodes key by key.
+        """
+        nodelists = list(self.tree.find_sections("nodelist"))
+        nodes: list[ConfSection] = []
         for nodelist in nodelists:
-            for place, section in enumerate(nodelist.named("node")):
-                if place == len(nodes):
+            for index, section in enumerate(nodelist.find_sections("node")):
+                if index == len(nodes):
                     nodes.append(section)
                     continue
-                before = nodes[place]
-                self.complaints.warn(section, f"a second nodelist changes the node of line {before.line}, key by key")
-                nodes[place] = Section("node", before.line, (*before.entries, *section.entries), before.sections)
-        if len(nodelists) > 1:  # from here on there is one, with what they amount to
+                previous = nodes[index]
+                self.errors.warn(section, f"a second nodelist changes the node of line {previous.line}, key by key")
+                nodes[index] = ConfSection(
+                    "node", previous.line, (*previous.entries, *section.entries), previous.sections
+                )
+        if len(nodelists) > 1:  # Replace the nodelists with the merged one for the remaining checks.
             others = (section for section in self.tree.sections if section.name != "nodelist")
-            one = Section("nodelist", nodelists[0].line, (), tuple(nodes))
-            self.tree = msgspec.structs.replace(self.tree, sections=(one, *others))
+            merged = ConfSection("nodelist", nodelists[0].line, (), tuple(nodes))
+            self.tree = msgspec.structs.replace(self.tree, sections=(merged, *others))
         if not nodes:
-            mend = "add 'nodelist {' with one 'node {' per cluster member"
-            where = nodelists[0] if nodelists else None
-            self.complaints.fail(
-                where, f"no node in the nodelist, and corosync 3 needs one, with multicast too; {mend}"
-            )
+            hint = "add 'nodelist {' with one 'node {' per cluster member"
+            location = nodelists[0] if nodelists else None
+            self.errors.fail(location, f"no node in the nodelist, and corosync 3 needs one, with multicast too; {hint}")
         if len(nodes) > PROCESSOR_COUNT_MAX:
             extra = nodes[PROCESSOR_COUNT_MAX]
-            self.complaints.fail(
-                extra, f"more than {PROCESSOR_COUNT_MAX} nodes; corosync cannot run more in one cluster"
-            )
+            self.errors.fail(extra, f"more than {PROCESSOR_COUNT_MAX} nodes; corosync cannot run more in one cluster")
         return nodes
 
-    def _links(self, sections: list[Section], transport: Transport) -> tuple[int, ...]:
-        """The links in use, which must be the same on all nodes."""
-        refuse = self.complaints.refuse
+    def _read_links(self, sections: list[ConfSection], transport: Transport) -> tuple[int, ...]:
+        """Return the numbers of the links in use, and check that all nodes have the same links."""
+        add_error = self.errors.add_error
         used = [tuple(link for link in range(LINKS_MAX) if node.get(f"ring{link}_addr")) for node in sections]
-        of_any = {link for links in used for link in links}
+        all_links = {link for links in used for link in links}
         for node, links in zip(sections, used, strict=True):
-            if beyond := next((item for item in node.entries if _RING_BEYOND.match(item.key)), None):
-                self.complaints.fail(beyond, f"{beyond.key}: there are {LINKS_MAX} links; use ring0_addr to ring7_addr")
+            if invalid_entry := next((item for item in node.entries if _OUT_OF_RANGE_RING_KEY.match(item.key)), None):
+                self.errors.fail(
+                    invalid_entry, f"{invalid_entry.key}: there are {LINKS_MAX} links; use ring0_addr to ring7_addr"
+                )
             if not links:
-                self.complaints.fail(node, f"{_called(node)} has no ring0_addr; add 'ring0_addr: ADDRESS'")
-            elif lacks := sorted(of_any - {*links}):
+                self.errors.fail(node, f"{_describe_node(node)} has no ring0_addr; add 'ring0_addr: ADDRESS'")
+            elif missing_links := sorted(all_links - {*links}):
                 others = [item.key for item in node.entries if not item.key.endswith("_addr")]
-                alike = get_close_matches(f"ring{lacks[0]}_addr", others, 1, 0.8)
-                mend = f"it says {alike[0]}: mend that word" if alike else "write it, or take it from all"
-                refuse(node, f"{_called(node)} has no {_named(lacks)}, which others have; {mend}")
+                similar_keys = get_close_matches(f"ring{missing_links[0]}_addr", others, 1, 0.8)
+                hint = f"it says {similar_keys[0]}: mend that word" if similar_keys else "write it, or take it from all"
+                add_error(
+                    node, f"{_describe_node(node)} has no {_format_ring_keys(missing_links)}, which others have; {hint}"
+                )
         links = tuple(link for link in used[0] if all(link in others for others in used))
         if not links:
-            self.complaints.fail(sections[0], "no ringX_addr that all nodes have; give all nodes a ring0_addr")
+            self.errors.fail(sections[0], "no ringX_addr that all nodes have; give all nodes a ring0_addr")
         if transport is not Transport.KNET and len(links) > 1:
-            message = f"{len(links)} links need knet; remove {_named(links[1:])} or 'transport: {transport}'"
-            refuse(sections[0], message)
+            message = f"{len(links)} links need knet; remove {_format_ring_keys(links[1:])} or 'transport: {transport}'"
+            add_error(sections[0], message)
         self._check_names(sections, links)
         for link in links:
             self._check_addresses([entry for node in sections if (entry := node.get(f"ring{link}_addr"))], transport)
         return links
 
-    def _check_names(self, sections: list[Section], links: tuple[int, ...]) -> None:
-        """Every node needs a name where there are several links, and the first where its link is not 0."""
+    def _check_names(self, sections: list[ConfSection], links: tuple[int, ...]) -> None:
+        """Check that nodes have a name where corosync requires one.
+
+        With several links, every node needs a name. With a single link other than link 0, the first node does.
+        """
         unnamed = [node for node in sections if node.get("name") is None]
         if len(links) == 1:
             unnamed = unnamed[:1] if links[0] and unnamed[:1] == sections[:1] else []
         for node in unnamed:
-            self.complaints.refuse(node, f"{_called(node)} has no name, and not only ring0_addr; add 'name: NAME'")
+            self.errors.add_error(
+                node, f"{_describe_node(node)} has no name, and not only ring0_addr; add 'name: NAME'"
+            )
 
     def _check_interfaces(self, transport: Transport, links: tuple[int, ...]) -> None:
-        """The interface sections, which change links and make none (``totem_config_validate``)."""
-        refuse, totem, multicast = self.complaints.refuse, self.totem, transport is Transport.UDP
-        interfaces: dict[int, Section] = {}
-        for part in totem.named("interface"):  # of several for one link the last word counts
-            number = part.integer("linknumber")
-            before = interfaces.get(number, Section("interface", part.line))
-            interfaces[number] = msgspec.structs.replace(before, entries=(*before.entries, *part.entries))
+        """Check the `interface` sections, which can only configure links that the nodelist defines.
+
+        Source: `totem_config_validate`.
+        """
+        add_error, totem, multicast = self.errors.add_error, self.totem, transport is Transport.UDP
+        interfaces: dict[int, ConfSection] = {}
+        # If a link has several sections, later values override earlier ones.
+        for section in totem.find_sections("interface"):
+            number = section.get_int("linknumber")
+            previous = interfaces.get(number, ConfSection("interface", section.line))
+            interfaces[number] = msgspec.structs.replace(previous, entries=(*previous.entries, *section.entries))
         for number, interface in interfaces.items():
             if number not in links:
                 keys = {entry.key for entry in interface.entries} - {"linknumber"}
-                makes_a_link = "bindnetaddr" in keys if multicast else keys
-                complain = refuse if makes_a_link else self.complaints.warn
-                complain(interface, f"interface {number} has no ring{number}_addr in the nodelist; remove it")
-            if not multicast and interface.integer("ttl", 1) != 1:
-                refuse(interface.get("ttl"), f"ttl is for multicast and {transport} has none; remove it")
-            if transport is not Transport.KNET and interface.integer("knet_link_priority") > 1:  # 0 counts as 1
-                refuse(
+                defines_link = "bindnetaddr" in keys if multicast else keys
+                report = add_error if defines_link else self.errors.warn
+                report(interface, f"interface {number} has no ring{number}_addr in the nodelist; remove it")
+            if not multicast and interface.get_int("ttl", 1) != 1:
+                add_error(interface.get("ttl"), f"ttl is for multicast and {transport} has none; remove it")
+            # A priority of 0 counts as 1.
+            if transport is not Transport.KNET and interface.get_int("knet_link_priority") > 1:
+                add_error(
                     interface.get("knet_link_priority"),
                     f"knet_link_priority needs knet and this is {transport}; remove it",
                 )
-            group = interface.text("mcastaddr")
+            group = interface.get_text("mcastaddr")
             if multicast and group and not (_ip_version(group) and ip_address(group).is_multicast):
-                refuse(
+                add_error(
                     interface.get("mcastaddr"),
                     f"mcastaddr {group} is no multicast address; use 239.192.x.y for example",
                 )
-        named = totem.get("cluster_name") or any(interface.get("mcastaddr") for interface in totem.named("interface"))
-        if multicast and not named:
-            refuse(totem, "udp needs a multicast address; add 'cluster_name: NAME', of which one is made")
+        has_address_source = totem.get("cluster_name") or any(
+            interface.get("mcastaddr") for interface in totem.find_sections("interface")
+        )
+        if multicast and not has_address_source:
+            add_error(totem, "udp needs a multicast address; add 'cluster_name: NAME', of which one is made")
 
-    def _check_addresses(self, entries: list[Entry], transport: Transport) -> None:
-        """Those of one link: no literal address of a family that is not allowed, or not the others'."""
-        allowed = IP_VERSIONS.get(self.totem.text("ip_version", "ipv4" if transport is Transport.UDP else ""))
-        first: Entry | None = None
+    def _check_addresses(self, entries: list[ConfEntry], transport: Transport) -> None:
+        """Check that the addresses of one link are valid and that all use the same, allowed IP version."""
+        allowed = IP_VERSIONS.get(self.totem.get_text("ip_version", "ipv4" if transport is Transport.UDP else ""))
+        first: ConfEntry | None = None
         for entry in entries:
-            what = f"{entry.key}: {entry.value}"
+            label = f"{entry.key}: {entry.value}"
             if not _ADDRESS.match(entry.value):
-                what = f"{entry.key}: {entry.value!r}"
-                self.complaints.fail(entry, f"{what} is no address; write an IP address or a host name")
+                label = f"{entry.key}: {entry.value!r}"
+                self.errors.fail(entry, f"{label} is no address; write an IP address or a host name")
             if "/" in entry.value:
-                self.complaints.fail(entry, f"{what}: write the address alone, without what is behind the /")
+                self.errors.fail(entry, f"{label}: write the address alone, without what is behind the /")
             if version := _ip_version(entry.value):
                 if allowed and version != allowed:
-                    self.complaints.refuse(entry, f"{what} is no IPv{allowed} address; see totem.ip_version")
-                    return  # the others are mostly like it
+                    self.errors.add_error(entry, f"{label} is no IPv{allowed} address; see totem.ip_version")
+                    return  # The other addresses probably have the same problem.
                 first = first or entry
                 if version != _ip_version(first.value):
-                    self.complaints.refuse(entry, f"{what} is of another IP family than {first.value}; use one")
+                    self.errors.add_error(entry, f"{label} is of another IP family than {first.value}; use one")
 
-    def _nodes(self, sections: list[Section], links: tuple[int, ...], transport: Transport) -> tuple[NodeConf, ...]:
+    def _read_nodes(
+        self, sections: list[ConfSection], links: tuple[int, ...], transport: Transport
+    ) -> tuple[NodeConf, ...]:
         nodes: list[NodeConf] = []
-        given = {section.integer("nodeid") for section in sections}
-        spare = (number for number in count(1) if number not in given)
+        configured_ids = {section.get_int("nodeid") for section in sections}
+        unused_ids = (number for number in count(1) if number not in configured_ids)
         for section in sections:
-            addresses = tuple(section.text(f"ring{link}_addr") for link in links)
-            entry, nodeid = section.get("nodeid"), section.integer("nodeid")
-            made = not nodeid and transport is not Transport.KNET and _ip_version(addresses[0]) != 6
+            addresses = tuple(section.get_text(f"ring{link}_addr") for link in links)
+            entry, nodeid = section.get("nodeid"), section.get_int("nodeid")
+            is_generated = not nodeid and transport is not Transport.KNET and _ip_version(addresses[0]) != 6
             if nodeid > KNET_NODEID_MAX and transport is Transport.KNET:
-                self.complaints.refuse(entry, f"nodeid {nodeid} is too large for knet; use 1 to {KNET_NODEID_MAX}")
-            elif not nodeid and not made:
-                self.complaints.refuse(
+                self.errors.add_error(entry, f"nodeid {nodeid} is too large for knet; use 1 to {KNET_NODEID_MAX}")
+            elif not nodeid and not is_generated:
+                self.errors.add_error(
                     entry or section, "node without nodeid; add 'nodeid: N', different for every node"
                 )
             elif other := next((node for node in nodes if nodeid and node.nodeid == nodeid), None):
                 message = f"duplicate nodeid {nodeid} (also in line {other.line}); give every node its own"
-                self.complaints.refuse(entry, message)
+                self.errors.add_error(entry, message)
                 nodeid = 0
-            elif other := next((node for node in nodes if made and node.addresses[0] == addresses[0]), None):
-                what = f"no nodeid, and the address of the node in line {other.line}, of which corosync makes one id"
-                self.complaints.refuse(section, f"{what}; give every node its own address")
-            name, votes = section.text("name", addresses[0]), section.integer("quorum_votes", 1)
-            nodes.append(NodeConf(nodeid or next(spare), name, votes, addresses, section.line, made))
+            elif other := next((node for node in nodes if is_generated and node.addresses[0] == addresses[0]), None):
+                problem = f"no nodeid, and the address of the node in line {other.line}, of which corosync makes one id"
+                self.errors.add_error(section, f"{problem}; give every node its own address")
+            name, votes = section.get_text("name", addresses[0]), section.get_int("quorum_votes", 1)
+            nodes.append(NodeConf(nodeid or next(unused_ids), name, votes, addresses, section.line, is_generated))
         return tuple(nodes)
 
-    def _timeouts(self, transport: Transport, node_count: int) -> TotemConfig:
+    def _read_totem_config(self, transport: Transport, node_count: int) -> TotemConfig:
         totem = self.totem
-        given = {key: int(entry.value) for key in TOTEM_KEYS if (entry := totem.get(key))}
-        cancel = totem.text("cancel_token_hold_on_retransmit") == "yes"
+        settings = {key: int(entry.value) for key in TOTEM_KEYS if (entry := totem.get(key))}
+        cancel = totem.get_text("cancel_token_hold_on_retransmit") == "yes"
         if (
-            netmtu := totem.integer("netmtu")
-        ) and not 256 <= netmtu <= 65536:  # it takes any, and fails with some later
-            what = f"corosync cannot work with frames of {netmtu} bytes; use 256 to 65536"
-            self.complaints.fail(totem.get("netmtu"), what)
+            netmtu := totem.get_int("netmtu")
+            # Corosync accepts any value at startup, but fails later if it is out of range.
+        ) and not 256 <= netmtu <= 65536:
+            problem = f"corosync cannot work with frames of {netmtu} bytes; use 256 to 65536"
+            self.errors.fail(totem.get("netmtu"), problem)
         try:
             return TotemConfig.derive(
                 node_count,
-                given,
+                settings,
                 transport=transport,
                 cancel_token_hold_on_retransmit=cancel,
                 netmtu=netmtu,
@@ -420,48 +491,49 @@ class _Reader:
             message = str(error)
             key = message.partition(":")[0].removeprefix("totem.")
             if totem.get(key) is None and key in ("token_retransmit", "hold"):
-                what = message.partition("; ")[0]
-                message = f"{what}; it follows from token: raise that, or lower token_retransmits_before_loss_const"
-            # the line of the key that is wrong; of the one it is computed from if it is not in the file itself
-            place = totem.get(key) or totem.get("join" if key == "consensus" else "token") or totem
-            raise ConfError(self.path, place.line, message) from error
+                problem = message.partition("; ")[0]
+                message = f"{problem}; it follows from token: raise that, or lower token_retransmits_before_loss_const"
+            # Point to the invalid key or, if the file doesn't set it, to the key that it is derived from.
+            location = totem.get(key) or totem.get("join" if key == "consensus" else "token") or totem
+            raise ConfError(self.path, location.line, message) from error
 
-    def _crypto(self, transport: Transport) -> bool:
+    def _check_encryption(self, transport: Transport) -> bool:
+        """Validate the encryption settings, and return whether traffic is encrypted."""
         totem = self.totem
-        default = totem.text("secauth") == "on"
-        cipher = totem.text("crypto_cipher", "aes256" if default else "none")
-        digest = totem.text("crypto_hash", "sha256" if default else "none")
-        place = totem.get("crypto_cipher") or totem.get("crypto_hash") or totem.get("secauth")
+        secauth = totem.get_text("secauth") == "on"
+        cipher = totem.get_text("crypto_cipher", "aes256" if secauth else "none")
+        digest = totem.get_text("crypto_hash", "sha256" if secauth else "none")
+        location = totem.get("crypto_cipher") or totem.get("crypto_hash") or totem.get("secauth")
         if cipher != "none" and digest == "none":
-            self.complaints.refuse(place, "crypto_cipher needs crypto_hash; set crypto_hash, for example to sha256")
+            self.errors.add_error(location, "crypto_cipher needs crypto_hash; set crypto_hash, for example to sha256")
         if transport is not Transport.KNET and (cipher, digest) != ("none", "none"):
-            mend = "use knet, or set crypto_cipher and crypto_hash to none"
-            self.complaints.refuse(place, f"{transport} cannot encrypt; {mend}")
+            hint = "use knet, or set crypto_cipher and crypto_hash to none"
+            self.errors.add_error(location, f"{transport} cannot encrypt; {hint}")
         return cipher != "none"
 
 
-def counted_twice(tree: Section) -> int:
-    """Nodes that count twice for the token timeout: those of which the file knows nothing but ring0_addr.
+def count_address_only_nodes(tree: ConfSection) -> int:
+    """Count the nodes whose only key is `ring0_addr`. They count twice toward the token timeout.
 
-    corosync 3.1.7 adds the id that it makes to its map while it walks through it, and comes by the address again if
-    that was the node's only key (``put_nodelist_members_to_config``; seen with real ones).
+    Corosync 3.1.7 adds the generated node ID to its map while it iterates over the map. If the address was the node's
+    only key, corosync visits it again (`put_nodelist_members_to_config`). This was observed with real nodes.
     """
-    nodes = (node for nodelist in tree.named("nodelist") for node in nodelist.named("node"))
+    nodes = (node for nodelist in tree.find_sections("nodelist") for node in nodelist.find_sections("node"))
     return sum({entry.key for entry in node.entries} == {"ring0_addr"} for node in nodes)
 
 
 def _ip_version(address: str) -> int:
-    """4 or 6 for an IP address in digits; 0 for a host name."""
+    """Return 4 or 6 for a literal IP address, or 0 for a host name."""
     try:
         return ip_address(address).version
     except ValueError:
         return 0
 
 
-def _called(node: Section) -> str:
+def _describe_node(node: ConfSection) -> str:
     entry = node.get("nodeid") or node.get("name")
     return f"node {entry.value}" if entry else "this node"
 
 
-def _named(links: Iterable[int]) -> str:
+def _format_ring_keys(links: Iterable[int]) -> str:
     return ", ".join(f"ring{link}_addr" for link in links)

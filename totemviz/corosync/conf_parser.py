@@ -1,8 +1,8 @@
-"""The grammar of corosync.conf: lines into a tree of sections, and the tree back into text.
+"""The syntax of corosync.conf: a parser that builds a tree of sections, and a formatter.
 
-A file is a sequence of lines; every line is blank, a comment (``#`` first), ``name {``, ``key: value`` or ``}``.
-There is no quoting, no comment behind a value, and nothing may share a line with a brace (``coroparse.c:
-parse_section``). What the keys mean is in ``conf``.
+Each line is blank, a comment that starts with `#`, `name {`, `key: value`, or `}`. There is no quoting, a comment can't
+follow a value, and nothing else can share a line with a brace (`coroparse.c: parse_section`). The `conf` module
+interprets the keys.
 """
 
 from __future__ import annotations
@@ -15,24 +15,26 @@ import msgspec
 
 from totemviz.errors import UserError
 
-BLANK = " \t"
+WHITESPACE = " \t"
 LINE_BYTES_MAX, PATH_BYTES_MAX = 510, 254
-"""What corosync's buffers hold of a line, and of a name with those of the sections around it."""
-_UNSEEN = re.compile(r"[^\S \t\r\n]|[\xad\u200b-\u200f\u2060\ufeff]")
+"""The sizes of corosync's buffers for a line and for the dotted path of a key or section."""
+_INVISIBLE_CHARACTER = re.compile(r"[^\S \t\r\n]|[\xad\u200b-\u200f\u2060\ufeff]")
 _COMMENT = re.compile(r"[ \t]+#|[ \t]+//|\A//[ \t]")
 _QUOTED = re.compile(r"(\A|:[ \t]*)\"([^\"]*)\"[ \t]*\Z")
-_PREFIX = re.compile(r"(_addr:[ \t]*[0-9a-fA-F.:]+)/[0-9]+")
+_CIDR_SUFFIX = re.compile(r"(_addr:[ \t]*[0-9a-fA-F.:]+)/[0-9]+")
 _WIDE_COLON = re.compile(r"([ \t]*\w+)\uff1a")
-_PROMPT = re.compile(r"\[?[\w.-]+@[\w.-]+[: ][^#$]{0,80}[#$]( |\Z)|cat\b.*<<|EOF\Z")
-_BETWEEN = re.compile(r"(?<=\{)|(?=\})|(?<=\})|(?<=[^\s{:])[ \t]+(?=[a-z]\w*:[ \t])")
+_SHELL_PROMPT = re.compile(r"\[?[\w.-]+@[\w.-]+[: ][^#$]{0,80}[#$]( |\Z)|cat\b.*<<|EOF\Z")
+_STATEMENT_BOUNDARY = re.compile(r"(?<=\{)|(?=\})|(?<=\})|(?<=[^\s{:])[ \t]+(?=[a-z]\w*:[ \t])")
 _NAME = re.compile(r"[A-Za-z0-9._\-/:]+\Z")
 
 
-CROWDED = "too much in one line; a section's name with its brace, each key, and '}' need lines of their own"
+MULTIPLE_STATEMENTS_ERROR = (
+    "too much in one line; a section's name with its brace, each key, and '}' need lines of their own"
+)
 
 
 class ConfError(UserError):
-    """A corosync.conf that corosync refuses. Prints one line: ``FILE:LINE: what is wrong; the mend``."""
+    """An error that makes corosync reject a corosync.conf, formatted as `FILE:LINE: problem; fix`."""
 
     def __init__(self, file: str, line: int, message: str) -> None:
         message = "".join(letter if letter.isprintable() else f"\\x{ord(letter):02x}" for letter in message)
@@ -42,134 +44,149 @@ class ConfError(UserError):
         self.message = message
 
 
-class Complaints:
-    """What is wrong with one file; ``path`` is its name."""
+class ErrorCollector:
+    """A collector of the errors and warnings for the corosync.conf at `path`.
 
-    def __init__(self, path: str, faults: list[ConfError] | None = None) -> None:
+    If `errors` is a list, recoverable errors are appended to it instead of being raised.
+    """
+
+    def __init__(self, path: str, errors: list[ConfError] | None = None) -> None:
         self.warnings: list[str] = []
         self._path = path
-        self._faults = faults
+        self._errors = errors
 
-    def fail(self, place: Entry | Section | None, message: str) -> NoReturn:
-        """Corosync refuses the file, and the rest has no meaning. Raises ConfError; no place: the first line."""
-        raise ConfError(self._path, place.line if place else 1, message)
+    def fail(self, location: ConfEntry | ConfSection | None, message: str) -> NoReturn:
+        """Raise `ConfError` for an unrecoverable error at `location`, or at line 1 if it is None."""
+        raise ConfError(self._path, location.line if location else 1, message)
 
-    def refuse(self, place: Entry | Section | None, message: str) -> None:
-        """As ``fail``, for what leaves the rest of the file its meaning: with ``faults`` it is noted there."""
-        fault = ConfError(self._path, place.line if place else 1, message)
-        if self._faults is None:
-            raise fault
-        self._faults.append(fault)
+    def add_error(self, location: ConfEntry | ConfSection | None, message: str) -> None:
+        """Record a recoverable error, or raise it as `ConfError` if errors aren't being collected."""
+        error = ConfError(self._path, location.line if location else 1, message)
+        if self._errors is None:
+            raise error
+        self._errors.append(error)
 
-    def warn(self, place: Entry | Section, message: str) -> None:
-        """Corosync takes it, and not as one might think."""
-        self.warnings.append(f"{self._path}:{place.line}: {message}")
+    def warn(self, location: ConfEntry | ConfSection, message: str) -> None:
+        """Record a warning about something that corosync accepts, but handles in an unexpected way."""
+        self.warnings.append(f"{self._path}:{location.line}: {message}")
 
 
-class Entry(msgspec.Struct, frozen=True):
-    """One ``key: value`` line; ``line`` counts from 1."""
+class ConfEntry(msgspec.Struct, frozen=True):
+    """A `key: value` line of corosync.conf. Line numbers start at 1."""
 
     key: str
     value: str
     line: int
 
 
-class Section(msgspec.Struct, frozen=True):
-    """One section with its entries and subsections in file order; the file itself is a section without a name."""
+class ConfSection(msgspec.Struct, frozen=True):
+    """A section of corosync.conf, with its entries and subsections in file order.
+
+    The whole file is represented as a section with an empty name.
+    """
 
     name: str
     line: int
-    entries: tuple[Entry, ...] = ()
-    sections: tuple[Section, ...] = ()
+    entries: tuple[ConfEntry, ...] = ()
+    sections: tuple[ConfSection, ...] = ()
 
-    def named(self, name: str) -> Iterator[Section]:
+    def find_sections(self, name: str) -> Iterator[ConfSection]:
+        """Yield the direct subsections that are called `name`."""
         return (section for section in self.sections if section.name == name)
 
-    def get(self, key: str) -> Entry | None:
-        """The entry corosync uses for a key: the last one wins."""
+    def get(self, key: str) -> ConfEntry | None:
+        """Return the last entry for `key`, which is the one that corosync uses, or None."""
         return next((entry for entry in reversed(self.entries) if entry.key == key), None)
 
-    def effective(self, section: str, key: str) -> Entry | None:
-        """The entry corosync uses for a key of a subsection, which may be opened several times."""
+    def effective_entry(self, section: str, key: str) -> ConfEntry | None:
+        """Return the last entry for `key` in all subsections that are called `section`, or None."""
         return self.merged(section).get(key)
 
-    def merged(self, name: str) -> Section:
-        """A subsection that may be opened several times, as one; empty, in line 1, if there is none."""
-        parts = list(self.named(name))
+    def merged(self, name: str) -> ConfSection:
+        """Return all subsections that are called `name`, merged into one.
+
+        If there are none, return an empty section at line 1.
+        """
+        parts = list(self.find_sections(name))
         entries = tuple(entry for part in parts for entry in part.entries)
         sections = tuple(section for part in parts for section in part.sections)
-        return Section(name, parts[0].line if parts else 1, entries, sections)
+        return ConfSection(name, parts[0].line if parts else 1, entries, sections)
 
-    def integer(self, key: str, default: int = 0) -> int:
-        """The number that a key is set to, once its value is known to be one."""
+    def get_int(self, key: str, default: int = 0) -> int:
+        """Return the value of `key` as an integer, or `default`. The value must already be validated."""
         entry = self.get(key)
         return default if entry is None else int(entry.value)
 
-    def text(self, key: str, default: str = "") -> str:
+    def get_text(self, key: str, default: str = "") -> str:
         entry = self.get(key)
         return default if entry is None else entry.value
 
-    def changed(self, key: str, value: str) -> Section:
-        """The same with another value of a key below it, or without that key (or section) if ``value`` is empty.
+    def with_value(self, key: str, value: str) -> ConfSection:
+        """Return a copy in which `key` is set to `value`, or is removed if `value` is empty.
 
-        Keys have the names of corosync's own map: ``totem.token``, and ``nodelist.node.2.quorum_votes`` for the third
-        node. A section that is not there yet is made.
+        `key` is a dotted cmap path, such as `totem.token`, or `nodelist.node.2.quorum_votes` for the third node. An
+        empty value can also remove a section. Missing sections are created.
         """
         name, _, rest = key.partition(".")
         if not rest:
             entries = tuple(entry for entry in self.entries if entry.key != name)
             if value:
-                return msgspec.structs.replace(self, entries=(*entries, Entry(name, value, 0)))
+                return msgspec.structs.replace(self, entries=(*entries, ConfEntry(name, value, 0)))
             sections = tuple(section for section in self.sections if section.name != name)
             return msgspec.structs.replace(self, entries=entries, sections=sections)
-        named, others = [*self.named(name)], [section for section in self.sections if section.name != name]
+        matching, others = [*self.find_sections(name)], [section for section in self.sections if section.name != name]
         number, _, inner = rest.partition(".")
         if number.isdecimal():
-            chosen, rest = int(number), inner
+            index, rest = int(number), inner
             if not rest:
-                return msgspec.structs.replace(self, sections=(*others, *named[:chosen], *named[chosen + 1 :]))
-        else:  # of several such sections the last word counts
-            named = [section.changed(rest, "") for section in named]
-            chosen = max(len(named) - 1, 0)
-        if chosen == len(named):
-            named.append(Section(name, 0))
-        named[chosen] = named[chosen].changed(rest, value)
-        return msgspec.structs.replace(self, sections=(*others, *named))
+                return msgspec.structs.replace(self, sections=(*others, *matching[:index], *matching[index + 1 :]))
+        else:  # The last section wins, so remove the key from all of them and set it in the last one.
+            matching = [section.with_value(rest, "") for section in matching]
+            index = max(len(matching) - 1, 0)
+        if index == len(matching):
+            matching.append(ConfSection(name, 0))
+        matching[index] = matching[index].with_value(rest, value)
+        return msgspec.structs.replace(self, sections=(*others, *matching))
 
 
-class _Open(msgspec.Struct):
-    """A section whose closing brace has not been read yet."""
+class _OpenSection(msgspec.Struct):
+    """A section whose closing brace hasn't been read yet."""
 
     name: str
     line: int
     path: str
-    entries: list[Entry] = []
-    sections: list[Section] = []
+    entries: list[ConfEntry] = []
+    sections: list[ConfSection] = []
 
-    def close(self) -> Section:
-        return Section(self.name, self.line, tuple(self.entries), tuple(self.sections))
+    def close(self) -> ConfSection:
+        return ConfSection(self.name, self.line, tuple(self.entries), tuple(self.sections))
 
 
-def parse_tree(text: str, path: str, faults: list[ConfError] | None = None) -> Section:
-    """The tree of a corosync.conf. Raises ConfError for a line that is not in the grammar.
+def parse_tree(text: str, path: str, errors: list[ConfError] | None = None) -> ConfSection:
+    """Parse the text of a corosync.conf into a tree of sections.
 
-    With ``faults`` whole sections in one line are put there, and read as they were meant.
+    If `errors` is a list, a line that holds several statements is reported there and is then parsed as if it were
+    split.
+
+    Raises:
+        ConfError: The text has a syntax error.
     """
-    lines = text.encode(errors="replace").decode().split("\n")  # some callers keep bytes that are no UTF-8
-    stack = [_Open("", 1, "")]
+    # Some callers pass text with surrogate escapes for bytes that aren't valid UTF-8.
+    lines = text.encode(errors="replace").decode().split("\n")
+    stack = [_OpenSection("", 1, "")]
     for number, raw in enumerate(lines, 1):
         if len(raw.encode()) > LINE_BYTES_MAX:
             raise ConfError(path, number, f"line too long; keep it to {LINE_BYTES_MAX} bytes")
-        line = raw.removesuffix("\r").strip(BLANK)
+        line = raw.removesuffix("\r").strip(WHITESPACE)
         if not line or line.startswith("#"):
             continue
         parts = [line]
-        if faults is not None and ("{" in line or "}" in line):
-            parts = [part for part in _BETWEEN.split(line) if part.strip(BLANK)]
+        if errors is not None and ("{" in line or "}" in line):
+            parts = [part for part in _STATEMENT_BOUNDARY.split(line) if part.strip(WHITESPACE)]
             if len(parts) > 1:
-                faults.append(ConfError(path, number, CROWDED))
+                errors.append(ConfError(path, number, MULTIPLE_STATEMENTS_ERROR))
         for part in parts:
-            if error := _read_line(part.strip(BLANK), number, stack):
+            if error := _read_line(part.strip(WHITESPACE), number, stack):
                 raise ConfError(path, number, error)
     if len(stack) > 1:
         unclosed = stack[-1]
@@ -179,11 +196,14 @@ def parse_tree(text: str, path: str, faults: list[ConfError] | None = None) -> S
     return stack[0].close()
 
 
-def trap(value: str) -> str:
-    """What a person does not see in a value or a line and corosync takes literally, with the mend; empty: nothing."""
-    if _PROMPT.match(value):
+def describe_common_typo(value: str) -> str:
+    """Return a description and a fix for an easily missed mistake in a line or value, or "" if none.
+
+    The mistakes are pasted shell prompts, invisible characters, full-width colons, quotes, and trailing comments.
+    """
+    if _SHELL_PROMPT.match(value):
         return "it is a line of a shell, not of the file; remove it"
-    if _UNSEEN.search(value):
+    if _INVISIBLE_CHARACTER.search(value):
         return "there is a no-break space or a hidden character in it, as copied from a web page; type the line anew"
     if _WIDE_COLON.match(value):
         return "the colon is a full-width one, which is a letter like any other; type ':'"
@@ -196,18 +216,20 @@ def trap(value: str) -> str:
     return ""
 
 
-def without_trap(line: str) -> str:
-    """The line as it was meant: blanks for what looks like one, no comment behind the value, and so on."""
-    if _PROMPT.match(line):
+def fix_common_typos(line: str) -> str:
+    """Return `line` without the mistakes that `describe_common_typo` detects and without a CIDR suffix."""
+    if _SHELL_PROMPT.match(line):
         return ""
-    line = _WIDE_COLON.sub(r"\1: ", _UNSEEN.sub(lambda found: " " if found[0].isspace() else "", line), count=1)
+    line = _WIDE_COLON.sub(
+        r"\1: ", _INVISIBLE_CHARACTER.sub(lambda match: " " if match[0].isspace() else "", line), count=1
+    )
     if line.lstrip().startswith("#"):
         return line
-    return _PREFIX.sub(r"\1", _QUOTED.sub(r"\1\2", _COMMENT.split(line, maxsplit=1)[0]))
+    return _CIDR_SUFFIX.sub(r"\1", _QUOTED.sub(r"\1\2", _COMMENT.split(line, maxsplit=1)[0]))
 
 
-def _read_line(line: str, number: int, stack: list[_Open]) -> str | None:
-    """Apply one line to the open sections; returns what is wrong, or None. The first brace or colon decides."""
+def _read_line(line: str, number: int, stack: list[_OpenSection]) -> str | None:
+    """Apply one line to the stack of open sections, and return an error message or None."""
     if "{" in line:
         return _open_section(line, number, stack)
     if ":" in line:
@@ -217,39 +239,39 @@ def _read_line(line: str, number: int, stack: list[_Open]) -> str | None:
     return "neither 'section {', '}' nor 'key: value'; a key needs a colon"
 
 
-def _open_section(line: str, number: int, stack: list[_Open]) -> str | None:
+def _open_section(line: str, number: int, stack: list[_OpenSection]) -> str | None:
     before, after = line.split("{", 1)
-    name, here = before.rstrip(BLANK + ":{"), stack[-1]
+    name, parent = before.rstrip(WHITESPACE + ":{"), stack[-1]
     if not name:
         return "missing section name before '{'; write for example 'totem {'"
-    if after.strip(BLANK):
+    if after.strip(WHITESPACE):
         return "text after '{'; put it on a line of its own"
-    if _UNSEEN.search(name):  # corosync complains of the first key inside
+    if _INVISIBLE_CHARACTER.search(name):  # Corosync reports this error at the first key inside the section.
         return f"{name!r} is not a name; use letters"
-    if _too_long(here, name):
+    if _is_path_too_long(parent, name):
         return f"the path of {name[:20]}… is too long; keep it to {PATH_BYTES_MAX} characters"
-    stack.append(_Open(name, number, f"{here.path}.{name}" if here.path else name))
+    stack.append(_OpenSection(name, number, f"{parent.path}.{name}" if parent.path else name))
     return None
 
 
-def _read_key(line: str, number: int, here: _Open) -> str | None:
+def _read_key(line: str, number: int, parent: _OpenSection) -> str | None:
     before, after = line.split(":", 1)
-    key = before.rstrip(BLANK + ":{")
+    key = before.rstrip(WHITESPACE + ":{")
     if not key:
         return "missing key before ':'; write 'key: value'"
     if not _NAME.match(key):
         return f"{key!r} is not a name; use letters, digits and . _ - / :"
-    if _too_long(here, key):
+    if _is_path_too_long(parent, key):
         return f"the path of {key[:20]}… is too long; keep it to {PATH_BYTES_MAX} characters"
-    here.entries.append(Entry(key, after.strip(BLANK), number))
+    parent.entries.append(ConfEntry(key, after.strip(WHITESPACE), number))
     return None
 
 
-def _too_long(here: _Open, name: str) -> bool:
-    return len(f"{here.path}.{name}".encode()) > PATH_BYTES_MAX
+def _is_path_too_long(parent: _OpenSection, name: str) -> bool:
+    return len(f"{parent.path}.{name}".encode()) > PATH_BYTES_MAX
 
 
-def _close_section(line: str, stack: list[_Open]) -> str | None:
+def _close_section(line: str, stack: list[_OpenSection]) -> str | None:
     if line != "}":
         return "text beside '}'; put the brace on a line of its own"
     if len(stack) == 1:
@@ -259,23 +281,23 @@ def _close_section(line: str, stack: list[_Open]) -> str | None:
     return None
 
 
-def write_tree(root: Section) -> str:
-    """A tree in Proxmox VE's form: everything sorted by name, two spaces of indentation, a blank line in between."""
-    return "\n".join("".join(_write(section, "")) for section in sorted(root.sections, key=_order))
+def format_tree(root: ConfSection) -> str:
+    """Format a tree as Proxmox VE does: sorted, indented by two spaces, and with blank lines between."""
+    return "\n".join("".join(_format_section(section, "")) for section in sorted(root.sections, key=_section_sort_key))
 
 
-def _order(section: Section) -> tuple[str, str]:
-    """Sections sort by name; nodes and interfaces, which repeat, by what tells them apart."""
+def _section_sort_key(section: ConfSection) -> tuple[str, str]:
+    """Return a key that sorts sections by type, and then by node name or link number."""
     label = section.get("name") or section.get("linknumber")
     return section.name, label.value if label else ""
 
 
-def _write(section: Section, indent: str) -> Iterator[str]:
+def _format_section(section: ConfSection, indent: str) -> Iterator[str]:
     yield f"{indent}{section.name} {{\n"
     inner = indent + "  "
     entries = {entry.key: f"{inner}{entry.key}: {entry.value}\n" for entry in section.entries}
     parts = [((key, ""), text) for key, text in entries.items()]
-    parts += [(_order(child), "".join(_write(child, inner))) for child in section.sections]
+    parts += [(_section_sort_key(child), "".join(_format_section(child, inner))) for child in section.sections]
     for _, text in sorted(parts, key=lambda part: part[0]):
         yield text
     yield f"{indent}}}\n"

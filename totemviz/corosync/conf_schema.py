@@ -1,8 +1,8 @@
-"""The keys of corosync.conf: what each section may hold and what corosync does with a value it does not expect.
+"""The schema of corosync.conf: the keys of each section and their valid values.
 
-The table is ``keys.toml``. Most bad values end corosync (``coroparse.c: main_config_parser_cb``, ``logconfig.c``,
-``totemconfig.c``). Some words are only compared with the one that switches something on; any other is silently taken as
-the opposite: ``Lenient``.
+The schema is defined in `conf_schema.toml`. Most invalid values make corosync exit
+(`coroparse.c: main_config_parser_cb`, `logconfig.c`, and `totemconfig.c`). For some switches, corosync only checks for
+one keyword and silently treats any other value as the opposite. See `LenientKeywordChoice`.
 """
 
 from __future__ import annotations
@@ -16,106 +16,129 @@ from typing import Any, TypeAlias
 
 import msgspec
 
-from totemviz.totem.config import KEYS as TOTEM_KEYS
+from totemviz.totem.config import TOTEM_KEYS
 
 LINKS_MAX = 8
-_TABLE = tomllib.loads(Path(__file__).with_name("conf_schema.toml").read_text(encoding="utf-8"))
-FIXED_KEYS: tuple[str, ...] = tuple(_TABLE.pop("fixed"))
-"""Those that cannot change while corosync runs."""
+_RAW_SCHEMA = tomllib.loads(Path(__file__).with_name("conf_schema.toml").read_text(encoding="utf-8"))
+FIXED_KEYS: tuple[str, ...] = tuple(_RAW_SCHEMA.pop("fixed"))
+"""The keys that can't change while corosync is running."""
 
 _INTEGER = re.compile(r"[+-]?[0-9]+\Z")
 
 
-class Range(msgspec.Struct, frozen=True):
-    """A whole number from ``low`` to ``high``."""
+class IntegerRange(msgspec.Struct, frozen=True):
+    """A rule that accepts an integer from `low` to `high`, inclusive."""
 
     low: int
     high: int
 
 
-class Words(msgspec.Struct, frozen=True):
-    """One of some words; ``but_integer``: or any whole number."""
+class KeywordChoice(msgspec.Struct, frozen=True):
+    """A rule that accepts one of `keywords`, or also any integer if `allows_integer` is true."""
 
-    words: tuple[str, ...]
-    but_integer: bool = False
-
-
-class Lenient(msgspec.Struct, frozen=True):
-    """One of some words; corosync takes every other as ``otherwise`` without a word."""
-
-    words: tuple[str, ...]
-    otherwise: str
+    keywords: tuple[str, ...]
+    allows_integer: bool = False
 
 
-Rule: TypeAlias = Range | Words | Lenient | None
-"""What a value may be; None: any text."""
+class LenientKeywordChoice(msgspec.Struct, frozen=True):
+    """A rule that expects one of `keywords`. Corosync silently treats any other value as `fallback`."""
 
-_NUMBERS = {f"u{bits}": Range(0, 2**bits - 1) for bits in (8, 16, 32, 64)} | {"i32": Range(-(2**31), 2**31 - 1)}
-
-
-def _rule(given: Any) -> Rule:
-    if isinstance(given, str):
-        return _NUMBERS.get(given)
-    if isinstance(given, list):
-        return Words(tuple(given))
-    words = tuple(given["words"])
-    return Lenient(words, given["otherwise"]) if "otherwise" in given else Words(words, but_integer=True)
+    keywords: tuple[str, ...]
+    fallback: str
 
 
-def _keys() -> dict[str, dict[str, Rule]]:
-    found = {section: {key: _rule(given) for key, given in keys.items()} for section, keys in _TABLE.items()}
-    found["totem"] |= dict.fromkeys(TOTEM_KEYS, _NUMBERS["u32"])
-    found["logging"] |= found["logging.logger_subsys"]
-    del found["logging"]["subsys"]
-    return found
+ValueRule: TypeAlias = IntegerRange | KeywordChoice | LenientKeywordChoice | None
+"""The rule for a key's value. None accepts any text."""
+
+_INTEGER_RANGES = {f"u{bits}": IntegerRange(0, 2**bits - 1) for bits in (8, 16, 32, 64)} | {
+    "i32": IntegerRange(-(2**31), 2**31 - 1)
+}
 
 
-KEYS: Mapping[str, Mapping[str, Rule]] = _keys()
-"""By section, those within another one with a dot."""
+def _parse_rule(definition: Any) -> ValueRule:
+    if isinstance(definition, str):
+        return _INTEGER_RANGES.get(definition)
+    if isinstance(definition, list):
+        return KeywordChoice(tuple(definition))
+    keywords = tuple(definition["words"])
+    return (
+        LenientKeywordChoice(keywords, definition["otherwise"])
+        if "otherwise" in definition
+        else KeywordChoice(keywords, allows_integer=True)
+    )
 
-FREE_SECTIONS = ("resources", "uidgid", "service", "amf", "nozzle", "pload", "quorum.device", "logging.logging_daemon")
-"""Sections with content that the ring and the quorum do not depend on: their keys are kept and not checked."""
+
+def _load_schema() -> dict[str, dict[str, ValueRule]]:
+    schema = {
+        section: {key: _parse_rule(definition) for key, definition in keys.items()}
+        for section, keys in _RAW_SCHEMA.items()
+    }
+    schema["totem"] |= dict.fromkeys(TOTEM_KEYS, _INTEGER_RANGES["u32"])
+    schema["logging"] |= schema["logging.logger_subsys"]
+    del schema["logging"]["subsys"]
+    return schema
 
 
-REQUIRED = {"logging.logger_subsys": "subsys"}
-"""Sections that corosync refuses without this key."""
+CONF_SCHEMA: Mapping[str, Mapping[str, ValueRule]] = _load_schema()
+"""The rule for each key, by dotted section path and key name."""
 
-ONLY = {"uidgid": ("uid", "gid")}
-"""Sections that corosync refuses with any other key."""
+UNCHECKED_SECTIONS = (
+    "resources",
+    "uidgid",
+    "service",
+    "amf",
+    "nozzle",
+    "pload",
+    "quorum.device",
+    "logging.logging_daemon",
+)
+"""Sections that don't affect the ring or quorum. Unknown keys in them are accepted silently."""
 
 
-def complaint(value: str, rule: Rule) -> tuple[bool, str]:
-    """What is wrong with a value, empty if nothing is, and whether corosync refuses it."""
-    if isinstance(rule, Range):
-        mend = f"use {rule.low} to {rule.high}"
+REQUIRED_KEYS = {"logging.logger_subsys": "subsys"}
+"""The key that corosync requires in each of these sections."""
+
+ALLOWED_KEYS = {"uidgid": ("uid", "gid")}
+"""The only keys that corosync accepts in each of these sections."""
+
+
+def check_value(value: str, rule: ValueRule) -> tuple[bool, str]:
+    """Check `value` against `rule`.
+
+    Returns:
+        A tuple (whether corosync rejects the value, message). The message is empty if there is no problem.
+    """
+    if isinstance(rule, IntegerRange):
+        hint = f"use {rule.low} to {rule.high}"
         if not _INTEGER.match(value):
-            return True, f"{value!r} is not a whole number; {mend}"
+            return True, f"{value!r} is not a whole number; {hint}"
         if len(value) > 30 or not rule.low <= int(value) <= rule.high:
-            return True, f"{value[:30]} is out of range; {mend}"
-    elif isinstance(rule, Words):
-        if value not in rule.words and not (rule.but_integer and _INTEGER.match(value)):
-            words = (*rule.words, "a whole number") if rule.but_integer else rule.words
+            return True, f"{value[:30]} is out of range; {hint}"
+    elif isinstance(rule, KeywordChoice):
+        if value not in rule.keywords and not (rule.allows_integer and _INTEGER.match(value)):
+            choices = (*rule.keywords, "a whole number") if rule.allows_integer else rule.keywords
             if value == "none":
-                words += ("no such line",)
-            return True, f"{value!r} is not allowed; use {either(words)}"
-    elif isinstance(rule, Lenient) and value not in rule.words:
-        return False, f"{value!r} is not {either(rule.words)}; corosync takes it as {rule.otherwise}"
+                choices += ("no such line",)
+            return True, f"{value!r} is not allowed; use {format_alternatives(choices)}"
+    elif isinstance(rule, LenientKeywordChoice) and value not in rule.keywords:
+        return False, f"{value!r} is not {format_alternatives(rule.keywords)}; corosync takes it as {rule.fallback}"
     return False, ""
 
 
-def with_allowed_word(line: str) -> str:
-    """The line with the allowed word nearest to its own; without a near one an empty line, so the default counts.
+def correct_keyword(line: str) -> str:
+    """Return `line` with an invalid keyword replaced by the most similar valid keyword.
 
-    Of a key that has no such words, or has one of them, the line stays as it is.
+    If no keyword is similar, return "", so that the default applies. Lines without an invalid keyword are returned
+    unchanged.
     """
     key, _, value = line.partition(":")
-    rules = [rule for keys in KEYS.values() if isinstance(rule := keys.get(key.strip()), Words)]
-    if not rules or "{" in line or not complaint(value.strip(), rules[0])[0]:
+    rules = [rule for keys in CONF_SCHEMA.values() if isinstance(rule := keys.get(key.strip()), KeywordChoice)]
+    if not rules or "{" in line or not check_value(value.strip(), rules[0])[0]:
         return line
-    near = get_close_matches(value.strip(), rules[0].words, 1)
-    return f"{key}: {near[0]}" if near else ""
+    matches = get_close_matches(value.strip(), rules[0].keywords, 1)
+    return f"{key}: {matches[0]}" if matches else ""
 
 
-def either(words: Sequence[str]) -> str:
-    """The words as an enumeration: ``a, b or c``."""
-    return f"{', '.join(words[:-1])} or {words[-1]}" if len(words) > 1 else "".join(words)
+def format_alternatives(choices: Sequence[str]) -> str:
+    """Join `choices` in the form `a, b or c`."""
+    return f"{', '.join(choices[:-1])} or {choices[-1]}" if len(choices) > 1 else "".join(choices)

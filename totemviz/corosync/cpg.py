@@ -1,9 +1,11 @@
-"""Closed process groups: who is in which group, and every message to all of them in one order (``cpg.c``).
+"""Closed process groups (CPG): group membership and totally ordered messages (`cpg.c`).
 
-Nothing here takes effect when it is asked for; a join, a leave or a message counts when the ring delivers it,
-and that is why all members see the same history. A connection holds at most one group. Faithful to a flaw:
-a connection that left its group never becomes free again, so joining on it once more answers EXIST, and it goes
-on receiving until it is closed (``cpg.c: notify_lib_joinlist`` loops over the wrong count).
+A join, leave, or message takes effect only when the ring delivers it, so all members see the same history. A connection
+can join at most one group.
+
+One corosync bug is reproduced. A connection that has left its group is never reset, because
+`cpg.c: notify_lib_joinlist` loops over the wrong count. Another join on that connection fails with EXIST, and the
+connection keeps receiving messages until it is closed.
 """
 
 from __future__ import annotations
@@ -17,16 +19,16 @@ import msgspec
 
 from totemviz.corosync import wire
 from totemviz.corosync.effects import ConfchgReason, CpgConfchg, CpgDelivered, CpgError, CpgMember
-from totemviz.corosync.service import Service
+from totemviz.corosync.service import ServiceEngine
 from totemviz.totem.config import Quirks
-from totemviz.totem.effects import Level, RingId
+from totemviz.totem.effects import LogLevel, RingId
 
 if TYPE_CHECKING:
-    from totemviz.corosync.daemon import Daemon
+    from totemviz.corosync.daemon import CorosyncDaemon
 
 
 class ConnectionState(IntEnum):
-    """Life of a connection (``cpg.c: enum cpd_state``); the numbers are in a log line."""
+    """The state of a CPG connection (`cpg.c: enum cpd_state`). The values appear in a log message."""
 
     UNJOINED = 0
     LEAVE_STARTED = 1
@@ -34,18 +36,21 @@ class ConnectionState(IntEnum):
     JOIN_COMPLETED = 3
 
 
-class Connection(msgspec.Struct):
-    """One client's connection; ``parts`` holds the large messages that it has not got to the end, by their senders."""
+class ClientConnection(msgspec.Struct):
+    """The connection of one local CPG client.
+
+    `partial_messages` holds the fragments received so far of large messages, by the sender's (node ID, PID).
+    """
 
     client: int
     pid: int = 0
     group: bytes = b""
     state: ConnectionState = ConnectionState.UNJOINED
-    parts: dict[tuple[int, int], bytes] = {}
+    partial_messages: dict[tuple[int, int], bytes] = {}
 
 
-class Process(msgspec.Struct, frozen=True, array_like=True, order=True, gc=False):
-    """One process known to be in a group, anywhere in the cluster."""
+class GroupMember(msgspec.Struct, frozen=True, array_like=True, order=True, gc=False):
+    """A process that belongs to a CPG group, on any node of the cluster."""
 
     nodeid: int
     pid: int
@@ -53,192 +58,209 @@ class Process(msgspec.Struct, frozen=True, array_like=True, order=True, gc=False
 
 
 ATOMIC_MESSAGE_SIZE_MAX = 1024 * 1024 - 1024
-"""The largest message that goes in one piece, in bytes (``lib/cpg.c: cpg_max_atomic_msgsize_get``)."""
+"""Maximum size in bytes of an unfragmented message (`lib/cpg.c: cpg_max_atomic_msgsize_get`)."""
 
-FIRST, CONTINUED, LAST = 1, 2, 3
-"""Parts of a larger one."""
+FRAGMENT_FIRST, FRAGMENT_CONTINUED, FRAGMENT_LAST = 1, 2, 3
+"""The position of a fragment within a large message."""
 
-RECEIVING = (ConnectionState.JOIN_COMPLETED, ConnectionState.LEAVE_STARTED)
+RECEIVING_STATES = (ConnectionState.JOIN_COMPLETED, ConnectionState.LEAVE_STARTED)
 
-JOIN_ANSWERS = (CpgError.OK, CpgError.BUSY, CpgError.EXIST, CpgError.EXIST)
-LEAVE_ANSWERS = (CpgError.NOT_EXIST, CpgError.NOT_EXIST, CpgError.BUSY, CpgError.OK)
-MCAST_ANSWERS = (CpgError.NOT_EXIST, CpgError.NOT_EXIST, CpgError.OK, CpgError.OK)
-"""To a request in each ``ConnectionState``."""
+JOIN_RESULTS = (CpgError.OK, CpgError.BUSY, CpgError.EXIST, CpgError.EXIST)
+LEAVE_RESULTS = (CpgError.NOT_EXIST, CpgError.NOT_EXIST, CpgError.BUSY, CpgError.OK)
+MCAST_RESULTS = (CpgError.NOT_EXIST, CpgError.NOT_EXIST, CpgError.OK, CpgError.OK)
+"""The result of each type of request, indexed by `ConnectionState`."""
 
 
-class Cpg(Service):
-    """Service engine 2. Group names are bytes here and on the wire; in events they are text (see ``_text``)."""
+class CpgService(ServiceEngine):
+    """The CPG service engine (ID 2).
+
+    Group names are bytes in this class and on the wire, and text in events.
+    """
 
     service_id = wire.CPG
     subsystem = "CPG"
 
-    def __init__(self, core: Daemon, quirks: Quirks) -> None:
+    def __init__(self, core: CorosyncDaemon, quirks: Quirks) -> None:
         super().__init__(core)
         self._quirks = quirks
-        self.connections: dict[int, Connection] = {}
-        self.processes: list[Process] = []
+        self.connections: dict[int, ClientConnection] = {}
+        self.processes: list[GroupMember] = []
         self._activated: tuple[int, ...] = ()
         self._members: tuple[int, ...] = ()
         self._left: tuple[int, ...] = ()
         self._down_list: list[int] = []
-        self._join_lists: list[Process] = []
+        self._join_lists: list[GroupMember] = []
 
-    # ------------------------------------------------------------------------------------------- clients' requests
+    # Client requests
 
     def connect(self, client: int) -> None:
-        self.connections.setdefault(client, Connection(client))
+        self.connections.setdefault(client, ClientConnection(client))
 
     def join(self, client: int, pid: int, group: bytes) -> CpgError:
-        """cpg_join: the answer comes at once, the effect when the procjoin is delivered."""
+        """Handle `cpg_join` and return its result. The join takes effect when the ring delivers it."""
         if any(other.pid == pid and other.group == group for other in self.connections.values()):
             return CpgError.EXIST
-        if Process(self._core.nodeid, pid, group) in self.processes:
+        if GroupMember(self._core.nodeid, pid, group) in self.processes:
             return CpgError.TRY_AGAIN
         connection = self.connections[client]
-        answer = JOIN_ANSWERS[connection.state]
-        if answer is CpgError.OK:
+        result = JOIN_RESULTS[connection.state]
+        if result is CpgError.OK:
             connection.state = ConnectionState.JOIN_STARTED
             connection.pid, connection.group = pid, group
             self._core.multicast(wire.ProcJoin(group, pid, ConfchgReason.JOIN).encode())
-        return answer
+        return result
 
     def leave(self, client: int) -> CpgError:
+        """Handle `cpg_leave` and return its result. The leave takes effect when the ring delivers it."""
         connection = self.connections[client]
         self._log(f"got leave request on {client:#x}")
-        answer = LEAVE_ANSWERS[connection.state]
-        if answer is CpgError.OK:
+        result = LEAVE_RESULTS[connection.state]
+        if result is CpgError.OK:
             connection.state = ConnectionState.LEAVE_STARTED
             self._core.multicast(wire.ProcLeave(connection.group, connection.pid, ConfchgReason.LEAVE).encode())
-        return answer
+        return result
 
     def mcast(self, client: int, payload: bytes) -> None:
-        """cpg_mcast_joined: the client gets no answer; a message it may not send is lost with a line in the log.
+        """Handle `cpg_mcast_joined`, which sends no result to the client.
 
-        A large one goes in parts, which on a real node the client's library cuts (``lib/cpg.c: send_fragments``).
+        If the client isn't in a group, the message is dropped and an error is logged. Large messages are fragmented
+        here. On a real node, the client library does that (`lib/cpg.c: send_fragments`).
         """
         connection = self.connections[client]
-        error = MCAST_ANSWERS[connection.state]
+        error = MCAST_RESULTS[connection.state]
         if error is not CpgError.OK:
-            text = f"*** {client:#x} can't mcast to group {_shown(connection.group)} state:{connection.state:d}"
-            self._log(f"{text}, error:{error:d}", Level.ERROR)
+            text = f"*** {client:#x} can't mcast to group {_escape_group_name(connection.group)} state:{connection.state:d}"
+            self._log(f"{text}, error:{error:d}", LogLevel.ERROR)
             return
         group, pid, source, size = connection.group, connection.pid, (self._core.nodeid, client), len(payload)
         if size <= ATOMIC_MESSAGE_SIZE_MAX:
-            self._core.multicast(*wire.CpgMcast(group, pid, source, payload).parts())
+            self._core.multicast(*wire.CpgMcast(group, pid, source, payload).encode_parts())
             return
-        for begin in range(0, size, ATOMIC_MESSAGE_SIZE_MAX):
-            piece = payload[begin : begin + ATOMIC_MESSAGE_SIZE_MAX]
-            part = FIRST if not begin else LAST if begin + len(piece) == size else CONTINUED
-            self._log(f"Sending fragmented message size = {len(piece)} bytes\n")
-            self._core.multicast(*wire.PartialMcast(group, pid, source, size, part, piece).parts())
+        for offset in range(0, size, ATOMIC_MESSAGE_SIZE_MAX):
+            fragment = payload[offset : offset + ATOMIC_MESSAGE_SIZE_MAX]
+            position = (
+                FRAGMENT_FIRST
+                if not offset
+                else FRAGMENT_LAST
+                if offset + len(fragment) == size
+                else FRAGMENT_CONTINUED
+            )
+            self._log(f"Sending fragmented message size = {len(fragment)} bytes\n")
+            self._core.multicast(*wire.PartialMcast(group, pid, source, size, position, fragment).encode_parts())
 
     def disconnect(self, client: int) -> None:
-        """The connection is gone: closed by the client, or the client died."""
+        """Remove the connection of a client that closed it or exited, and remove the client from its group."""
         connection = self.connections.pop(client)
         self._log(f"exit_fn for conn={client:#x}")
         if connection.group and connection.state is not ConnectionState.LEAVE_STARTED:
             self._core.multicast(wire.ProcLeave(connection.group, connection.pid, ConfchgReason.PROCDOWN).encode())
 
-    # ----------------------------------------------------------------------------------------- delivered messages
+    # Delivered messages
 
     def deliver(self, source: int, message: wire.ServiceMessage, seq: int) -> None:
-        """One ordered message; this is where joins, leaves and messages happen."""
+        """Apply an ordered CPG message. Joins, leaves, and multicasts take effect here."""
         if isinstance(message, wire.CpgMcast):
             self._deliver_mcast(source, message, seq)
         elif isinstance(message, wire.PartialMcast):
             self._log(f"Got fragmented message from node {source}, size = {len(message.fragment)} bytes\n")
-            self._deliver_part(source, message, seq)
+            self._deliver_fragment(source, message, seq)
         elif isinstance(message, wire.ProcJoin):
-            self._log(self._got("procjoin", source, message.pid))
-            self._proc_join(Process(source, message.pid, message.group))
+            self._log(self._format_received("procjoin", source, message.pid))
+            self._proc_join(GroupMember(source, message.pid, message.group))
         elif isinstance(message, wire.ProcLeave):
-            self._log(self._got("procleave", source, message.pid))
-            self._proc_leave(Process(source, message.pid, message.group), message.reason)
+            self._log(self._format_received("procleave", source, message.pid))
+            self._proc_leave(GroupMember(source, message.pid, message.group), message.reason)
         elif isinstance(message, wire.DownList):
             self._log(f"downlist left_list: {message.left_nodes} received")
         elif isinstance(message, wire.JoinList):
             self._log(f"got joinlist message from node {source}")
-            for entry in message.entries:  # corosync puts each in front of those before it
-                self._join_lists.insert(0, Process(source, entry.pid, entry.group))
+            for entry in message.entries:  # Corosync prepends each entry.
+                self._join_lists.insert(0, GroupMember(source, entry.pid, entry.group))
 
     def _deliver_mcast(self, source: int, message: wire.CpgMcast, seq: int) -> None:
-        """A message to its receivers (``message_handler_req_exec_cpg_mcast``)."""
-        group = _text(message.group)
+        """Pass a message to the local members of its group (`message_handler_req_exec_cpg_mcast`)."""
+        group = _decode_group_name(message.group)
         for connection in self._receivers(source, message.group):
             self._core.emit(CpgDelivered(connection.client, group, source, message.pid, message.payload, seq))
 
-    def _deliver_part(self, source: int, message: wire.PartialMcast, seq: int) -> None:
-        """Clients get to see a large message when it is whole (``lib/cpg.c: cpg_dispatch``)."""
+    def _deliver_fragment(self, source: int, message: wire.PartialMcast, seq: int) -> None:
+        """Collect a fragment, and pass the message to clients when it is complete.
+
+        Source: `lib/cpg.c: cpg_dispatch`.
+        """
         sender = source, message.pid
         for connection in self._receivers(source, message.group):
-            before = b"" if message.part == FIRST else connection.parts.pop(sender, None)
-            if before is None:  # the first part was sent before this client joined
+            received = b"" if message.part == FRAGMENT_FIRST else connection.partial_messages.pop(sender, None)
+            if received is None:  # The first fragment was sent before this client joined.
                 continue
-            payload = before + message.fragment
-            if message.part == LAST:
-                group = _text(message.group)
+            payload = received + message.fragment
+            if message.part == FRAGMENT_LAST:
+                group = _decode_group_name(message.group)
                 self._core.emit(CpgDelivered(connection.client, group, source, message.pid, payload, seq))
             else:
-                connection.parts[sender] = payload
+                connection.partial_messages[sender] = payload
 
-    def _receivers(self, source: int, group: bytes) -> list[Connection]:
-        """Who gets a message of this node to this group: nobody if the node has no process in it."""
-        receivers = [connection for connection in self._newest_first() if self._receives(connection, group)]
+    def _receivers(self, source: int, group: bytes) -> list[ClientConnection]:
+        """Return the connections that receive a message to `group` from node `source`.
+
+        The list is empty if that node has no process in the group.
+        """
+        receivers = [connection for connection in self._newest_first() if self._is_receiving(connection, group)]
         if not receivers:
             return []
         for known in self.processes:
             if known.nodeid == source and known.group == group:
                 return receivers
-        self._log("Unknown node -> we will not deliver message", Level.WARNING)
+        self._log("Unknown node -> we will not deliver message", LogLevel.WARNING)
         return []
 
-    def _proc_join(self, process: Process) -> None:
-        if self._add(process):
-            self._confchg(process.group, joined=[_member(process, ConfchgReason.JOIN)])
+    def _proc_join(self, process: GroupMember) -> None:
+        if self._add_process(process):
+            self._send_confchg(process.group, joined=[_to_cpg_member(process, ConfchgReason.JOIN)])
 
-    def _proc_leave(self, process: Process, reason: int) -> None:
-        self._confchg(process.group, left=[_member(process, ConfchgReason(reason))])
+    def _proc_leave(self, process: GroupMember, reason: int) -> None:
+        self._send_confchg(process.group, left=[_to_cpg_member(process, ConfchgReason(reason))])
         self.processes = [known for known in self.processes if known != process]
         if not self._quirks.join_list_outlives_leave:
             self._join_lists = [listed for listed in self._join_lists if listed != process]
 
-    def _add(self, process: Process) -> bool:
-        """Put a process in its place, by node id and pid and behind its equals; False if it is there already."""
+    def _add_process(self, process: GroupMember) -> bool:
+        """Insert a process, sorted by node ID and PID, and return False if it is already listed."""
         if process in self.processes:
             return False
-        place = bisect_right(self.processes, (process.nodeid, process.pid), key=lambda known: (known.nodeid, known.pid))
-        self.processes.insert(place, process)
+        index = bisect_right(self.processes, (process.nodeid, process.pid), key=lambda known: (known.nodeid, known.pid))
+        self.processes.insert(index, process)
         return True
 
-    def _confchg(self, group: bytes, left: Iterable[CpgMember] = (), joined: Iterable[CpgMember] = ()) -> None:
-        """One configuration change event to every connection of the group (``notify_lib_joinlist``)."""
+    def _send_confchg(self, group: bytes, left: Iterable[CpgMember] = (), joined: Iterable[CpgMember] = ()) -> None:
+        """Send a configuration change event to each connection in `group` (`notify_lib_joinlist`)."""
         left, joined = tuple(left), tuple(joined)
-        gone = {(member.nodeid, member.pid) for member in left}
+        departed = {(member.nodeid, member.pid) for member in left}
         members = tuple(
-            _member(process, ConfchgReason.NONE)
+            _to_cpg_member(process, ConfchgReason.NONE)
             for process in self.processes
-            if process.group == group and (process.nodeid, process.pid) not in gone
+            if process.group == group and (process.nodeid, process.pid) not in departed
         )
-        own = {member.pid for member in joined if member.nodeid == self._core.nodeid}
+        local_pids = {member.pid for member in joined if member.nodeid == self._core.nodeid}
         for connection in self.connections.values():
-            if connection.group == group and connection.pid in own:
+            if connection.group == group and connection.pid in local_pids:
                 connection.state = ConnectionState.JOIN_COMPLETED
         for connection in self._newest_first():
-            if self._receives(connection, group):
-                for nodeid, pid in gone:
-                    connection.parts.pop((nodeid, pid), None)
-                self._core.emit(CpgConfchg(connection.client, _text(group), members, left, joined))
+            if self._is_receiving(connection, group):
+                for nodeid, pid in departed:
+                    connection.partial_messages.pop((nodeid, pid), None)
+                self._core.emit(CpgConfchg(connection.client, _decode_group_name(group), members, left, joined))
 
-    # -------------------------------------------------------------------------------------------------------- sync
+    # Synchronization
 
     def sync_init(self, transitional: tuple[int, ...], members: tuple[int, ...], ring_id: RingId) -> None:
-        """Who of the last activated view did not come along?"""
+        """Determine which nodes of the last activated view aren't in the transitional membership."""
         self._members = members
         self._left = tuple(node for node in self._activated if node not in transitional)
         self._down_list[: len(self._left)] = self._left
 
     def sync_process(self) -> bool:
-        """Send the downlist, and the processes of this node if there are any."""
+        """Send the downlist and, if this node has group members, the joinlist."""
         nodeids = tuple(self._down_list)
         self._core.multicast(wire.DownList(len(self._activated), len(self._left), nodeids).encode())
         local = [process for process in self.processes if process.nodeid == self._core.nodeid]
@@ -248,7 +270,7 @@ class Cpg(Service):
         return True
 
     def sync_activate(self) -> None:
-        """Nodes down, then processes that came with other nodes, then processes that vanished meanwhile."""
+        """Remove the processes of departed nodes, add those of new nodes, and remove exited processes."""
         self._log(f"my downlist: members(old:{len(self._activated)} left:{len(self._left)})")
         self._activated = self._members
         self._remove_left_nodes()
@@ -257,7 +279,7 @@ class Cpg(Service):
         self._join_lists.clear()
 
     def sync_abort(self) -> None:
-        """Forget the joinlists of the ring that broke."""
+        """Discard the joinlists that were received in the failed ring."""
         self._join_lists.clear()
 
     def _remove_left_nodes(self) -> None:
@@ -267,48 +289,48 @@ class Cpg(Service):
             left = [process for process in down if process.group == group]
             self._log(f"left_list_entries:{len(left)}")
             for index, process in enumerate(left):
-                self._log(f"left_list[{index}] {self._described(process)}")
-            self._confchg(group, left=[_member(process, ConfchgReason.NODEDOWN) for process in left])
+                self._log(f"left_list[{index}] {self._format_process(process)}")
+            self._send_confchg(group, left=[_to_cpg_member(process, ConfchgReason.NODEDOWN) for process in left])
 
     def _add_joined_processes(self) -> None:
         up: dict[bytes, list[CpgMember]] = {}
         for index, process in enumerate(self._join_lists):
-            self._log(f"joinlist_messages[{index}] {self._described(process)}")
-            if process.nodeid != self._core.nodeid and self._add(process):
-                up.setdefault(process.group, []).append(_member(process, ConfchgReason.NODEUP))
+            self._log(f"joinlist_messages[{index}] {self._format_process(process)}")
+            if process.nodeid != self._core.nodeid and self._add_process(process):
+                up.setdefault(process.group, []).append(_to_cpg_member(process, ConfchgReason.NODEUP))
         for group in sorted(up):
-            self._confchg(group, joined=up[group])
+            self._send_confchg(group, joined=up[group])
 
     def _remove_zombies(self) -> None:
         for process in list(self.processes):
             if process.nodeid != self._core.nodeid and process not in self._join_lists:
                 self._proc_leave(process, ConfchgReason.PROCDOWN)
 
-    # ----------------------------------------------------------------------------------------------------- helpers
+    # Helpers
 
-    def _newest_first(self) -> Iterator[Connection]:
+    def _newest_first(self) -> Iterator[ClientConnection]:
         return reversed(self.connections.values())
 
     @staticmethod
-    def _receives(connection: Connection, group: bytes) -> bool:
-        return connection.group == group and connection.state in RECEIVING
+    def _is_receiving(connection: ClientConnection, group: bytes) -> bool:
+        return connection.group == group and connection.state in RECEIVING_STATES
 
-    def _got(self, kind: str, source: int, pid: int) -> str:
-        return f"got {kind} message from cluster node {source} ({self._core.interfaces(source)}) for pid {pid}"
+    def _format_received(self, kind: str, source: int, pid: int) -> str:
+        return f"got {kind} message from cluster node {source} ({self._core.format_interfaces(source)}) for pid {pid}"
 
-    def _described(self, process: Process) -> str:
-        return f"group:{_shown(process.group)}, ip:{self._core.interfaces(process.nodeid)}, pid:{process.pid}"
+    def _format_process(self, process: GroupMember) -> str:
+        return f"group:{_escape_group_name(process.group)}, ip:{self._core.format_interfaces(process.nodeid)}, pid:{process.pid}"
 
 
-def _member(process: Process, reason: ConfchgReason) -> CpgMember:
+def _to_cpg_member(process: GroupMember, reason: ConfchgReason) -> CpgMember:
     return CpgMember(process.nodeid, process.pid, reason)
 
 
-def _text(group: bytes) -> str:
-    """A group name in an event: without the final NUL that pmxcfs counts as part of its names."""
+def _decode_group_name(group: bytes) -> str:
+    """Decode a group name for use in an event, without the trailing NUL that pmxcfs includes."""
     return group.rstrip(b"\0").decode("latin-1")
 
 
-def _shown(group: bytes) -> str:
-    """A group name in a log line (``cpg.c: cpg_print_group_name``)."""
+def _escape_group_name(group: bytes) -> str:
+    """Escape a group name for a log message (`cpg.c: cpg_print_group_name`)."""
     return "".join("\\\\" if byte == 0x5C else chr(byte) if 0x20 <= byte < 0x7F else f"\\x{byte:02X}" for byte in group)

@@ -1,8 +1,9 @@
-"""One corosync daemon: the ring, and on it totempg's receiving half, sync, cmap, CPG, quorum and votequorum.
+"""The corosync daemon, which connects the ring to totempg, the sync service, and the services.
 
-Sans-IO and single-threaded like the original. Every method returns one ordered list. The ring's outputs are walked
-in order; most pass through, but a delivery, a configuration change or a leaving token is handed to the services at
-exactly its place, and what they say and send comes out there. That is what makes a log read as corosync's does.
+The daemon performs no I/O, and is single-threaded like corosync. Each input method returns an ordered list of outputs.
+Most outputs of the ring pass through unchanged. Deliveries, configuration changes, and token-sent callbacks go to the
+services, whose outputs are inserted at that point in the list. As a result, log messages appear in the same order as in
+corosync.
 """
 
 from __future__ import annotations
@@ -10,39 +11,46 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 
 from totemviz.corosync import log_messages, wire
-from totemviz.corosync.cfg import Cfg
-from totemviz.corosync.cmap import Cmap
+from totemviz.corosync.cfg import CfgService
+from totemviz.corosync.cmap import CmapService
 from totemviz.corosync.conf import CorosyncConf
-from totemviz.corosync.cpg import Cpg
+from totemviz.corosync.cpg import CpgService
 from totemviz.corosync.effects import CpgError, DaemonExited, SyncCompleted
 from totemviz.corosync.flow_control import RECHECK_TIMER, FlowControl, QueueLevel
-from totemviz.corosync.monitors import FORMATION_WATCH, SCHEDULER_WATCH, FormationWatch, SchedulerWatch
-from totemviz.corosync.qdevice import TIMER as QDEVICE
-from totemviz.corosync.quorum import Quorum
-from totemviz.corosync.service import Service
-from totemviz.corosync.sync import Sync
-from totemviz.corosync.votequorum import LAST_MAN_STANDING, Votequorum
+from totemviz.corosync.monitors import GATHER_MONITOR_TIMER, SCHEDULER_MONITOR_TIMER, GatherMonitor, SchedulerMonitor
+from totemviz.corosync.qdevice import QDEVICE_TIMER as QDEVICE
+from totemviz.corosync.quorum import QuorumService
+from totemviz.corosync.service import ServiceEngine
+from totemviz.corosync.sync import SyncService
+from totemviz.corosync.votequorum import LAST_MAN_STANDING_TIMER, Votequorum
 from totemviz.totem import effects as totem
 from totemviz.totem.ring import Ring
 from totemviz.totem.totempg import PacketError, Reassembler
 from totemviz.units import MS
 
-# the gather list of totempg: group count and lengths, then the names; where parts end decides how packets are cut
+# The group address is passed to totempg as two buffers: the group count and lengths, and then the names. Buffer
+# boundaries affect how packets are split.
 GROUP_SERVICES_PARTS = (wire.PREFIX_SERVICES[:4], wire.GROUP_SERVICES)
 GROUP_SYNC_PARTS = (wire.PREFIX_SYNC[:4], wire.GROUP_SYNC)
 
 JOIN_REQUEST_SIZE, LEAVE_REQUEST_SIZE, MCAST_REQUEST_SIZE = 168, 160, 40
-"""Of a CPG client's requests, in bytes; a message's payload comes on top (``ipc_cpg.h``)."""
+"""The sizes of CPG client requests in bytes, excluding the message payload (`ipc_cpg.h`)."""
 
 RING_ID_LOADED = "Created or loaded sequence id"
 
 
-class Daemon:
-    """The stack of one node.
+class CorosyncDaemon:
+    """The corosync process of one node.
 
-    ``conf`` is the node's corosync.conf. Raises KeyError if ``nodeid`` is not in the nodelist. ``wall_ms`` gives what
-    the host's clock shows at a time of the run; only a log line shows it. ``read_conf`` reads and checks the host's
-    file for a reload; without it nothing changes then.
+    Args:
+        nodeid: The ID of this node.
+        conf: The node's corosync.conf.
+        ring: The node's Totem state machine.
+        wall_ms: Converts simulated time in nanoseconds to the host's wall clock. It is used only in one log message.
+        read_conf: Reads and validates the host's corosync.conf for a reload. If it is None, a reload uses `conf` again.
+
+    Raises:
+        KeyError: `nodeid` isn't in the nodelist.
     """
 
     def __init__(
@@ -57,37 +65,37 @@ class Daemon:
         self.ring = ring
         self.connections_allowed = False
         self.exited = False
-        self.packets = Reassembler()
+        self.reassembler = Reassembler()
         self._now_ns = 0
         self._out: list[totem.Output] = []
         self._loaded = False
-        self._ending: DaemonExited | None = None
+        self._pending_exit: DaemonExited | None = None
         self._leaving = False
-        self._scheduler_watch = SchedulerWatch(self, lambda: self.conf.totem.token_ms, wall_ms)
-        self._formation_watch = FormationWatch(self)
-        self.cmap = Cmap(self, conf.config_version)
-        self.cpg = Cpg(self, conf.totem.quirks)
-        self.quorum = Quorum(self)
+        self._scheduler_watch = SchedulerMonitor(self, lambda: self.conf.totem.token_ms, wall_ms)
+        self._formation_watch = GatherMonitor(self)
+        self.cmap = CmapService(self, conf.config_version)
+        self.cpg = CpgService(self, conf.totem.quirks)
+        self.quorum = QuorumService(self)
         votes = conf.node(nodeid).votes
         self.votequorum = Votequorum(self, self.quorum, votes, conf.expected_votes, conf.quorum)
-        self.cfg = Cfg(self, conf, read_conf or (lambda: conf))
-        services: list[Service] = [self.cmap, self.cpg, self.quorum]
+        self.cfg = CfgService(self, conf, read_conf or (lambda: conf))
+        services: list[ServiceEngine] = [self.cmap, self.cpg, self.quorum]
         services += [self.votequorum] if conf.has_quorum else []
-        self.sync = Sync(self, services, self._sync_completed, conf.totem.quirks)
-        self._services: Mapping[int, Service] = {service.service_id: service for service in (self.cfg, *services)}
+        self.sync = SyncService(self, services, self._handle_sync_completed, conf.totem.quirks)
+        self._services: Mapping[int, ServiceEngine] = {service.service_id: service for service in (self.cfg, *services)}
         self.flow = FlowControl(self, conf.totem.net_mtu)
         self._own_timers: Mapping[str, Callable[[], None]] = {
-            SCHEDULER_WATCH: lambda: self._scheduler_watch.expire(self._now_ns),
-            FORMATION_WATCH: self._formation_watch.expire,
+            SCHEDULER_MONITOR_TIMER: lambda: self._scheduler_watch.expire(self._now_ns),
+            GATHER_MONITOR_TIMER: self._formation_watch.expire,
             RECHECK_TIMER: self.flow.recheck,
-            LAST_MAN_STANDING: self.votequorum.count_anew,
+            LAST_MAN_STANDING_TIMER: self.votequorum.handle_last_man_standing_timeout,
             QDEVICE: self.votequorum.device.expire,
         }
         self._consumers: Mapping[type, Callable[..., None]] = {
-            totem.Deliver: self._deliver,
-            totem.TokenSent: self._token_sent,
-            totem.ConfigurationChange: self._configuration_change,
-            totem.StateEntered: self._state_entered,
+            totem.DeliverPacket: self._deliver,
+            totem.TokenSent: self._handle_token_sent,
+            totem.ConfigurationChange: self._handle_configuration_change,
+            totem.StateEntered: self._handle_state_entered,
             totem.StoreRingId: self._store_ring_id,
         }
 
@@ -95,28 +103,28 @@ class Daemon:
     def conf(self) -> CorosyncConf:
         return self.cfg.conf
 
-    # ------------------------------------------------------------------------------------------------ from outside
+    # Inputs from the host
 
     def start(self, now_ns: int) -> list[totem.Output]:
-        """Begin; the service engines are loaded when the ring's start-up delay is over."""
+        """Start the daemon. The services are loaded when the ring's startup delay has passed."""
         self._now_ns = now_ns
-        self.packets.waiting_trans_ack = True
-        self._out.extend(log_messages.STARTING)
+        self.reassembler.waiting_trans_ack = True
+        self._out.extend(log_messages.STARTUP_MESSAGES)
         self._log_trans_ack()
-        self._out.extend(log_messages.ring_initialised(self.conf))
-        self._walk(self.ring.start(now_ns))
+        self._out.extend(log_messages.ring_initialized_messages(self.conf))
+        self._process_ring_outputs(self.ring.start(now_ns))
         return self._finish()
 
     def receive(self, now_ns: int, datagram: bytes) -> list[totem.Output]:
-        """A datagram arrived from the network (or looped back)."""
+        """Handle a packet from the network or from this node's own multicast."""
         if self.exited:
             return []
         self._now_ns = now_ns
-        self._walk(self.ring.receive(now_ns, datagram))
+        self._process_ring_outputs(self.ring.receive(now_ns, datagram))
         return self._finish()
 
     def expire(self, now_ns: int, timer: str) -> list[totem.Output]:
-        """One of the timers that earlier outputs set has expired."""
+        """Handle the expiration of a timer that an earlier `SetTimer` output started."""
         if self.exited:
             return []
         self._now_ns = now_ns
@@ -128,13 +136,14 @@ class Daemon:
         if timer == totem.TotemTimer.STARTUP and not self._loaded:
             self._load_services(outputs)
         else:
-            self._walk(outputs)
+            self._process_ring_outputs(outputs)
         return self._finish()
 
     def shutdown(self, now_ns: int) -> list[totem.Output]:
-        """SIGTERM: unload the services, multicast one leave, and be gone.
+        """Handle SIGTERM: unload the services, multicast a leave message, and exit.
 
-        Under allow_downscale the others hear it from votequorum first, so the end waits for the next token to leave.
+        With `allow_downscale`, votequorum notifies the other nodes first, so the daemon exits only after it has sent
+        the next token.
         """
         if self.exited or self._leaving:
             return []
@@ -142,15 +151,18 @@ class Daemon:
         self._out.append(log_messages.SHUT_DOWN_BY_SIGNAL)
         self._leaving = self._loaded and self.conf.has_quorum and self.votequorum.leave()
         if not self._leaving:
-            self._ending = DaemonExited("signal")
+            self._pending_exit = DaemonExited("signal")
         return self._finish()
 
-    def ask_votequorum(
+    def call_votequorum(
         self, now_ns: int, request: Callable[[Votequorum], CpgError]
     ) -> tuple[CpgError, list[totem.Output]]:
-        """A client of votequorum (a quorum device's daemon, an operator's tool) calls one of its requests.
+        """Run a request from a votequorum client, such as corosync-qdevice or corosync-quorumtool.
 
-        Unlike CPG's they are taken during a sync too: a new ring waits for the device's poll.
+        Unlike CPG requests, these are also accepted during a sync, because a new ring waits for the QDevice's poll.
+
+        Returns:
+            The result of `request` and the outputs. The result is LIBRARY if votequorum isn't running.
         """
         self._now_ns = now_ns
         if self.exited or not self._loaded or not self.conf.has_quorum:
@@ -158,31 +170,35 @@ class Daemon:
         return request(self.votequorum), self._finish()
 
     def reload_config(self, now_ns: int) -> tuple[CpgError, list[totem.Output]]:
-        """``corosync-cfgtool -R`` on this node: all daemons read their files again. OK means that it was asked."""
+        """Handle `corosync-cfgtool -R`, which makes all daemons reload corosync.conf.
+
+        A result of OK only means that the request was sent.
+        """
         self._now_ns = now_ns
-        error = self._admission()
+        error = self._check_request_allowed()
         if error is CpgError.OK:
             self.cfg.request_reload()
         return error, self._finish()
 
-    # --------------------------------------------------------------------------------------------- clients' requests
+    # CPG client requests
 
     def connect(self, now_ns: int, client: int) -> tuple[CpgError, list[totem.Output]]:
-        """cpg_initialize: the handshake that lets a client in.
+        """Handle `cpg_initialize`, and return its result and the outputs.
 
-        LIBRARY while nothing listens (before the services are loaded, after exit), TRY_AGAIN before the first sync is
-        complete (the daemon refuses with EAGAIN, ``ipc_glue.c: cs_ipcs_connection_accept``).
+        The result is LIBRARY before the services are loaded and after the daemon has exited. It is TRY_AGAIN until the
+        first sync completes, because corosync rejects connections with EAGAIN
+        (`ipc_glue.c: cs_ipcs_connection_accept`).
         """
         self._now_ns = now_ns
-        error = self._listening()
+        error = self._check_ready()
         if error is CpgError.OK:
             self.cpg.connect(client)
         return error, self._finish()
 
     def cpg_join(self, now_ns: int, client: int, pid: int, group: str) -> tuple[CpgError, list[totem.Output]]:
-        """cpg_join; ``group`` is text with one character per byte."""
+        """Handle `cpg_join`, and return its result and the outputs. `group` is encoded as Latin-1."""
         self._now_ns = now_ns
-        error = self._admission()
+        error = self._check_request_allowed()
         if error is CpgError.OK:
             self.flow.reserve(JOIN_REQUEST_SIZE)
             self.cpg.connect(client)
@@ -190,93 +206,104 @@ class Daemon:
         return error, self._finish()
 
     def cpg_leave(self, now_ns: int, client: int) -> tuple[CpgError, list[totem.Output]]:
+        """Handle `cpg_leave`, and return its result and the outputs."""
         self._now_ns = now_ns
-        error = self._admission(client)
+        error = self._check_request_allowed(client)
         if error is CpgError.OK:
             self.flow.reserve(LEAVE_REQUEST_SIZE)
             error = self.cpg.leave(client)
         return error, self._finish()
 
     def cpg_mcast(self, now_ns: int, client: int, payload: bytes) -> tuple[CpgError, list[totem.Output]]:
-        """cpg_mcast_joined. OK means queued and nothing more; nobody tells the client (``cs_ipcs_msg_process``)."""
+        """Handle `cpg_mcast_joined`, and return its result and the outputs.
+
+        OK only means that the request was accepted. If the message is then dropped, the client isn't notified
+        (`cs_ipcs_msg_process`).
+        """
         self._now_ns = now_ns
-        error = self._admission(client)
+        error = self._check_request_allowed(client)
         if error is CpgError.OK:
             if self.flow.reserve(MCAST_REQUEST_SIZE + len(payload)):
                 self.cpg.mcast(client, payload)
             else:
-                self.log(totem.Level.WARNING, "MAIN", "*** cs_ipcs_msg_process() (2:2 - 1) No buffer space available!")
+                self.log(
+                    totem.LogLevel.WARNING, "MAIN", "*** cs_ipcs_msg_process() (2:2 - 1) No buffer space available!"
+                )
         return error, self._finish()
 
     def cpg_disconnect(self, now_ns: int, client: int) -> tuple[CpgError, list[totem.Output]]:
-        """cpg_finalize, or the client died. Its leave is sent even during sync."""
+        """Handle `cpg_finalize` or the exit of a client. The leave is sent even during a sync."""
         self._now_ns = now_ns
         if self.exited or client not in self.cpg.connections:
             return CpgError.BAD_HANDLE, self._finish()
         self.cpg.disconnect(client)
         return CpgError.OK, self._finish()
 
-    def _listening(self) -> CpgError:
+    def _check_ready(self) -> CpgError:
         if self.exited or not self._loaded:
             return CpgError.LIBRARY
         if not self.connections_allowed:
-            self.log(totem.Level.DEBUG, "MAIN", "Denied connection, corosync is not ready")
+            self.log(totem.LogLevel.DEBUG, "MAIN", "Denied connection, corosync is not ready")
             return CpgError.TRY_AGAIN
         return CpgError.OK
 
-    def _admission(self, client: int | None = None) -> CpgError:
-        """May a request be done now? The library asks the same before it sends one."""
+    def _check_request_allowed(self, client: int | None = None) -> CpgError:
+        """Return OK if a request can be handled now, or else the error for the client.
+
+        The client library makes the same check before it sends a request.
+        """
         if client is not None and not self.exited and self._loaded and client not in self.cpg.connections:
             return CpgError.BAD_HANDLE
-        error = self._listening()
+        error = self._check_ready()
         if error is not CpgError.OK:
             return error
         if self.flow.level is QueueLevel.CRITICAL and not self.flow.in_sync:
-            self.flow.check()
-        return CpgError.TRY_AGAIN if self.flow.senders_wait else CpgError.OK
+            self.flow.update_level()
+        return CpgError.TRY_AGAIN if self.flow.blocks_senders else CpgError.OK
 
-    # ------------------------------------------------------------------------------------------- for the services
+    # Methods that the services call
 
     def multicast(self, *parts: bytes) -> None:
-        """Queue a message of group ``a``."""
+        """Queue a service message for the totempg group `a`."""
         self._submit(*GROUP_SERVICES_PARTS, *parts)
 
     def multicast_sync(self, body: bytes) -> None:
-        """Queue a message of group ``sync``."""
+        """Queue a sync message for the totempg group `sync`."""
         self._submit(*GROUP_SYNC_PARTS, body)
 
     def _submit(self, *parts: bytes) -> None:
-        """Into the ring's send queue. A service's own message that finds no room is lost, as in corosync."""
+        """Add a message to the ring's send queue. If the queue is full, drop it, as corosync does."""
         try:
             outputs = self.ring.submit(self._now_ns, *parts)
         except OverflowError:
             return
-        self._walk(outputs)
+        self._process_ring_outputs(outputs)
 
     def emit(self, output: totem.Observation) -> None:
         self._out.append(output)
 
-    def log(self, level: totem.Level, subsystem: str, text: str) -> None:
+    def log(self, level: totem.LogLevel, subsystem: str, text: str) -> None:
         self._out.append(totem.Log(level, subsystem, text))
 
     def set_timer(self, timer: str, delay_ms: int) -> None:
-        """Start a timer of a service; it comes back through ``expire``."""
+        """Start a timer for a service. Its expiration is passed to `expire`."""
         self._out.append(totem.SetTimer(timer, delay_ms * MS))
 
     def cancel_timer(self, timer: str) -> None:
         self._out.append(totem.CancelTimer(timer))
 
-    def interfaces(self, nodeid: int) -> str:
-        """Addresses of a node as corosync prints them; empty for a node that is not in the nodelist."""
+    def format_interfaces(self, nodeid: int) -> str:
+        """Return a node's addresses in corosync's log format, or "" if it isn't in the nodelist."""
         return self.cfg.interfaces.get(nodeid, "")
 
-    def exit(self, ending: DaemonExited) -> None:
-        """Shut down when the current step is over."""
-        self._ending = ending
+    def exit(self, event: DaemonExited) -> None:
+        """Make the daemon exit after it has handled the current input."""
+        self._pending_exit = event
 
-    # ---------------------------------------------------------------------------------------- from the ring, in order
+    # Outputs of the ring
 
-    def _walk(self, outputs: Iterable[totem.Output]) -> None:
+    def _process_ring_outputs(self, outputs: Iterable[totem.Output]) -> None:
+        """Pass each output of the ring to its handler, or forward it to the host if it has none."""
         out, consumers = self._out, self._consumers
         for output in outputs:
             consumer = consumers.get(type(output))
@@ -286,44 +313,47 @@ class Daemon:
                 consumer(output)
 
     def _finish(self) -> list[totem.Output]:
-        if self._ending is not None and not self.exited:
-            self._exit(self._ending)
+        if self._pending_exit is not None and not self.exited:
+            self._exit(self._pending_exit)
         out, self._out = self._out, []
         return out
 
-    def _exit(self, ending: DaemonExited) -> None:
-        """Leave the ring for good (``util.c: _corosync_exit_error``)."""
-        self._out.extend(log_messages.services_unloaded(self.conf))
-        self._walk(self.ring.leave(self._now_ns))
+    def _exit(self, event: DaemonExited) -> None:
+        """Unload the services, leave the ring, and exit (`util.c: _corosync_exit_error`)."""
+        self._out.extend(log_messages.services_unloaded_messages(self.conf))
+        self._process_ring_outputs(self.ring.leave(self._now_ns))
         self._out.append(log_messages.EXITING)
-        self.emit(ending)
+        self.emit(event)
         self.exited = True
 
     def _load_services(self, outputs: list[totem.Output]) -> None:
-        """The ring is ready: load the services right behind the line that says so (``main_service_ready``)."""
-        said = (isinstance(output, totem.Log) and output.text.startswith(RING_ID_LOADED) for output in outputs)
-        place = next((place for place, is_it in enumerate(said, 1) if is_it), 0)
-        self._out.extend(log_messages.interface_up(self.conf, self.nodeid))
+        """Load the services directly after the ring logs that it has loaded its ID.
+
+        `outputs` are the ring's startup outputs. See `main_service_ready`.
+        """
+        matches = (isinstance(output, totem.Log) and output.text.startswith(RING_ID_LOADED) for output in outputs)
+        index = next((index for index, is_match in enumerate(matches, 1) if is_match), 0)
+        self._out.extend(log_messages.interface_up_messages(self.conf, self.nodeid))
         self._scheduler_watch.start(self._now_ns)
         self._formation_watch.start(self._now_ns)
-        self._walk(outputs[:place])
+        self._process_ring_outputs(outputs[:index])
         for name in log_messages.LOADED_BEFORE_QUORUM:
-            self._out.extend(log_messages.service_loaded(name))
+            self._out.extend(log_messages.service_loaded_messages(name))
         if self.conf.has_quorum:
             self._out.append(log_messages.USING_VOTEQUORUM)
             self.votequorum.start()
-            self._out.extend(log_messages.service_loaded("votequorum"))
-        self._out.extend(log_messages.service_loaded("quorum"))
+            self._out.extend(log_messages.service_loaded_messages("votequorum"))
+        self._out.extend(log_messages.service_loaded_messages("quorum"))
         self._loaded = True
-        self._out.extend(log_messages.links_configured(self.conf, self.nodeid))
-        self._walk(outputs[place:])
+        self._out.extend(log_messages.links_configured_messages(self.conf, self.nodeid))
+        self._process_ring_outputs(outputs[index:])
 
-    def _deliver(self, delivery: totem.Deliver) -> None:
-        """One totempg packet in its place in the total order."""
+    def _deliver(self, delivery: totem.DeliverPacket) -> None:
+        """Reassemble an ordered totempg packet, and pass each complete message to its service."""
         try:
-            messages = self.packets.receive(delivery.source, delivery.payload)
+            messages = self.reassembler.receive(delivery.source, delivery.payload)
         except PacketError as error:
-            self.log(totem.Level.WARNING, "TOTEM", str(error))
+            self.log(totem.LogLevel.WARNING, "TOTEM", str(error))
             return
         for message in messages:
             if message.startswith(wire.PREFIX_SYNC):
@@ -334,27 +364,27 @@ class Daemon:
                 if service is not None:
                     service.deliver(delivery.source, wire.decode(body), delivery.seq)
 
-    def _token_sent(self, _: totem.TokenSent) -> None:
+    def _handle_token_sent(self, _: totem.TokenSent) -> None:
         if self._leaving:
-            self._ending = DaemonExited("signal")
-        if self.sync.work_waiting:
-            self.sync.token_sent()
+            self._pending_exit = DaemonExited("signal")
+        if self.sync.has_pending_work:
+            self.sync.handle_token_sent()
 
-    def _state_entered(self, entered: totem.StateEntered) -> None:
+    def _handle_state_entered(self, entered: totem.StateEntered) -> None:
         self._out.append(entered)
-        self._formation_watch.state_entered(self._now_ns, entered)
+        self._formation_watch.handle_state_entered(self._now_ns, entered)
 
-    def _configuration_change(self, change: totem.ConfigurationChange) -> None:
-        """A transitional or regular configuration (``main.c: confchg_fn``)."""
+    def _handle_configuration_change(self, change: totem.ConfigurationChange) -> None:
+        """Handle a transitional or regular configuration (`main.c: confchg_fn`)."""
         self._out.append(change)
-        if not change.transitional:  # the ring has logged it
-            self.packets.waiting_trans_ack = True
-        self.packets.configuration_changed(change.left)
+        if not change.transitional:  # The ring has already logged this change of waiting_trans_ack.
+            self.reassembler.waiting_trans_ack = True
+        self.reassembler.discard_partial_messages(change.left)
         aborting = self.flow.in_sync
         self.flow.in_sync = True
         for title, nodes in (("left", change.left), ("joined", change.joined)):
             for nodeid in nodes:
-                self.log(totem.Level.DEBUG, "MAIN", f"Member {title}: {self.interfaces(nodeid)}")
+                self.log(totem.LogLevel.DEBUG, "MAIN", f"Member {title}: {self.format_interfaces(nodeid)}")
         if aborting:
             self.sync.abort()
         if change.transitional:
@@ -362,22 +392,23 @@ class Daemon:
         else:
             self.sync.start(change.members, change.ring_id)
 
-    def _sync_completed(self) -> None:
-        """Every service is active (``main.c: corosync_sync_completed``)."""
+    def _handle_sync_completed(self) -> None:
+        """Allow clients to send again after all services are active (`main.c: corosync_sync_completed`)."""
         self._out.append(log_messages.SYNC_COMPLETED)
         self.connections_allowed = True
         self.flow.in_sync = False
-        # The ring has run ahead of what is handled here: if these deliveries end the old ring, it is already in a new
-        # one and waits for that one's sync. In corosync the acknowledgement would come first and be taken back.
+        # The ring runs ahead of this code. If these deliveries are the last of the old ring, the ring has already
+        # installed a new one and is waiting for its sync. Corosync would acknowledge first and then revoke the
+        # acknowledgment.
         if self.sync.ring_id == self.ring.ring_id:
             self.ring.trans_ack()
-        self.packets.waiting_trans_ack = False
+        self.reassembler.waiting_trans_ack = False
         self._log_trans_ack()
         self.emit(SyncCompleted(self.sync.ring_id))
 
     def _store_ring_id(self, effect: totem.StoreRingId) -> None:
-        self.log(totem.Level.DEBUG, "MAIN", f"Storing new sequence id for ring {effect.seq:x}")
+        self.log(totem.LogLevel.DEBUG, "MAIN", f"Storing new sequence id for ring {effect.seq:x}")
         self._out.append(effect)
 
     def _log_trans_ack(self) -> None:
-        self.log(totem.Level.DEBUG, "TOTEM", f"waiting_trans_ack changed to {self.packets.waiting_trans_ack:d}")
+        self.log(totem.LogLevel.DEBUG, "TOTEM", f"waiting_trans_ack changed to {self.reassembler.waiting_trans_ack:d}")

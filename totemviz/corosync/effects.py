@@ -1,7 +1,7 @@
-"""What a corosync daemon tells its local clients (over IPC) and its world, above the ring.
+"""The events that corosync's services send to local clients or report as observations.
 
-The daemon also passes through the ring's own effects and observations (``totemviz.totem.effects``), in order.
-A *client* is one CPG connection of one local process, named by a number that the host chooses.
+The daemon also forwards the effects and observations of the ring (`totemviz.totem.effects`). A *client* is one CPG
+connection of a local process, identified by a number that the host chooses.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from totemviz.totem.effects import Observation, RingId
 
 
 class ConfchgReason(IntEnum):
-    """Why a process is in the joined or left list of a CPG configuration change (``cpg.h: cpg_reason_t``)."""
+    """The reason that a process joined or left a CPG group (`cpg.h: cpg_reason_t`)."""
 
     NONE = 0
     JOIN = 1
@@ -25,7 +25,7 @@ class ConfchgReason(IntEnum):
 
 
 class CpgError(IntEnum):
-    """The results of calls that a client of CPG or votequorum can meet here (corosync's cs_error_t)."""
+    """The result codes of CPG and votequorum calls, a subset of corosync's `cs_error_t`."""
 
     OK = 1
     LIBRARY = 2
@@ -38,7 +38,7 @@ class CpgError(IntEnum):
 
 
 class CpgMember(msgspec.Struct, frozen=True, array_like=True, order=True, gc=False):
-    """One process in a group; ``reason`` is set in joined and left lists only."""
+    """A process in a CPG configuration change. `reason` is set only in the joined and left lists."""
 
     nodeid: int
     pid: int
@@ -46,9 +46,10 @@ class CpgMember(msgspec.Struct, frozen=True, array_like=True, order=True, gc=Fal
 
 
 class CpgConfchg(Observation, frozen=True, tag="cpg_confchg"):
-    """Configuration change event to a client; members sorted by (nodeid, pid), left and joined in corosync's order.
+    """A CPG configuration change event for one client.
 
-    ``group`` is text, one character per byte (latin-1), without a final NUL.
+    `members` is sorted by node ID and PID, and `left` and `joined` are in corosync's order. `group` is decoded as
+    Latin-1 and has no trailing NUL.
     """
 
     client: int
@@ -59,7 +60,10 @@ class CpgConfchg(Observation, frozen=True, tag="cpg_confchg"):
 
 
 class CpgDelivered(Observation, frozen=True, gc=False, tag="cpg_delivered"):
-    """Message event to a client, in total order. ``seq`` is the ring seq of the packet that completed it."""
+    """A CPG message was delivered to a client in total order.
+
+    `seq` is the Totem sequence number of the packet that completed the message.
+    """
 
     client: int
     group: str
@@ -70,14 +74,19 @@ class CpgDelivered(Observation, frozen=True, gc=False, tag="cpg_delivered"):
 
 
 class QueueLevelChanged(Observation, frozen=True, gc=False, tag="queue_level_changed"):
-    """The send queue's level (LOW, GOOD, HIGH, CRITICAL); at CRITICAL no client may send. ``percent`` of it is used."""
+    """The fill level of the send queue changed.
+
+    Attributes:
+        level: LOW, GOOD, HIGH, or CRITICAL. At CRITICAL, clients can't send.
+        percent: How much of the queue is in use.
+    """
 
     level: str
     percent: int
 
 
 class QuorumChanged(Observation, frozen=True, tag="quorum_changed"):
-    """Quorum notification to every tracking client: also the daemon's own view of the vote sum."""
+    """A quorum notification to all tracking clients, with the daemon's current vote counts."""
 
     quorate: bool
     votes: int
@@ -88,15 +97,18 @@ class QuorumChanged(Observation, frozen=True, tag="quorum_changed"):
 
 
 class SyncCompleted(Observation, frozen=True, tag="sync_completed"):
-    """All services are synchronised in this ring; client messages flow again (``corosync_sync_completed``)."""
+    """All services have synchronized, and clients can send again (`corosync_sync_completed`)."""
 
     ring_id: RingId
 
 
 class ConfigReloaded(Observation, frozen=True, tag="config_reloaded"):
-    """The daemon has read its corosync.conf again, as a client of ``asked_by`` wanted (``corosync-cfgtool -R``).
+    """The daemon reloaded corosync.conf in response to `corosync-cfgtool -R`.
 
-    ``config_version`` is that of the file in force from now on. ``problem``: why the new one was refused, in one line.
+    Attributes:
+        asked_by: The ID of the node on which the reload was requested.
+        config_version: The version of the configuration that is now active.
+        problem: The reason that the new file was rejected, or "" if it was accepted.
     """
 
     asked_by: int
@@ -105,17 +117,19 @@ class ConfigReloaded(Observation, frozen=True, tag="config_reloaded"):
 
 
 class DaemonExited(Observation, frozen=True, tag="daemon_exited", omit_defaults=True):
-    """The daemon is gone, by its own decision or on request (``reason``); every client loses its connection.
+    """Corosync exited, and all of its clients lost their connections.
 
-    ``old_conf``: the others have a newer corosync.conf.
+    Attributes:
+        reason: "signal" for a requested shutdown, or else the error that corosync logged.
+        old_conf: Whether corosync exited because other nodes have a newer corosync.conf.
     """
 
     reason: str
     old_conf: bool = False
 
 
-class DeviceAsked(Observation, frozen=True, tag="device_asked"):
-    """The quorum device's daemon hears of a ring before its sync is over, and must say whether its votes are here."""
+class QdeviceVoteRequested(Observation, frozen=True, tag="device_asked"):
+    """Votequorum notified corosync-qdevice of a new ring, and is waiting for its vote."""
 
     ring_id: RingId
     members: tuple[int, ...]

@@ -1,9 +1,9 @@
-"""When a client may send, and how much the daemon reads of it at a time.
+"""Flow control between corosync and its local clients.
 
-Two things only hold senders up: a sync in progress, and this node's own send queue. A reader that is slow, here or on
-another node, never does: what it has not read waits in its connection and costs its own node memory.
+A sender is blocked only by a sync in progress or by its own node's send queue. A slow receiver never blocks a sender,
+because unread messages accumulate in memory on the receiver's node.
 
-Source: ``ipc_glue.c: cs_ipcs_check_for_flow_control``, ``totempg.c: check_q_level``.
+Source: `ipc_glue.c: cs_ipcs_check_for_flow_control` and `totempg.c: check_q_level`.
 """
 
 from __future__ import annotations
@@ -14,20 +14,20 @@ from typing import TYPE_CHECKING
 from totemviz.corosync.effects import QueueLevelChanged
 
 if TYPE_CHECKING:
-    from totemviz.corosync.daemon import Daemon
+    from totemviz.corosync.daemon import CorosyncDaemon
 
 RESERVED_SLOTS = 1
 SLOT_OVERHEAD = 8 + 16
 GROUP_NAME_LENGTH = 1
 
 RECHECK_TIMER = "send_queue_recheck"
-"""While the send queue is CRITICAL it is looked at every millisecond (``main.c: corosync_recheck_the_q_level``)."""
+"""The timer that polls a CRITICAL send queue (`main.c: corosync_recheck_the_q_level`)."""
 
 RECHECK_MS = 1
 
 
 class QueueLevel(IntEnum):
-    """How full the send queue is."""
+    """The fill level of the send queue."""
 
     LOW = 0
     GOOD = 1
@@ -36,35 +36,42 @@ class QueueLevel(IntEnum):
 
 
 REQUESTS_PER_EVENT = {QueueLevel.LOW: 50, QueueLevel.GOOD: 5, QueueLevel.HIGH: 1, QueueLevel.CRITICAL: 0}
-"""Requests the daemon reads when a connection is readable; a fuller queue also lowers the connections' priority in the
-main loop (``ipcs.c: _request_q_len_get``).
+"""Number of requests that the daemon reads from a readable connection, by queue level.
+
+A fuller queue also lowers the priority of the connections in the main loop (`ipcs.c: _request_q_len_get`).
 """
 
 
 class FlowControl:
-    """The level of the send queue, with the gaps between its bands that keep it from flapping, and who must wait."""
+    """A tracker of the send queue's level that decides whether clients can send.
 
-    def __init__(self, core: Daemon, net_mtu: int) -> None:
+    There are gaps between the ranges of the levels, so that the level doesn't flap.
+    """
+
+    def __init__(self, core: CorosyncDaemon, net_mtu: int) -> None:
         self.level = QueueLevel.GOOD
         self.in_sync = True
         self._core = core
         self._slot_size = net_mtu - SLOT_OVERHEAD
 
     @property
-    def senders_wait(self) -> bool:
-        """The word in every connection by which the daemon stops its clients."""
+    def blocks_senders(self) -> bool:
+        """Whether clients must wait, because a sync is in progress or the queue is CRITICAL."""
         return self.in_sync or self.level is QueueLevel.CRITICAL
 
     def reserve(self, size: int) -> bool:
-        """Set slots aside for a request of ``size`` bytes while it is handled; False if there is no room."""
+        """Reserve slots for a request of `size` bytes, and return whether the queue has enough space."""
         slots = (size + GROUP_NAME_LENGTH) // self._slot_size + 1
         has_room = self._core.ring.send_queue_free >= slots
-        self.check(slots if has_room else 0)
+        self.update_level(slots if has_room else 0)
         return has_room
 
-    def check(self, reserved: int = 0) -> None:
-        """Look at the send queue less ``reserved`` slots (``totempg.c: check_q_level``); while CRITICAL, again soon."""
-        free, before = self._core.ring.send_queue_free - RESERVED_SLOTS - reserved, self.level
+    def update_level(self, reserved: int = 0) -> None:
+        """Recompute the queue level, counting `reserved` slots as used (`totempg.c: check_q_level`).
+
+        When the level becomes CRITICAL, start the recheck timer.
+        """
+        free, old_level = self._core.ring.send_queue_free - RESERVED_SLOTS - reserved, self.level
         percent = 100 - free * 100 // self._core.ring.send_queue_size
         if percent >= 75:
             self.level = QueueLevel.CRITICAL
@@ -74,14 +81,14 @@ class FlowControl:
             self.level = QueueLevel.GOOD
         elif 60 < percent < 70:
             self.level = QueueLevel.HIGH
-        if self.level is not before:
+        if self.level is not old_level:
             self._core.emit(QueueLevelChanged(self.level.name, percent))
             if self.level is QueueLevel.CRITICAL:
                 self._core.set_timer(RECHECK_TIMER, RECHECK_MS)
 
     def recheck(self) -> None:
-        """The timer that runs while the queue is CRITICAL."""
+        """Handle the recheck timer, and restart it if the queue is still CRITICAL."""
         if self.level is QueueLevel.CRITICAL:
-            self.check()
+            self.update_level()
             if self.level is QueueLevel.CRITICAL:
                 self._core.set_timer(RECHECK_TIMER, RECHECK_MS)

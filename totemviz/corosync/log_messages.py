@@ -1,4 +1,4 @@
-"""Log lines of start and stop, which follow from the configuration alone."""
+"""Corosync's startup, reload, and shutdown messages, which depend only on the configuration."""
 
 from __future__ import annotations
 
@@ -6,12 +6,12 @@ from collections.abc import Iterator
 
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.totem.config import TotemConfig, Transport
-from totemviz.totem.effects import Level, Log
+from totemviz.totem.effects import Log, LogLevel
 
-VERSION = "3.1.7"  # this and the features as recorded, from the package of Debian 12
+VERSION = "3.1.7"  # The version and the features were recorded from the Debian 12 package.
 FEATURES = "dbus monitoring watchdog augeas systemd xmlconf vqsim nozzle snmp pie relro bindnow"
 
-SERVICES = {
+SERVICE_DESCRIPTIONS = {
     "cmap": "corosync configuration map access",
     "cfg": "corosync configuration service",
     "cpg": "corosync cluster closed process group service v1.01",
@@ -21,7 +21,7 @@ SERVICES = {
     "mon": "corosync resource monitoring service",
     "wd": "corosync watchdog service",
 }
-"""By their numbers."""
+"""The description of each service engine by name, in order of service ID."""
 FLAG_NAMES = [
     "quorate",
     "Leaving",
@@ -32,92 +32,94 @@ FLAG_NAMES = [
     "QdeviceCastVote",
     "QdeviceMasterWins",
 ]
-"""Of ``votes.NodeFlag``, in its order."""
-WITHOUT_IPC = ("pload", "mon", "wd")
+"""The name that corosync logs for each member of `vote_table.NodeFlag`, in order."""
+SERVICES_WITHOUT_IPC = ("pload", "mon", "wd")
 LOADED_BEFORE_QUORUM = ("cmap", "cfg", "cpg", "pload", "mon", "wd")
 UNLOAD_ORDER = ("votequorum", "cmap", "cfg", "cpg", "quorum", "pload", "mon", "wd")
 
-TRANSPORTS = {
+TRANSPORT_NAMES = {
     Transport.KNET: "Kronosnet",
     Transport.UDPU: "UDP/IP Unicast",
     Transport.UDP: "UDP/IP Multicast",
 }
 PORT = 5405
 
-STARTING = (
-    Log(Level.NOTICE, "MAIN", f"Corosync Cluster Engine {VERSION} starting up"),
-    Log(Level.INFO, "MAIN", f"Corosync built-in features: {FEATURES}"),
+STARTUP_MESSAGES = (
+    Log(LogLevel.NOTICE, "MAIN", f"Corosync Cluster Engine {VERSION} starting up"),
+    Log(LogLevel.INFO, "MAIN", f"Corosync built-in features: {FEATURES}"),
 )
-USING_VOTEQUORUM = Log(Level.NOTICE, "QUORUM", "Using quorum provider corosync_votequorum")
-SYNC_COMPLETED = Log(Level.NOTICE, "MAIN", "Completed service synchronization, ready to provide service.")
-SHUT_DOWN_BY_SIGNAL = Log(Level.NOTICE, "MAIN", "Node was shut down by a signal")
-ONLY_AT_START = ("send threads", "HeartBeat")
-EXITING = Log(Level.NOTICE, "MAIN", "Corosync Cluster Engine exiting normally")
+USING_VOTEQUORUM = Log(LogLevel.NOTICE, "QUORUM", "Using quorum provider corosync_votequorum")
+SYNC_COMPLETED = Log(LogLevel.NOTICE, "MAIN", "Completed service synchronization, ready to provide service.")
+SHUT_DOWN_BY_SIGNAL = Log(LogLevel.NOTICE, "MAIN", "Node was shut down by a signal")
+STARTUP_ONLY_PREFIXES = ("send threads", "HeartBeat")
+EXITING = Log(LogLevel.NOTICE, "MAIN", "Corosync Cluster Engine exiting normally")
 
-WATCHDOG = (
-    Log(Level.DEBUG, "WD", "The Watchdog timeout is 6 seconds"),
-    Log(Level.DEBUG, "WD", "The tickle timeout is 3000 ms"),
-    Log(Level.WARNING, "WD", "Watchdog not enabled by configuration"),
-    Log(Level.WARNING, "WD", "resource load_15min missing a recovery key."),
-    Log(Level.WARNING, "WD", "resource memory_used missing a recovery key."),
-    Log(Level.INFO, "WD", "no resources configured."),
+WATCHDOG_MESSAGES = (
+    Log(LogLevel.DEBUG, "WD", "The Watchdog timeout is 6 seconds"),
+    Log(LogLevel.DEBUG, "WD", "The tickle timeout is 3000 ms"),
+    Log(LogLevel.WARNING, "WD", "Watchdog not enabled by configuration"),
+    Log(LogLevel.WARNING, "WD", "resource load_15min missing a recovery key."),
+    Log(LogLevel.WARNING, "WD", "resource memory_used missing a recovery key."),
+    Log(LogLevel.INFO, "WD", "no resources configured."),
 )
 
 
-def service_loaded(name: str) -> Iterator[Log]:
-    """A service engine comes up, and its IPC if it has clients."""
-    number = list(SERVICES).index(name)
+def service_loaded_messages(name: str) -> Iterator[Log]:
+    """Yield the log messages for loading the service engine `name` and starting its IPC server."""
+    number = list(SERVICE_DESCRIPTIONS).index(name)
     if name == "wd":
-        yield from WATCHDOG
-    yield Log(Level.NOTICE, "SERV", f"Service engine loaded: {SERVICES[name]} [{number}]")
-    if name in WITHOUT_IPC:
-        yield Log(Level.DEBUG, "MAIN", f"NOT Initializing IPC on {name} [{number}]")
+        yield from WATCHDOG_MESSAGES
+    yield Log(LogLevel.NOTICE, "SERV", f"Service engine loaded: {SERVICE_DESCRIPTIONS[name]} [{number}]")
+    if name in SERVICES_WITHOUT_IPC:
+        yield Log(LogLevel.DEBUG, "MAIN", f"NOT Initializing IPC on {name} [{number}]")
         return
-    yield Log(Level.DEBUG, "MAIN", f"Initializing IPC on {name} [{number}]")
-    yield Log(Level.DEBUG, "MAIN", "No configured system.qb_ipc_type. Using native ipc")
-    yield Log(Level.INFO, "QB", f"server name: {name}")
+    yield Log(LogLevel.DEBUG, "MAIN", f"Initializing IPC on {name} [{number}]")
+    yield Log(LogLevel.DEBUG, "MAIN", "No configured system.qb_ipc_type. Using native ipc")
+    yield Log(LogLevel.INFO, "QB", f"server name: {name}")
 
 
-def conf_reloaded(old: CorosyncConf, new: CorosyncConf, nodeid: int) -> Iterator[Log]:
-    """Another corosync.conf comes into force: the parameters so far, then who is new or gone, link by link.
+def conf_reloaded_messages(old: CorosyncConf, new: CorosyncConf, nodeid: int) -> Iterator[Log]:
+    """Yield the log messages for a reload: the Totem parameters, and the member changes on each link.
 
-    (``totemconfig.c: totemconfig_configure_new_params, totemconfig_commit_new_params``; the parameters it dumps are
-    the old ones, for it does so before it reads the new.)
+    The parameters are those of `old`, because corosync logs them before it reads the new values. See
+    `totemconfig_configure_new_params` and `totemconfig_commit_new_params` in `totemconfig.c`.
     """
-    yield Log(Level.DEBUG, "TOTEM", "Configuration reloaded. Dumping actual totem config.")
+    yield Log(LogLevel.DEBUG, "TOTEM", "Configuration reloaded. Dumping actual totem config.")
     yield from (
-        Log(Level.DEBUG, "TOTEM", text) for text in _parameters(old.totem) if not text.startswith(ONLY_AT_START)
+        Log(LogLevel.DEBUG, "TOTEM", text)
+        for text in _format_totem_parameters(old.totem)
+        if not text.startswith(STARTUP_ONLY_PREFIXES)
     )
     for index, link in enumerate(new.links):
-        yield from _link_configured(new, nodeid, index)
+        yield from _link_configured_messages(new, nodeid, index)
         before, after = ([node.addresses[index : index + 1] for node in conf.nodes] for conf in (old, new))
-        for gone in (address for address in before if address and address not in after):
-            yield Log(Level.DEBUG, "TOTEM", f"removing dynamic member {gone[0]} for ring {link}")
+        for removed in (address for address in before if address and address not in after):
+            yield Log(LogLevel.DEBUG, "TOTEM", f"removing dynamic member {removed[0]} for ring {link}")
         for added in (address for address in after if address not in before):
-            yield Log(Level.DEBUG, "TOTEM", f"adding dynamic member {added[0]} for ring {link}")
+            yield Log(LogLevel.DEBUG, "TOTEM", f"adding dynamic member {added[0]} for ring {link}")
 
 
-def services_unloaded(conf: CorosyncConf) -> Iterator[Log]:
-    """All service engines go, those with clients after their sockets."""
-    yield Log(Level.NOTICE, "SERV", "Unloading all Corosync service engines.")
+def services_unloaded_messages(conf: CorosyncConf) -> Iterator[Log]:
+    """Yield the log messages for closing the IPC sockets and unloading all service engines."""
+    yield Log(LogLevel.NOTICE, "SERV", "Unloading all Corosync service engines.")
     for name in UNLOAD_ORDER[not conf.has_quorum :]:
-        if name not in WITHOUT_IPC:
-            yield Log(Level.INFO, "QB", "withdrawing server sockets")
-            yield Log(Level.DEBUG, "QB", "qb_ipcs_unref() - destroying")
-        yield Log(Level.NOTICE, "SERV", f"Service engine unloaded: {SERVICES[name]}")
+        if name not in SERVICES_WITHOUT_IPC:
+            yield Log(LogLevel.INFO, "QB", "withdrawing server sockets")
+            yield Log(LogLevel.DEBUG, "QB", "qb_ipcs_unref() - destroying")
+        yield Log(LogLevel.NOTICE, "SERV", f"Service engine unloaded: {SERVICE_DESCRIPTIONS[name]}")
 
 
-def ring_initialised(conf: CorosyncConf) -> Iterator[Log]:
-    """The ring's parameters, then the transport."""
-    for text in _parameters(conf.totem):
-        yield Log(Level.DEBUG, "TOTEM", text)
-    yield Log(Level.NOTICE, "TOTEM", f"Initializing transport ({TRANSPORTS[conf.transport]}).")
+def ring_initialized_messages(conf: CorosyncConf) -> Iterator[Log]:
+    """Yield the log messages that list the Totem parameters and the transport at startup."""
+    for text in _format_totem_parameters(conf.totem):
+        yield Log(LogLevel.DEBUG, "TOTEM", text)
+    yield Log(LogLevel.NOTICE, "TOTEM", f"Initializing transport ({TRANSPORT_NAMES[conf.transport]}).")
     if conf.transport is Transport.KNET:
-        yield Log(Level.INFO, "TOTEM", "totemknet initialized")
+        yield Log(LogLevel.INFO, "TOTEM", "totemknet initialized")
 
 
-def _parameters(totem: TotemConfig) -> Iterator[str]:
-    """What totemsrp prints about itself (``totemsrp.c: totemsrp_initialize``)."""
+def _format_totem_parameters(totem: TotemConfig) -> Iterator[str]:
+    """Yield the lines in which `totemsrp.c: totemsrp_initialize` logs its parameters."""
     yield f"Token Timeout ({totem.token_ms} ms) retransmit timeout ({totem.token_retransmit_ms} ms)"
     if totem.token_warning_percent:
         yield f"Token warning every {totem.token_warning_ms} ms ({totem.token_warning_percent}% of Token Timeout)"
@@ -145,33 +147,36 @@ def _parameters(totem: TotemConfig) -> Iterator[str]:
     yield "send threads (0 threads)"
     yield f"heartbeat_failures_allowed ({totem.heartbeat_failures_allowed})"
     yield f"max_network_delay ({totem.max_network_delay_ms} ms)"
-    yield "HeartBeat is Disabled. To enable set heartbeat_failures_allowed > 0"  # it is not simulated
+    yield "HeartBeat is Disabled. To enable set heartbeat_failures_allowed > 0"  # Heartbeats aren't simulated.
 
 
-def interface_up(conf: CorosyncConf, nodeid: int) -> Iterator[Log]:
-    """UDP and UDPU tell when their interface is found; knet does not."""
+def interface_up_messages(conf: CorosyncConf, nodeid: int) -> Iterator[Log]:
+    """Yield the "network interface is now up" message for UDP and UDPU. With knet, yield nothing."""
     if conf.transport is not Transport.KNET:
         address = conf.node(nodeid).addresses[0]
-        yield Log(Level.NOTICE, "TOTEM", f"The network interface [{address}] is now up.")
+        yield Log(LogLevel.NOTICE, "TOTEM", f"The network interface [{address}] is now up.")
 
 
-def links_configured(conf: CorosyncConf, nodeid: int) -> Iterator[Log]:
-    """Every link and who is to be reached over it."""
+def links_configured_messages(conf: CorosyncConf, nodeid: int) -> Iterator[Log]:
+    """Yield the log messages for configuring each link and adding its members."""
     for index, link in enumerate(conf.links):
-        yield from _link_configured(conf, nodeid, index)
-        # the places of the nodelist in the order of the keys in corosync's map: 0, 1, 10, 11, 2 …
-        for _, node in sorted(enumerate(conf.nodes), key=lambda placed: str(placed[0])):
+        yield from _link_configured_messages(conf, nodeid, index)
+        # Corosync's map sorts the nodelist indexes as text: 0, 1, 10, 11, 2, and so on.
+        for _, node in sorted(enumerate(conf.nodes), key=lambda item: str(item[0])):
             address = node.addresses[index]
-            yield Log(Level.DEBUG, "TOTEM", f"adding dynamic member {address} for ring {link}")
+            yield Log(LogLevel.DEBUG, "TOTEM", f"adding dynamic member {address} for ring {link}")
             if conf.transport is Transport.UDPU:
-                yield Log(Level.NOTICE, "TOTEM", f"adding new UDPU member {{{address}}}")
+                yield Log(LogLevel.NOTICE, "TOTEM", f"adding new UDPU member {{{address}}}")
 
 
-def _link_configured(conf: CorosyncConf, nodeid: int, index: int) -> Iterator[Log]:
-    """The node's own end of a link; nothing of it if the nodelist does not name the node."""
+def _link_configured_messages(conf: CorosyncConf, nodeid: int, index: int) -> Iterator[Log]:
+    """Yield the log messages for configuring the link at `index` in `conf.links`.
+
+    The local address is omitted if the node isn't in the nodelist.
+    """
     link = conf.links[index]
-    yield Log(Level.INFO, "TOTEM", f"Configuring link {link}")
+    yield Log(LogLevel.INFO, "TOTEM", f"Configuring link {link}")
     local = next((node.addresses[index] for node in conf.nodes if node.nodeid == nodeid), None)
     if conf.transport is Transport.KNET and local is not None:
         text = f"Configured link number {link}: local addr: {local}, port={PORT + link}"
-        yield Log(Level.INFO, "TOTEM", text)
+        yield Log(LogLevel.INFO, "TOTEM", text)

@@ -1,45 +1,49 @@
-"""What the main thread watches with timers of its own (``main.c``): that it runs in time, that a ring comes about."""
+"""Timers that warn when corosync isn't scheduled in time or can't form a ring (`main.c`)."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from totemviz.totem.effects import Level, StateEntered
-from totemviz.totem.states import GATHER, Gather
+from totemviz.totem.effects import LogLevel, StateEntered
+from totemviz.totem.states import GATHER, GatherReason
 from totemviz.units import MS
 
 if TYPE_CHECKING:
-    from totemviz.corosync.daemon import Daemon
+    from totemviz.corosync.daemon import CorosyncDaemon
 
-SCHEDULER_WATCH = "scheduler_watch"
-"""By which the daemon notices that it did not run (``timer_function_scheduler_timeout``)."""
+SCHEDULER_MONITOR_TIMER = "scheduler_watch"
+"""The timer that detects scheduling delays (`timer_function_scheduler_timeout`)."""
 
-FORMATION_WATCH = "formation_watch"
-"""By which it notices that no ring comes about (``corosync_totem_stats_updater``)."""
+GATHER_MONITOR_TIMER = "formation_watch"
+"""The timer that detects that no ring is forming (`corosync_totem_stats_updater`)."""
 
-FORMATION_WATCH_MS = 1500
-FRUITLESS_MAX = 3
-"""MAX_NO_CONT_GATHER."""
+GATHER_MONITOR_INTERVAL_MS = 1500
+MAX_FAILED_GATHERS = 3
+"""Number of consecutive failed gathers that corosync tolerates silently (`MAX_NO_CONT_GATHER`)."""
 
-NO_RING = (
+CONTINUOUS_GATHER_WARNING = (
     "Totem is unable to form a cluster because of an operating system or network fault (reason: totem is continuously "
     "in gather state). The most common cause of this message is that the local firewall is configured improperly."
 )
 
 
-def scheduler_watch_ms(token_ms: int) -> int:
-    """How often corosync looks whether it was scheduled (``main.c: timer_function_scheduler_timeout``): a third."""
+def scheduler_check_interval_ms(token_ms: int) -> int:
+    """Return how often corosync checks for scheduling delays: every third of the token timeout.
+
+    Source: `main.c: timer_function_scheduler_timeout`.
+    """
     return token_ms // 3
 
 
-class SchedulerWatch:
-    """Every third of the token timeout: has it been much longer?
+class SchedulerMonitor:
+    """A monitor that logs a warning if corosync didn't run for more than 80% of the token timeout.
 
-    ``token_ms`` gives the timeout in force, ``wall_ms`` what the host's clock shows at a time of the run.
+    `token_ms` returns the current token timeout. `wall_ms` converts simulated time in nanoseconds to the host's wall
+    clock.
     """
 
-    def __init__(self, core: Daemon, token_ms: Callable[[], int], wall_ms: Callable[[int], int]) -> None:
+    def __init__(self, core: CorosyncDaemon, token_ms: Callable[[], int], wall_ms: Callable[[int], int]) -> None:
         self._core = core
         self._token_ms = token_ms
         self._wall_ms = wall_ms
@@ -47,7 +51,7 @@ class SchedulerWatch:
 
     def start(self, now_ns: int) -> None:
         self._last_ns = now_ns
-        self._core.set_timer(SCHEDULER_WATCH, scheduler_watch_ms(self._token_ms()))
+        self._core.set_timer(SCHEDULER_MONITOR_TIMER, scheduler_check_interval_ms(self._token_ms()))
 
     def expire(self, now_ns: int) -> None:
         token_ns = self._token_ms() * MS
@@ -55,39 +59,40 @@ class SchedulerWatch:
         if passed_ns > threshold_ns:
             text = f"(@{self._wall_ms(now_ns)}) for {passed_ns / MS:.4f} ms (threshold is {threshold_ns / MS:.4f} ms)"
             text = f"Corosync main process was not scheduled {text}. Consider token timeout increase."
-            self._core.log(Level.WARNING, "MAIN", text)
+            self._core.log(LogLevel.WARNING, "MAIN", text)
         self.start(now_ns)
 
 
-class FormationWatch:
-    """Every 1.5 s: did all agree on members more than three times running, and no ring came of it?
+class GatherMonitor:
+    """A monitor that logs a warning every 1.5 seconds while corosync repeatedly fails to form a ring.
 
-    The timer ticks all the time in the original. Here it is set only for the ticks at which there is something to say.
+    The warning starts when the nodes have reached consensus more than three times in a row without getting a commit
+    token. In corosync, the timer always runs. Here, it is set only when a warning is due.
     """
 
-    def __init__(self, core: Daemon) -> None:
+    def __init__(self, core: CorosyncDaemon) -> None:
         self._core = core
         self._start_ns = 0
-        self._fruitless = 0
-        self._runs = False
+        self._failed_gathers = 0
+        self._timer_running = False
 
     def start(self, now_ns: int) -> None:
-        """The services are being loaded: ticks are counted from here."""
+        """Record when the services were loaded. The timer's ticks are aligned to this time."""
         self._start_ns = now_ns
 
-    def state_entered(self, now_ns: int, entered: StateEntered) -> None:
-        """The ring machine is in another state, or begins to gather anew."""
+    def handle_state_entered(self, now_ns: int, entered: StateEntered) -> None:
+        """Count a failed gather, or reset the count if the node has left GATHER."""
         if entered.state != GATHER:
-            self._fruitless = 0
-        elif entered.reason == Gather.CONSENSUS_EXPIRED:
-            self._fruitless += 1
-            if self._fruitless > FRUITLESS_MAX and not self._runs:
-                self._runs = True
-                passed_ms = (now_ns - self._start_ns) // MS % FORMATION_WATCH_MS
-                self._core.set_timer(FORMATION_WATCH, FORMATION_WATCH_MS - passed_ms)
+            self._failed_gathers = 0
+        elif entered.reason == GatherReason.CONSENSUS_EXPIRED:
+            self._failed_gathers += 1
+            if self._failed_gathers > MAX_FAILED_GATHERS and not self._timer_running:
+                self._timer_running = True
+                passed_ms = (now_ns - self._start_ns) // MS % GATHER_MONITOR_INTERVAL_MS
+                self._core.set_timer(GATHER_MONITOR_TIMER, GATHER_MONITOR_INTERVAL_MS - passed_ms)
 
     def expire(self) -> None:
-        self._runs = self._fruitless > FRUITLESS_MAX
-        if self._runs:
-            self._core.log(Level.WARNING, "MAIN", NO_RING)
-            self._core.set_timer(FORMATION_WATCH, FORMATION_WATCH_MS)
+        self._timer_running = self._failed_gathers > MAX_FAILED_GATHERS
+        if self._timer_running:
+            self._core.log(LogLevel.WARNING, "MAIN", CONTINUOUS_GATHER_WARNING)
+            self._core.set_timer(GATHER_MONITOR_TIMER, GATHER_MONITOR_INTERVAL_MS)

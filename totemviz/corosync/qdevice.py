@@ -1,8 +1,9 @@
-"""The quorum device as votequorum sees it: the requests of its local daemon, and what the others hear of it.
+"""Votequorum's side of the QDevice: the requests of corosync-qdevice and the resulting messages.
 
-The daemon (corosync-qdevice, one per node) registers once, then *polls* again and again: each poll says whether the
-device's votes are with this node. A daemon that does not poll in time counts as gone, and a
-new ring waits for its poll. Source: ``votequorum.c: message_handler_req_lib_votequorum_qdevice_*``.
+On each node, corosync-qdevice registers once and then polls repeatedly. Each poll states whether the QDevice votes for
+this node. If a poll doesn't arrive in time, the QDevice is considered lost. The sync of a new ring waits for a poll.
+
+Source: `votequorum.c: message_handler_req_lib_votequorum_qdevice_*`.
 """
 
 from __future__ import annotations
@@ -14,20 +15,20 @@ from totemviz.corosync.conf import QuorumOptions
 from totemviz.corosync.effects import CpgError
 from totemviz.corosync.vote_table import NodeFlag, VoteNode, VoteTable
 from totemviz.corosync.wire import QdeviceRegister
-from totemviz.totem.effects import Level
+from totemviz.totem.effects import LogLevel
 
 if TYPE_CHECKING:
-    from totemviz.corosync.daemon import Daemon
+    from totemviz.corosync.daemon import CorosyncDaemon
 
-TIMER = "qdevice"
+QDEVICE_TIMER = "qdevice"
 NAME_SIZE = 255
 
 
-class QuorumDevice:
-    """Part of votequorum; ``send_nodeinfo`` multicasts a row of its table."""
+class QdeviceState:
+    """The state of the QDevice on one node. `send_nodeinfo` multicasts a row of the vote table."""
 
     def __init__(
-        self, core: Daemon, table: VoteTable, options: QuorumOptions, send_nodeinfo: Callable[[VoteNode], None]
+        self, core: CorosyncDaemon, table: VoteTable, options: QuorumOptions, send_nodeinfo: Callable[[VoteNode], None]
     ) -> None:
         self._core = core
         self._table = table
@@ -40,55 +41,59 @@ class QuorumDevice:
 
     @property
     def registered(self) -> bool:
-        """Has this node's device daemon introduced itself?"""
+        """Whether corosync-qdevice has registered on this node."""
         return bool(self._us.flags & NodeFlag.QDEVICE_REGISTERED)
 
     def register(self, name: str) -> CpgError:
-        """The local daemon introduces itself; it counts when the message comes back. There is one such daemon."""
+        """Register the local corosync-qdevice. This takes effect when the ring delivers the message."""
         if not self.registered:
             self._send_registration(name)
         return CpgError.OK
 
     def poll(self, cast_vote: bool) -> CpgError:
-        """The device gives its votes to this node or withholds them, in the ring of the last sync."""
+        """Record whether the QDevice votes for this node in the current ring, and restart the timeout.
+
+        Returns:
+            NOT_EXIST if the QDevice isn't registered, and otherwise OK.
+        """
         if not self.registered:
             return CpgError.NOT_EXIST
-        before = self._us.flags
+        old_flags = self._us.flags
         self._us.flags |= NodeFlag.QDEVICE_ALIVE
         self._us.flags &= ~NodeFlag.QDEVICE_CAST_VOTE
         self._us.flags |= NodeFlag.QDEVICE_CAST_VOTE if cast_vote else 0
-        if self._us.flags != before:
+        if self._us.flags != old_flags:
             self._send_nodeinfo(self._us)
-        self._core.set_timer(TIMER, self._timeout_ms)
+        self._core.set_timer(QDEVICE_TIMER, self._timeout_ms)
         self.waiting_for_poll = False
         return CpgError.OK
 
     def sync_init(self) -> None:
-        """A new ring: the device must say again to whom its votes belong, for as long as it is patient."""
-        both = NodeFlag.QDEVICE_REGISTERED | NodeFlag.QDEVICE_ALIVE
-        self.waiting_for_poll = self._us.flags & both == both
+        """Start waiting for the QDevice to vote in a new ring, for at most the sync timeout."""
+        active_flags = NodeFlag.QDEVICE_REGISTERED | NodeFlag.QDEVICE_ALIVE
+        self.waiting_for_poll = self._us.flags & active_flags == active_flags
         if self.waiting_for_poll:
-            self._core.set_timer(TIMER, self._sync_timeout_ms)
+            self._core.set_timer(QDEVICE_TIMER, self._sync_timeout_ms)
             text = f"waiting for quorum device {self.name} poll (but maximum for {self._sync_timeout_ms} ms)"
-            self._core.log(Level.INFO, "VOTEQ", text)
+            self._core.log(LogLevel.INFO, "VOTEQ", text)
 
     def send_name(self) -> None:
-        """Tell newcomers what the device is called."""
+        """Multicast the name of the QDevice, if it is known, so that new members learn it."""
         if self.name:
             self._send_registration(self.name)
 
     def expire(self) -> None:
-        """No poll in time (``qdevice_timer_fn``)."""
+        """Mark the QDevice as lost because it didn't poll in time (`qdevice_timer_fn`)."""
         if not self._us.flags & NodeFlag.QDEVICE_ALIVE:
             return
         self._us.flags &= ~(NodeFlag.QDEVICE_ALIVE | NodeFlag.QDEVICE_CAST_VOTE)
-        self._core.log(Level.INFO, "VOTEQ", f"lost contact with quorum device {self.name}")
+        self._core.log(LogLevel.INFO, "VOTEQ", f"lost contact with quorum device {self.name}")
         self._send_nodeinfo(self._us)
         self.waiting_for_poll = False
 
     def deliver_registration(self, source: int, message: QdeviceRegister) -> None:
-        """A device daemon has come or gone somewhere."""
-        name = _text(message.name)
+        """Handle a message that corosync-qdevice has registered or unregistered on node `source`."""
+        name = _decode_name(message.name)
         self._log(f"Received qdevice op {message.operation} req from node {source} [{name}]")
         if not message.operation:
             if not any(node.flags & NodeFlag.QDEVICE_REGISTERED for node in self._table.members()):
@@ -108,9 +113,9 @@ class QuorumDevice:
         self._core.multicast(QdeviceRegister(1, field).encode())
 
     def _log(self, text: str) -> None:
-        self._core.log(Level.DEBUG, "VOTEQ", text)
+        self._core.log(LogLevel.DEBUG, "VOTEQ", text)
 
 
-def _text(field: bytes) -> str:
-    """A name as far as its NUL."""
+def _decode_name(field: bytes) -> str:
+    """Decode a NUL-terminated name as Latin-1."""
     return field.partition(b"\0")[0].decode("latin-1")

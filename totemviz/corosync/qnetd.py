@@ -1,18 +1,20 @@
-"""corosync-qnetd: the program of a quorum device, which decides who gets the cluster's extra vote.
+"""The corosync-qnetd server, which decides which partition gets the QDevice's votes.
 
-Each node's corosync-qdevice tells it which ring the node is in, and is told whether the vote is with it. Who decides is
-the algorithm that the nodes' corosync.conf names:
+On each node, corosync-qdevice reports the node's membership to the server and receives a vote. The algorithm is set in
+corosync.conf:
 
-* ``ffsplit``: the vote goes to one part of the cluster, the majority; of two halves to that with more nodes that the
-  device hears, then to the one that had it, then to that with the tie breaker's node. First who gets none must have
-  answered, then the others are told.
-* ``lms`` (last man standing): with as many votes as make any single node quorate. The part of which the device hears
-  most nodes gets them, then that with the tie breaker's node.
+- `ffsplit` votes for the partition that has the majority. In an even split, it prefers the half with more connected
+  nodes, then the half that had the vote before, and then the half with the tie-breaker node. The losing nodes must
+  acknowledge before the winning nodes are notified.
+- `lms` (last man standing) has enough votes to make a single node quorate. It prefers the partition with the most
+  connected nodes, and then the one with the tie-breaker node.
 
-Neither decides while nodes that say they are together name different rings: a node that died is with the others until
-its connection is given up. Source: corosync-qdevice 3.0.3, ``qnetd-algo-ffsplit.c``, ``qnetd-algo-lms.c``. Not
-simulated: heuristics, which nobody has who did not write a script for them; and that under wait_for_all a quorate node
-keeps the votes of ``lms`` when the device is gone.
+Neither algorithm decides while nodes that list each other as members report different ring IDs. A failed node still
+counts until its connection times out.
+
+The code follows `qnetd-algo-ffsplit.c` and `qnetd-algo-lms.c` in corosync-qdevice 3.0.3. Two features aren't simulated:
+heuristics, which need a custom script, and that a quorate node with `wait_for_all` keeps the `lms` votes when the
+server is unreachable.
 """
 
 from __future__ import annotations
@@ -25,11 +27,13 @@ import msgspec
 from totemviz.totem.effects import RingId
 
 
-class Client(msgspec.Struct):
-    """A connected node: what it said last, and what the device has told it.
+class QnetdClient(msgspec.Struct):
+    """A node that is connected to the QNetd server, with the membership that it last reported.
 
-    ``vote`` is the last answer, None if it has to wait. ``is_told``: under ffsplit it has not confirmed it yet, under
-    lms it had any.
+    Attributes:
+        vote: The last decision for this node, or None if the node must wait.
+        vote_sent: With ffsplit, whether the node has yet to acknowledge a denied vote. With lms, whether the node has
+            already had a reply.
     """
 
     nodeid: int
@@ -37,118 +41,133 @@ class Client(msgspec.Struct):
     ring_id: RingId | None = None
     members: frozenset[int] = frozenset()
     vote: bool | None = None
-    is_told: bool = False
+    vote_sent: bool = False
 
 
 class Qnetd:
-    """The decisions for one cluster.
+    """The voting logic of the QNetd server for one cluster.
 
-    ``tell(nodeid, vote)`` sends an answer for the ring that the node named last; None: it has to wait. ``ask_again``
-    wants ``decide`` called for that node in a while.
+    Args:
+        algorithm: "ffsplit", or any other value for lms.
+        tie_breaker: "lowest", "highest", or a node ID.
+        send_vote: Called with a node ID and the vote for the ring that the node last reported. A vote of None means
+            that the node must wait.
+        schedule_retry: Called with a node ID to request a later call of `decide` for that node.
     """
 
     def __init__(
         self,
         algorithm: str,
         tie_breaker: str,
-        tell: Callable[[int, bool | None], None],
-        ask_again: Callable[[int], None],
+        send_vote: Callable[[int, bool | None], None],
+        schedule_retry: Callable[[int], None],
     ) -> None:
         self._is_lms = algorithm != "ffsplit"
         self._tie_breaker = tie_breaker
-        self._tell, self._ask_again = tell, ask_again
-        self.clients: dict[int, Client] = {}
+        self._send_vote, self._schedule_retry = send_vote, schedule_retry
+        self.clients: dict[int, QnetdClient] = {}
         self._partition: frozenset[int] = frozenset()
 
-    def hear(self, nodeid: int, nodelist: frozenset[int], ring_id: RingId, members: frozenset[int]) -> None:
-        """A node says which nodes its file has, and with whom it is in a ring."""
-        client = self.clients.setdefault(nodeid, Client(nodeid, nodelist))
-        if self._is_lms:  # which looks at what it knew before
-            client.ring_id, before = ring_id, client.ring_id or ring_id
-            self._last_man_standing(client, before)
+    def handle_membership(
+        self, nodeid: int, nodelist: frozenset[int], ring_id: RingId, members: frozenset[int]
+    ) -> None:
+        """Record the configured nodes and the membership that a node reports, and decide on the votes."""
+        client = self.clients.setdefault(nodeid, QnetdClient(nodeid, nodelist))
+        if self._is_lms:  # lms decides based on the previously reported membership.
+            client.ring_id, previous_ring_id = ring_id, client.ring_id or ring_id
+            self._decide_lms(client, previous_ring_id)
         client.nodelist, client.ring_id, client.members = nodelist, ring_id, members
         if not self._is_lms:
-            self._split()
+            self._decide_ffsplit()
 
     def decide(self, nodeid: int) -> None:
-        """A node has its quorum, or waits for an answer."""
+        """Run the lms algorithm again for a node that reported its quorum or is waiting for a vote."""
         if self._is_lms and nodeid in self.clients:
-            self._last_man_standing(self.clients[nodeid], self.clients[nodeid].ring_id)
+            self._decide_lms(self.clients[nodeid], self.clients[nodeid].ring_id)
 
-    def confirmed(self, nodeid: int) -> None:
-        """A node has taken its answer; if it was the last one without a vote the others may have theirs."""
+    def handle_acknowledgment(self, nodeid: int) -> None:
+        """Record that a node has acknowledged its vote, and grant the votes when all losers have done so."""
         client = self.clients.get(nodeid)
-        if client is not None and client.is_told and not self._is_lms:
-            client.is_told = False
-            if not any(other.is_told for other in self.clients.values()):
-                self._grant()
+        if client is not None and client.vote_sent and not self._is_lms:
+            client.vote_sent = False
+            if not any(other.vote_sent for other in self.clients.values()):
+                self._grant_votes()
 
-    def lose(self, nodeid: int) -> None:
-        """A connection ended, perhaps before the node said anything."""
+    def handle_disconnect(self, nodeid: int) -> None:
+        """Remove a node whose connection has ended. The node might not have reported anything yet."""
         if self.clients.pop(nodeid, None) is not None and not self._is_lms:
-            self._split()
+            self._decide_ffsplit()
 
-    def _split(self) -> None:
+    def _decide_ffsplit(self) -> None:
         clients = self.clients.values()
-        together = ((one, self.clients[nodeid]) for one in clients for nodeid in one.members & self.clients.keys())
+        member_pairs = (
+            (peer, self.clients[nodeid]) for peer in clients for nodeid in peer.members & self.clients.keys()
+        )
         if len({client.nodelist for client in clients}) > 1 or any(
-            (one.ring_id, one.members) != (other.ring_id, other.members) for one, other in together
+            (peer.ring_id, peer.members) != (other.ring_id, other.members) for peer, other in member_pairs
         ):
             return
-        best: Client | None = None
+        best: QnetdClient | None = None
         for client in clients:
-            if self._is_better(client, best):
+            if self._is_better_partition(client, best):
                 best = client
         self._partition = best.members if best is not None else frozenset()
         for client in clients:
-            client.vote, client.is_told = client.nodeid in self._partition, False
-        if refused := [client for client in clients if not client.vote]:
-            for client in refused:
-                client.is_told = True
-                self._tell(client.nodeid, False)
+            client.vote, client.vote_sent = client.nodeid in self._partition, False
+        if losers := [client for client in clients if not client.vote]:
+            for client in losers:
+                client.vote_sent = True
+                self._send_vote(client.nodeid, False)
         else:
-            self._grant()
+            self._grant_votes()
 
-    def _grant(self) -> None:
+    def _grant_votes(self) -> None:
         for client in self.clients.values():
             if client.vote:
-                self._tell(client.nodeid, True)
+                self._send_vote(client.nodeid, True)
 
-    def _is_better(self, client: Client, best: Client | None) -> bool:
-        """Whether its part of the cluster should rather have the vote (``qnetd_algo_ffsplit_partition_cmp``)."""
+    def _is_better_partition(self, client: QnetdClient, best: QnetdClient | None) -> bool:
+        """Return whether the partition of `client` takes precedence over the partition of `best`.
+
+        Source: `qnetd_algo_ffsplit_partition_cmp`.
+        """
         if 2 * len(client.members) != len(client.nodelist):
             return 2 * len(client.members) > len(client.nodelist)
-        heard = [len(one.members & self.clients.keys()) if one else 0 for one in (client, best)]
-        had = [one is not None and one.nodeid in self._partition for one in (client, best)]
-        if heard[0] != heard[1]:
-            return heard[0] > heard[1]
-        return had[0] if had[0] != had[1] else self._decides(client.nodelist) in client.members
+        connected_counts = [len(peer.members & self.clients.keys()) if peer else 0 for peer in (client, best)]
+        had_vote = [peer is not None and peer.nodeid in self._partition for peer in (client, best)]
+        if connected_counts[0] != connected_counts[1]:
+            return connected_counts[0] > connected_counts[1]
+        return had_vote[0] if had_vote[0] != had_vote[1] else self._tie_breaker_node(client.nodelist) in client.members
 
-    def _decides(self, nodes: frozenset[int]) -> int:
-        """The tie breaker's node."""
+    def _tie_breaker_node(self, nodes: frozenset[int]) -> int:
+        """Return the ID of the tie-breaker node, choosing the lowest or highest from `nodes`."""
         choice = {"lowest": min, "highest": max}.get(self._tie_breaker)
         return choice(nodes) if choice is not None else int(self._tie_breaker)
 
-    def _last_man_standing(self, client: Client, before: RingId | None) -> None:
-        """Answer one node; ``before`` is the ring that it named last."""
-        rings = {nodeid: before if one is client else one.ring_id for nodeid, one in self.clients.items()}
-        mates = (one for one in self.clients.values() if one.nodeid in client.members or client.nodeid in one.members)
-        is_new, client.is_told = not client.is_told, True
-        if any(one.ring_id != client.ring_id for one in mates):
+    def _decide_lms(self, client: QnetdClient, previous_ring_id: RingId | None) -> None:
+        """Send one node its lms vote. `previous_ring_id` is the ring that the node reported before."""
+        rings = {nodeid: previous_ring_id if peer is client else peer.ring_id for nodeid, peer in self.clients.items()}
+        same_partition = (
+            peer for peer in self.clients.values() if peer.nodeid in client.members or client.nodeid in peer.members
+        )
+        is_new, client.vote_sent = not client.vote_sent, True
+        if any(peer.ring_id != client.ring_id for peer in same_partition):
             client.vote = None
-            self._tell(client.nodeid, None)
-            self._ask_again(client.nodeid)
+            self._send_vote(client.nodeid, None)
+            self._schedule_retry(client.nodeid)
             return
-        parts = Counter(rings.values())
-        if is_new and any(one.vote and one.ring_id != client.ring_id for one in self.clients.values()):
-            client.is_told = False  # a newcomer takes no votes from those who have them
-            self._tell(client.nodeid, False)
+        partition_sizes = Counter(rings.values())
+        if is_new and any(peer.vote and peer.ring_id != client.ring_id for peer in self.clients.values()):
+            # A newly connected node can't take the votes from a partition that already has them.
+            client.vote_sent = False
+            self._send_vote(client.nodeid, False)
             return
-        largest = [ring_id for ring_id, nodes in parts.items() if nodes == max(parts.values())]
+        largest = [ring_id for ring_id, nodes in partition_sizes.items() if nodes == max(partition_sizes.values())]
         if len(largest) > 1:
-            decides = self._decides(frozenset(rings))
-            largest = [client.ring_id if client.nodeid == decides else rings.get(decides)]
-            if self._tie_breaker == str(decides):  # (sic) a node that the file names gets them for itself alone
-                largest = [client.ring_id if client.nodeid == decides else None]
-        client.vote = len(parts) == 1 or client.ring_id in largest
-        self._tell(client.nodeid, client.vote)
+            tie_breaker_node = self._tie_breaker_node(frozenset(rings))
+            largest = [client.ring_id if client.nodeid == tie_breaker_node else rings.get(tie_breaker_node)]
+            # As in qnetd, a tie-breaker that is configured by ID gets the votes only for itself.
+            if self._tie_breaker == str(tie_breaker_node):
+                largest = [client.ring_id if client.nodeid == tie_breaker_node else None]
+        client.vote = len(partition_sizes) == 1 or client.ring_id in largest
+        self._send_vote(client.nodeid, client.vote)

@@ -1,4 +1,4 @@
-"""The quorum service: tells who is here and whether that is enough; votequorum decides (``vsf_quorum.c``)."""
+"""The quorum service, which reports the membership and votequorum's decisions (`vsf_quorum.c`)."""
 
 from __future__ import annotations
 
@@ -6,25 +6,25 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from totemviz.corosync.effects import QuorumChanged
-from totemviz.corosync.service import Service
+from totemviz.corosync.service import ServiceEngine
 from totemviz.corosync.wire import QUORUM
-from totemviz.totem.effects import Level, RingId
+from totemviz.totem.effects import LogLevel, RingId
 
 if TYPE_CHECKING:
-    from totemviz.corosync.daemon import Daemon
+    from totemviz.corosync.daemon import CorosyncDaemon
 
 VIEW_BUFFER_SIZE = 64
 NODELIST_EVENT_SIZE = 64
 QUORUM_EVENT_SIZES = 48, 56
 
 
-class Quorum(Service):
-    """Views as the log and the clients get them. Source: ``vsf_quorum.c``."""
+class QuorumService(ServiceEngine):
+    """The service engine that logs membership and quorum changes and notifies clients (`vsf_quorum.c`)."""
 
     service_id = QUORUM
     subsystem = "QUORUM"
 
-    def __init__(self, core: Daemon) -> None:
+    def __init__(self, core: CorosyncDaemon) -> None:
         super().__init__(core)
         self._activated: tuple[int, ...] = ()
         self._members: tuple[int, ...] = ()
@@ -32,7 +32,10 @@ class Quorum(Service):
         self.quorate = False
 
     def sync_init(self, transitional: tuple[int, ...], members: tuple[int, ...], ring_id: RingId) -> None:
-        """Compare with the last activated view and log it; a node that came back is both left and joined."""
+        """Log the new members and how they differ from the last activated view.
+
+        A node that left and came back is listed as both left and joined.
+        """
         left = [node for node in self._activated if node not in transitional or node not in members]
         joined = [node for node in members if node not in self._activated or node in left]
         self._members = members
@@ -44,13 +47,13 @@ class Quorum(Service):
             self._log_view("Sync left", left)
 
     def sync_activate(self) -> None:
-        """The view counts; tracking clients get the node list."""
+        """Activate the new view, and log the nodelist notification for tracking clients."""
         self._activated = self._members
         size = NODELIST_EVENT_SIZE + 4 * (len(self._members) + self._changes)
         self._log(f"sending nodelist notification to (nil), length = {size}")
 
     def set_quorum(self, change: QuorumChanged) -> None:
-        """Take votequorum's verdict (``vsf_quorum.c: quorum_api_set_quorum``)."""
+        """Apply, log, and emit a decision of votequorum (`vsf_quorum.c: quorum_api_set_quorum`)."""
         if change.quorate and not self.quorate:
             self._notice("This node is within the primary component and will provide service.")
         elif self.quorate and not change.quorate:
@@ -62,17 +65,18 @@ class Quorum(Service):
         self._core.emit(change)
 
     def _log_view(self, title: str, nodes: Sequence[int]) -> None:
-        for line in view_lines(title, nodes):
+        for line in format_member_list(title, nodes):
             self._notice(line)
 
     def _notice(self, text: str) -> None:
-        self._log(text, Level.NOTICE)
+        self._log(text, LogLevel.NOTICE)
 
 
-def view_lines(title: str, nodes: Sequence[int]) -> list[str]:
-    """A view as corosync prints it: the list is cut at 63 characters and goes on after a backslash.
+def format_member_list(title: str, nodes: Sequence[int]) -> list[str]:
+    """Format a list of node IDs as corosync's log lines (`vsf_quorum.c: log_view_list`).
 
-    The id at the cut is printed in part and again, whole, in the next line (``vsf_quorum.c: log_view_list``).
+    The list is cut at 63 characters, marked with a backslash, and continued on the next line. The ID at the cut appears
+    partially on the first line and in full on the next.
     """
     lines, text = [], ""
     for node in nodes:

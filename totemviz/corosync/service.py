@@ -1,41 +1,54 @@
-"""What all service engines have in common; the daemon and the sync service call them through this."""
+"""The base class of corosync's service engines."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
 from totemviz.corosync.wire import ServiceMessage
-from totemviz.totem.effects import Level, RingId
+from totemviz.totem.effects import LogLevel, RingId
 
 if TYPE_CHECKING:
-    from totemviz.corosync.daemon import Daemon
+    from totemviz.corosync.daemon import CorosyncDaemon
 
 
-class Service:
-    """A service engine; all but cfg take part in sync, in the order of ``service_id``."""
+class ServiceEngine:
+    """Base class of the service engines, with the callbacks that the daemon and the sync service call.
+
+    All services except cfg take part in the sync, in order of `service_id`.
+    """
 
     service_id: int
     subsystem: str
-    """What its lines in the log begin with."""
+    """The tag of the service's log messages, such as `CPG`."""
 
-    def __init__(self, core: Daemon) -> None:
+    def __init__(self, core: CorosyncDaemon) -> None:
         self._core = core
 
     def deliver(self, source: int, message: ServiceMessage, seq: int) -> None:
-        """An ordered message of this service from node ``source``; ``seq`` is the ring's number of its packet."""
+        """Handle an ordered message for this service from node `source`.
+
+        `seq` is the Totem sequence number of the packet that completed the message.
+        """
 
     def sync_init(self, transitional: tuple[int, ...], members: tuple[int, ...], ring_id: RingId) -> None:
-        """A new ring: ``transitional`` are the members that came along from this node's old ring."""
+        """Prepare to synchronize in a new ring.
+
+        `transitional` lists the members that were also in this node's previous ring.
+        """
 
     def sync_process(self) -> bool:
-        """Send what the others must know; False asks for another call after the next token."""
+        """Send this service's state to the other members.
+
+        Returns:
+            True when done, or False to be called again after the next token.
+        """
         return True
 
     def sync_activate(self) -> None:
-        """Every member has passed this service's barrier: the new view counts."""
+        """Activate the new view after every member has passed this service's barrier."""
 
     def sync_abort(self) -> None:
-        """The ring broke before activation."""
+        """Discard the sync state because the ring failed before activation."""
 
-    def _log(self, text: str, level: Level = Level.DEBUG) -> None:
+    def _log(self, text: str, level: LogLevel = LogLevel.DEBUG) -> None:
         self._core.log(level, self.subsystem, text)

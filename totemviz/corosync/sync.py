@@ -1,11 +1,13 @@
-"""The sync service: after a membership change, every service catches up, one after the other.
+"""The sync service, which synchronizes the services one by one after a membership change.
 
-    start ── service build from all ──► process(k) ── barrier from all ──► activate(k) ──► process(k+1) … completed
-                                         ▲   │ not done: again after the next token
-                                         └───┘
+First, all members exchange their lists of services in service build messages. Then, for each service, they go through
+these steps (`sync.c`):
 
-A barrier carries the ring id and nothing else: which service it means follows from its place in the total order.
-Source: ``sync.c``.
+1. Call `sync_process` after each token until it returns True.
+2. Send a barrier message, and wait for the barriers of all members.
+3. Call `sync_activate`.
+
+A barrier contains only the ring ID. Its position in the total order determines which service it belongs to.
 """
 
 from __future__ import annotations
@@ -14,31 +16,31 @@ from collections.abc import Callable, Sequence
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
-from totemviz.corosync.log_messages import SERVICES
-from totemviz.corosync.service import Service
+from totemviz.corosync.log_messages import SERVICE_DESCRIPTIONS
+from totemviz.corosync.service import ServiceEngine
 from totemviz.corosync.wire import Barrier, ServiceBuild, ServiceMessage
 from totemviz.totem.config import Quirks
-from totemviz.totem.effects import Level, RingId
+from totemviz.totem.effects import LogLevel, RingId
 
 if TYPE_CHECKING:
-    from totemviz.corosync.daemon import Daemon
+    from totemviz.corosync.daemon import CorosyncDaemon
 
 NO_RING = RingId(0, 0)
 
 
 class SyncState(StrEnum):
-    """Where the machine stands with the current service."""
+    """The current step of the sync service."""
 
     BUILD = "service build"
     PROCESS = "process"
     BARRIER = "barrier"
 
 
-class Sync:
-    """Runs the services' sync callbacks; ``completed`` is called when the last one is active."""
+class SyncService:
+    """The driver of the services' sync callbacks. It calls `completed` after the last activation."""
 
     def __init__(
-        self, core: Daemon, services: Sequence[Service], completed: Callable[[], None], quirks: Quirks
+        self, core: CorosyncDaemon, services: Sequence[ServiceEngine], completed: Callable[[], None], quirks: Quirks
     ) -> None:
         self._core = core
         self._quirks = quirks
@@ -53,16 +55,16 @@ class Sync:
         self.members: tuple[int, ...] = ()
 
     @property
-    def work_waiting(self) -> bool:
-        """True while a unit of work waits for the next token to leave."""
+    def has_pending_work(self) -> bool:
+        """Whether the current service is waiting for `handle_token_sent` to call it."""
         return self.state is SyncState.PROCESS
 
     def save_transitional(self, members: tuple[int, ...]) -> None:
-        """A transitional configuration was announced."""
+        """Store the members of a transitional configuration for the next sync."""
         self._transitional = members
 
     def start(self, members: tuple[int, ...], ring_id: RingId) -> None:
-        """A regular configuration was announced: begin, inside its callback."""
+        """Start a sync for a regular configuration, and call `sync_init` on each service."""
         self.ring_id = ring_id
         self.members = members
         self.state = SyncState.BUILD
@@ -76,14 +78,14 @@ class Sync:
             self._local[service_id].sync_init(self._transitional, members, ring_id)
 
     def abort(self) -> None:
-        """The ring broke: stop, and take no notice of what still arrives for it.
+        """Abort the sync because the ring failed, and ignore any further messages from that ring.
 
-        A service hears of it only if it was its turn to send (``Quirks.barrier_abort_keeps_joinlists``).
+        The current service is notified only if it is in the process step (see `Quirks.barrier_abort_keeps_joinlists`).
         """
-        at_work = self.state is SyncState.PROCESS
+        notify_service = self.state is SyncState.PROCESS
         if not self._quirks.barrier_abort_keeps_joinlists:
-            at_work = self.state is not SyncState.BUILD and self._index < len(self._service_ids)
-        if at_work:
+            notify_service = self.state is not SyncState.BUILD and self._index < len(self._service_ids)
+        if notify_service:
             service = self._local.get(self._service_ids[self._index])
             if service is not None:
                 service.sync_abort()
@@ -92,20 +94,20 @@ class Sync:
         self.ring_id = NO_RING
 
     def deliver(self, source: int, message: ServiceMessage) -> None:
-        """An ordered message of group ``sync``."""
+        """Handle an ordered barrier or service build message from node `source`."""
         if isinstance(message, Barrier):
-            self._barrier(source, message)
+            self._handle_barrier(source, message)
         elif isinstance(message, ServiceBuild):
-            self._service_build(source, message)
+            self._handle_service_build(source, message)
 
-    def token_sent(self) -> None:
-        """The unit of work that waits for a token to leave: the current service's turn to send."""
+    def handle_token_sent(self) -> None:
+        """Call `sync_process` on the current service, and send the barrier if the service is done."""
         service = self._local.get(self._service_ids[self._index])
         if service is None or service.sync_process():
             self.state = SyncState.BARRIER
             self._core.multicast_sync(Barrier(self.ring_id).encode())
 
-    def _service_build(self, source: int, message: ServiceBuild) -> None:
+    def _handle_service_build(self, source: int, message: ServiceBuild) -> None:
         if message.ring_id != self.ring_id:
             self._log("service build for old ring - discarding")
             return
@@ -115,20 +117,20 @@ class Sync:
             self._log("enter sync process")
             self._enter_process()
 
-    def _barrier(self, source: int, message: Barrier) -> None:
+    def _handle_barrier(self, source: int, message: Barrier) -> None:
         if message.ring_id != self.ring_id:
             self._log("barrier for old ring - discarding")
             return
         if self._index == len(self._service_ids):
-            # Only a ring that mixed up two rings' messages brings a barrier after the last one. corosync would look
-            # past the end of its list and call what is not there (sync.c: sync_barrier_handler).
+            # An extra barrier arrives only if the messages of two rings were mixed up. Corosync would read past the end
+            # of its service list (sync.c: sync_barrier_handler).
             return
         self._waiting.discard(source)
         if self._waiting:
             return
         service_id = self._service_ids[self._index]
         service = self._local.get(service_id)
-        names = list(SERVICES.values())
+        names = list(SERVICE_DESCRIPTIONS.values())
         name = names[service_id] if service else f"Unknown External Service (id = {service_id})\n"
         self._log(f"Committing synchronization for {name}")
         if service is not None:
@@ -144,4 +146,4 @@ class Sync:
         self._waiting = set(self.members)
 
     def _log(self, text: str) -> None:
-        self._core.log(Level.DEBUG, "SYNC", text)
+        self._core.log(LogLevel.DEBUG, "SYNC", text)

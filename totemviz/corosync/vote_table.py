@@ -1,4 +1,4 @@
-"""The table of votes that every votequorum keeps: one row per node it ever heard of, one for the quorum device."""
+"""Votequorum's table of votes, with one row for each known node and one for the QDevice."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ QDEVICE_NODEID = 0
 
 
 class NodeFlag(IntFlag):
-    """Flags of a nodeinfo message (``votequorum.c: NODE_FLAGS_*``)."""
+    """The flags of a nodeinfo message (`votequorum.c: NODE_FLAGS_*`)."""
 
     QUORATE = 1
     LEAVING = 2
@@ -23,8 +23,8 @@ class NodeFlag(IntFlag):
     QDEVICE_MASTER_WINS = 128
 
 
-class NodeState(IntEnum):
-    """A node in the table; the numbers are in a log line."""
+class VoteNodeState(IntEnum):
+    """The state of a node in the vote table. The values appear in a log message."""
 
     MEMBER = 1
     DEAD = 2
@@ -32,28 +32,30 @@ class NodeState(IntEnum):
 
 
 class VoteNode(msgspec.Struct):
-    """One row of the table of votes."""
+    """The votes, flags, and state of one node in the vote table."""
 
     nodeid: int
     votes: int = 0
     expected_votes: int = 0
     flags: int = 0
-    state: NodeState = NodeState.DEAD
+    state: VoteNodeState = VoteNodeState.DEAD
 
-    def key(self) -> tuple[int, int, int, NodeState]:
-        """Everything that matters for the sum."""
+    def snapshot(self) -> tuple[int, int, int, VoteNodeState]:
+        """Return the fields that affect the quorum calculation, for detecting changes."""
         return self.votes, self.expected_votes, self.flags, self.state
 
 
 def majority(votes: int) -> int:
-    """The smallest number of votes that is more than half."""
+    """Return the smallest number that is more than half of `votes`."""
     return (votes + 2) // 2
 
 
 class VoteTable:
-    """The rows, this node's own (``us``) and the quorum device's (``qdevice``) among them.
+    """The votes of all known nodes. `log` is called with debug messages for the VOTEQ subsystem.
 
-    ``log`` takes debug lines of VOTEQ.
+    Attributes:
+        us: The row of this node.
+        qdevice: The row of the QDevice.
     """
 
     def __init__(self, us: VoteNode, device_votes: int, log: Callable[[str], None]) -> None:
@@ -64,40 +66,49 @@ class VoteTable:
         self._log = log
 
     def find(self, nodeid: int) -> VoteNode | None:
-        """The row of a node (0: of the quorum device), None if nothing was heard of it."""
+        """Return the row of a node, or None if the node is unknown. Node ID 0 is the QDevice."""
         if nodeid == QDEVICE_NODEID:
             return self.qdevice
         return next((node for node in self.nodes if node.nodeid == nodeid), None)
 
     def add(self, nodeid: int) -> VoteNode:
-        """A new row, in front of the first higher id; if there is none, of the last row (``node_add_ordered``)."""
-        place = len(self.nodes) - 1
+        """Insert and return a row for a new node (`node_add_ordered`).
+
+        The row goes before the first higher node ID. If there is none, it goes before the last row, as in corosync.
+        """
+        position = len(self.nodes) - 1
         for index, node in enumerate(self.nodes):
             if nodeid < node.nodeid:
-                place = index
+                position = index
                 break
-        self.nodes.insert(place, VoteNode(nodeid))
-        return self.nodes[place]
+        self.nodes.insert(position, VoteNode(nodeid))
+        return self.nodes[position]
 
     def members(self) -> list[VoteNode]:
-        return [node for node in self.nodes if node.state is NodeState.MEMBER]
+        return [node for node in self.nodes if node.state is VoteNodeState.MEMBER]
 
-    def expect(self, votes: int) -> None:
-        """All members expect this many votes from now on; 0 changes nothing."""
+    def set_expected_votes(self, votes: int) -> None:
+        """Set the expected votes of all members. A value of 0 changes nothing."""
         for node in self.members():
             node.expected_votes = votes or node.expected_votes
 
-    def present(self) -> tuple[int, int]:
-        """Votes and voters that are here, the device's whether they are granted or not (``get_total_votes``)."""
+    def count_present_votes(self) -> tuple[int, int]:
+        """Return (votes, voters) for the members and the QDevice, even if it isn't casting its vote.
+
+        Source: `get_total_votes`.
+        """
         members, device = self.members(), self.qdevice.votes
         return sum(node.votes for node in members) + device, len(members) + bool(device)
 
-    def counted(self) -> tuple[int, int, int]:
-        """Votes and voters that count for this node, and the most that a member expects (``calculate_quorum``)."""
+    def count_quorum_votes(self) -> tuple[int, int, int]:
+        """Return (votes, voters, highest expected votes) for the quorum calculation (`calculate_quorum`).
+
+        The QDevice counts only if it is voting for this node.
+        """
         expected = total = voters = 0
         for node in self.nodes:
             self._log(f"node {node.nodeid} state={node.state}, votes={node.votes}, expected={node.expected_votes}")
-            if node.state is NodeState.MEMBER:
+            if node.state is VoteNodeState.MEMBER:
                 expected = max(expected, node.expected_votes)
                 total += node.votes
                 voters += 1
@@ -107,21 +118,24 @@ class VoteTable:
             voters += 1
         return total, voters, expected
 
-    def find_extremes(self) -> None:
-        """Remember the lowest and the highest member of a partition that has quorum."""
-        here = [node.nodeid for node in self.members()]
-        self.lowest, self.highest = min(here), max(here)
+    def record_lowest_and_highest(self) -> None:
+        """Record the lowest and highest node ID of a quorate partition, for the tie-breaker."""
+        member_ids = [node.nodeid for node in self.members()]
+        self.lowest, self.highest = min(member_ids), max(member_ids)
         self._log(f"lowest node id: {self.lowest} us: {self.us.nodeid}")
         self._log(f"highest node id: {self.highest} us: {self.us.nodeid}")
 
     def is_member(self, nodeid: int) -> bool:
         return any(node.nodeid == nodeid for node in self.members())
 
-    def breaks_tie(self, choice: str, members: Collection[int], previous: Collection[int]) -> bool:
-        """Is the node that decides a tie on our side (``check_auto_tie_breaker``)?
+    def wins_tie_breaker(self, choice: str, members: Collection[int], previous: Collection[int]) -> bool:
+        """Return whether this partition contains the tie-breaker node (`check_auto_tie_breaker`).
 
-        ``choice`` is ``lowest``, ``highest`` or node ids; ``members`` are those of this ring, ``previous`` those of the
-        ring before. Of the listed nodes the first that is here decides, unless one listed before it was with us.
+        Args:
+            choice: "lowest", "highest", or space-separated node IDs. With a list, the first listed member decides,
+                unless a node listed before it was in the previous ring.
+            members: The members of the current ring.
+            previous: The members of the previous ring.
         """
         if choice in ("lowest", "highest"):
             decision = self.is_member(self.lowest if choice == "lowest" else self.highest)

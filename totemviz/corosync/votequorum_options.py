@@ -1,4 +1,4 @@
-"""votequorum's options as it reads them: what excludes what, what implies what (``votequorum_readconfig``)."""
+"""Votequorum's options in corosync.conf, and how they interact (`votequorum_readconfig`)."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from itertools import takewhile
 
 import msgspec
 
-from totemviz.corosync.conf_parser import Complaints, Section
+from totemviz.corosync.conf_parser import ConfSection, ErrorCollector
 
-SWITCHES = (
+BOOLEAN_OPTIONS = (
     "two_node",
     "wait_for_all",
     "auto_tie_breaker",
@@ -19,12 +19,17 @@ SWITCHES = (
 
 
 class QuorumOptions(msgspec.Struct, frozen=True):
-    """votequorum's options after all implications; None means not set.
+    """The effective options of the `quorum` section, after resolving implications and conflicts.
 
-    ``auto_tie_breaker_node`` is ``lowest``, ``highest`` or node ids. ``device`` is the quorum device's votes, None if
-    none is configured; ``device_votes_given`` tells whether the file names them, ``device_algorithm`` and
-    ``device_tie_breaker`` how it decides. ``wait_for_all_implied``: the file says nothing of wait_for_all, so it
-    follows two_node, at run time too. Times are in milliseconds.
+    Attributes:
+        expected_votes: The configured value, or None if it isn't set.
+        wait_for_all_implied: Whether the file doesn't set `wait_for_all`. It then follows `two_node`, even after a
+            reload.
+        auto_tie_breaker_node: "lowest", "highest", or space-separated node IDs.
+        device: The QDevice's votes, or None if no QDevice is configured.
+        device_votes_explicit: Whether the file sets the QDevice's votes.
+        device_algorithm: The algorithm that the QNetd server uses.
+        device_tie_breaker: The tie-breaker that the QNetd server uses.
     """
 
     expected_votes: int | None = None
@@ -37,96 +42,103 @@ class QuorumOptions(msgspec.Struct, frozen=True):
     last_man_standing_window_ms: int = 10000
     allow_downscale: bool = False
     device: int | None = None
-    device_votes_given: bool = False
+    device_votes_explicit: bool = False
     device_algorithm: str = "ffsplit"
     device_tie_breaker: str = "lowest"
     device_timeout_ms: int = 10000
     device_sync_timeout_ms: int = 30000
 
 
-def read_options(section: Section, votes: list[int], complaints: Complaints) -> QuorumOptions:
-    """The options of the quorum section; ``votes`` are those of the nodes."""
-    flags = {key: bool(section.integer(key)) for key in SWITCHES}
+def read_quorum_options(section: ConfSection, votes: list[int], errors: ErrorCollector) -> QuorumOptions:
+    """Read the `quorum` section, and report problems to `errors`. `votes` has each node's votes."""
+    flags = {key: bool(section.get_int(key)) for key in BOOLEAN_OPTIONS}
     device = section.merged("device")
-    has_device = bool(device.text("model"))
+    has_device = bool(device.get_text("model"))
 
-    def exclude(*keys: str) -> None:
-        """The device stays: who has set one up has mostly forgotten the other."""
+    def reject_with_qdevice(*keys: str) -> None:
+        """Report and disable each of `keys` that conflicts with a configured QDevice.
+
+        The QDevice is kept, because the other option is usually a leftover.
+        """
         for key in keys:
             if has_device and flags[key]:
-                place = section.get(key)
-                complaints.refuse(place, f"quorum.{key} and a quorum device exclude each other; remove {key}")
+                entry = section.get(key)
+                errors.add_error(entry, f"quorum.{key} and a quorum device exclude each other; remove {key}")
                 flags[key] = False
 
-    exclude("two_node")
-    decides = _tie_breaker_node(section, flags, complaints)
+    reject_with_qdevice("two_node")
+    tie_breaker_node = _read_tie_breaker_node(section, flags, errors)
     implied = section.get("wait_for_all") is None
-    if implied:  # it follows two_node, even one that is disabled below
+    if implied:  # wait_for_all follows two_node, even if two_node is disabled below.
         flags["wait_for_all"] = flags["two_node"]
     if flags["auto_tie_breaker"]:
-        _tie_breaker(section, flags, sum(votes), complaints)  # which may disable it, and then it excludes nothing
-    exclude("last_man_standing", "auto_tie_breaker", "allow_downscale")
+        # This can disable auto_tie_breaker, which then doesn't conflict with a QDevice.
+        _resolve_tie_breaker_conflicts(section, flags, sum(votes), errors)
+    reject_with_qdevice("last_man_standing", "auto_tie_breaker", "allow_downscale")
     return QuorumOptions(
-        expected_votes=section.integer("expected_votes") or None,
+        expected_votes=section.get_int("expected_votes") or None,
         wait_for_all_implied=implied,
-        auto_tie_breaker_node=decides,
-        last_man_standing_window_ms=section.integer("last_man_standing_window", 10000),
-        device=_device_votes(section, device, votes, complaints) if has_device else None,
-        device_votes_given=has_device and device.get("votes") is not None,
-        device_algorithm=device.merged("net").text("algorithm", "ffsplit"),
-        device_tie_breaker=device.merged("net").text("tie_breaker", "lowest"),
-        device_timeout_ms=device.integer("timeout", 10000),
-        device_sync_timeout_ms=device.integer("sync_timeout", 30000),
+        auto_tie_breaker_node=tie_breaker_node,
+        last_man_standing_window_ms=section.get_int("last_man_standing_window", 10000),
+        device=_read_device_votes(section, device, votes, errors) if has_device else None,
+        device_votes_explicit=has_device and device.get("votes") is not None,
+        device_algorithm=device.merged("net").get_text("algorithm", "ffsplit"),
+        device_tie_breaker=device.merged("net").get_text("tie_breaker", "lowest"),
+        device_timeout_ms=device.get_int("timeout", 10000),
+        device_sync_timeout_ms=device.get_int("sync_timeout", 30000),
         **flags,
     )
 
 
-def _tie_breaker_node(section: Section, flags: dict[str, bool], complaints: Complaints) -> str:
-    """Who decides a tie (``parse_atb_string``): a list ends at the first word that is no number."""
-    place = section.get("auto_tie_breaker_node")
-    if place is None or place.value in ("lowest", "highest"):
-        return "lowest" if place is None else place.value
+def _read_tie_breaker_node(section: ConfSection, flags: dict[str, bool], errors: ErrorCollector) -> str:
+    """Return the effective `auto_tie_breaker_node` (`parse_atb_string`).
+
+    A list of node IDs ends at the first word that isn't a number.
+    """
+    entry = section.get("auto_tie_breaker_node")
+    if entry is None or entry.value in ("lowest", "highest"):
+        return "lowest" if entry is None else entry.value
     if not flags["auto_tie_breaker"]:
-        complaints.warn(place, "auto_tie_breaker_node means nothing without auto_tie_breaker: 1")
+        errors.warn(entry, "auto_tie_breaker_node means nothing without auto_tie_breaker: 1")
         return "lowest"
-    listed = list(takewhile(int, re.split(r"[^0-9\s]", place.value)[0].split()))
+    listed = list(takewhile(int, re.split(r"[^0-9\s]", entry.value)[0].split()))
     if not listed:
         flags["auto_tie_breaker"] = False
-        complaints.warn(place, "auto_tie_breaker_node is 'lowest', 'highest' or node ids; disabled")
+        errors.warn(entry, "auto_tie_breaker_node is 'lowest', 'highest' or node ids; disabled")
         return "lowest"
-    if listed != place.value.split():
-        complaints.warn(
-            place, f"auto_tie_breaker_node: the list ends behind {listed[-1]}; write ids with blanks between"
-        )
+    if listed != entry.value.split():
+        errors.warn(entry, f"auto_tie_breaker_node: the list ends behind {listed[-1]}; write ids with blanks between")
     return " ".join(listed)
 
 
-def _tie_breaker(section: Section, flags: dict[str, bool], votes: int, complaints: Complaints) -> None:
+def _resolve_tie_breaker_conflicts(
+    section: ConfSection, flags: dict[str, bool], votes: int, errors: ErrorCollector
+) -> None:
     if flags["two_node"]:
         flags["two_node"] = False
-        complaints.warn(
+        errors.warn(
             section.get("two_node") or section, "two_node and auto_tie_breaker exclude each other; two_node is disabled"
         )
     if votes % 2 and not flags["wait_for_all"]:
-        here = section.get("auto_tie_breaker") or section
+        location = section.get("auto_tie_breaker") or section
         if flags["last_man_standing"]:
-            complaints.refuse(here, "auto_tie_breaker with last_man_standing and odd votes; add 'wait_for_all: 1'")
+            errors.add_error(location, "auto_tie_breaker with last_man_standing and odd votes; add 'wait_for_all: 1'")
             flags["wait_for_all"] = True
         else:
             flags["auto_tie_breaker"] = False
-            complaints.warn(here, "auto_tie_breaker with odd votes needs wait_for_all; disabled")
+            errors.warn(location, "auto_tie_breaker with odd votes needs wait_for_all; disabled")
 
 
-def _device_votes(section: Section, device: Section, nodes: list[int], complaints: Complaints) -> int:
-    expected, given = section.integer("expected_votes"), device.get("votes")
-    if given is None:
+def _read_device_votes(section: ConfSection, device: ConfSection, node_votes: list[int], errors: ErrorCollector) -> int:
+    expected, entry = section.get_int("expected_votes"), device.get("votes")
+    if entry is None:
         if expected:
-            complaints.fail(device, "quorum.expected_votes needs the device's votes; add 'votes: N' to the device")
-        if any(votes != 1 for votes in nodes):
-            complaints.fail(device, "a quorum device beside nodes with uneven votes; add 'votes: N' to the device")
-        return len(nodes) - 1
-    votes = int(given.value)
+            errors.fail(device, "quorum.expected_votes needs the device's votes; add 'votes: N' to the device")
+        if any(votes != 1 for votes in node_votes):
+            errors.fail(device, "a quorum device beside nodes with uneven votes; add 'votes: N' to the device")
+        return len(node_votes) - 1
+    votes = int(entry.value)
     if expected and votes and expected - votes < 2:
-        most = max(expected - 2, 0)
-        complaints.fail(given, f"the device's votes {votes} leave too few of the {expected} expected; use 0 to {most}")
+        max_votes = max(expected - 2, 0)
+        errors.fail(entry, f"the device's votes {votes} leave too few of the {expected} expected; use 0 to {max_votes}")
     return votes

@@ -1,11 +1,11 @@
-"""Service messages inside totempg, in corosync 3.1's exact bytes.
+"""The wire format of the service messages of corosync 3.1.
 
-A complete totempg message is a group address and a body: group ``a`` carries the service engines' messages, group
-``sync`` those of the sync service. ``decode`` turns a body into a struct with named fields, ``encode`` gives the bytes
-back. A body of unknown id or impossible size becomes ``Opaque``, which keeps it raw.
+A totempg message consists of a group address and a body. Group `a` carries the messages of the service engines, and
+group `sync` carries those of the sync service. `decode` converts a body to a struct, and the struct's `encode` method
+converts it back. A body with an unknown ID or an invalid size is decoded as `OpaqueMessage`.
 
-Gaps between fields, and what stands behind a group's name in its field, are written as zeros and not read: corosync
-does not always clear them.
+Padding, including the unused part of a group name field, is written as zeros and ignored on reading, because corosync
+doesn't always clear it.
 """
 
 from __future__ import annotations
@@ -28,66 +28,75 @@ CMAP, CFG, CPG, QUORUM, PLOAD, VOTEQUORUM, MON, WD = range(8)
 
 GROUP_NAME_MAX = 128
 SERVICES_MAX = 128
-RECENT = 64
-"""Messages that all members are about to deliver: a run keeps what it delivers, so they should share one payload."""
+DECODE_CACHE_SIZE = 64
+"""Number of decoded messages to cache.
 
-_HEAD = struct.Struct("<i4xi4x")
+All members deliver the same message at about the same time, and the timeline keeps every delivery. The cache lets the
+deliveries share one payload.
+"""
+
+_HEADER = struct.Struct("<i4xi4x")
 _NAME = f"I4x{GROUP_NAME_MAX}s"
 
 
-def service_id(service: int, function: int) -> int:
-    """The id field of a service engine's message."""
+def make_message_id(service: int, function: int) -> int:
+    """Return the ID of a service message, which combines a service ID and a function ID."""
     return service << 16 | function
 
 
-def _form(fields: str) -> struct.Struct:
-    """The part of a message that has a fixed size: id, size, and these fields with their gaps."""
-    return struct.Struct(_HEAD.format + fields)
+def _make_layout(fields: str) -> struct.Struct:
+    """Return the layout of a message's fixed-size part: the ID and size, followed by `fields`."""
+    return struct.Struct(_HEADER.format + fields)
 
 
-class Message(msgspec.Struct, frozen=True):
-    """A body: id, size, the fields as ``form`` lays them out, and a rest of any length.
+class KnownMessage(msgspec.Struct, frozen=True):
+    """Base class of the service messages whose layout is known.
 
-    Where the fields are not simply those of the struct, ``_fixed``, ``_rest`` and ``read`` say how they lie.
+    A body consists of an ID, a size, the fields that `layout` describes, and a variable-length tail. If the fields on
+    the wire differ from those of the struct, a subclass overrides `_fixed_fields`, `_tail`, and `from_fields`.
     """
 
-    number: ClassVar[int]
-    form: ClassVar[struct.Struct]
+    message_id: ClassVar[int]
+    layout: ClassVar[struct.Struct]
 
-    def parts(self) -> tuple[bytes, bytes]:
-        """The part of fixed size and the rest: corosync hands some messages to the ring like this."""
-        rest = self._rest()
-        return self.form.pack(self.number, self.form.size + len(rest), *self._fixed()), rest
+    def encode_parts(self) -> tuple[bytes, bytes]:
+        """Return the fixed-size part and the tail, which corosync sometimes submits as separate buffers."""
+        tail = self._tail()
+        return self.layout.pack(self.message_id, self.layout.size + len(tail), *self._fixed_fields()), tail
 
     def encode(self) -> bytes:
-        """The body, without group address."""
-        return b"".join(self.parts())
+        """Return the message body, without the group address."""
+        return b"".join(self.encode_parts())
 
-    def _fixed(self) -> tuple[int | bytes, ...]:
+    def _fixed_fields(self) -> tuple[int | bytes, ...]:
         return msgspec.structs.astuple(self)
 
-    def _rest(self) -> bytes:
+    def _tail(self) -> bytes:
         return b""
 
     @classmethod
-    def read(cls, rest: bytes, *fixed: Any, **_: Any) -> Self:
-        """The message of these values. Raises ValueError if sizes in it contradict each other."""
-        _check(not rest)
+    def from_fields(cls, rest: bytes, *fixed: Any, **_: Any) -> Self:
+        """Build a message from the tail `rest` and the unpacked fixed-size fields.
+
+        Raises:
+            ValueError: The sizes in the message are inconsistent.
+        """
+        _check_sizes(not rest)
         return cls(*fixed)
 
 
-def _check(fits: bool) -> None:
-    if not fits:
+def _check_sizes(consistent: bool) -> None:
+    if not consistent:
         raise ValueError("sizes that contradict each other")
 
 
-def _name(length: int, field: bytes) -> bytes:
-    _check(length <= len(field))
+def _trim_name(length: int, field: bytes) -> bytes:
+    _check_sizes(length <= len(field))
     return field[:length]
 
 
-class Opaque(msgspec.Struct, frozen=True, tag="opaque"):
-    """A body that is kept raw: an id we have no layout for, or a size that does not fit its id."""
+class OpaqueMessage(msgspec.Struct, frozen=True, tag="opaque"):
+    """A message body that is left undecoded because its ID is unknown or its size is invalid."""
 
     data: bytes
 
@@ -95,39 +104,39 @@ class Opaque(msgspec.Struct, frozen=True, tag="opaque"):
         return self.data
 
 
-# ------------------------------------------------------------------------------------------------------------- CPG
+# CPG
 
 
-class _Proc(Message, frozen=True):
+class _ProcessMessage(KnownMessage, frozen=True):
     group: bytes
     pid: int
     reason: int
 
-    form = _form(f"{_NAME}I4xI4x")
+    layout = _make_layout(f"{_NAME}I4xI4x")
 
-    def _fixed(self) -> tuple[int | bytes, ...]:
+    def _fixed_fields(self) -> tuple[int | bytes, ...]:
         return len(self.group), self.group, self.pid, self.reason
 
     @classmethod
-    def read(cls, rest: bytes, length: int, field: bytes, pid: int, reason: int) -> Self:
-        _check(not rest)
-        return cls(_name(length, field), pid, reason)
+    def from_fields(cls, rest: bytes, length: int, field: bytes, pid: int, reason: int) -> Self:
+        _check_sizes(not rest)
+        return cls(_trim_name(length, field), pid, reason)
 
 
-class ProcJoin(_Proc, frozen=True, tag="procjoin"):
-    """A process joins a group; ``reason`` 1."""
+class ProcJoin(_ProcessMessage, frozen=True, tag="procjoin"):
+    """A CPG message that a process has joined a group. `reason` is 1."""
 
-    number = service_id(CPG, 0)
+    message_id = make_message_id(CPG, 0)
 
 
-class ProcLeave(_Proc, frozen=True, tag="procleave"):
-    """A process leaves a group; ``reason`` 2 on request, 5 when it is gone."""
+class ProcLeave(_ProcessMessage, frozen=True, tag="procleave"):
+    """A CPG message that a process has left a group. `reason` is 2 on request, or 5 on disconnect."""
 
-    number = service_id(CPG, 1)
+    message_id = make_message_id(CPG, 1)
 
 
 class JoinEntry(msgspec.Struct, frozen=True):
-    """One local process in a join list."""
+    """A process and its group in a CPG joinlist."""
 
     group: bytes
     pid: int
@@ -136,74 +145,76 @@ class JoinEntry(msgspec.Struct, frozen=True):
 _JOIN_ENTRY = struct.Struct(f"<I4x{_NAME}")
 
 
-class JoinList(Message, frozen=True, tag="joinlist"):
-    """All processes of the sender, sent in sync."""
+class JoinList(KnownMessage, frozen=True, tag="joinlist"):
+    """A CPG message, sent during a sync, that lists all group members on the sending node."""
 
     entries: tuple[JoinEntry, ...]
 
-    number, form = service_id(CPG, 2), _form("8x")
+    message_id, layout = make_message_id(CPG, 2), _make_layout("8x")
 
-    def _fixed(self) -> tuple[int | bytes, ...]:
+    def _fixed_fields(self) -> tuple[int | bytes, ...]:
         return ()
 
-    def _rest(self) -> bytes:
+    def _tail(self) -> bytes:
         return b"".join(_JOIN_ENTRY.pack(entry.pid, len(entry.group), entry.group) for entry in self.entries)
 
     @classmethod
-    def read(cls, rest: bytes) -> Self:
-        _check(len(rest) % _JOIN_ENTRY.size == 0)
-        return cls(tuple(JoinEntry(_name(length, field), pid) for pid, length, field in _JOIN_ENTRY.iter_unpack(rest)))
+    def from_fields(cls, rest: bytes) -> Self:
+        _check_sizes(len(rest) % _JOIN_ENTRY.size == 0)
+        return cls(
+            tuple(JoinEntry(_trim_name(length, field), pid) for pid, length, field in _JOIN_ENTRY.iter_unpack(rest))
+        )
 
 
-class CpgMcast(Message, frozen=True, gc=False, tag="mcast"):
-    """A client's message. ``source`` is (node id, sender-local pointer)."""
+class CpgMcast(KnownMessage, frozen=True, gc=False, tag="mcast"):
+    """A message from a CPG client. `source` is (node ID, the sender's pointer to the connection)."""
 
     group: bytes
     pid: int
     source: tuple[int, int]
     payload: bytes
 
-    number, form = service_id(CPG, 3), _form(f"{_NAME}I4xI4xI4xQ")
+    message_id, layout = make_message_id(CPG, 3), _make_layout(f"{_NAME}I4xI4xI4xQ")
 
-    def _fixed(self) -> tuple[int | bytes, ...]:
+    def _fixed_fields(self) -> tuple[int | bytes, ...]:
         return len(self.group), self.group, len(self.payload), self.pid, *self.source
 
-    def _rest(self) -> bytes:
+    def _tail(self) -> bytes:
         return self.payload
 
     @classmethod
-    def read(cls, rest: bytes, length: int, field: bytes, size: int, pid: int, *source: int) -> Self:
-        _check(size == len(rest))
-        return cls(_name(length, field), pid, (source[0], source[1]), rest)
+    def from_fields(cls, rest: bytes, length: int, field: bytes, size: int, pid: int, *source: int) -> Self:
+        _check_sizes(size == len(rest))
+        return cls(_trim_name(length, field), pid, (source[0], source[1]), rest)
 
 
-class DownList(Message, frozen=True, tag="downlist"):
-    """Who left since the sender's last view; informational. The list has always its full length on the wire.
+class DownList(KnownMessage, frozen=True, tag="downlist"):
+    """An informational CPG message that lists the nodes that have left since the sender's last view.
 
-    ``nodeids`` has ``left_nodes`` meaningful entries; what follows are leftovers of earlier lists, trailing zeros
-    dropped, because corosync reuses one buffer.
+    The list always has its maximum length on the wire. Only the first `left_nodes` entries of `nodeids` are valid. Any
+    others are left over from earlier lists, because corosync reuses the buffer. Trailing zeros are dropped.
     """
 
     old_members: int
     left_nodes: int
     nodeids: tuple[int, ...]
 
-    number, form = service_id(CPG, 5), _form(f"I4xI4x{PROCESSOR_COUNT_MAX * 4}s")
+    message_id, layout = make_message_id(CPG, 5), _make_layout(f"I4xI4x{PROCESSOR_COUNT_MAX * 4}s")
 
-    def _fixed(self) -> tuple[int | bytes, ...]:
+    def _fixed_fields(self) -> tuple[int | bytes, ...]:
         return self.old_members, self.left_nodes, struct.pack(f"<{len(self.nodeids)}I", *self.nodeids)
 
     @classmethod
-    def read(cls, rest: bytes, old_members: int, left_nodes: int, field: bytes) -> Self:
-        _check(not rest)
+    def from_fields(cls, rest: bytes, old_members: int, left_nodes: int, field: bytes) -> Self:
+        _check_sizes(not rest)
         nodeids = list(struct.unpack(f"<{PROCESSOR_COUNT_MAX}I", field))
         while nodeids and not nodeids[-1]:
             nodeids.pop()
         return cls(old_members, left_nodes, tuple(nodeids))
 
 
-class PartialMcast(Message, frozen=True, gc=False, tag="partial_mcast"):
-    """A piece of a message above the atomic size; ``part`` 1 first, 2 continued, 3 last."""
+class PartialMcast(KnownMessage, frozen=True, gc=False, tag="partial_mcast"):
+    """A fragment of a large CPG message. `part` is 1 for the first, 2 for a middle, and 3 for the last."""
 
     group: bytes
     pid: int
@@ -212,98 +223,104 @@ class PartialMcast(Message, frozen=True, gc=False, tag="partial_mcast"):
     part: int
     fragment: bytes
 
-    number, form = service_id(CPG, 6), _form(f"{_NAME}I4xI4xI4xI4xI4xQ")
+    message_id, layout = make_message_id(CPG, 6), _make_layout(f"{_NAME}I4xI4xI4xI4xI4xQ")
 
-    def _fixed(self) -> tuple[int | bytes, ...]:
+    def _fixed_fields(self) -> tuple[int | bytes, ...]:
         name = len(self.group), self.group
         return *name, self.message_length, len(self.fragment), self.pid, self.part, *self.source
 
-    def _rest(self) -> bytes:
+    def _tail(self) -> bytes:
         return self.fragment
 
     @classmethod
-    def read(
-        cls, rest: bytes, length: int, field: bytes, whole: int, size: int, pid: int, part: int, *source: int
+    def from_fields(
+        cls, rest: bytes, length: int, field: bytes, message_length: int, size: int, pid: int, part: int, *source: int
     ) -> Self:
-        _check(size == len(rest))
-        return cls(_name(length, field), pid, (source[0], source[1]), whole, part, rest)
+        _check_sizes(size == len(rest))
+        return cls(_trim_name(length, field), pid, (source[0], source[1]), message_length, part, rest)
 
 
-# ------------------------------------------------------------------------------------------------------------ sync
+# Sync service
 
 
-class Barrier(Message, frozen=True, gc=False, tag="barrier"):
-    """The sender has done its part for the current service."""
+class Barrier(KnownMessage, frozen=True, gc=False, tag="barrier"):
+    """A sync message that the sender has finished processing the current service."""
 
     ring_id: RingId
 
-    number, form = 0, _form("IQ4x")
+    message_id, layout = 0, _make_layout("IQ4x")
 
-    def _fixed(self) -> tuple[int | bytes, ...]:
+    def _fixed_fields(self) -> tuple[int | bytes, ...]:
         return self.ring_id.rep, self.ring_id.seq
 
     @classmethod
-    def read(cls, rest: bytes, rep: int, seq: int) -> Self:
-        _check(not rest)
+    def from_fields(cls, rest: bytes, rep: int, seq: int) -> Self:
+        _check_sizes(not rest)
         return cls(RingId(rep, seq))
 
 
-class ServiceBuild(Message, frozen=True, tag="service_build"):
-    """The services the sender wants to synchronise, by id."""
+class ServiceBuild(KnownMessage, frozen=True, tag="service_build"):
+    """A sync message that lists the IDs of the services that the sender wants to synchronize."""
 
     ring_id: RingId
     services: tuple[int, ...]
 
-    number, form = 1, _form(f"IQ4xi4x{SERVICES_MAX * 4}s")
+    message_id, layout = 1, _make_layout(f"IQ4xi4x{SERVICES_MAX * 4}s")
 
-    def _fixed(self) -> tuple[int | bytes, ...]:
+    def _fixed_fields(self) -> tuple[int | bytes, ...]:
         services = struct.pack(f"<{len(self.services)}i", *self.services)
         return self.ring_id.rep, self.ring_id.seq, len(self.services), services
 
     @classmethod
-    def read(cls, rest: bytes, rep: int, seq: int, count: int, field: bytes) -> Self:
-        _check(not rest and 0 <= count <= SERVICES_MAX)
+    def from_fields(cls, rest: bytes, rep: int, seq: int, count: int, field: bytes) -> Self:
+        _check_sizes(not rest and 0 <= count <= SERVICES_MAX)
         return cls(RingId(rep, seq), struct.unpack_from(f"<{count}i", field))
 
 
-# ------------------------------------------------------------------------------------------------------ votequorum
+# Votequorum
 
 
-class NodeInfo(Message, frozen=True, gc=False, tag="nodeinfo"):
-    """Votes and flags of a node; ``nodeid`` 0 is the quorum device."""
+class NodeInfo(KnownMessage, frozen=True, gc=False, tag="nodeinfo"):
+    """A votequorum message with the votes and flags of a node. Node ID 0 is the QDevice."""
 
     nodeid: int
     votes: int
     expected_votes: int
     flags: int
 
-    number, form = service_id(VOTEQUORUM, 0), _form("IIII")
+    message_id, layout = make_message_id(VOTEQUORUM, 0), _make_layout("IIII")
 
 
-class Reconfigure(Message, frozen=True, gc=False, tag="reconfigure"):
-    """An operator's change; ``parameter`` 1 expected votes, 2 node votes, 3 cancel wait_for_all."""
+class Reconfigure(KnownMessage, frozen=True, gc=False, tag="reconfigure"):
+    """A votequorum message that changes a setting.
+
+    `parameter` is 1 for the expected votes, 2 for a node's votes, and 3 to cancel `wait_for_all`.
+    """
 
     nodeid: int
     value: int
     parameter: int
 
-    number, form = service_id(VOTEQUORUM, 1), _form("IIB7x")
+    message_id, layout = make_message_id(VOTEQUORUM, 1), _make_layout("IIB7x")
 
 
-class QdeviceRegister(Message, frozen=True, tag="qdevice_reg"):
-    """A quorum device comes (``operation`` 1) or goes (0); the name's field is kept whole."""
+class QdeviceRegister(KnownMessage, frozen=True, tag="qdevice_reg"):
+    """A votequorum message that registers (`operation` 1) or unregisters (0) a QDevice.
+
+    `name` holds the whole field, including its padding.
+    """
 
     operation: int
     name: bytes
 
-    number, form = service_id(VOTEQUORUM, 2), _form("I255s5x")
+    message_id, layout = make_message_id(VOTEQUORUM, 2), _make_layout("I255s5x")
 
 
-# ---------------------------------------------------------------------------------------------------- cmap and cfg
+# cmap and cfg
 
 
 class CmapItem(msgspec.Struct, frozen=True):
-    """One key of the configuration map; ``value`` is raw; ``kind`` 8 is a u64."""
+    """A key of the configuration map and its raw value. A `kind` of 8 is an unsigned 64-bit integer."""
 
     key: bytes
     kind: int
@@ -313,95 +330,102 @@ class CmapItem(msgspec.Struct, frozen=True):
 _CMAP_ITEM = struct.Struct("<H6x256sB7xQ")
 
 
-class CmapMcast(Message, frozen=True, tag="cmap_mcast"):
-    """Configuration values for the other nodes; ``reason`` 0 sync, 1 new config version."""
+class CmapMcast(KnownMessage, frozen=True, tag="cmap_mcast"):
+    """A cmap message with configuration values. `reason` is 0 for a sync and 1 for a new version."""
 
     reason: int
     items: tuple[CmapItem, ...]
 
-    number, form = service_id(CMAP, 0), _form("B7xB23x")
+    message_id, layout = make_message_id(CMAP, 0), _make_layout("B7xB23x")
 
-    def _fixed(self) -> tuple[int | bytes, ...]:
+    def _fixed_fields(self) -> tuple[int | bytes, ...]:
         return self.reason, len(self.items)
 
-    def _rest(self) -> bytes:
+    def _tail(self) -> bytes:
         return b"".join(
             _CMAP_ITEM.pack(len(item.key), item.key, item.kind, len(item.value))
-            + item.value.ljust(padded(len(item.value)), b"\0")
+            + item.value.ljust(align_to_8(len(item.value)), b"\0")
             for item in self.items
         )
 
     @classmethod
-    def read(cls, rest: bytes, reason: int, count: int) -> Self:
+    def from_fields(cls, rest: bytes, reason: int, count: int) -> Self:
         items = []
         for _ in range(count):
             length, field, kind, size = _CMAP_ITEM.unpack_from(rest)
-            _check(_CMAP_ITEM.size + size <= len(rest))
-            items.append(CmapItem(_name(length, field), kind, rest[_CMAP_ITEM.size : _CMAP_ITEM.size + size]))
-            rest = rest[_CMAP_ITEM.size + padded(size) :]
-        _check(not rest)
+            _check_sizes(_CMAP_ITEM.size + size <= len(rest))
+            items.append(CmapItem(_trim_name(length, field), kind, rest[_CMAP_ITEM.size : _CMAP_ITEM.size + size]))
+            rest = rest[_CMAP_ITEM.size + align_to_8(size) :]
+        _check_sizes(not rest)
         return cls(reason, tuple(items))
 
 
-def padded(size: int) -> int:
-    """Room for so many bytes: a multiple of 8."""
+def align_to_8(size: int) -> int:
+    """Round `size` up to a multiple of 8."""
     return (size + 7) // 8 * 8
 
 
-class Shutdown(Message, frozen=True, tag="shutdown"):
-    """The sender is stopped by its operator, as systemd does it: ``corosync-cfgtool -H``."""
+class Shutdown(KnownMessage, frozen=True, tag="shutdown"):
+    """A cfg message that the sender is being stopped with `corosync-cfgtool -H`, as systemd does."""
 
-    number, form = service_id(CFG, 2), _form("")
+    message_id, layout = make_message_id(CFG, 2), _make_layout("")
 
 
-class ReloadConfig(Message, frozen=True, tag="reload_config"):
-    """Every daemon is to read corosync.conf again; asked by a client of ``nodeid``.
+class ReloadConfig(KnownMessage, frozen=True, tag="reload_config"):
+    """A cfg message that makes every daemon reload corosync.conf, requested by a client on `nodeid`.
 
-    ``connection`` is the sender's pointer to that client, for its answer.
+    `connection` is the sender's pointer to that client, which it uses to send the reply.
     """
 
     nodeid: int
     connection: int = 0
 
-    number, form = service_id(CFG, 3), _form("I4xQ")
+    message_id, layout = make_message_id(CFG, 3), _make_layout("I4xQ")
 
 
-class CryptoReconfig(Message, frozen=True, tag="crypto_reconfig"):
-    """The ring gets another key: phase 1, send with the new one; phase 2, forget the old one."""
+class CryptoReconfig(KnownMessage, frozen=True, tag="crypto_reconfig"):
+    """A cfg message that changes the encryption key.
+
+    Phase 1 starts sending with the new key, and phase 2 discards the old key.
+    """
 
     phase: int
 
-    number, form = service_id(CFG, 4), _form("I4x")
+    message_id, layout = make_message_id(CFG, 4), _make_layout("I4x")
 
 
-# -------------------------------------------------------------------------------------------------------- decoding
+# Decoding
 
-ServiceMessage: TypeAlias = Message | Opaque
+ServiceMessage: TypeAlias = KnownMessage | OpaqueMessage
 
-_SERVICES: Mapping[int, type[Message]] = {
-    kind.number: kind
+_SERVICE_MESSAGE_TYPES: Mapping[int, type[KnownMessage]] = {
+    kind.message_id: kind
     for kind in (
         *(ProcJoin, ProcLeave, JoinList, CpgMcast, DownList, PartialMcast),
         *(NodeInfo, Reconfigure, QdeviceRegister),
         *(CmapMcast, Shutdown, ReloadConfig, CryptoReconfig),
     )
 }
-_SYNC: Mapping[int, type[Message]] = {kind.number: kind for kind in (Barrier, ServiceBuild)}
+_SYNC_MESSAGE_TYPES: Mapping[int, type[KnownMessage]] = {kind.message_id: kind for kind in (Barrier, ServiceBuild)}
 
 
-@lru_cache(maxsize=RECENT)
+@lru_cache(maxsize=DECODE_CACHE_SIZE)
 def decode(body: bytes) -> ServiceMessage:
-    """A message of group ``a`` without its group address."""
-    return _decode(body, _SERVICES)
+    """Decode the body of a service message (group `a`)."""
+    return _decode(body, _SERVICE_MESSAGE_TYPES)
 
 
 def decode_sync(body: bytes) -> ServiceMessage:
-    """A message of group ``sync`` without its group address."""
-    return _decode(body, _SYNC)
+    """Decode the body of a sync message (group `sync`)."""
+    return _decode(body, _SYNC_MESSAGE_TYPES)
 
 
 def decode_message(message: bytes) -> tuple[bytes, ServiceMessage]:
-    """The group a totempg message is for, and its body. Raises ValueError if corosync has no such group."""
+    """Decode a totempg message, and return its group name and decoded body.
+
+    Raises:
+        ValueError: The message isn't addressed to one of corosync's groups.
+    """
     if message.startswith(PREFIX_SERVICES):
         return GROUP_SERVICES, decode(message[len(PREFIX_SERVICES) :])
     if message.startswith(PREFIX_SYNC):
@@ -409,14 +433,14 @@ def decode_message(message: bytes) -> tuple[bytes, ServiceMessage]:
     raise ValueError("not for a group of corosync")
 
 
-def _decode(body: bytes, kinds: Mapping[int, type[Message]]) -> ServiceMessage:
-    if len(body) < _HEAD.size:
-        return Opaque(body)
-    number, size = _HEAD.unpack_from(body)
+def _decode(body: bytes, kinds: Mapping[int, type[KnownMessage]]) -> ServiceMessage:
+    if len(body) < _HEADER.size:
+        return OpaqueMessage(body)
+    number, size = _HEADER.unpack_from(body)
     kind = kinds.get(number)
-    if kind is None or size != len(body) or size < kind.form.size:
-        return Opaque(body)
+    if kind is None or size != len(body) or size < kind.layout.size:
+        return OpaqueMessage(body)
     try:
-        return kind.read(body[kind.form.size :], *kind.form.unpack_from(body)[2:])
+        return kind.from_fields(body[kind.layout.size :], *kind.layout.unpack_from(body)[2:])
     except (ValueError, struct.error):
-        return Opaque(body)
+        return OpaqueMessage(body)

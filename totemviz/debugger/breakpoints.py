@@ -1,6 +1,7 @@
-"""Stops: conditions that hold a run while it is played or searched, the walk that heeds them, and what is between two.
+"""Breakpoints, and the selection of an event range by time or condition.
 
-A stop holds where its condition *becomes* true; so going on from there is going on, not staying.
+Breakpoints are edge-triggered. They pause playback when their condition changes from false to true, so resuming doesn't
+immediately pause again.
 """
 
 from __future__ import annotations
@@ -14,48 +15,75 @@ from totemviz.trace.events import RunStarted
 from totemviz.trace.timeline import Timeline
 
 
-class Halt(msgspec.Struct, frozen=True):
-    """Why a run was held, in words, and at which virtual time (it may lie between two events)."""
+class PauseReason(msgspec.Struct, frozen=True):
+    """The reason why playback paused.
 
-    why: str
+    Attributes:
+        text: The condition of the breakpoint, or another description of the reason.
+        time_ns: The virtual time of the pause, which can be between two events.
+    """
+
+    text: str
     time_ns: int
 
 
-Stops = dict[str, Condition]
-"""By their texts."""
+Breakpoints = dict[str, Condition]
+"""Breakpoint conditions, keyed by their source text."""
 
 
-def walk(stops: Stops, cursor: Cursor, target: int, begin_ns: int, until_ns: int | None = None) -> Halt | None:
-    """Move the cursor on to ``target``, event by event, until the condition of a stop becomes true.
+def run_to_breakpoint(
+    breakpoints: Breakpoints, cursor: Cursor, target: int, begin_ns: int, until_ns: int | None = None
+) -> PauseReason | None:
+    """Advance the cursor one event at a time until it reaches `target` or a breakpoint triggers.
 
-    ``begin_ns`` is the time from which on it is looked at; ``until_ns`` lets time pass after the last event.
+    Args:
+        breakpoints: The conditions to check.
+        cursor: The cursor to move.
+        target: The ID of the last event to apply.
+        begin_ns: The current virtual time. Conditions that are already true then don't trigger.
+        until_ns: If set, also check time-dependent conditions from the last event up to this time.
+
+    Returns:
+        The breakpoint that triggered, or None if none did.
     """
-    timed = [condition for condition in stops.values() if condition.timed]
-    were = {text: condition.holds(cursor.view, None, begin_ns) for text, condition in stops.items()}
+    timed = [condition for condition in breakpoints.values() if condition.timed]
+    was_true = {text: condition.is_true(cursor.state, None, begin_ns) for text, condition in breakpoints.items()}
     timeline, now_ns = cursor.timeline, begin_ns
     while cursor.position < target:
         event = timeline[cursor.position + 1]
-        if timed and event.time_ns > now_ns and (halt := _between(cursor, timed, were, now_ns, event.time_ns)):
-            return halt
+        if (
+            timed
+            and event.time_ns > now_ns
+            and (pause_reason := _find_timed_trigger(cursor, timed, was_true, now_ns, event.time_ns))
+        ):
+            return pause_reason
         cursor.move_to(event.id)
         now_ns = max(now_ns, event.time_ns)
-        held = None
-        for text, condition in stops.items():
-            is_true = condition.holds(cursor.view, event, now_ns)
-            held = held or (text if is_true and not were[text] else None)
-            were[text] = is_true and condition.holds(cursor.view, None, now_ns)
-        if held is not None:
-            return Halt(held, now_ns)
+        triggered = None
+        for text, condition in breakpoints.items():
+            is_true = condition.is_true(cursor.state, event, now_ns)
+            triggered = triggered or (text if is_true and not was_true[text] else None)
+            was_true[text] = is_true and condition.is_true(cursor.state, None, now_ns)
+        if triggered is not None:
+            return PauseReason(triggered, now_ns)
     if until_ns is not None and timed and until_ns > now_ns:
-        return _between(cursor, timed, were, now_ns, until_ns)
+        return _find_timed_trigger(cursor, timed, was_true, now_ns, until_ns)
     return None
 
 
-def stretch(timeline: Timeline, begin: str | None, until: str | None) -> tuple[Cursor, range]:
-    """The events from one moment until another, by their ids, and a cursor at the last.
+def select_event_range(timeline: Timeline, begin: str | None, until: str | None) -> tuple[Cursor, range]:
+    """Find the events between the `--from` and `--until` options.
 
-    Each is a time, a clock's or that of the run, or a condition; None: from the begin, to the end. Raises UserError if
-    one never comes.
+    Args:
+        timeline: The timeline to search.
+        begin: A virtual time, time of day, or condition. None or "" means the first event.
+        until: The end, in the same format. None or "" means the last event.
+
+    Returns:
+        A cursor at the last selected event, and the range of selected event IDs.
+
+    Raises:
+        UserError: A condition is invalid or never becomes true.
     """
     cursor = Cursor(timeline)
     first = _seek(cursor, "--from", begin) if begin else 0
@@ -66,42 +94,48 @@ def stretch(timeline: Timeline, begin: str | None, until: str | None) -> tuple[C
     return cursor, range(first, cursor.position + 1)
 
 
-def span_of(timeline: Timeline, within: range) -> tuple[int, int]:
-    """What a right clock shows at the first and the last of these events, in nanoseconds since 1970."""
+def get_wall_time_range(timeline: Timeline, event_ids: range) -> tuple[int, int]:
+    """Return the wall-clock times of the first and last event in a range, in Unix nanoseconds."""
     started = timeline[0].body
-    begun_ns = started.began_ns if isinstance(started, RunStarted) else 0
-    return begun_ns + timeline[within.start].time_ns, begun_ns + timeline[within.stop - 1].time_ns
+    start_ns = started.effective_epoch_ns if isinstance(started, RunStarted) else 0
+    return start_ns + timeline[event_ids.start].time_ns, start_ns + timeline[event_ids.stop - 1].time_ns
 
 
-def _seek(cursor: Cursor, option: str, when: str) -> int:
-    """Go on to a moment. Returns the first event there."""
+def _seek(cursor: Cursor, option: str, condition_text: str) -> int:
+    """Advance the cursor until a condition is true, and return the ID of the first event there.
+
+    `option` is the name of the command-line option, for error messages.
+    """
     started = cursor.timeline[0].body if len(cursor.timeline) else None
     try:
-        condition = compile_condition(when, started.nodes if isinstance(started, RunStarted) else ())
+        condition = compile_condition(condition_text, started.nodes if isinstance(started, RunStarted) else ())
     except ConditionError as error:
         raise UserError(f"{option} {error}") from None
-    if (found := cursor.seek(condition)) is None:
-        raise UserError(f"{option} {when}: that never comes; name an earlier time, or another condition")
-    return found
+    if (event_id := cursor.seek(condition)) is None:
+        raise UserError(f"{option} {condition_text}: that never comes; name an earlier time, or another condition")
+    return event_id
 
 
-def _between(
-    cursor: Cursor, conditions: list[Condition], were: dict[str, bool], begin_ns: int, end_ns: int
-) -> Halt | None:
-    """Whether time alone makes a condition true before ``end_ns``, while nothing happens; and when, to the ns."""
-    best: Halt | None = None
+def _find_timed_trigger(
+    cursor: Cursor, conditions: list[Condition], was_true: dict[str, bool], begin_ns: int, end_ns: int
+) -> PauseReason | None:
+    """Find the first condition that the passage of time alone makes true before `end_ns`.
+
+    The exact time is found by bisection. Returns None if no condition becomes true.
+    """
+    earliest: PauseReason | None = None
     for condition in conditions:
-        if were[condition.text]:
+        if was_true[condition.text]:
             continue
         low, high = begin_ns, end_ns - 1
-        if high < low or not condition.holds(cursor.view, None, high):
+        if high < low or not condition.is_true(cursor.state, None, high):
             continue
         while low < high:
             middle = (low + high) // 2
-            if condition.holds(cursor.view, None, middle):
+            if condition.is_true(cursor.state, None, middle):
                 high = middle
             else:
                 low = middle + 1
-        if best is None or low < best.time_ns:
-            best = Halt(condition.text, low)
-    return best
+        if earliest is None or low < earliest.time_ns:
+            earliest = PauseReason(condition.text, low)
+    return earliest

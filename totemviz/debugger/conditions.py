@@ -1,20 +1,22 @@
-"""Conditions: a small language over the view, for stops and for ``--until``.
+"""The expression language for breakpoints, `--from`, and `--until`.
 
-    membership_installed                         the event is of this kind
-    log("A processor failed")                    … is a log line that holds these words
-    happened(datagram_dropped, B)                … is of this kind, on this node
-    happened(mcast, A)                           … sends such a datagram: a message, orf_token, memb_join …
-    node(2).state == GATHER                      a node by id, letter (C) or name ("pve3")
-    token.age > 2s                               durations have units: ns, us, ms, s, min
-    token.aru < token.seq                        what the token says: seq, aru, and how many are asked for (rtr)
-    fsync(3) > 500ms and token.node == C
-    4.7s                                         a time alone: from then on; also a clock's, 00:51:38
-    some(state == GATHER)                        for at least one node; every(...) for all; short: some(GATHER)
-    write(7).durable == 3                        the journey of a write
+Examples:
+    membership_installed                   The event is of this kind.
+    log("A processor failed")              The event is a log message that contains this text.
+    happened(datagram_dropped, B)          The event is of this kind and occurs on this node.
+    happened(mcast, A)                     The node sends this type of packet.
+    node(2).state == GATHER                A node is given by ID, letter (C), or name ("pve3").
+    token.age > 2s                         Durations have a unit: ns, us, ms, s, or min.
+    token.aru < token.seq                  The token has the fields seq, aru, and rtr.
+    fsync(3) > 500ms and token.node == C   Conditions can be combined with and, or, and not.
+    4.7s                                   True from this time on. 00:51:38 also works.
+    some(state == GATHER)                  True for at least one node. Short form: some(GATHER).
+    every(quorate)                         True for all nodes.
+    write(7).durable == 3                  The write is on disk on three nodes.
 
-The text is parsed by Python's own parser and compiled to closures; nothing of Python but comparisons, ``and or not``
-and the names below means anything here. A value that is not known makes every comparison with it false. What could
-only ever be true, or never, is refused.
+Expressions are parsed with `ast` and compiled to closures. They are never executed as Python, and only comparisons,
+Boolean operators, and the names in this module are allowed. A comparison with an unknown value is false. Expressions
+that are always true or always false are rejected.
 """
 
 from __future__ import annotations
@@ -28,116 +30,145 @@ from typing import Any, NamedTuple
 import msgspec
 
 from totemviz.errors import UserError
-from totemviz.narration.formatting import DATAGRAM_WORDS
-from totemviz.state.cluster import ClusterView
+from totemviz.narration.formatting import PACKET_LABELS
+from totemviz.state.cluster import ClusterState
 from totemviz.state.multicasts import NO_ARU
-from totemviz.state.node import NodeView
-from totemviz.state.watchdog import danger
-from totemviz.state.writes import WriteView
+from totemviz.state.node import NodeSnapshot
+from totemviz.state.watchdog import get_watchdog_countdown
+from totemviz.state.writes import WriteProgress
 from totemviz.trace.events import BODY_BY_KIND, Event, NodeInfo
-from totemviz.units import CLOCK, UNITS_NS, clock_ns
+from totemviz.units import TIME_OF_DAY_PATTERN, UNITS_NS, parse_time_of_day
 
 
-class Instant(NamedTuple):
-    """What a condition is asked about: an event just applied (None between two events), and the view at a time."""
+class EvaluationContext(NamedTuple):
+    """The inputs for evaluating a condition.
 
-    view: ClusterView
+    Attributes:
+        state: The cluster state.
+        event: The event that was just applied, or None between two events.
+        now_ns: The virtual time.
+        node: The current node inside `some(...)` or `every(...)`, otherwise None.
+    """
+
+    state: ClusterState
     event: Event | None
     now_ns: int
-    node: NodeView | None = None
+    node: NodeSnapshot | None = None
 
 
-def _since(since_ns: int, at: Instant) -> int:
-    return at.now_ns - since_ns if since_ns >= 0 else 0
+def _elapsed_ns(since_ns: int, context: EvaluationContext) -> int:
+    """Return the time since `since_ns`, or 0 if `since_ns` is negative (not set)."""
+    return context.now_ns - since_ns if since_ns >= 0 else 0
 
 
-def _count(write: WriteView, stage: str) -> int:
-    """Nodes on which every change of the write has come so far; 0 before there is one."""
+def _count_nodes_at_stage(write: WriteProgress, stage: str) -> int:
+    """Return the number of nodes on which all changes of a write have reached `stage`."""
     reached = [set(getattr(change, stage)) for change in write.changes]
     return len(set.intersection(*reached)) if reached else 0
 
 
-def _is_unsent(write: WriteView) -> bool:
+def _is_unsent(write: WriteProgress) -> bool:
     return not write.failed and not (write.changes and write.changes[0].seq >= 0)
 
 
-def _is_underway(write: WriteView, view: ClusterView) -> bool:
-    up = sum(node.pmxcfs_alive for node in view.nodes.values())
-    return not write.failed and (write.finished_ns < 0 or _count(write, "applied") < up)
+def _is_in_progress(write: WriteProgress, state: ClusterState) -> bool:
+    running_nodes = sum(node.pmxcfs_alive for node in state.nodes.values())
+    return not write.failed and (write.finished_ns < 0 or _count_nodes_at_stage(write, "applied") < running_nodes)
 
 
-class Part(NamedTuple):
-    """Something that can be asked for: what kind of value it is, and how to read it."""
+class Attribute(NamedTuple):
+    """A value that a condition can refer to, such as `token.seq`.
+
+    Attributes:
+        kind: The value type, such as `NUMBER` or a key of `ENUM_VALUES`.
+        get: Reads the value from its owner (a node, a write, or the cluster state).
+    """
 
     kind: str
-    get: Callable[[Any, Instant], Any]
+    get: Callable[[Any, EvaluationContext], Any]
 
 
-TRUTH, NUMBER, TIME, TEXT, NODEID = "truth", "number", "time", "text", "node"
+BOOLEAN, NUMBER, TIME, TEXT, NODEID = "truth", "number", "time", "text", "node"
 
-WORDS = {
+ENUM_VALUES = {
     "state": ("OPERATIONAL", "GATHER", "COMMIT", "RECOVERY", "DOWN", "STARTING"),
     "mode": ("START", "START_SYNC", "SYNCED", "UPDATE", "ERROR"),
     "how": ("none", "at", "held", "flying", "waiting", "lost"),
 }
-"""Kinds of value that are words: states, modes of pmxcfs, where the token is."""
+"""The valid values of each enumerated type: Totem state, pmxcfs mode, and token position."""
 
-NODE = {
-    "state": Part("state", lambda node, at: node.state),
-    "state_age": Part(TIME, lambda node, at: _since(node.state_since_ns, at)),
-    "members": Part(NUMBER, lambda node, at: len(node.members)),
-    "aru": Part(NUMBER, lambda node, at: node.aru),
-    "seq": Part(NUMBER, lambda node, at: node.seq),
-    "queue": Part(NUMBER, lambda node, at: node.queue),
-    "blocked": Part(TIME, lambda node, at: _since(node.blocked_since_ns, at)),
-    "fsync": Part(TIME, lambda node, at: _since(node.fsync_since_ns, at)),
-    "reset_in": Part(TIME, lambda node, at: threat.left_ns if (threat := danger(node, at.now_ns)) else None),
-    "quorate": Part(TRUTH, lambda node, at: node.quorate),
-    "votes": Part(NUMBER, lambda node, at: node.votes),
-    "expected_votes": Part(NUMBER, lambda node, at: node.expected_votes),
-    "mode": Part("mode", lambda node, at: node.dcdb_mode),
-    "version": Part(NUMBER, lambda node, at: node.version),
-    "corosync": Part(TRUTH, lambda node, at: node.corosync_alive),
-    "pmxcfs": Part(TRUTH, lambda node, at: node.pmxcfs_alive),
-}
-TOKEN = {
-    "seq": Part(NUMBER, lambda view, at: token.seq if (token := view.token_now) else None),
-    "aru": Part(NUMBER, lambda view, at: token.aru if (token := view.token_now) and token.aru != NO_ARU else None),
-    "rtr": Part(NUMBER, lambda view, at: len(token.rtr) if (token := view.token_now) else None),
-    "age": Part(TIME, lambda view, at: at.now_ns - view.visit.started_ns if view.visit is not None else None),
-    "how": Part("how", lambda view, at: view.token.how),
-    "node": Part(NODEID, lambda view, at: view.token.node),
-    "lost": Part(TRUTH, lambda view, at: view.token.how == "lost"),
-}
-"""``rtr``: how many messages are asked for through it."""
-
-WRITE = {
-    "done": Part(TRUTH, lambda write, at: write.finished_ns >= 0),
-    "failed": Part(TRUTH, lambda write, at: write.failed),
-    "age": Part(
-        TIME, lambda write, at: (write.finished_ns if write.finished_ns >= 0 else at.now_ns) - write.started_ns
+NODE_ATTRIBUTES = {
+    "state": Attribute("state", lambda node, context: node.state),
+    "state_age": Attribute(TIME, lambda node, context: _elapsed_ns(node.state_since_ns, context)),
+    "members": Attribute(NUMBER, lambda node, context: len(node.members)),
+    "aru": Attribute(NUMBER, lambda node, context: node.aru),
+    "seq": Attribute(NUMBER, lambda node, context: node.seq),
+    "queue": Attribute(NUMBER, lambda node, context: node.queue),
+    "blocked": Attribute(TIME, lambda node, context: _elapsed_ns(node.blocked_since_ns, context)),
+    "fsync": Attribute(TIME, lambda node, context: _elapsed_ns(node.fsync_since_ns, context)),
+    "reset_in": Attribute(
+        TIME, lambda node, context: threat.left_ns if (threat := get_watchdog_countdown(node, context.now_ns)) else None
     ),
-    "delivered": Part(NUMBER, lambda write, at: _count(write, "delivered")),
-    "applied": Part(NUMBER, lambda write, at: _count(write, "applied")),
-    "durable": Part(NUMBER, lambda write, at: _count(write, "durable")),
+    "quorate": Attribute(BOOLEAN, lambda node, context: node.quorate),
+    "votes": Attribute(NUMBER, lambda node, context: node.votes),
+    "expected_votes": Attribute(NUMBER, lambda node, context: node.expected_votes),
+    "mode": Attribute("mode", lambda node, context: node.dcdb_mode),
+    "version": Attribute(NUMBER, lambda node, context: node.version),
+    "corosync": Attribute(BOOLEAN, lambda node, context: node.corosync_alive),
+    "pmxcfs": Attribute(BOOLEAN, lambda node, context: node.pmxcfs_alive),
 }
-PLAIN = {
-    "time": Part(TIME, lambda view, at: at.now_ns),
-    "rings": Part(
-        NUMBER, lambda view, at: len({node.ring_id for node in view.nodes.values() if node.state == "OPERATIONAL"})
+TOKEN_ATTRIBUTES = {
+    "seq": Attribute(NUMBER, lambda state, context: token.seq if (token := state.current_token) else None),
+    "aru": Attribute(
+        NUMBER, lambda state, context: token.aru if (token := state.current_token) and token.aru != NO_ARU else None
     ),
-    "unsent": Part(NUMBER, lambda view, at: sum(map(_is_unsent, view.writes.values()))),
-    "underway": Part(NUMBER, lambda view, at: sum(_is_underway(write, view) for write in view.writes.values())),
-    "cuts": Part(NUMBER, lambda view, at: sum(link.cut for link in view.cut_links.values())),
+    "rtr": Attribute(NUMBER, lambda state, context: len(token.rtr) if (token := state.current_token) else None),
+    "age": Attribute(
+        TIME, lambda state, context: context.now_ns - state.visit.started_ns if state.visit is not None else None
+    ),
+    "how": Attribute("how", lambda state, context: state.token.status),
+    "node": Attribute(NODEID, lambda state, context: state.token.node),
+    "lost": Attribute(BOOLEAN, lambda state, context: state.token.status == "lost"),
 }
-"""``unsent``: writes that wait for the token; ``underway``: those not yet in /etc/pve on every node that is up."""
+"""The attributes of `token`. `rtr` is the number of retransmit requests in the token."""
 
-CALLS = 'node(…).state, write(…).done, fsync(…), blocked(…), quorate(…), some(…), every(…), log("…"), happened(…)'
+WRITE_ATTRIBUTES = {
+    "done": Attribute(BOOLEAN, lambda write, context: write.finished_ns >= 0),
+    "failed": Attribute(BOOLEAN, lambda write, context: write.failed),
+    "age": Attribute(
+        TIME,
+        lambda write, context: (write.finished_ns if write.finished_ns >= 0 else context.now_ns) - write.started_ns,
+    ),
+    "delivered": Attribute(NUMBER, lambda write, context: _count_nodes_at_stage(write, "delivered")),
+    "applied": Attribute(NUMBER, lambda write, context: _count_nodes_at_stage(write, "applied")),
+    "durable": Attribute(NUMBER, lambda write, context: _count_nodes_at_stage(write, "durable")),
+}
+CLUSTER_ATTRIBUTES = {
+    "time": Attribute(TIME, lambda state, context: context.now_ns),
+    "rings": Attribute(
+        NUMBER,
+        lambda state, context: len({node.ring_id for node in state.nodes.values() if node.state == "OPERATIONAL"}),
+    ),
+    "unsent": Attribute(NUMBER, lambda state, context: sum(map(_is_unsent, state.writes.values()))),
+    "underway": Attribute(
+        NUMBER, lambda state, context: sum(_is_in_progress(write, state) for write in state.writes.values())
+    ),
+    "cuts": Attribute(NUMBER, lambda state, context: sum(link.cut for link in state.cut_links.values())),
+}
+"""The names that a condition can use without a prefix.
 
-_LITERAL = re.compile(
-    rf"""("[^"]*"|'[^']*')|(?<![\w.])(?:(\d+(?:\.\d+)?)\s?(ns|us|µs|ms|min|m|s)|({CLOCK}))(?![\w:])"""
+`unsent` counts the writes that are waiting for the token. `underway` counts the writes that haven't reached /etc/pve on
+all running nodes.
+"""
+
+FUNCTIONS_HELP = (
+    'node(…).state, write(…).done, fsync(…), blocked(…), quorate(…), some(…), every(…), log("…"), happened(…)'
 )
-_TIME = re.compile(rf"\s*(?:\d+(?:\.\d+)?\s?(?:ns|us|µs|ms|min|m|s)|{CLOCK})\s*")
+
+_STRING_OR_TIME_LITERAL = re.compile(
+    rf"""("[^"]*"|'[^']*')|(?<![\w.])(?:(\d+(?:\.\d+)?)\s?(ns|us|µs|ms|min|m|s)|({TIME_OF_DAY_PATTERN}))(?![\w:])"""
+)
+_BARE_TIME = re.compile(rf"\s*(?:\d+(?:\.\d+)?\s?(?:ns|us|µs|ms|min|m|s)|{TIME_OF_DAY_PATTERN})\s*")
 _PLACEHOLDERS = "abcdefghijklmnopqrstuvwxyz"
 
 _COMPARISONS: dict[type, Callable[[Any, Any], bool]] = {
@@ -151,218 +182,276 @@ _COMPARISONS: dict[type, Callable[[Any, Any], bool]] = {
 
 
 class ConditionError(UserError):
-    """A condition that means nothing: one line with the place and the mend."""
+    """An invalid condition. The one-line message gives the column and a suggested fix."""
 
 
-Ask = Callable[[Instant], Any]
+Evaluator = Callable[[EvaluationContext], Any]
 
 
 class Condition(msgspec.Struct, frozen=True):
-    """A compiled condition. ``timed``: it can become true while nothing happens, only because time passes."""
+    """A compiled condition.
+
+    Attributes:
+        text: The source text.
+        evaluate: The compiled expression.
+        timed: Whether the condition can become true between events, just because time passes.
+    """
 
     text: str
-    ask: Ask
+    evaluate: Evaluator
     timed: bool
 
-    def holds(self, view: ClusterView, event: Event | None, now_ns: int) -> bool:
-        return bool(self.ask(Instant(view, event, now_ns)))
+    def is_true(self, state: ClusterState, event: Event | None, now_ns: int) -> bool:
+        """Evaluate the condition at `now_ns`, just after `event`, or between events if `event` is None."""
+        return bool(self.evaluate(EvaluationContext(state, event, now_ns)))
 
 
 def compile_condition(text: str, nodes: Sequence[NodeInfo]) -> Condition:
-    """Read a condition about a cluster of these nodes; a time alone is true from then on. Raises ConditionError."""
-    reader = _Reader(f"time >= {text}" if _TIME.fullmatch(text) else text, nodes)
-    return Condition(text.strip(), reader.read(), reader.timed)
+    """Compile a condition for a cluster that consists of `nodes`.
+
+    A bare time, such as `4.7s`, is true from that time on.
+
+    Raises:
+        ConditionError: The condition is invalid.
+    """
+    compiler = _Compiler(f"time >= {text}" if _BARE_TIME.fullmatch(text) else text, nodes)
+    return Condition(text.strip(), compiler.compile(), compiler.timed)
 
 
-class Term(NamedTuple):
-    """A part of a condition: what kind of value it gives, and the value itself if it never changes."""
+class CompiledExpression(NamedTuple):
+    """A compiled subexpression.
+
+    Attributes:
+        kind: The value type.
+        evaluate: Computes the value.
+        constant: The value of a literal, or None if the value can change.
+    """
 
     kind: str
-    ask: Ask
-    fixed: Any = None
+    evaluate: Evaluator
+    constant: Any = None
 
 
-class _Reader:
+class _Compiler:
+    """A type checker and compiler for one condition."""
+
     def __init__(self, text: str, nodes: Sequence[NodeInfo]) -> None:
         self.text = text
         self.nodes = nodes
         self.timed = False
-        self._shift = 0
+        self._column_offset = 0
         self._durations: dict[str, int] = {}
-        self._clocks: dict[str, int] = {}
-        self._in_node = False
+        self._times_of_day: dict[str, int] = {}
+        self._in_quantifier = False
 
-    def read(self) -> Ask:
-        source = _LITERAL.sub(self._take_duration, self.text)
+    def compile(self) -> Evaluator:
+        source = _STRING_OR_TIME_LITERAL.sub(self._replace_time_literal, self.text)
         if not source.strip():
             raise ConditionError("an empty condition; write e.g. node(2).state == GATHER or membership_installed")
-        self._shift = len(source) - len(source.lstrip())
+        self._column_offset = len(source) - len(source.lstrip())
         try:
-            return self._truth(ast.parse(source.strip(), mode="eval").body)
+            return self._compile_boolean(ast.parse(source.strip(), mode="eval").body)
         except ConditionError:
             raise
         except (SyntaxError, ValueError, MemoryError) as error:
-            column = (getattr(error, "offset", None) or 1) + self._shift
+            column = (getattr(error, "offset", None) or 1) + self._column_offset
             raise ConditionError(
                 f"“{self.text}”, column {column}: this cannot be read; write e.g. node(2).state == GATHER"
             ) from None
         except RecursionError:
             raise ConditionError(f"“{self.text[:40]}…” is nested too deeply; make it shorter") from None
 
-    def _take_duration(self, match: re.Match[str]) -> str:
-        """A name of the same length in the place of ``2.5s``, so that columns stay true."""
-        known = len(self._durations) + len(self._clocks)
-        if match[1] or known >= len(_PLACEHOLDERS):
+    def _replace_time_literal(self, match: re.Match[str]) -> str:
+        """Replace a literal such as `2.5s` with a Python name of the same length, to preserve columns."""
+        count = len(self._durations) + len(self._times_of_day)
+        if match[1] or count >= len(_PLACEHOLDERS):
             return match[0]
-        name = f"_{_PLACEHOLDERS[known]}".ljust(len(match[0]), "_")
+        name = f"_{_PLACEHOLDERS[count]}".ljust(len(match[0]), "_")
         if match[4]:
-            self._clocks[name] = clock_ns(match[4])
+            self._times_of_day[name] = parse_time_of_day(match[4])
         else:
             self._durations[name] = round(float(match[2]) * UNITS_NS[match[3]])
         return name
 
-    def _fail(self, node: ast.AST, what: str) -> ConditionError:
-        column = getattr(node, "col_offset", 0) + 1 + self._shift
-        return ConditionError(f"“{self.text.strip()}”, column {column}: {what}")
+    def _make_error(self, node: ast.AST, message: str) -> ConditionError:
+        column = getattr(node, "col_offset", 0) + 1 + self._column_offset
+        return ConditionError(f"“{self.text.strip()}”, column {column}: {message}")
 
-    def _truth(self, node: ast.AST) -> Ask:
-        """Something that is true or false. In some(…) and every(…) a bare ``GATHER`` is the state of the node."""
-        term = self._term(node)
-        if self._in_node and term.fixed is not None and (part := NODE.get(term.kind)) is not None:
-            return lambda at: part.get(at.node, at) == term.fixed
-        if term.fixed is not None or term.kind in WORDS:
-            raise self._fail(node, "this alone is always true; compare it, e.g. some(state == GATHER)")
-        if term.kind == TRUTH:
-            return term.ask
-        return lambda at: (term.ask(at) or 0) > 0
+    def _compile_boolean(self, node: ast.AST) -> Evaluator:
+        """Compile an expression that is used as a truth value.
 
-    def _term(self, node: ast.AST) -> Term:
+        Inside `some(...)` and `every(...)`, a bare `GATHER` is short for `state == GATHER`.
+        """
+        term = self._compile_expression(node)
+        if (
+            self._in_quantifier
+            and term.constant is not None
+            and (attribute := NODE_ATTRIBUTES.get(term.kind)) is not None
+        ):
+            return lambda context: attribute.get(context.node, context) == term.constant
+        if term.constant is not None or term.kind in ENUM_VALUES:
+            raise self._make_error(node, "this alone is always true; compare it, e.g. some(state == GATHER)")
+        if term.kind == BOOLEAN:
+            return term.evaluate
+        return lambda context: (term.evaluate(context) or 0) > 0
+
+    def _compile_expression(self, node: ast.AST) -> CompiledExpression:
         match node:
             case ast.BoolOp(op=op, values=values):
-                parts, choose = [self._truth(value) for value in values], all if isinstance(op, ast.And) else any
-                return Term(TRUTH, lambda at: choose(part(at) for part in parts))
+                operands, combine = (
+                    [self._compile_boolean(value) for value in values],
+                    all if isinstance(op, ast.And) else any,
+                )
+                return CompiledExpression(BOOLEAN, lambda context: combine(evaluate(context) for evaluate in operands))
             case ast.UnaryOp(op=ast.Not(), operand=operand):
-                inner = self._truth(operand)
-                return Term(TRUTH, lambda at: not inner(at))
+                inner = self._compile_boolean(operand)
+                return CompiledExpression(BOOLEAN, lambda context: not inner(context))
             case ast.Compare(left=left, ops=[op], comparators=[right]) if type(op) in _COMPARISONS:
-                return self._compared(node, self._term(left), _COMPARISONS[type(op)], self._term(right))
+                return self._compile_comparison(
+                    node, self._compile_expression(left), _COMPARISONS[type(op)], self._compile_expression(right)
+                )
             case ast.Call(func=ast.Name(id=name), args=args):
-                return self._call(node, name, args)
-            case ast.Attribute(value=owner, attr=part):
-                return self._part(node, owner, part)
+                return self._compile_call(node, name, args)
+            case ast.Attribute(value=owner, attr=attribute):
+                return self._compile_attribute(node, owner, attribute)
             case ast.Name(id=name):
-                return self._name(node, name)
+                return self._compile_name(node, name)
             case ast.Constant(value=bool() | int() | float() | str() as value):
-                kind = TRUTH if isinstance(value, bool) else TEXT if isinstance(value, str) else NUMBER
-                return _fixed(kind, value)
-        raise self._fail(node, "this does not belong into a condition; use == != < <= > >=, and, or, not")
+                kind = BOOLEAN if isinstance(value, bool) else TEXT if isinstance(value, str) else NUMBER
+                return _make_constant(kind, value)
+        raise self._make_error(node, "this does not belong into a condition; use == != < <= > >=, and, or, not")
 
-    def _compared(self, node: ast.AST, left: Term, test: Callable[[Any, Any], bool], right: Term) -> Term:
-        """Two values of one kind. Those that can never be equal, or never differ, are refused."""
-        if left.fixed is not None and right.fixed is not None:
-            raise self._fail(node, "this never changes; compare what the cluster does, e.g. time > 5s")
-        for asked, given in ((left, right), (right, left)):
-            if given.fixed is not None and (wrong := self._misfit(asked.kind, given)):
-                raise self._fail(node, wrong)
-        if left.fixed is None and right.fixed is None and left.kind != right.kind:
-            raise self._fail(node, f"a {left.kind} cannot be compared with a {right.kind}")
-        return Term(TRUTH, _comparison(left.ask, test, right.ask))
+    def _compile_comparison(
+        self, node: ast.AST, left: CompiledExpression, test: Callable[[Any, Any], bool], right: CompiledExpression
+    ) -> CompiledExpression:
+        """Compile a comparison of two values of the same type, and reject one that can never change."""
+        if left.constant is not None and right.constant is not None:
+            raise self._make_error(node, "this never changes; compare what the cluster does, e.g. time > 5s")
+        for other, literal in ((left, right), (right, left)):
+            if literal.constant is not None and (error := self._check_literal(other.kind, literal)):
+                raise self._make_error(node, error)
+        if left.constant is None and right.constant is None and left.kind != right.kind:
+            raise self._make_error(node, f"a {left.kind} cannot be compared with a {right.kind}")
+        return CompiledExpression(BOOLEAN, _make_comparison(left.evaluate, test, right.evaluate))
 
-    def _misfit(self, kind: str, given: Term) -> str:
-        """Why a value that is written out can never be what stands beside it; empty if it can."""
-        if kind in WORDS:
-            return "" if given.fixed in WORDS[kind] else f"no {kind} is called so; use {', '.join(WORDS[kind])}"
-        if kind == TIME and given.kind == NUMBER and given.fixed:
-            return f"{given.fixed} of what? Give the time a unit, e.g. {given.fixed}s or {given.fixed}ms"
-        if kind == NODEID and given.kind in (NUMBER, TEXT):
-            return "" if given.fixed == 0 or self._letter(given.fixed) else self._no_such_node()
-        return "" if given.kind == kind or not given.fixed else f"a {kind} cannot be compared with a {given.kind}"
+    def _check_literal(self, kind: str, literal: CompiledExpression) -> str:
+        """Return why a literal can't be compared with a value of type `kind`, or "" if it can."""
+        if kind in ENUM_VALUES:
+            return (
+                ""
+                if literal.constant in ENUM_VALUES[kind]
+                else f"no {kind} is called so; use {', '.join(ENUM_VALUES[kind])}"
+            )
+        if kind == TIME and literal.kind == NUMBER and literal.constant:
+            return f"{literal.constant} of what? Give the time a unit, e.g. {literal.constant}s or {literal.constant}ms"
+        if kind == NODEID and literal.kind in (NUMBER, TEXT):
+            return "" if literal.constant == 0 or self._find_node_id(literal.constant) else self._format_unknown_node()
+        return (
+            "" if literal.kind == kind or not literal.constant else f"a {kind} cannot be compared with a {literal.kind}"
+        )
 
-    def _name(self, node: ast.AST, name: str) -> Term:
-        if self._in_node and name in NODE:
-            return self._read(NODE[name], lambda at: at.node)
-        if name in PLAIN:
-            return self._read(PLAIN[name], lambda at: at.view)
+    def _compile_name(self, node: ast.AST, name: str) -> CompiledExpression:
+        if self._in_quantifier and name in NODE_ATTRIBUTES:
+            return self._compile_lookup(NODE_ATTRIBUTES[name], lambda context: context.node)
+        if name in CLUSTER_ATTRIBUTES:
+            return self._compile_lookup(CLUSTER_ATTRIBUTES[name], lambda context: context.state)
         if name in BODY_BY_KIND:
-            return Term(TRUTH, self._happened(name, None))
-        if (of_day_ns := self._clocks.get(name)) is not None:
-            return Term(TIME, lambda at: at.view.run.time_ns(of_day_ns) if at.view.run is not None else None)
+            return CompiledExpression(BOOLEAN, self._compile_event_test(name, None))
+        if (of_day_ns := self._times_of_day.get(name)) is not None:
+            return CompiledExpression(
+                TIME,
+                lambda context: context.state.run.to_run_time_ns(of_day_ns) if context.state.run is not None else None,
+            )
         if name in self._durations:
-            return _fixed(TIME, self._durations[name])
-        if (kind := next((kind for kind, words in WORDS.items() if name in words), None)) is not None:
-            return _fixed(kind, name)
-        if (nodeid := self._letter(name)) is not None:
-            return _fixed(NODEID, nodeid)
-        known = f"{', '.join(PLAIN)}, {CALLS}"
-        raise self._fail(node, f"unknown word “{name}”; known are {known}, states such as GATHER, kinds of events")
+            return _make_constant(TIME, self._durations[name])
+        if (kind := next((kind for kind, values in ENUM_VALUES.items() if name in values), None)) is not None:
+            return _make_constant(kind, name)
+        if (nodeid := self._find_node_id(name)) is not None:
+            return _make_constant(NODEID, nodeid)
+        known = f"{', '.join(CLUSTER_ATTRIBUTES)}, {FUNCTIONS_HELP}"
+        raise self._make_error(
+            node, f"unknown word “{name}”; known are {known}, states such as GATHER, kinds of events"
+        )
 
-    def _letter(self, word: object) -> int | None:
-        return next((info.nodeid for info in self.nodes if word in (info.nodeid, info.letter, info.name)), None)
+    def _find_node_id(self, identifier: object) -> int | None:
+        return next((info.nodeid for info in self.nodes if identifier in (info.nodeid, info.letter, info.name)), None)
 
-    def _nodeid(self, node: ast.AST) -> int:
-        """The node meant by an argument: an id, a letter, a name."""
-        found = self._letter(getattr(node, "id", None) or getattr(node, "value", None))
-        if found is None:
-            raise self._fail(node, self._no_such_node())
-        return found
+    def _resolve_node(self, node: ast.AST) -> int:
+        """Return the ID of the node that an argument refers to by ID, letter, or name."""
+        nodeid = self._find_node_id(getattr(node, "id", None) or getattr(node, "value", None))
+        if nodeid is None:
+            raise self._make_error(node, self._format_unknown_node())
+        return nodeid
 
-    def _no_such_node(self) -> str:
+    def _format_unknown_node(self) -> str:
         known = ", ".join(f"{info.nodeid} ({info.letter or info.name})" for info in self.nodes)
         return f"there is no such node; the cluster has {known}"
 
-    def _read(self, part: Part, owner: Ask) -> Term:
-        self.timed |= part.kind == TIME  # it grows while nothing happens
-        return Term(part.kind, lambda at: None if (thing := owner(at)) is None else part.get(thing, at))
+    def _compile_lookup(self, attribute: Attribute, owner: Evaluator) -> CompiledExpression:
+        self.timed |= attribute.kind == TIME  # Durations grow between events.
+        return CompiledExpression(
+            attribute.kind, lambda context: None if (value := owner(context)) is None else attribute.get(value, context)
+        )
 
-    def _part(self, node: ast.AST, owner: ast.AST, part: str) -> Term:
-        whole: Ask
+    def _compile_attribute(self, node: ast.AST, owner: ast.AST, name: str) -> CompiledExpression:
+        get_owner: Evaluator
         match owner:
             case ast.Name(id="token"):
-                table, whole = TOKEN, lambda at: at.view
-            case ast.Call(func=ast.Name(id="node"), args=[which]):
-                nodeid = self._nodeid(which)
-                table, whole = NODE, lambda at: at.view.nodes.get(nodeid)
+                table, get_owner = TOKEN_ATTRIBUTES, lambda context: context.state
+            case ast.Call(func=ast.Name(id="node"), args=[argument]):
+                nodeid = self._resolve_node(argument)
+                table, get_owner = NODE_ATTRIBUTES, lambda context: context.state.nodes.get(nodeid)
             case ast.Call(func=ast.Name(id="write"), args=[ast.Constant(value=int(number))]):
-                table, whole = WRITE, lambda at: at.view.writes.get(number)
+                table, get_owner = WRITE_ATTRIBUTES, lambda context: context.state.writes.get(number)
             case _:
-                raise self._fail(node, "only node(…), write(…) and token have parts, e.g. node(2).state")
-        if part not in table:
-            raise self._fail(node, f"no part “{part}”; known are {', '.join(table)}")
-        return self._read(table[part], whole)
+                raise self._make_error(node, "only node(…), write(…) and token have parts, e.g. node(2).state")
+        if name not in table:
+            raise self._make_error(node, f"no part “{name}”; known are {', '.join(table)}")
+        return self._compile_lookup(table[name], get_owner)
 
-    def _call(self, node: ast.AST, name: str, args: list[ast.expr]) -> Term:
+    def _compile_call(self, node: ast.AST, name: str, args: list[ast.expr]) -> CompiledExpression:
         match name, args:
             case "some" | "every", [inner]:
-                self._in_node = True
-                ask, choose = self._truth(inner), all if name == "every" else any
-                self._in_node = False
-                return Term(TRUTH, lambda at: choose(ask(at._replace(node=one)) for one in at.view.nodes.values()))
-            case "log", [ast.Constant(value=str(words)), *where] if len(where) < 2:
-                logs, text = self._happened("log", where), words.lower()
-                return Term(TRUTH, lambda at: logs(at) and text in at.event.body.text.lower())  # type: ignore[union-attr]
-            case "happened", [ast.Name(id=kind), *where] if kind in BODY_BY_KIND and len(where) < 2:
-                return Term(TRUTH, self._happened(kind, where))
-            case "happened", [ast.Name(id=kind), *where] if kind in DATAGRAM_WORDS and len(where) < 2:
-                sends = self._happened("datagram_sent", where)
-                return Term(TRUTH, lambda at: sends(at) and at.event.body.kind == kind)  # type: ignore[union-attr]
-            case "fsync" | "blocked" | "quorate", [which]:  # short for a part of a node
-                return self._part(node, ast.Call(ast.Name("node"), [which], []), name)
-        raise self._fail(node, f"unknown call, or with other values than it takes; known are {CALLS}")
+                self._in_quantifier = True
+                evaluate, combine = self._compile_boolean(inner), all if name == "every" else any
+                self._in_quantifier = False
+                return CompiledExpression(
+                    BOOLEAN,
+                    lambda context: combine(
+                        evaluate(context._replace(node=snapshot)) for snapshot in context.state.nodes.values()
+                    ),
+                )
+            case "log", [ast.Constant(value=str(substring)), *node_args] if len(node_args) < 2:
+                is_log, text = self._compile_event_test("log", node_args), substring.lower()
+                return CompiledExpression(
+                    BOOLEAN,
+                    lambda context: is_log(context) and text in context.event.body.text.lower(),  # type: ignore[union-attr]
+                )
+            case "happened", [ast.Name(id=kind), *node_args] if kind in BODY_BY_KIND and len(node_args) < 2:
+                return CompiledExpression(BOOLEAN, self._compile_event_test(kind, node_args))
+            case "happened", [ast.Name(id=kind), *node_args] if kind in PACKET_LABELS and len(node_args) < 2:
+                is_sent = self._compile_event_test("datagram_sent", node_args)
+                return CompiledExpression(BOOLEAN, lambda context: is_sent(context) and context.event.body.kind == kind)  # type: ignore[union-attr]
+            case "fsync" | "blocked" | "quorate", [argument]:  # Short for `node(...).NAME`.
+                return self._compile_attribute(node, ast.Call(ast.Name("node"), [argument], []), name)
+        raise self._make_error(node, f"unknown call, or with other values than it takes; known are {FUNCTIONS_HELP}")
 
-    def _happened(self, kind: str, where: Sequence[ast.expr] | None) -> Ask:
-        body, nodeid = BODY_BY_KIND[kind], self._nodeid(where[0]) if where else None
-        return lambda at: at.event is not None and type(at.event.body) is body and nodeid in (None, at.event.node)
+    def _compile_event_test(self, kind: str, node_args: Sequence[ast.expr] | None) -> Evaluator:
+        body_type, nodeid = BODY_BY_KIND[kind], self._resolve_node(node_args[0]) if node_args else None
+        return lambda context: (
+            context.event is not None and type(context.event.body) is body_type and nodeid in (None, context.event.node)
+        )
 
 
-def _fixed(kind: str, value: Any) -> Term:
-    return Term(kind, lambda at: value, value)
+def _make_constant(kind: str, value: Any) -> CompiledExpression:
+    return CompiledExpression(kind, lambda context: value, value)
 
 
-def _comparison(left: Ask, test: Callable[[Any, Any], bool], right: Ask) -> Ask:
-    """Numbers that a recording cannot know are -1."""
+def _make_comparison(left: Evaluator, test: Callable[[Any, Any], bool], right: Evaluator) -> Evaluator:
+    """Return an evaluator that compares two values, and is false if either is unknown (None or -1)."""
 
-    def ask(at: Instant) -> bool:
-        a, b = left(at), right(at)
+    def evaluate(context: EvaluationContext) -> bool:
+        a, b = left(context), right(context)
         return a not in (None, -1) and b not in (None, -1) and test(a, b)
 
-    return ask
+    return evaluate

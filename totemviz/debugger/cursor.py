@@ -1,7 +1,7 @@
-"""The cursor: a place in a timeline and the view there. Stepping back is moving the cursor.
+"""A cursor that moves through a timeline and provides the cluster state at its position.
 
-Copies of the view are kept on the way, so going anywhere costs little: every ``COARSE_EVENTS`` for the whole timeline,
-and every ``FINE_EVENTS`` in the stretch the cursor is in, where people step back and forth.
+To make seeking fast, the cursor saves checkpoints of the state: one every `COARSE_CHECKPOINT_INTERVAL` events, and one
+every `FINE_CHECKPOINT_INTERVAL` events near the current position, where users step back and forth.
 """
 
 from __future__ import annotations
@@ -10,20 +10,23 @@ from collections.abc import Callable
 from enum import StrEnum
 
 from totemviz.debugger.conditions import Condition
-from totemviz.debugger.delivery_index import Deliveries
+from totemviz.debugger.delivery_index import DeliveryIndex
 from totemviz.debugger.idle import is_idle
-from totemviz.state.cluster import ClusterView
+from totemviz.state.cluster import ClusterState
 from totemviz.totem import effects as totem
-from totemviz.totem.states import GATHER, OPERATIONAL, RECOVERY, Gather
+from totemviz.totem.states import GATHER, OPERATIONAL, RECOVERY, GatherReason
 from totemviz.trace.events import Event
 from totemviz.trace.timeline import Timeline
 
-COARSE_EVENTS = 20_000
-FINE_EVENTS = 1_000
+COARSE_CHECKPOINT_INTERVAL = 20_000
+FINE_CHECKPOINT_INTERVAL = 1_000
 
 
-class Step(StrEnum):
-    """The units a person steps by. ``DELIVERED``: to everybody; ``EVENTFUL``: the end of the idle rounds."""
+class StepUnit(StrEnum):
+    """A unit by which the user steps through a timeline.
+
+    `DELIVERED` steps to the next message that all members have delivered. `EVENTFUL` skips idle token rotations.
+    """
 
     EVENT = "event"
     STAGE = "stage"
@@ -34,121 +37,137 @@ class Step(StrEnum):
     EVENTFUL = "eventful"
 
 
-STAGE_TYPES = (totem.TokenReceived, totem.RetransmitChecked, totem.MessagesMulticast, totem.TokenPassed)
+STAGE_END_TYPES = (totem.TokenReceived, totem.RetransmitChecked, totem.MessagesMulticast, totem.TokenPassed)
 """The observations that end the four stages of a token visit, in order."""
 
-OWN_REASONS = (Gather.CONSENSUS_TIMEOUT, Gather.TOKEN_LOST_OPERATIONAL)
-"""Why the first node looks for members; the others do because it does."""
+_INITIAL_GATHER_REASONS = (GatherReason.CONSENSUS_TIMEOUT, GatherReason.TOKEN_LOST_OPERATIONAL)
+"""The reasons why the first node enters the gather state. The other nodes follow its join message."""
 
 
 class Cursor:
-    """Position in a timeline: the id of the last event applied, -1 before the first."""
+    """A position in a timeline, together with the cluster state at that position.
+
+    Attributes:
+        timeline: The events to step through.
+        state: The cluster state after the current event. Moving the cursor changes or replaces it.
+    """
 
     def __init__(self, timeline: Timeline) -> None:
         self.timeline = timeline
-        self.view = ClusterView()
-        self._kept = {0: ClusterView()}
-        """Views on the way, by how many events they include."""
-        self._deliveries = Deliveries()
+        self.state = ClusterState()
+        self._checkpoints = {0: ClusterState()}
+        """Saved states, keyed by the number of events that they include."""
+        self._deliveries = DeliveryIndex()
 
-    def forked(self, timeline: Timeline, position: int) -> Cursor:
-        """A cursor at ``position`` of a timeline that is the same as this one's up to there."""
-        twin = Cursor(timeline)
-        twin._kept = {done: view for done, view in self._kept.items() if done <= position + 1}
-        twin.move_to(position)
-        return twin
+    def fork(self, timeline: Timeline, position: int) -> Cursor:
+        """Return a cursor at `position` in another timeline that is identical to this one up to there.
+
+        The new cursor reuses this cursor's checkpoints.
+        """
+        forked = Cursor(timeline)
+        forked._checkpoints = {count: state for count, state in self._checkpoints.items() if count <= position + 1}
+        forked.move_to(position)
+        return forked
 
     @property
     def position(self) -> int:
-        """Id of the event the view includes last, -1 for none."""
-        return self.view.event_id
+        """The ID of the last applied event, or -1 before the first event."""
+        return self.state.event_id
 
     @property
     def event(self) -> Event | None:
-        return self.view.last
+        return self.state.last_event
 
     @property
     def at_end(self) -> bool:
-        """Whether nothing lies ahead in the timeline as it is now."""
+        """Whether the cursor is at the last event that the timeline currently has."""
         return self.position == len(self.timeline) - 1
 
     def move_to(self, position: int) -> None:
-        """Go to an event; positions outside the timeline are clamped to its ends."""
-        here = self.view.event_id
+        """Move to the event with the ID `position`, clamped to the range from -1 to the last event."""
+        current = self.state.event_id
         position = max(-1, min(position, len(self.timeline) - 1))
-        if position == here:
+        if position == current:
             return
-        if position == here + 1 and (position + 1) % FINE_EVENTS:  # mostly it is the next event, and no copy is due
-            self.view.apply(self.timeline[position])
+        # Fast path for moving to the next event when no checkpoint is due.
+        if position == current + 1 and (position + 1) % FINE_CHECKPOINT_INTERVAL:
+            self.state.apply(self.timeline[position])
             return
-        stretch = (position + 1) // COARSE_EVENTS
-        if (here + 1) // COARSE_EVENTS != stretch:
-            self._kept = {done: view for done, view in self._kept.items() if done % COARSE_EVENTS == 0}
-        nearest = max(done for done in self._kept if done <= position + 1)
-        if position < here or nearest > here + 1:
-            self.view = self._kept[nearest].copy()
-        for event in self.timeline.between(self.position + 1, position + 1):
-            self.view.apply(event)
-            done = event.id + 1
-            is_near = done // COARSE_EVENTS == stretch or done % COARSE_EVENTS == 0
-            if done % FINE_EVENTS == 0 and is_near and done not in self._kept:
-                self._kept[done] = self.view.copy()
+        segment = (position + 1) // COARSE_CHECKPOINT_INTERVAL
+        if (current + 1) // COARSE_CHECKPOINT_INTERVAL != segment:
+            self._checkpoints = {
+                count: state for count, state in self._checkpoints.items() if count % COARSE_CHECKPOINT_INTERVAL == 0
+            }
+        nearest = max(count for count in self._checkpoints if count <= position + 1)
+        if position < current or nearest > current + 1:
+            self.state = self._checkpoints[nearest].copy()
+        for event in self.timeline.iter_range(self.position + 1, position + 1):
+            self.state.apply(event)
+            count = event.id + 1
+            is_near = count // COARSE_CHECKPOINT_INTERVAL == segment or count % COARSE_CHECKPOINT_INTERVAL == 0
+            if count % FINE_CHECKPOINT_INTERVAL == 0 and is_near and count not in self._checkpoints:
+                self._checkpoints[count] = self.state.copy()
 
-    def find(self, step: Step, *, backward: bool = False) -> int | None:
-        """Id of the event where the next (or previous) such step ends; None if the timeline holds none."""
-        return self.find_event(self.predicate(step, backward=backward), backward=backward)
+    def find_step(self, step: StepUnit, *, backward: bool = False) -> int | None:
+        """Return the ID of the event that ends the next (or previous) step, or None if there is none."""
+        return self.find_event(self.make_step_predicate(step, backward=backward), backward=backward)
 
-    def find_event(self, wanted: Callable[[Event], bool], *, backward: bool = False) -> int | None:
-        """Id of the nearest event after (or before) the cursor that is ``wanted``; None if there is none."""
+    def find_event(self, matches: Callable[[Event], bool], *, backward: bool = False) -> int | None:
+        """Return the ID of the nearest matching event after (or before) the cursor, or None."""
         ahead = range(self.position + 1, len(self.timeline))
         indices = range(self.position - 1, -1, -1) if backward else ahead
-        return next((index for index in indices if wanted(self.timeline[index])), None)
+        return next((index for index in indices if matches(self.timeline[index])), None)
 
     def seek(self, condition: Condition) -> int | None:
-        """Go on to where this is true: after an event, or before the next one if it only takes time.
+        """Advance until `condition` is true.
 
-        Returns the first event there; None if there is none.
+        If a time-dependent condition becomes true between two events, the cursor stops at the earlier event.
+
+        Returns:
+            The ID of the first event at which the condition is true, or None if the timeline ends first.
         """
         while not self.at_end:
             event: Event = self.timeline[self.position + 1]
-            if condition.timed and condition.holds(self.view, None, event.time_ns):
+            if condition.timed and condition.is_true(self.state, None, event.time_ns):
                 return event.id
             self.move_to(event.id)
-            if condition.holds(self.view, event, event.time_ns):
+            if condition.is_true(self.state, event, event.time_ns):
                 return event.id
         return None
 
     def seek_time(self, time_ns: int) -> None:
-        """Go to the last event not later than ``time_ns``."""
+        """Move to the last event at or before `time_ns`."""
         self.move_to(self.timeline.position_at(time_ns))
 
-    def predicate(self, step: Step, *, backward: bool = False) -> Callable[[Event], bool]:
-        """Whether an event ends such a step that begins here; to be asked of all events from here on, in their order.
+    def make_step_predicate(self, step: StepUnit, *, backward: bool = False) -> Callable[[Event], bool]:
+        """Return a predicate that tests whether an event ends a step that starts at the cursor.
 
-        A rotation ends at the node it began at, or with a new ring.
+        The predicate is stateful, so call it for every event, in the order of travel. A rotation ends at the node where
+        it began, or when a new membership is installed.
         """
-        if step is Step.DELIVERED:
+        if step is StepUnit.DELIVERED:
             return self._is_delivered
-        if step not in _MAKING:
-            return _ENDS[step]
-        visit = self.view.visit
-        node = visit.node if visit is not None and step is Step.ROTATION else None
-        recovering = {nodeid for nodeid, known in self.view.nodes.items() if known.state == RECOVERY}
-        begin = OPERATIONAL if backward else RECOVERY  # who goes back meets the end of it first
+        if step not in _MEMBERSHIP_STEP_ENDS:
+            return _STEP_ENDS[step]
+        visit = self.state.visit
+        node = visit.node if visit is not None and step is StepUnit.ROTATION else None
+        recovering = {nodeid for nodeid, snapshot in self.state.nodes.items() if snapshot.state == RECOVERY}
+        # When moving backward, the end of the recovery phase comes first.
+        recovery_start = OPERATIONAL if backward else RECOVERY
 
-        def ends(event: Event) -> bool:
+        def ends_step(event: Event) -> bool:
             body = event.body
             if isinstance(body, totem.StateEntered):
-                (recovering.add if body.state == begin else recovering.discard)(event.node)
+                (recovering.add if body.state == recovery_start else recovering.discard)(event.node)
             if isinstance(body, totem.StateEntered | totem.MembershipInstalled):
-                return _MAKING[step](event)
-            if not _ENDS[step](event) or node not in (None, event.node):
+                return _MEMBERSHIP_STEP_ENDS[step](event)
+            if not _STEP_ENDS[step](event) or node not in (None, event.node):
                 return False
             return event.node not in recovering or (isinstance(body, totem.MessagesMulticast) and body.count > 0)
 
         if backward and self.event is not None:
-            ends(self.event)
-        return ends
+            ends_step(self.event)
+        return ends_step
 
     def _is_delivered(self, event: Event) -> bool:
         if not isinstance(event.body, totem.PacketDelivered):
@@ -157,35 +176,46 @@ class Cursor:
         return self._deliveries.includes(event.id)
 
 
-def _is_news(event: Event) -> bool:
-    """Whether a node that makes a new ring comes to another phase; of the last one the ring is the news."""
+def _is_phase_change(event: Event) -> bool:
+    """Return whether a membership event marks a new phase for its node.
+
+    Entering the operational state doesn't count, because the `MembershipInstalled` event represents that phase.
+    """
     return getattr(event.body, "state", "") != OPERATIONAL
 
 
-def _begins_phase(event: Event) -> bool:
-    """Whether it is the first to do so: who missed the token, then the new ring's representative."""
+def _is_first_in_phase(event: Event) -> bool:
+    """Return whether the event's node is the first to enter a phase of the membership protocol.
+
+    For gather, this is the node whose timeout expired. For later phases, it is the representative of the new ring.
+    """
     body = event.body
     if isinstance(body, totem.StateEntered) and body.state == GATHER:
-        return body.reason in OWN_REASONS
+        return body.reason in _INITIAL_GATHER_REASONS
     ring_id = getattr(body, "ring_id", None)
-    return _is_news(event) and ring_id is not None and ring_id.rep == event.node
+    return _is_phase_change(event) and ring_id is not None and ring_id.rep == event.node
 
 
-def _is_ring(event: Event) -> bool:
-    return isinstance(event.body, totem.MembershipInstalled) and _begins_phase(event)
+def _is_new_membership(event: Event) -> bool:
+    return isinstance(event.body, totem.MembershipInstalled) and _is_first_in_phase(event)
 
 
-_MAKING = {Step.STAGE: _is_news, Step.HOP: _begins_phase, Step.ROTATION: _is_ring}
-"""Which events end a step while a new ring is made: each node's phases, each phase, the new ring.
+_MEMBERSHIP_STEP_ENDS = {
+    StepUnit.STAGE: _is_phase_change,
+    StepUnit.HOP: _is_first_in_phase,
+    StepUnit.ROTATION: _is_new_membership,
+}
+"""The events that end a step during a membership change.
 
-The visits of its token meanwhile are no steps, but where they send old messages again.
+A stage ends at each node's phase change, a hop at the first node's phase change, and a rotation at the new membership.
+Token visits during recovery count as steps only if they retransmit old messages.
 """
 
-_ENDS: dict[Step, Callable[[Event], bool]] = {
-    Step.EVENT: lambda event: True,
-    Step.STAGE: lambda event: isinstance(event.body, STAGE_TYPES),
-    Step.HOP: lambda event: isinstance(event.body, totem.TokenReceived),
-    Step.ROTATION: lambda event: isinstance(event.body, totem.TokenReceived),
-    Step.MEMBERSHIP: lambda event: isinstance(event.body, totem.MembershipInstalled),
-    Step.EVENTFUL: lambda event: not is_idle(event),
+_STEP_ENDS: dict[StepUnit, Callable[[Event], bool]] = {
+    StepUnit.EVENT: lambda event: True,
+    StepUnit.STAGE: lambda event: isinstance(event.body, STAGE_END_TYPES),
+    StepUnit.HOP: lambda event: isinstance(event.body, totem.TokenReceived),
+    StepUnit.ROTATION: lambda event: isinstance(event.body, totem.TokenReceived),
+    StepUnit.MEMBERSHIP: lambda event: isinstance(event.body, totem.MembershipInstalled),
+    StepUnit.EVENTFUL: lambda event: not is_idle(event),
 }

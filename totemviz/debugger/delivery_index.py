@@ -1,4 +1,4 @@
-"""When a message had reached everybody: the moment its packet was delivered by the last member of its ring."""
+"""An index of the events at which a packet has been delivered by all members of its ring."""
 
 from __future__ import annotations
 
@@ -7,20 +7,20 @@ from bisect import bisect_left
 
 from totemviz.totem.effects import ConfigurationChange, PacketDelivered, RingId
 from totemviz.trace.events import Event
-from totemviz.trace.incremental_index import Follower
+from totemviz.trace.incremental_index import IncrementalIndex
 
 
-class Deliveries(Follower):
-    """Ids of the events that completed the delivery of a packet, ascending."""
+class DeliveryIndex(IncrementalIndex):
+    """The IDs of the events in which the last ring member delivered a packet, in ascending order."""
 
     kinds = frozenset({PacketDelivered, ConfigurationChange})
 
-    def _restart(self) -> None:
+    def _reset(self) -> None:
         self.ids = array("q")
         self._members: dict[RingId, int] = {}
         self._counts: dict[tuple[RingId, int], int] = {}
 
-    def _take(self, event: Event) -> None:
+    def _add_event(self, event: Event) -> None:
         body = event.body
         if isinstance(body, PacketDelivered):
             key = (body.ring_id, body.seq)
@@ -32,6 +32,6 @@ class Deliveries(Follower):
             self._members[body.ring_id] = len(body.members)
 
     def includes(self, event_id: int) -> bool:
-        """Whether a packet was delivered everywhere by this event."""
-        at = bisect_left(self.ids, event_id)
-        return at < len(self.ids) and self.ids[at] == event_id
+        """Return whether this event completed the delivery of a packet on all members."""
+        index = bisect_left(self.ids, event_id)
+        return index < len(self.ids) and self.ids[index] == event_id

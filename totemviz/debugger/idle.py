@@ -1,8 +1,8 @@
-"""What a ring does while nobody wants anything: the token goes round, nothing is sent, asked for, or late."""
+"""Detection of idle token rotations, in which nothing is sent, retransmitted, or delayed."""
 
 from __future__ import annotations
 
-from totemviz.narration.formatting import AGAIN
+from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 
@@ -15,7 +15,7 @@ _IDLE_TIMERS = (
 
 
 def is_idle(event: ev.Event) -> bool:
-    """Whether the event belongs to an idle round of the token."""
+    """Return whether the event is part of an idle token rotation."""
     body = event.body
     if isinstance(body, ev.DatagramSent | ev.DatagramReceived):
         return body.kind in _IDLE_DATAGRAMS
@@ -26,7 +26,7 @@ def is_idle(event: ev.Event) -> bool:
     if isinstance(body, totem.MessagesMulticast):
         return body.count == 0
     if isinstance(body, totem.TokenReleased):
-        return body.reason != AGAIN
+        return body.reason != RETRANSMIT_TIMEOUT
     if isinstance(body, ev.TimerExpired):
         return body.timer in _IDLE_TIMERS and body.late_ns == 0
     return False

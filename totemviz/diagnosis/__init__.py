@@ -1,9 +1,11 @@
-"""What is said about a cluster: what its corosync.conf means, what happened in a night of logs.
+"""Analysis of a cluster's configuration, logs, and database.
 
-conf        a corosync.conf: who may fail, how long things take, what to mend; judged by running its cluster
-incident    logs and outputs of commands: what happened, what explains what, how it is now, and what to do
-database    a config.db: is it whole, and what can be saved
-report      all in one form: as text, for a forum, for programs, without names
+- `lint`: checks a corosync.conf, and simulates which failures the cluster survives.
+- `incident`: finds out from logs and command output what happened, why, and what to do.
+- `config_db`: checks whether a config.db is intact, and which files can be recovered.
+- `runbooks`: the repair procedures that the reports refer to.
+- `report`: the report model that all analyses share, and its text, Markdown, and JSON renderers.
 
-It reads no files and draws nothing: ``recorded/`` brings the lines, ``cli/`` and ``tui/`` show the report.
+This package doesn't read the user's files or display anything. `totemviz.replay` parses the input, and `totemviz.cli`
+and `totemviz.tui` show the report.
 """

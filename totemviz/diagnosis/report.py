@@ -1,4 +1,4 @@
-"""What is said about an admin's files, whatever they are: for a terminal, for a forum, for programs, without names."""
+"""The report model that all analyses share, and its renderers for text, Markdown, and JSON."""
 
 from __future__ import annotations
 
@@ -10,159 +10,182 @@ from typing import Any
 
 import msgspec
 
-WIDTH = 80
-_HELD = "\N{NO-BREAK SPACE}"
+DEFAULT_WIDTH = 80
+_NO_BREAK_SPACE = "\N{NO-BREAK SPACE}"
 _ADDRESS = re.compile(
     r"(?<![\w.])(?:\d{1,3}\.){3}\d{1,3}(?!\w|\.\w)"
     r"|(?<![\w:])(?:(?=[0-9a-f:]*::)|(?=(?:[0-9a-f]{1,4}:){7}))[0-9a-f:]*[0-9a-f](?:(?:\.\d{1,3}){3})?(?!:?\w)"
     r"|(?<![\w:])(?:[0-9a-f]{2}:){5}[0-9a-f]{2}(?!:?\w)"
 )
-"""Of IPv4, IPv6 and network cards; a time of day and a PCI address (0000:03:00.0) are none."""
-_NAMED = re.compile(r"(cluster name  ?|HostKeyAlias=(?!node-))([^,')]+)")
+"""Matches IPv4, IPv6, and MAC addresses, but not times of day or PCI addresses such as 0000:03:00.0."""
+_CLUSTER_OR_HOST_NAME = re.compile(r"(cluster name  ?|HostKeyAlias=(?!node-))([^,')]+)")
 
 
-class Item(msgspec.Struct, frozen=True):
-    """A sentence; ``mark`` stands before it (a time, how much it matters), ``lines`` of the file show it."""
+class ReportItem(msgspec.Struct, frozen=True):
+    """One entry in a section of a report.
+
+    Attributes:
+        text: One or more sentences.
+        prefix: The text before the entry, such as a time, a severity, or `-` for a bullet.
+        lines: Lines from the input that support the entry.
+    """
 
     text: str
-    mark: str = ""
+    prefix: str = ""
     lines: tuple[str, ...] = ()
 
 
 class ReportSection(msgspec.Struct, frozen=True):
-    """A part with a title; ``table``: lines that keep their form, of the file itself if ``is_evidence``.
+    """A titled section of a report.
 
-    ``key``: what programs call its sentences.
+    Attributes:
+        table: Preformatted lines, which are never wrapped.
+        key: The JSON key for the section's items, or "" to leave them out of the JSON output.
+        is_evidence: Whether `table` quotes the input.
     """
 
     title: str
-    items: tuple[Item, ...] = ()
+    items: tuple[ReportItem, ...] = ()
     table: tuple[str, ...] = ()
     key: str = ""
     is_evidence: bool = False
 
     @property
     def is_prose(self) -> bool:
-        """Paragraphs, no list: it has neither a title nor marks."""
-        return not self.title and not any(item.mark for item in self.items)
+        """Whether the items are shown as paragraphs, which applies if there is no title and no prefixes."""
+        return not self.title and not any(item.prefix for item in self.items)
 
 
 class Report(msgspec.Struct, frozen=True, kw_only=True):
-    """Everything that is said.
+    """The result of a diagnosis command, independent of the output format.
 
-    ``data`` is for programs, ``private`` what stands for each name if nobody is to know whose cluster it is.
-    ``short``: what a stranger in a forum wants to read of it, if that is not all.
+    Attributes:
+        headline: The summary that is printed first.
+        sections: The full report.
+        json_fields: Extra fields for `--json`.
+        pseudonyms: Maps each real name to its replacement under `--anonymous`.
+        short_sections: An abridged report for `--markdown`. If empty, `sections` is used.
     """
 
     headline: str
     sections: tuple[ReportSection, ...]
-    data: Mapping[str, Any]
-    private: Mapping[str, str]
-    short: tuple[ReportSection, ...] = ()
+    json_fields: Mapping[str, Any]
+    pseudonyms: Mapping[str, str]
+    short_sections: tuple[ReportSection, ...] = ()
 
-    def said(self, key: str) -> list[str]:
-        """The sentences that programs know by this name."""
+    def get_texts(self, key: str) -> list[str]:
+        """Return the text of each item in the sections that have the given JSON key."""
         return [item.text for section in self.sections if section.key == key for item in section.items]
 
-    def parts(self, *, short: bool = False) -> Iterator[ReportSection]:
-        """All sections that say anything."""
-        return (section for section in (short and self.short) or self.sections if section.items or section.table)
+    def iter_sections(self, *, short: bool = False) -> Iterator[ReportSection]:
+        """Iterate over the sections that aren't empty. With `short`, prefer the abridged report."""
+        return (
+            section for section in (short and self.short_sections) or self.sections if section.items or section.table
+        )
 
 
-def plain(title: str, texts: Iterable[str], key: str = "") -> ReportSection:
-    """A section of sentences."""
-    return ReportSection(title, tuple(Item(text, "-") for text in texts), key=key)
+def make_bullet_section(title: str, texts: Iterable[str], key: str = "") -> ReportSection:
+    """Create a section with one bullet for each text. `key` is the section's JSON key."""
+    return ReportSection(title, tuple(ReportItem(text, "-") for text in texts), key=key)
 
 
-class Part(StrEnum):
-    """What a line of a report is."""
+class LineType(StrEnum):
+    """The role of a line in a rendered report, which determines its style."""
 
     HEADLINE = "headline"
     TITLE = "title"
-    TOLD = "told"
+    BODY = "told"
     EVIDENCE = "evidence"
 
 
-def as_text(found: Report, width: int = WIDTH) -> Iterator[str]:
-    """In lines; those of the file keep their length."""
-    return (line for _, line in as_lines(found, width))
+def render_text(report: Report, width: int = DEFAULT_WIDTH) -> Iterator[str]:
+    """Yield the lines of a report as plain text. Quoted lines and tables aren't wrapped."""
+    return (line for _, line in render_typed_lines(report, width))
 
 
-def as_lines(found: Report, width: int = WIDTH) -> Iterator[tuple[Part, str]]:
-    """The same, each with what it is."""
-    yield from ((Part.HEADLINE, line) for line in _wrapped(found.headline, width))
-    for section in found.parts():
-        yield from ((Part.TITLE, line) for line in (["", section.title] if section.title else [""]))
+def render_typed_lines(report: Report, width: int = DEFAULT_WIDTH) -> Iterator[tuple[LineType, str]]:
+    """Yield the lines of a report as plain text, each paired with its `LineType`."""
+    yield from ((LineType.HEADLINE, line) for line in _wrap_text(report.headline, width))
+    for section in report.iter_sections():
+        yield from ((LineType.TITLE, line) for line in (["", section.title] if section.title else [""]))
         for item in section.items:
-            first = "" if section.is_prose else f"  {item.mark} " if item.mark else "  "
-            yield from ((Part.TOLD, line) for line in _wrapped(item.text, width, first))
-            yield from ((Part.EVIDENCE, f"      {line}") for line in item.lines)
-        yield from ((Part.EVIDENCE if section.is_evidence else Part.TOLD, f"  {line}") for line in section.table)
+            prefix = "" if section.is_prose else f"  {item.prefix} " if item.prefix else "  "
+            yield from ((LineType.BODY, line) for line in _wrap_text(item.text, width, prefix))
+            yield from ((LineType.EVIDENCE, f"      {line}") for line in item.lines)
+        yield from (
+            (LineType.EVIDENCE if section.is_evidence else LineType.BODY, f"  {line}") for line in section.table
+        )
 
 
-def _wrapped(text: str, width: int, first: str = "") -> list[str]:
-    """Names of nodes stay whole, and commands, so that they can be copied."""
+def _wrap_text(text: str, width: int, prefix: str = "") -> list[str]:
+    """Wrap text without breaking host names or commands in backticks, so that they can be copied."""
     lines = wrap(
-        re.sub("`[^`]+`", lambda command: command[0].replace(" ", _HELD), text),
+        re.sub("`[^`]+`", lambda command: command[0].replace(" ", _NO_BREAK_SPACE), text),
         width,
-        initial_indent=first,
-        subsequent_indent="    " if first else "",
+        initial_indent=prefix,
+        subsequent_indent="    " if prefix else "",
         break_long_words=False,
         break_on_hyphens=False,
     )
-    return [line.replace(_HELD, " ") for line in lines]
+    return [line.replace(_NO_BREAK_SPACE, " ") for line in lines]
 
 
-def as_markdown(found: Report) -> Iterator[str]:
-    """For a forum: lines of the file stand in blocks, so nothing in them is taken for markup."""
-    yield found.headline if found.short else f"**{found.headline}**"
-    for section in found.parts(short=True):
+def render_markdown(report: Report) -> Iterator[str]:
+    """Yield the lines of the abridged report as Markdown, with quoted lines in code blocks."""
+    yield report.headline if report.short_sections else f"**{report.headline}**"
+    for section in report.iter_sections(short=True):
         yield from ("", f"**{section.title}**", "") if section.title else ("",)
-        before = False
+        follows_block = False
         for item in section.items:
-            if before:
+            if follows_block:
                 yield ""
-            mark = "" if section.is_prose else f"- {item.mark} " if item.mark.strip("-") else "- "
-            yield f"{mark}{item.text}"
-            if before := bool(item.lines):
+            bullet = "" if section.is_prose else f"- {item.prefix} " if item.prefix.strip("-") else "- "
+            yield f"{bullet}{item.text}"
+            if follows_block := bool(item.lines):
                 yield ""
-                yield from _block(item.lines, "  ")
+                yield from _render_code_block(item.lines, "  ")
         if section.table:
-            yield from _block(section.table, "")
+            yield from _render_code_block(section.table, "")
 
 
-def _block(lines: Iterable[str], indent: str) -> Iterator[str]:
+def _render_code_block(lines: Iterable[str], indent: str) -> Iterator[str]:
     yield f"{indent}```"
     yield from (f"{indent}{line.replace('```', '` ` `')}" for line in lines)
     yield f"{indent}```"
 
 
-def as_data(found: Report) -> dict[str, Any]:
-    """For programs; the commands' help says what the fields are."""
-    said = {section.key: found.said(section.key) for section in found.sections if section.key}
-    return {"headline": found.headline, **found.data, **said}
+def render_json(report: Report) -> dict[str, Any]:
+    """Return a report as a JSON-compatible dict. Each command's help describes the fields."""
+    texts = {section.key: report.get_texts(section.key) for section in report.sections if section.key}
+    return {"headline": report.headline, **report.json_fields, **texts}
 
 
-def as_found(kind: str, nodes: Iterable[str], at: str, text: str) -> dict[str, Any]:
-    """One thing found, as all commands tell it to programs."""
+def make_json_finding(kind: str, nodes: Iterable[str], at: str, text: str) -> dict[str, Any]:
+    """Build one entry of the `findings` list in `--json` output.
+
+    `at` is an ISO 8601 time, a location such as `line 12`, or "". Empty node names are dropped.
+    """
     return {"kind": kind, "nodes": [node for node in nodes if node], "at": at, "text": text}
 
 
-def private(names: Iterable[str], ids: Iterable[str] = (), **others: Iterable[str]) -> dict[str, str]:
-    """What to call nodes of whom nobody is to know; ids that are made of addresses get others, too.
+def assign_pseudonyms(names: Iterable[str], ids: Iterable[str] = (), **others: Iterable[str]) -> dict[str, str]:
+    """Return a mapping from real names to pseudonyms such as `node-a`.
 
-    ``others``: what else has a telling name, by what it is: ``storage``, ``file``.
+    Args:
+        names: Host names. Empty and numeric names are ignored.
+        ids: Node IDs. Only those that were derived from an IP address are replaced.
+        **others: Other names to hide, by the prefix of their pseudonyms, such as `storage` or `file`.
     """
-    found: dict[str, str] = {}
-    for kind, every in {**others, "node": names}.items():
-        known = sorted({name for name in every if name and not name.isdecimal()})
-        found |= {name: f"{kind}-{chr(97 + index % 26)}{index // 26 or ''}" for index, name in enumerate(known)}
-    made_of_addresses = sorted({node for node in ids if node.isdecimal() and int(node) >= 1 << 24})
-    return found | {node: str(101 + index) for index, node in enumerate(made_of_addresses)}
+    pseudonyms: dict[str, str] = {}
+    for kind, real_names in {**others, "node": names}.items():
+        known = sorted({name for name in real_names if name and not name.isdecimal()})
+        pseudonyms |= {name: f"{kind}-{chr(97 + index % 26)}{index // 26 or ''}" for index, name in enumerate(known)}
+    address_ids = sorted({node for node in ids if node.isdecimal() and int(node) >= 1 << 24})
+    return pseudonyms | {node: str(101 + index) for index, node in enumerate(address_ids)}
 
 
-class Mask:
-    """Replaces names and addresses, the same one always by the same one."""
+class Anonymizer:
+    """A callable that replaces names and addresses in text, always with the same pseudonyms."""
 
     def __init__(self, names: Mapping[str, str]) -> None:
         self._names = names
@@ -175,22 +198,23 @@ class Mask:
         self._addresses: dict[str, str] = {}
 
     def __call__(self, text: str) -> str:
-        """The text without anything that tells whose cluster it is."""
+        """Return the text with all identifying names and addresses replaced."""
         if self._pattern is not None:
-            text = self._pattern.sub(self._name, text)
-        return _NAMED.sub(r"\1NAME", _ADDRESS.sub(self._address, text))
+            text = self._pattern.sub(self._replace_name, text)
+        return _CLUSTER_OR_HOST_NAME.sub(r"\1NAME", _ADDRESS.sub(self._replace_address, text))
 
-    def _name(self, match: re.Match[str]) -> str:
-        found = match.group()
+    def _replace_name(self, match: re.Match[str]) -> str:
+        matched = match.group()
         return next(
-            (mask for name, mask in self._names.items() if found == name or found.startswith(f"{name}.")), found
+            (pseudonym for name, pseudonym in self._names.items() if matched == name or matched.startswith(f"{name}.")),
+            matched,
         )
 
-    def _address(self, match: re.Match[str]) -> str:
-        found = match.group()
-        if found.startswith("127."):
-            return found  # the same on every machine
+    def _replace_address(self, match: re.Match[str]) -> str:
+        address = match.group()
+        if address.startswith("127."):
+            return address  # Loopback addresses don't identify a host.
         number = len(self._addresses) + 1
-        card = found.count(":") == 5 and "::" not in found
-        mask = f"02:00:00:00:00:{number % 256:02x}" if card else f"2001:db8::{number}"
-        return self._addresses.setdefault(found, mask if ":" in found else f"192.0.2.{number}")
+        is_mac = address.count(":") == 5 and "::" not in address
+        pseudonym = f"02:00:00:00:00:{number % 256:02x}" if is_mac else f"2001:db8::{number}"
+        return self._addresses.setdefault(address, pseudonym if ":" in address else f"192.0.2.{number}")

@@ -1,19 +1,19 @@
-"""The log files of a run, one per node and daemon, in the forms the daemons themselves write.
+"""Export of a run's log files, one for each node and daemon, in the daemons' own formats.
 
-* ``corosync-NODE.log``: corosync's log file with ``timestamp: hires``::
+`corosync-NODE.log` has the format of corosync's log file with `timestamp: hires`:
 
-      Nov 14 22:13:25.798 [1001] pve1 corosync notice  [TOTEM ] A new membership (1.5) was formed. …
+    Nov 14 22:13:25.798 [1001] pve1 corosync notice  [TOTEM ] A new membership (1.5) was formed. …
 
-* ``pmxcfs-NODE.log``: what pmxcfs sends to syslog::
+`pmxcfs-NODE.log` has the lines that pmxcfs sends to syslog:
 
-      Nov 14 22:13:25 pve1 pmxcfs[1002]: [dcdb] notice: members: 1/1002, 2/2002
+    Nov 14 22:13:25 pve1 pmxcfs[1002]: [dcdb] notice: members: 1/1002, 2/2002
 
-* ``pve-ha-lrm-NODE.log``, ``watchdog-mux-NODE.log``, ``kernel-NODE.log``: their lines in syslog, of a node whose HA
-  manager runs.
+On nodes that run the HA manager, `pve-ha-lrm-NODE.log`, `watchdog-mux-NODE.log`, and `kernel-NODE.log` have the syslog
+lines of those programs.
 
-The stamp is what the node's wall clock showed: the epoch of the simulation plus virtual time, in UTC, and by how much
-the clock was off (``ClockSet``); so the lines of two nodes may lie in another order than they were written in. Debug
-lines are left out unless asked for: corosync's default threshold is info.
+Timestamps show the node's wall clock in UTC: the epoch of the simulation, plus virtual time, plus the node's clock skew
+(`ClockSet`). Lines from two nodes can therefore sort in a different order than they were written. Debug lines are
+omitted by default, because corosync's default level is info.
 """
 
 from __future__ import annotations
@@ -25,24 +25,31 @@ from pathlib import Path
 
 import msgspec
 
-from totemviz.fileio.atomic import write_whole
-from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, process_of
-from totemviz.sanitize import shown
-from totemviz.totem.effects import Level, Log
+from totemviz.fileio.atomic import write_atomic
+from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, identify_process
+from totemviz.sanitize import escape_controls
+from totemviz.totem.effects import Log, LogLevel
 from totemviz.trace.events import ClockSet, ProcessStarted, RunStarted
 from totemviz.trace.timeline import Timeline
 
-NAME_MAX = 200
-"""Characters of a node's name in a file's; a file system takes 255 bytes for all of it."""
+MAX_NODE_NAME_LENGTH = 200
+"""Maximum length of the node name in a file name. File systems allow 255 bytes in total."""
 
 LEVEL_WIDTH, TAG_WIDTH = 7, 6
-MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")  # in any locale
+# Independent of the locale.
+MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
 
 
 class LogLine(msgspec.Struct, frozen=True, gc=False):
-    """One line of one daemon: ``time_ns`` of the run, the node's name, the daemon and its pid (0 if unknown).
+    """One log line of one daemon.
 
-    ``ahead_ns``: how far the node's wall clock was ahead at that time.
+    Attributes:
+        time_ns: The time in the run.
+        node: The name of the node.
+        process: The name of the daemon.
+        pid: The process ID, or 0 if it is unknown.
+        log: The level, subsystem, and text.
+        ahead_ns: How far the node's wall clock was ahead at that time.
     """
 
     time_ns: int
@@ -53,16 +60,16 @@ class LogLine(msgspec.Struct, frozen=True, gc=False):
     ahead_ns: int = 0
 
 
-def log_lines(timeline: Timeline, debug: bool = False) -> Iterator[LogLine]:
-    """All log lines of a run in order, without debug lines unless ``debug``."""
+def iter_log_lines(timeline: Timeline, debug: bool = False) -> Iterator[LogLine]:
+    """Yield all log lines of a run in order. Debug lines are included only if `debug` is true."""
     names: dict[int, str] = {}
     pids: dict[tuple[int, str], int] = {}
     ahead_ns: dict[int, int] = {}
     for event in timeline:
         body = event.body
         if isinstance(body, Log):
-            if debug or body.level is not Level.DEBUG:
-                process = process_of(body)
+            if debug or body.level is not LogLevel.DEBUG:
+                process = identify_process(body)
                 name = names.get(event.node, str(event.node))
                 pid = pids.get((event.node, process), 0)
                 yield LogLine(event.time_ns, name, process, pid, body, ahead_ns.get(event.node, 0))
@@ -74,35 +81,43 @@ def log_lines(timeline: Timeline, debug: bool = False) -> Iterator[LogLine]:
             names.update((info.nodeid, info.name) for info in body.nodes)
 
 
-def text(line: LogLine, epoch_s: int) -> str:
-    """The line as its daemon writes it; ``epoch_s`` is true time at time 0."""
+def format_log_line(line: LogLine, epoch_s: int) -> str:
+    """Format a log line as its daemon writes it. `epoch_s` is the Unix time at the start of the run."""
     log = line.log
-    when = datetime.fromtimestamp(epoch_s, UTC) + timedelta(microseconds=(line.time_ns + line.ahead_ns) // 1000)
-    month = MONTHS[when.month - 1]
-    clock = f"{when:%H:%M:%S}"
+    timestamp = datetime.fromtimestamp(epoch_s, UTC) + timedelta(microseconds=(line.time_ns + line.ahead_ns) // 1000)
+    month = MONTHS[timestamp.month - 1]
+    clock = f"{timestamp:%H:%M:%S}"
     if line.process == COROSYNC:
-        head = f"{month} {when.day:02} {clock}.{when.microsecond // 1000:03} [{line.pid}] {line.node} corosync"
-        return f"{head} {log.level:<{LEVEL_WIDTH}} [{log.subsystem:<{TAG_WIDTH}}] {log.text}"
+        header = (
+            f"{month} {timestamp.day:02} {clock}.{timestamp.microsecond // 1000:03} [{line.pid}] {line.node} corosync"
+        )
+        return f"{header} {log.level:<{LEVEL_WIDTH}} [{log.subsystem:<{TAG_WIDTH}}] {log.text}"
     if line.process != PMXCFS:
         pid = f"[{line.pid}]" if line.pid else ""
-        return f"{month} {when.day:>2} {clock} {line.node} {line.process}{pid}: {log.text}"
-    head = f"{month} {when.day:>2} {clock} {line.node} pmxcfs[{line.pid}]:"
-    return f"{head} [{log.subsystem}] {log.level}: {log.text}"
+        return f"{month} {timestamp.day:>2} {clock} {line.node} {line.process}{pid}: {log.text}"
+    header = f"{month} {timestamp.day:>2} {clock} {line.node} pmxcfs[{line.pid}]:"
+    return f"{header} [{log.subsystem}] {log.level}: {log.text}"
 
 
 def write_logs(timeline: Timeline, directory: Path, epoch_s: int, since_ns: int = 0) -> list[Path]:
-    """Write a file per node and daemon that said anything, into a directory that is made if need be.
+    """Write one log file for each node and daemon that logged anything, and return the paths.
 
-    Control characters are shown, as syslog does it. Returns the files. Raises OSError if one cannot be written.
+    The directory is created if necessary. Lines before `since_ns` are omitted. Control characters are escaped, as
+    syslog does.
+
+    Raises:
+        OSError: A file can't be written.
     """
     texts: dict[str, list[str]] = {}
-    for line in log_lines(timeline):
+    for line in iter_log_lines(timeline):
         if line.time_ns < since_ns:
             continue
-        node = re.sub(r"[^A-Za-z0-9_.-]", "_", line.node)[:NAME_MAX]
-        texts.setdefault(f"{line.process}-{node}.log", []).append(shown(text(line, epoch_s)) + "\n")
+        node = re.sub(r"[^A-Za-z0-9_.-]", "_", line.node)[:MAX_NODE_NAME_LENGTH]
+        texts.setdefault(f"{line.process}-{node}.log", []).append(
+            escape_controls(format_log_line(line, epoch_s)) + "\n"
+        )
     directory.mkdir(parents=True, exist_ok=True)
     paths = [directory / name for name in sorted(texts)]
     for path in paths:
-        write_whole(path, "".join(texts[path.name]))
+        write_atomic(path, "".join(texts[path.name]))
     return paths

@@ -1,8 +1,8 @@
-"""A capture file that anybody can read: pcapng with each message in the clear, and a comment that says what it is.
+"""Export of cluster traffic as an unencrypted pcapng file, with a comment on each packet.
 
-Wireshark by itself takes the packets apart down to UDP; it knows the messages of corosync 2 only, so what they say
-stands in the comments, down to the file that is written: ``frame.comment contains "/etc/pve/"`` is a filter.
-``totemviz replay`` reads the file like any other capture, and ``--wireshark`` teaches Wireshark to.
+Wireshark has a dissector only for corosync 2, so by default it decodes these packets only down to UDP. The comments
+describe each message, including the file that it writes, so a filter such as `frame.comment contains "/etc/pve/"`
+works. `totemviz replay` reads the file like any other capture, and `--wireshark` provides a dissector for it.
 """
 
 from __future__ import annotations
@@ -16,51 +16,64 @@ from pathlib import Path
 
 from totemviz.corosync.log_messages import PORT
 from totemviz.errors import UserError
-from totemviz.fileio.atomic import write_whole
+from totemviz.fileio.atomic import write_atomic
 from totemviz.totem import wire
-from totemviz.trace.dissect import fields_of, layers
+from totemviz.trace.dissect import dissect_multicast, format_fields
 from totemviz.trace.events import DatagramReceived, DatagramSent, NodeAdded, RunStarted
 from totemviz.trace.timeline import Timeline
 
-COMMENT_MAX = 8000
-"""Characters; the file format has room for 65,535 bytes."""
+MAX_COMMENT_LENGTH = 8000
+"""Maximum length of a packet comment, in characters. The file format allows 65,535 bytes."""
 
 _SECTION, _INTERFACE, _PACKET = 0x0A0D0D0A, 1, 6
 _COMMENT, _RESOLUTION = 1, 9
 _RAW_IP = 101
-_UDP, _HOPS = 17, 64
+_UDP, _TTL = 17, 64
 
 
 def write_capture(path: Path, packets: Iterable[bytes]) -> None:
-    """Write a file of what ``packet`` makes. Raises UserError if there is none, and OSError."""
+    """Write a pcapng file that contains blocks from `encode_packet_block`.
+
+    Raises:
+        UserError: There are no packets.
+        OSError: The file can't be written.
+    """
     packets = iter(packets)
     first = next(packets, None)
     if first is None:
         raise UserError(f"{path}: there is no datagram to write; captures and runs have them, logs do not")
     section = struct.pack("<IHHq", 0x1A2B3C4D, 1, 0, -1)
-    interface = struct.pack("<HHI", _RAW_IP, 0, 0) + _option(_RESOLUTION, b"\x09")
-    head = _block(_SECTION, section) + _block(_INTERFACE, interface)
-    write_whole(path, chain((head + first,), packets), private=True)
+    interface = struct.pack("<HHI", _RAW_IP, 0, 0) + _encode_option(_RESOLUTION, b"\x09")
+    header = _encode_block(_SECTION, section) + _encode_block(_INTERFACE, interface)
+    write_atomic(path, chain((header + first,), packets), private=True)
 
 
-def packet(time_ns: int, source: str, target: str, ports: tuple[int, int], data: bytes, comment: str) -> bytes:
-    """A UDP datagram between two addresses, in an IP packet; ``time_ns`` is the wall clock."""
-    ends, size = _packed(source) + _packed(target), 8 + len(data)
+def encode_packet_block(
+    time_ns: int, source: str, target: str, ports: tuple[int, int], data: bytes, comment: str
+) -> bytes:
+    """Encode a UDP datagram as an IPv4 or IPv6 packet in a pcapng block.
+
+    `time_ns` is Unix time, `source` and `target` are IP addresses, and `ports` is (source port, target port).
+    """
+    addresses, size = _pack_address(source) + _pack_address(target), 8 + len(data)
     udp = struct.pack(">HHH", *ports, size)
-    udp += _checksum(ends + struct.pack(">HH", _UDP, size) + udp + data) + data
-    if len(ends) == 8:
-        ip = struct.pack(">HHIBB", 0x4500, 20 + size, 0x4000, _HOPS, _UDP)
-        ip += _checksum(ip + ends) + ends + udp
+    udp += _compute_checksum(addresses + struct.pack(">HH", _UDP, size) + udp + data) + data
+    if len(addresses) == 8:
+        ip = struct.pack(">HHIBB", 0x4500, 20 + size, 0x4000, _TTL, _UDP)
+        ip += _compute_checksum(ip + addresses) + addresses + udp
     else:
-        ip = struct.pack(">IHBB", 6 << 28, size, _UDP, _HOPS) + ends + udp
-    head = struct.pack("<IIIII", 0, time_ns >> 32, time_ns & 0xFFFFFFFF, len(ip), len(ip))
-    return _block(_PACKET, head + _padded(ip) + _option(_COMMENT, comment[:COMMENT_MAX].encode()))
+        ip = struct.pack(">IHBB", 6 << 28, size, _UDP, _TTL) + addresses + udp
+    header = struct.pack("<IIIII", 0, time_ns >> 32, time_ns & 0xFFFFFFFF, len(ip), len(ip))
+    return _encode_block(
+        _PACKET, header + _pad_to_32_bits(ip) + _encode_option(_COMMENT, comment[:MAX_COMMENT_LENGTH].encode())
+    )
 
 
-def packets_of(timeline: Timeline, only: Container[int]) -> Iterator[bytes]:
-    """Every datagram of a run as it is sent, a copy to each other node. Node N has the address 10.0.0.N.
+def iter_packet_blocks(timeline: Timeline, event_ids: Container[int]) -> Iterator[bytes]:
+    """Yield a pcapng block for each packet that is sent by one of the events in `event_ids`.
 
-    What a recording has seen only where it arrived is written as it arrives there. ``only``: the events to look at.
+    A multicast yields one copy for each other node. Node N has the address 10.0.0.N. If a recording saw a packet only
+    at its receiver, the packet is written with its arrival time.
     """
     nodes: list[int] = []
     epoch_ns = 0
@@ -68,7 +81,7 @@ def packets_of(timeline: Timeline, only: Container[int]) -> Iterator[bytes]:
         body, sent, targets = event.body, event, [event.node]
         if isinstance(body, RunStarted):
             nodes = [info.nodeid for info in body.nodes]
-            epoch_ns = body.began_ns
+            epoch_ns = body.effective_epoch_ns
         elif isinstance(body, NodeAdded):
             nodes.append(body.info.nodeid)
         elif isinstance(body, DatagramSent) and not event.inferred:
@@ -77,51 +90,59 @@ def packets_of(timeline: Timeline, only: Container[int]) -> Iterator[bytes]:
             sent = timeline[event.cause]
         else:
             continue
-        if isinstance(sent.body, DatagramSent) and event.id in only:
-            comment = in_words(sent.body.data)
+        if isinstance(sent.body, DatagramSent) and event.id in event_ids:
+            comment = describe_totem_message(sent.body.data)
             for target in targets:
                 if target != sent.node:
-                    ends = _address(sent.node), _address(target)
-                    yield packet(epoch_ns + event.time_ns, *ends, (PORT, PORT), sent.body.data, comment)
+                    addresses = _get_node_address(sent.node), _get_node_address(target)
+                    yield encode_packet_block(
+                        epoch_ns + event.time_ns, *addresses, (PORT, PORT), sent.body.data, comment
+                    )
 
 
-def in_words(message: bytes) -> str:
-    """What a totemsrp message says: its type and its fields, and a line for each layer of what it carries."""
+def describe_totem_message(message: bytes) -> str:
+    """Describe a totemsrp message: its type and fields, and one line for each layer of its payload."""
     try:
         decoded = wire.decode(message)
     except wire.WireError as error:
         return str(error)
-    lines = [f"{wire.TYPE_NAMES[message[3]]}: {fields_of(decoded)}"]
+    lines = [f"{wire.TYPE_NAMES[message[3]]}: {format_fields(decoded)}"]
     if isinstance(decoded, wire.Mcast):
-        lines += [f"{'  ' * layer.depth}{layer.name}: {layer.fields}" for layer in layers(decoded)]
+        lines += [f"{'  ' * layer.depth}{layer.name}: {layer.fields}" for layer in dissect_multicast(decoded)]
     return "\n".join(lines)
 
 
-def _address(node: int) -> str:
-    """An id too large for a net is an address: corosync made it of one."""
+def _get_node_address(node: int) -> str:
+    """Return the IPv4 address to use for a node ID.
+
+    An ID of more than 24 bits is itself an address, because corosync derived the ID from it.
+    """
     return str(IPv4Address(node if node >> 24 else (10 << 24) + node))
 
 
 @cache
-def _packed(address: str) -> bytes:
+def _pack_address(address: str) -> bytes:
     return ip_address(address).packed
 
 
-def _checksum(data: bytes) -> bytes:
-    """Of IP and UDP (RFC 1071): words added modulo 65,535, which is the whole as one number modulo that."""
+def _compute_checksum(data: bytes) -> bytes:
+    """Compute the Internet checksum of IP and UDP (RFC 1071).
+
+    The sum of the 16-bit words modulo 65,535 equals the data, read as one integer, modulo 65,535.
+    """
     number = int.from_bytes(data + bytes(len(data) % 2), "big")
     return (0xFFFF - number % 0xFFFF).to_bytes(2, "big")
 
 
-def _padded(data: bytes) -> bytes:
+def _pad_to_32_bits(data: bytes) -> bytes:
     return data + bytes(-len(data) % 4)
 
 
-def _option(code: int, value: bytes) -> bytes:
-    """The only one of its block."""
-    return struct.pack("<HH", code, len(value)) + _padded(value) + bytes(4)
+def _encode_option(code: int, value: bytes) -> bytes:
+    """Encode an option list that holds a single option."""
+    return struct.pack("<HH", code, len(value)) + _pad_to_32_bits(value) + bytes(4)
 
 
-def _block(kind: int, body: bytes) -> bytes:
+def _encode_block(kind: int, body: bytes) -> bytes:
     size = 12 + len(body)
     return struct.pack("<II", kind, size) + body + struct.pack("<I", size)

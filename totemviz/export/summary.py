@@ -1,4 +1,4 @@
-"""What a run comes to, in one object: the ``--json`` of a headless run."""
+"""Summary statistics of a run, as printed by `--json` in a headless run."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from totemviz.trace.timeline import Timeline
 
 
 class Membership(msgspec.Struct, frozen=True):
-    """A ring that became operational at a node; ``ring_id`` as corosync prints it."""
+    """A membership that a node installed. `ring_id` is formatted as corosync prints it."""
 
     time_ns: int
     node: int
@@ -22,7 +22,7 @@ class Membership(msgspec.Struct, frozen=True):
 
 
 class RunSummary(msgspec.Struct, frozen=True):
-    """Figures of one run. ``digest`` is the SHA-256 of its JSONL; times are seconds."""
+    """Statistics of one run. `digest` is the SHA-256 hash of the run's JSONL file."""
 
     digest: str
     events: int
@@ -34,8 +34,8 @@ class RunSummary(msgspec.Struct, frozen=True):
     fsyncs: int
 
 
-def memberships(events: Iterable[Event]) -> tuple[Membership, ...]:
-    """Every membership of a timeline, or among some of its events, in order."""
+def collect_memberships(events: Iterable[Event]) -> tuple[Membership, ...]:
+    """Return the memberships that the events install, in order."""
     return tuple(
         Membership(event.time_ns, event.node, str(event.body.ring_id), event.body.members)
         for event in events
@@ -43,8 +43,8 @@ def memberships(events: Iterable[Event]) -> tuple[Membership, ...]:
     )
 
 
-def summarise(timeline: Timeline, virtual_ns: int, wall_seconds: float) -> RunSummary:
-    """Count a finished run; ``virtual_ns`` is how long it ran in virtual time."""
+def summarize_run(timeline: Timeline, virtual_ns: int, wall_seconds: float) -> RunSummary:
+    """Compute the statistics of a finished run that lasted `virtual_ns` of virtual time."""
     counts = {DatagramSent: 0, CpgDelivered: 0, FsyncStarted: 0}
     hops = 0
     for event in timeline:
@@ -59,7 +59,7 @@ def summarise(timeline: Timeline, virtual_ns: int, wall_seconds: float) -> RunSu
         virtual_seconds=virtual_ns / 1e9,
         wall_seconds=wall_seconds,
         token_hops=hops,
-        memberships=memberships(timeline),
+        memberships=collect_memberships(timeline),
         deliveries=counts[CpgDelivered],
         fsyncs=counts[FsyncStarted],
     )

@@ -1,6 +1,6 @@
-"""A run as text a person can read: one event a line, with time, node, kind and what it says.
+"""Text transcripts of a run, with one line for each event: time, node, kind, and details.
 
-Golden transcripts are the main kind of test: they are files of these lines.
+The golden files of the test suite use this format.
 """
 
 from __future__ import annotations
@@ -12,68 +12,75 @@ import msgspec
 
 from totemviz.corosync.effects import DaemonExited
 from totemviz.debugger.idle import is_idle
-from totemviz.narration.event_text import sentence
-from totemviz.narration.formatting import plural
+from totemviz.narration.event_text import describe_event
+from totemviz.narration.formatting import format_count
 from totemviz.pmxcfs.effects import ChangeApplied, ChangeCommitted, TreeLoaded
-from totemviz.state.cluster import ClusterView
+from totemviz.state.cluster import ClusterState
 from totemviz.totem.effects import Log, RingId, TokenReceived
 from totemviz.totem.wire import Mcast, WireError, decode
-from totemviz.trace.events import DatagramSent, Event, Intervened, ProcessBlocked, RunStarted, kind_of
+from totemviz.trace.events import DatagramSent, Event, Intervened, ProcessBlocked, RunStarted, get_event_kind
 from totemviz.trace.timeline import Timeline
 
-BYTES_SHOWN = 16
-LEFT_OUT = {
+MAX_DISPLAYED_BYTES = 16
+OMITTED_FIELDS = {
     *((ChangeApplied, "entry"), (ChangeApplied, "gone"), (ChangeCommitted, "rows"), (TreeLoaded, "rows")),
     *((Intervened, "story"), (ProcessBlocked, "disk"), (DaemonExited, "old_conf")),
 }
-"""What files hold is no matter of a line, nor who did something, nor what its text says anyway."""
+"""The (body type, field) pairs that transcripts omit.
+
+They hold file contents, the author of an intervention, or details that the line's text repeats.
+"""
 
 
-class Only(NamedTuple):
-    """Of which kinds, nodes and events lines are wanted; None: of all."""
+class TranscriptFilter(NamedTuple):
+    """The event kinds, node IDs, and event IDs to include in a transcript. None includes all."""
 
     kinds: Container[str] | None = None
     nodes: Container[int] | None = None
     events: Container[int] | None = None
 
-    def has(self, event: Event) -> bool:
+    def matches(self, event: Event) -> bool:
+        """Return whether the event passes the filter."""
         return (
-            (self.kinds is None or kind_of(event.body) in self.kinds)
+            (self.kinds is None or get_event_kind(event.body) in self.kinds)
             and (self.nodes is None or event.node in self.nodes)
             and (self.events is None or event.id in self.events)
         )
 
 
-ALL = Only()
+ALL_EVENTS = TranscriptFilter()
 
 
-def transcript(timeline: Timeline, only: Only = ALL) -> Iterator[str]:
-    """The lines of a timeline."""
+def format_transcript(timeline: Timeline, event_filter: TranscriptFilter = ALL_EVENTS) -> Iterator[str]:
+    """Yield one transcript line for each event that passes the filter."""
     names = {0: "·"}
     for event in timeline:
         if isinstance(event.body, RunStarted):
             names.update({info.nodeid: info.name for info in event.body.nodes})
-        if only.has(event):
-            yield line(event, names.get(event.node, str(event.node)))
+        if event_filter.matches(event):
+            yield format_event_line(event, names.get(event.node, str(event.node)))
 
 
-def told(timeline: Timeline, only: Only = ALL) -> Iterator[str]:
-    """The same in the sentences of the cockpit. Visits of the token at which nobody needs anything are only counted."""
-    view, idle_visits = ClusterView(), 0
-    for visit in _visits(timeline):
-        is_told = only.kinds is not None or not all(map(is_idle, visit))
-        idle_visits += not is_told and (only.events is None or visit[0].id in only.events)
+def narrate_timeline(timeline: Timeline, event_filter: TranscriptFilter = ALL_EVENTS) -> Iterator[str]:
+    """Yield one timestamped sentence for each event that passes the filter.
+
+    Idle token visits are only counted, unless the filter selects event kinds.
+    """
+    state, idle_visits = ClusterState(), 0
+    for visit in _group_by_token_visit(timeline):
+        is_narrated = event_filter.kinds is not None or not all(map(is_idle, visit))
+        idle_visits += not is_narrated and (event_filter.events is None or visit[0].id in event_filter.events)
         for event in visit:
-            view.apply(event)
-            if is_told and only.has(event):
+            state.apply(event)
+            if is_narrated and event_filter.matches(event):
                 if idle_visits:
-                    yield f"{'':14}  ⋮ {plural(idle_visits, 'visit')} of the token at which nobody needs anything"
+                    yield f"{'':14}  ⋮ {format_count(idle_visits, 'visit')} of the token at which nobody needs anything"
                     idle_visits = 0
-                yield f"{event.time_ns / 1e9:12.6f} s  {sentence(event, view)}"
+                yield f"{event.time_ns / 1e9:12.6f} s  {describe_event(event, state)}"
 
 
-def _visits(timeline: Timeline) -> Iterator[list[Event]]:
-    """The events from one visit of the token to the next."""
+def _group_by_token_visit(timeline: Timeline) -> Iterator[list[Event]]:
+    """Yield the events in groups, starting a new group whenever a node receives the token."""
     visit: list[Event] = []
     for event in timeline:
         if isinstance(event.body, TokenReceived):
@@ -83,26 +90,26 @@ def _visits(timeline: Timeline) -> Iterator[list[Event]]:
     yield visit
 
 
-def line(event: Event, name: str) -> str:
-    """One event."""
+def format_event_line(event: Event, name: str) -> str:
+    """Format an event as a transcript line. `name` is the node name, and `~` marks inferred events."""
     seconds, nanoseconds = divmod(event.time_ns, 10**9)
     time = f"{seconds:4d}.{nanoseconds:09d}"
     mark = "~" if event.inferred else " "
-    return f"{time} {name:<6}{mark}{kind_of(event.body):<20} {_details(event)}".rstrip()
+    return f"{time} {name:<6}{mark}{get_event_kind(event.body):<20} {_format_details(event)}".rstrip()
 
 
-def _details(event: Event) -> str:
+def _format_details(event: Event) -> str:
     body = event.body
     if isinstance(body, Log):
         return f"[{body.subsystem:<6}] {body.level:<7} {body.text}"
     if isinstance(body, DatagramSent):
-        return f"to {body.target or 'all'}: {datagram_text(body.data)}"
-    fields = (field for field in body.__struct_fields__ if (type(body), field) not in LEFT_OUT)
-    return "  ".join(f"{field} {_value(getattr(body, field))}" for field in fields)
+        return f"to {body.target or 'all'}: {format_datagram(body.data)}"
+    fields = (field for field in body.__struct_fields__ if (type(body), field) not in OMITTED_FIELDS)
+    return "  ".join(f"{field} {_format_value(getattr(body, field))}" for field in fields)
 
 
-def datagram_text(data: bytes) -> str:
-    """A datagram's message in a few words."""
+def format_datagram(data: bytes) -> str:
+    """Format the type and fields of the totemsrp message in a datagram on one line."""
     try:
         message = decode(data)
     except WireError as error:
@@ -115,22 +122,22 @@ def datagram_text(data: bytes) -> str:
         if isinstance(message, Mcast) and field == "payload":
             fields.append(f"{len(value)} bytes")
         else:
-            fields.append(f"{field} {_value(value)}")
+            fields.append(f"{field} {_format_value(value)}")
     return f"{message.__struct_config__.tag} " + "  ".join(fields)
 
 
-def _value(value: Any) -> str:
+def _format_value(value: Any) -> str:
     if isinstance(value, RingId):
         return str(value)
     if isinstance(value, bytes):
-        shown = value[:BYTES_SHOWN].hex(" ")
-        return f"{shown} … ({len(value)} bytes)" if len(value) > BYTES_SHOWN else shown
+        hex_text = value[:MAX_DISPLAYED_BYTES].hex(" ")
+        return f"{hex_text} … ({len(value)} bytes)" if len(value) > MAX_DISPLAYED_BYTES else hex_text
     if isinstance(value, msgspec.Struct):
-        return "(" + " ".join(_value(getattr(value, field)) for field in value.__struct_fields__) + ")"
+        return "(" + " ".join(_format_value(getattr(value, field)) for field in value.__struct_fields__) + ")"
     if isinstance(value, tuple):
-        return "[" + " ".join(map(_value, value)) + "]"
+        return "[" + " ".join(map(_format_value, value)) + "]"
     if isinstance(value, dict):
-        return "{" + " ".join(f"{key}={_value(item)}" for key, item in value.items()) + "}"
+        return "{" + " ".join(f"{key}={_format_value(item)}" for key, item in value.items()) + "}"
     if value is None or value == "":
         return "–"
     return str(value)

@@ -1,4 +1,4 @@
-"""A file somebody names: plain or packed, told by content, or what comes through a pipe; read as it comes."""
+"""Streaming input from files and pipes, with automatic decompression."""
 
 from __future__ import annotations
 
@@ -14,47 +14,51 @@ from typing import Any
 
 STDIN = "-"
 
-_PACKERS = {
+_CODEC_BY_MAGIC = {
     b"\x1f\x8b": "gzip",
     b"BZh": "bz2",
     b"\xfd7zXZ\x00": "lzma",
     b"(\xb5/\xfd": "zstandard",
     b'\x04"M\x18': "lz4.frame",
 }
-_LINE_MAX = 128 * 1024 * 1024  # no event is longer; a few bytes can unpack to a line that takes all memory
+# No event is this long. The limit keeps a decompression bomb from using all memory.
+_MAX_LINE_BYTES = 128 * 1024 * 1024
 
 
-class PackedError(Exception):
-    """Packed data is cut or damaged: what came before it was given."""
+class DecompressionError(Exception):
+    """Compressed data is truncated or corrupt. All data before the damage has already been returned."""
 
 
-class _Unpacked(io.RawIOBase):
-    """Gives what there is. Those who unpack want a full buffer, and lose all of it where the data is cut."""
+class _DecompressingReader(io.RawIOBase):
+    """A raw stream that returns decompressed data as soon as it is available.
 
-    def __init__(self, packed: io.BufferedReader[Any], packer: str) -> None:
-        module = import_module(packer)  # only one in a hundred files needs it
-        if packer == "zstandard":
-            self._file = module.ZstdDecompressor().stream_reader(packed, read_across_frames=True)
+    The decompressors' own `readinto` tries to fill the buffer, and loses all of it if the input is truncated.
+    """
+
+    def __init__(self, compressed: io.BufferedReader[Any], codec: str) -> None:
+        module = import_module(codec)  # Imported lazily, because few inputs are compressed.
+        if codec == "zstandard":
+            self._file = module.ZstdDecompressor().stream_reader(compressed, read_across_frames=True)
         else:
-            self._file = module.open(packed)
+            self._file = module.open(compressed)
 
     def readable(self) -> bool:
         return True
 
     def readinto(self, buffer: Any) -> int:
-        """As much as one step unpacks. Raises PackedError."""
+        """Decompress one block into `buffer` and return its size, or raise `DecompressionError`."""
         try:
             data = self._file.read1(len(buffer))
-        except Exception as error:  # each library has errors of its own
+        except Exception as error:  # Each library raises its own exception types.
             if isinstance(error, OSError) and error.errno is not None:
                 raise
-            raise PackedError(str(error)) from None
+            raise DecompressionError(str(error)) from None
         buffer[: len(data)] = data
         return len(data)
 
 
-class _Again(io.RawIOBase):
-    """A pipe whose first bytes have been looked at."""
+class _PrefixedReader(io.RawIOBase):
+    """A raw stream that returns the bytes already read from a pipe, followed by the rest of the pipe."""
 
     def __init__(self, start: bytes, rest: io.BufferedReader[Any]) -> None:
         self._start, self._rest = io.BytesIO(start), rest
@@ -63,99 +67,114 @@ class _Again(io.RawIOBase):
         return True
 
     def readinto(self, buffer: Any) -> int:
-        """What there is. Raises PackedError."""
+        """Read the available bytes into `buffer` and return their number."""
         data = self._start.read(len(buffer)) or self._rest.read1(len(buffer))
         buffer[: len(data)] = data
         return len(data)
 
 
-class Source:
-    """One input: a file, a pipe (``STDIN`` is standard input) or ``content``. ``file`` gives its bytes, unpacked.
+class InputSource:
+    """An input file, pipe, or byte string that is decompressed as it is read.
 
-    ``name`` is what messages call it, ``written_s`` when it was last written (seconds since 1970), ``size`` its bytes
-    on the disk, 0 for a pipe. It is opened when it is read, and a file can be read again once it was closed: use it in
-    a ``with`` statement; ``progress`` is told of so many more bytes of its size, ``told`` are all until now. Raises
-    OSError, PackedError.
+    The input is opened on first use, so use it in a `with` statement. A regular file can be read again after it is
+    closed. Reading can raise `OSError` or `DecompressionError`.
+
+    Attributes:
+        path: The path, or `STDIN` for standard input. It isn't opened if `content` is set.
+        name: The name to use in messages.
+        content: The bytes of an in-memory input, or None.
+        mtime_s: The modification time, in seconds since the Unix epoch.
+        size: The size in bytes before decompression, or 0 for a pipe.
+        progress: A callback that `report_progress` calls with the number of newly read bytes.
+        reported_bytes: The total number of bytes that were reported to `progress`.
     """
 
     progress: Callable[[int], object] = int
 
-    def __init__(self, path: Path | str, name: str = "", written_s: float = 0.0, content: bytes | None = None) -> None:
+    def __init__(self, path: Path | str, name: str = "", mtime_s: float = 0.0, content: bytes | None = None) -> None:
         self.path = path
         self.name = name or str(path)
-        self.size, self.written_s, self.content = len(content or b""), written_s, content
+        self.size, self.mtime_s, self.content = len(content or b""), mtime_s, content
         if content is None:
-            found = os.fstat(0) if path == STDIN else os.stat(path)
-            self.size = found.st_size if stat.S_ISREG(found.st_mode) else 0
-            self.written_s = written_s or found.st_mtime
+            status = os.fstat(0) if path == STDIN else os.stat(path)
+            self.size = status.st_size if stat.S_ISREG(status.st_mode) else 0
+            self.mtime_s = mtime_s or status.st_mtime
         self._raw: io.FileIO | io.BytesIO | None = None
-        self.told = 0
+        self.reported_bytes = 0
 
     @classmethod
-    def of(cls, given: Path | str | Source) -> Source:
-        """The source itself, or that of a path."""
-        return given if isinstance(given, Source) else cls(given)
+    def coerce(cls, source: Path | str | InputSource) -> InputSource:
+        """Return `source` if it is already an `InputSource`. Otherwise, create one for the path."""
+        return source if isinstance(source, InputSource) else cls(source)
 
     @cached_property
     def file(self) -> io.BufferedReader[Any]:
-        """Its bytes, unpacked."""
+        """The decompressed content as a binary stream, which is opened on first access."""
         if self.content is not None:
             self._raw = io.BytesIO(self.content)
         else:
             self._raw = io.FileIO(os.dup(0) if self.path == STDIN else self.path)
         file: io.BufferedReader[Any] = io.BufferedReader(self._raw, 1 << 16)
-        if packer := next((packer for magic, packer in _PACKERS.items() if file.peek().startswith(magic)), None):
-            with suppress(ModuleNotFoundError):  # not every packer is in a page; the file is called packed then
-                return io.BufferedReader(_Unpacked(file, packer), 1 << 16)
+        if codec := next((codec for magic, codec in _CODEC_BY_MAGIC.items() if file.peek().startswith(magic)), None):
+            # The web build lacks some codecs. The file is then detected as `FileType.COMPRESSED`.
+            with suppress(ModuleNotFoundError):
+                return io.BufferedReader(_DecompressingReader(file, codec), 1 << 16)
         return file
 
-    def __enter__(self) -> Source:
+    def __enter__(self) -> InputSource:
         return self
 
     def __exit__(self, *exception: object) -> None:
         self.close()
 
     @property
-    def _opens_again(self) -> bool:
+    def _can_reopen(self) -> bool:
         return self.content is not None or (self.size > 0 and self.path != STDIN)
 
     @property
-    def start(self) -> bytes:
-        """How its content begins, as far as it is there; nothing is taken away."""
+    def first_block(self) -> bytes:
+        """The first buffered block of the content. Reading this property doesn't consume any input."""
         start = self.file.peek()
-        if self._opens_again:
+        if self._can_reopen:
             self.close()
         return start
 
-    def head(self, size: int) -> bytes:
-        """Its first bytes, up to so many; a pipe is waited for, and keeps them. Less if packed data is damaged."""
-        parts, room = [], size
-        with suppress(PackedError):
-            while room > 0 and (part := self.file.read1(min(room, 1 << 20))):
-                parts.append(part)
-                room -= len(part)
-        start = b"".join(parts)
-        if self._opens_again:
+    def peek(self, size: int) -> bytes:
+        """Return the first `size` bytes of the content without consuming them.
+
+        On a pipe, this blocks until enough data arrives. The result is shorter if the input ends or its compressed data
+        is damaged.
+        """
+        chunks, remaining = [], size
+        with suppress(DecompressionError):
+            while remaining > 0 and (chunk := self.file.read1(min(remaining, 1 << 20))):
+                chunks.append(chunk)
+                remaining -= len(chunk)
+        start = b"".join(chunks)
+        if self._can_reopen:
             self.close()
         else:
-            self.file = io.BufferedReader(_Again(start, self.file), 1 << 16)
+            self.file = io.BufferedReader(_PrefixedReader(start, self.file), 1 << 16)
         return start
 
-    def lines(self) -> Iterator[bytes]:
-        """The lines of a text, overlong ones in parts. Where packed data ends too early one more follows: ``cut``."""
+    def iter_lines(self) -> Iterator[bytes]:
+        """Yield the lines of the content, splitting any line that is longer than 128 MiB.
+
+        If compressed data ends prematurely, the last line is `b"cut"`.
+        """
         try:
-            yield from iter(partial(self.file.readline, _LINE_MAX), b"")
-        except PackedError:
+            yield from iter(partial(self.file.readline, _MAX_LINE_BYTES), b"")
+        except DecompressionError:
             yield b"cut"
 
-    def report(self) -> None:
-        """Tell ``progress``; whoever reads calls this now and then."""
+    def report_progress(self) -> None:
+        """Pass the number of newly read bytes to `progress`. Readers should call this periodically."""
         if self._raw is not None and self.size:
-            self.progress(self._raw.tell() - self.told)
-            self.told = self._raw.tell()
+            self.progress(self._raw.tell() - self.reported_bytes)
+            self.reported_bytes = self._raw.tell()
 
     def close(self) -> None:
-        """Give the file back."""
+        """Close the underlying file, if it is open."""
         if self._raw is not None:
             self._raw.close()
             self._raw = None

@@ -1,21 +1,26 @@
-"""Proxmox VE's high availability: who runs which guest, and why a node that fell silent had to die first.
+"""The Proxmox VE high availability (HA) stack, which runs guests and fences failed nodes.
 
-It has no network of its own: all that its daemons agree on goes through files and locks in /etc/pve. So each is a
-program that asks for one thing at a time, and waits: a round that hangs or is refused in the middle of a call *is* the
-story. ``calls`` is the door: a program yields a ``Call`` and goes on with the answer, or with a ``CallError`` thrown
-into it; its ``Host`` tells it the time and takes its log. No program knows what answers: a simulated node with pmxcfs
-below it, or the coarse world of the tests.
+The HA daemons have no network protocol of their own. They coordinate only through files and locks in /etc/pve, so their
+behavior depends on what happens when a call blocks or fails.
 
-    lrm          on each node: holds the node's lock, feeds the watchdog, starts and stops the guests (``agent``)
-    crm          on each node: one is the master, the others try to be
-    manager      the master's round: ``nodes``, ``commands``, ``services``, ``placement`` (where a guest should run)
-    watchdog     watchdog-mux, which resets the node when a client of it has been silent for a minute
+Each daemon is a generator that yields one `Syscall` at a time (see `syscalls`). It is resumed with the result, or a
+`SyscallError` is thrown into it. Its `HaHost` provides the clock and the log. The daemons don't know whether a
+simulated node or a test harness handles the calls.
 
-States are tables that the code runs on: what a daemon does in each of its own (``STATES`` in ``lrm`` and ``crm``, with
-the loop of both in ``daemon``), what the master does with a service (``services.SERVICE_STATES``), what makes it change
-its mind about a node (``states.NODE_STATES``). ``records`` has the files' formats, ``files`` how they and the locks are
-used.
+The main modules are:
 
-Facts are cited by file and function of pve-ha-manager 5.2 (``LRM.pm: work``). Left out: the scheduler by CPU and RAM,
-hardware fencing, resource affinity, and the groups of Proxmox VE 8.
+- `lrm`: the local resource manager on each node. It holds the node's agent lock, feeds the watchdog, and starts and
+  stops guests through `resource_agent`.
+- `crm`: the cluster resource manager on each node. One of them is the HA master.
+- `daemon`: the main loop that the LRM and the CRM share.
+- `manager`: the master's work in each round, which uses `node_status`, `crm_commands`, `service_transitions`, and
+  `placement`.
+- `watchdog_mux`: the watchdog multiplexer, which lets the watchdog reset the node if a client is silent for a minute.
+- `formats`, `cluster_fs`: the formats of the files in /etc/pve, and access to the files and locks.
+
+The state machines are defined as tables: `STATES` in each daemon class, `service_transitions.SERVICE_STATES`, and
+`states.NODE_STATES`.
+
+Citations name a file and function of pve-ha-manager 5.2, such as `LRM.pm: work`. These features aren't simulated:
+scheduling by CPU and memory, hardware fencing, resource affinity, and the HA groups of Proxmox VE 8.
 """

@@ -1,4 +1,7 @@
-"""How the HA daemons use /etc/pve: its locks, its quorum, their files (``Env/PVE2.pm``, ``PVE/HA/Config.pm``)."""
+"""Access to the files, locks, and quorum state of /etc/pve for the HA daemons.
+
+Source: `Env/PVE2.pm` and `PVE/HA/Config.pm`.
+"""
 
 from __future__ import annotations
 
@@ -7,120 +10,137 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from totemviz.ha import formats
-from totemviz.ha.syscalls import CallError, Change, Cluster, Host, Program, Quorate, Read, Refresh, Write
+from totemviz.ha.syscalls import (
+    CheckQuorum,
+    ClusterSnapshot,
+    FileOperation,
+    HaCoroutine,
+    HaHost,
+    ReadFileCall,
+    RefreshCluster,
+    SyscallError,
+    WriteFileCall,
+)
 
 LOCK_LIFETIME_S = 120
-LOCK_FOLDER = "priv/lock"
+LOCK_DIRECTORY = "priv/lock"
 
 
-class _Held(NamedTuple):
-    """When a lock was last renewed, and whether the last try succeeded."""
+class _LockState(NamedTuple):
+    """When a lock was last renewed, and whether the last attempt to acquire or renew it succeeded."""
 
     renewed_s: int = 0
-    has: bool = False
+    held: bool = False
 
 
-class Files:
-    """/etc/pve as one daemon sees it. ``cluster`` is what pmxcfs said at the beginning of the round."""
+class ClusterFs:
+    """One HA daemon's interface to /etc/pve. `cluster` holds the result of the last `refresh`."""
 
-    def __init__(self, host: Host) -> None:
-        self.cluster = Cluster({}, {})
+    def __init__(self, host: HaHost) -> None:
+        self.cluster = ClusterSnapshot({}, {})
         self._host = host
-        self._locks: dict[str, _Held] = {}
+        self._locks: dict[str, _LockState] = {}
 
-    def refresh(self) -> Program[bool]:
-        """Ask what has changed; False if pmxcfs does not answer."""
-        self.cluster = yield Refresh()
+    def refresh(self) -> HaCoroutine[bool]:
+        """Update `cluster` from pmxcfs, and return False if pmxcfs doesn't respond."""
+        self.cluster = yield RefreshCluster()
         if self.cluster.failure:
             self._host.log("warning", f"cluster file system update failed - {self.cluster.failure}")
         return not self.cluster.failure
 
-    def quorate(self) -> Program[bool]:
-        return bool((yield Quorate()))
+    def is_quorate(self) -> HaCoroutine[bool]:
+        return bool((yield CheckQuorum()))
 
-    def lock(self, name: str) -> Program[bool]:
-        """Take or renew a lock, in one try: renew what was ours within its lifetime, else try to make it.
+    def acquire_lock(self, name: str) -> HaCoroutine[bool]:
+        """Make one attempt to acquire or renew a lock, and return whether it succeeded.
 
-        pmxcfs lets only the owner renew it. Whoever wants it asks for its end, which comes 120 s after the last
-        renewal at the earliest, and has it at the next try (``Env/PVE2.pm: get_pve_lock``).
+        A lock that this daemon renewed within its lifetime is renewed again. Otherwise, the daemon tries to create it.
+        If another node holds the lock, the daemon sends an unlock request. pmxcfs removes the lock if it hasn't been
+        renewed for 120 seconds, and a later attempt can then acquire it. See `Env/PVE2.pm: get_pve_lock`.
         """
-        path, now_s, held = f"{LOCK_FOLDER}/{name}", self._host.now_s, self._locks.get(name, _Held())
-        why = ""
-        if now_s - held.renewed_s < LOCK_LIFETIME_S:
+        path, now_s, previous = f"{LOCK_DIRECTORY}/{name}", self._host.now_s, self._locks.get(name, _LockState())
+        error_text = ""
+        if now_s - previous.renewed_s < LOCK_LIFETIME_S:
             try:
-                yield Change("utime", path, time_s=now_s)
-            except CallError as error:
-                why = f"cfs lock update failed - {error}"
+                yield FileOperation("utime", path, time_s=now_s)
+            except SyscallError as error:
+                error_text = f"cfs lock update failed - {error}"
         else:
             try:
-                yield Change("mkdir", path)
-            except CallError:
-                why = "can't get cfs lock"
-                with suppress(CallError):  # it is always refused, and heard all the same
-                    yield Change("utime", path)
-        has = not why
-        self._locks[name] = _Held(now_s if has else held.renewed_s, has)
-        if has and not held.has:
+                yield FileOperation("mkdir", path)
+            except SyscallError:
+                error_text = "can't get cfs lock"
+                with suppress(SyscallError):  # This call always fails, but it still sends the unlock request.
+                    yield FileOperation("utime", path)
+        acquired = not error_text
+        self._locks[name] = _LockState(now_s if acquired else previous.renewed_s, acquired)
+        if acquired and not previous.held:
             self._host.log("info", f"successfully acquired lock '{name}'")
-        if held.has and not has:
-            self._host.log("err", f"lost lock '{name} - {why}")  # the quote is missing in the original, too
-        return has
+        if previous.held and not acquired:
+            # The closing quote is also missing in pve-ha-manager.
+            self._host.log("err", f"lost lock '{name} - {error_text}")
+        return acquired
 
-    def release(self, name: str) -> Program[bool]:
-        """Give a lock back, so that the next need not wait for its end."""
+    def release_lock(self, name: str) -> HaCoroutine[bool]:
+        """Remove a lock so that other nodes don't have to wait for it, and return whether that succeeded."""
         self._locks.pop(name, None)
         try:
-            yield Change("rmdir", f"{LOCK_FOLDER}/{name}")
-        except CallError:
+            yield FileOperation("rmdir", f"{LOCK_DIRECTORY}/{name}")
+        except SyscallError:
             return False
         return True
 
-    def manager_status(self) -> Program[formats.ManagerStatus]:
-        return formats.decoded((yield Read(formats.MANAGER_STATUS)), formats.ManagerStatus)
+    def read_manager_status(self) -> HaCoroutine[formats.ManagerStatus]:
+        return formats.decode_json((yield ReadFileCall(formats.MANAGER_STATUS_PATH)), formats.ManagerStatus)
 
-    def lrm_status(self, node: str) -> Program[formats.LrmStatus]:
-        """What a node's LRM wrote last; without its file the mode is unknown."""
+    def read_lrm_status(self, node: str) -> HaCoroutine[formats.LrmStatus]:
+        """Read the status of a node's LRM. If the file is missing, the mode is "unknown"."""
         path = f"nodes/{node}/lrm_status"
-        content = yield Read(path)
+        content = yield ReadFileCall(path)
         if content is None:
             self._host.log("warning", f"unable to read file '/etc/pve/{path}'")
             return formats.LrmStatus(mode="unknown")
-        return formats.decoded(content, formats.LrmStatus)
+        return formats.decode_json(content, formats.LrmStatus)
 
-    def resources(self) -> Program[dict[str, formats.Resource]]:
-        """The guests under HA as configured, and where they are."""
-        resources = formats.resources_of((yield Read(formats.RESOURCES)))
+    def read_resources(self) -> HaCoroutine[dict[str, formats.HaResource]]:
+        """Return the configured HA resources by service ID, each with the node that it is on."""
+        resources = formats.parse_resources((yield ReadFileCall(formats.RESOURCES_PATH)))
         for sid, resource in resources.items():
             if sid in self.cluster.guests:
                 resource.node = self.cluster.guests[sid].node
         return resources
 
-    def want_stopped(self, sid: str) -> Program[None]:
-        """As if an admin had changed what he wants of a guest."""
-        yield from self._rewrite(formats.RESOURCES, lambda content: formats.with_state(content, sid, "stopped"))
+    def request_stopped_state(self, sid: str) -> HaCoroutine[None]:
+        """Set the requested state of service `sid` to "stopped" in `resources.cfg`."""
+        yield from self._update_file(
+            formats.RESOURCES_PATH, lambda content: formats.set_resource_state(content, sid, "stopped")
+        )
 
-    def take_commands(self) -> Program[list[str]]:
-        """The commands that wait for the master; it empties the file every time, whether there are any or not."""
-        content = yield from self._rewrite(formats.COMMANDS, lambda _: b"")
+    def pop_crm_commands(self) -> HaCoroutine[list[str]]:
+        """Return the queued CRM commands and empty the file. The file is rewritten even if it is empty."""
+        content = yield from self._update_file(formats.CRM_COMMANDS_PATH, lambda _: b"")
         return (content or b"").decode(errors="replace").splitlines()
 
-    def _rewrite(self, path: str, changed: Callable[[bytes | None], bytes]) -> Program[bytes | None]:
-        """Change a file that others change, too: under a lock, which is given back however it ends."""
-        yield Change("lock", "domain-ha")
+    def _update_file(self, path: str, transform: Callable[[bytes | None], bytes]) -> HaCoroutine[bytes | None]:
+        """Replace a file's content with the result of `transform`, and return the old content.
+
+        The HA domain lock is held during the update, and is released even if the update fails.
+        """
+        yield FileOperation("lock", "domain-ha")
         try:
-            content: bytes | None = yield Read(path)
-            yield Write(path, changed(content))
-        except CallError:
-            yield Change("unlock", "domain-ha")
+            content: bytes | None = yield ReadFileCall(path)
+            yield WriteFileCall(path, transform(content))
+        except SyscallError:
+            yield FileOperation("unlock", "domain-ha")
             raise
-        yield Change("unlock", "domain-ha")
+        yield FileOperation("unlock", "domain-ha")
         return content
 
-    def setting(self, option: str, key: str = "") -> Program[str]:
-        """A setting of the whole datacenter; "" if it is not set, or cannot be read."""
+    def read_datacenter_setting(self, option: str, key: str = "") -> HaCoroutine[str]:
+        """Return an option of `datacenter.cfg` or its property `key`, or "" if it is unset or unreadable."""
         try:
-            content = yield Read(formats.DATACENTER)
-        except CallError as error:
+            content = yield ReadFileCall(formats.DATACENTER_PATH)
+        except SyscallError as error:
             self._host.log("err", f"unable to get HA settings from datacenter.cfg - {error}")
             return ""
-        return formats.setting(content, option, key)
+        return formats.parse_datacenter_setting(content, option, key)

@@ -1,6 +1,7 @@
-"""pve-ha-crm, the cluster resource manager: one of all is the master and decides; the others stand by (``CRM.pm``).
+"""The cluster resource manager, pve-ha-crm (`CRM.pm`).
 
-There is no vote: whoever gets ``ha_manager_lock`` first is the master, and a slave tries all the time.
+One CRM in the cluster is the master and makes the decisions, and the others stand by. There is no election. The first
+CRM to acquire `ha_manager_lock` becomes the master, and the others keep trying.
 """
 
 from __future__ import annotations
@@ -10,172 +11,175 @@ from contextlib import suppress
 from typing import ClassVar, TypeVar
 
 from totemviz.ha import formats
-from totemviz.ha.daemon import IDLE_ROUND_S, ROUND_S, Daemon, Row
-from totemviz.ha.manager import Manager
-from totemviz.ha.states import NodeState, ServiceState
-from totemviz.ha.syscalls import CallError, Host, Program, Read, Sleep, SleepUntil
+from totemviz.ha.daemon import IDLE_ROUND_S, ROUND_S, HaDaemon, StateSpec
+from totemviz.ha.manager import HaManager
+from totemviz.ha.states import HaNodeState, ServiceState
+from totemviz.ha.syscalls import HaCoroutine, HaHost, ReadFileCall, Sleep, SleepUntil, SyscallError
 
 WAITING, SLAVE, MASTER, LOST = "wait_for_quorum", "slave", "master", "lost_manager_lock"
-IDLE_ROUNDS = 90
-"""After so many rounds without a service the master gives up its office: about 15 minutes."""
+MAX_IDLE_ROUNDS = 90
+"""Number of rounds without any service after which the master goes idle (about 15 minutes)."""
 
 _T = TypeVar("_T")
 
 
-class ClusterManager(Daemon):
-    """The daemon; ``manager`` is there while it is the master."""
+class ClusterResourceManager(HaDaemon):
+    """The pve-ha-crm daemon. `manager` is set only while this daemon is the master."""
 
-    def __init__(self, host: Host) -> None:
+    def __init__(self, host: HaHost) -> None:
         super().__init__(host, "ha_manager_lock")
-        self.manager: Manager | None = None
-        self._ends = False
+        self.manager: HaManager | None = None
+        self._shutdown_requested = False
         self._disarmed = False
         self._idle_rounds = 0
 
-    def shut_down(self, job: str = "") -> Program[None]:
-        if not self._ends:
+    def request_shutdown(self, job: str = "") -> HaCoroutine[None]:
+        if not self._shutdown_requested:
             self.host.log("info", "server received shutdown request")
-        self._ends = True
+        self._shutdown_requested = True
         yield from ()
 
-    def enter(self, state: str) -> None:
-        super().enter(state)
+    def enter_state(self, state: str) -> None:
+        super().enter_state(state)
         self.manager = None
 
-    def feed(self) -> Program[None]:
-        """As long as HA is disarmed, a new master needs no watchdog."""
-        if not self._watched:
+    def feed_watchdog(self) -> HaCoroutine[None]:
+        """Feed the watchdog, unless this daemon has taken over as master while HA is disarmed."""
+        if not self._watchdog_open:
             if self._disarmed:
                 return
             disarm = None
-            with suppress(CallError):
-                disarm = (yield from self.files.manager_status()).disarm
+            with suppress(SyscallError):
+                disarm = (yield from self.fs.read_manager_status()).disarm
             if disarm is not None and disarm.state == "disarmed":
                 self.host.log("info", "taking over as disarmed master, skipping watchdog")
                 self._disarmed = True
                 return
-        yield from super().feed()
+        yield from super().feed_watchdog()
 
-    def _guarded(self, what: str, reading: Program[_T]) -> Program[_T | None]:
+    def _read_or_log(self, description: str, reader: HaCoroutine[_T]) -> HaCoroutine[_T | None]:
         try:
-            return (yield from reading)
-        except CallError as error:
-            self.host.log("err", f"could not read {what}: {error}")
+            return (yield from reader)
+        except SyscallError as error:
+            self.host.log("err", f"could not read {description}: {error}")
             return None
 
-    def _healthy_status(self) -> Program[formats.ManagerStatus | None]:
-        """The manager's status, if a master may work: with quorum, a pmxcfs that answers, and no fencing here."""
-        status = yield from self._guarded("manager status", self.files.manager_status())
-        if status is None or not self.saw_cluster or not (yield from self.files.quorate()):
-            return None
-        fences = [one for one in status.service_status.values() if one.state is ServiceState.FENCE]
-        return None if any(one.node == self.host.name for one in fences) else status
+    def _read_status_if_healthy(self) -> HaCoroutine[formats.ManagerStatus | None]:
+        """Return the manager status, or None if this node can't act as the master.
 
-    def _is_needed(self) -> Program[bool]:
-        """Whether this node may be master, and a master has something to do."""
-        status = yield from self._healthy_status()
+        The node must be quorate, its pmxcfs must respond, and none of its services can be in the fence state.
+        """
+        status = yield from self._read_or_log("manager status", self.fs.read_manager_status())
+        if status is None or not self.pmxcfs_responded or not (yield from self.fs.is_quorate()):
+            return None
+        fenced_services = [service for service in status.service_status.values() if service.state is ServiceState.FENCE]
+        return None if any(service.node == self.host.name for service in fenced_services) else status
+
+    def _can_become_master(self) -> HaCoroutine[bool]:
+        """Return whether this node can act as the master and there is work for a master."""
+        status = yield from self._read_status_if_healthy()
         if status is None:
             return False
-        resources = yield from self._guarded("service config", self.files.resources())
+        resources = yield from self._read_or_log("service config", self.fs.read_resources())
         if resources is None or resources:
             return bool(resources)
         master = status.master_node
-        if master and master != self.host.name and status.node_status.get(master) is NodeState.ONLINE:
+        if master and master != self.host.name and status.node_status.get(master) is HaNodeState.ONLINE:
             return False
         leaves_maintenance = any(
-            state is NodeState.MAINTENANCE and not status.node_request.get(node, formats.NodeRequest()).maintenance
+            state is HaNodeState.MAINTENANCE and not status.node_request.get(node, formats.NodeRequest()).maintenance
             for node, state in status.node_status.items()
         )
-        waiting = leaves_maintenance or (yield Read(formats.COMMANDS))
+        waiting = leaves_maintenance or (yield ReadFileCall(formats.CRM_COMMANDS_PATH))
         return bool(waiting or status.service_status or status.disarm)
 
-    def _may_idle(self) -> Program[bool]:
-        status = yield from self._healthy_status()
+    def _can_go_idle(self) -> HaCoroutine[bool]:
+        status = yield from self._read_status_if_healthy()
         if status is None or status.disarm is not None:
             return False
-        resources = yield from self._guarded("service config", self.files.resources())
+        resources = yield from self._read_or_log("service config", self.fs.read_resources())
         return resources == {} and not status.service_status
 
-    def _run_for_office(self) -> Program[bool]:
-        if not (yield from self.keep_lock()):
+    def _try_become_master(self) -> HaCoroutine[bool]:
+        if not (yield from self.acquire_lock()):
             return False
-        self.enter(MASTER)
-        self.manager = Manager(self.host, self.files, (yield from self.files.manager_status()))
+        self.enter_state(MASTER)
+        self.manager = HaManager(self.host, self.fs, (yield from self.fs.read_manager_status()))
         return True
 
-    def _decide_waiting(self) -> Program[None]:
-        if (yield from self._is_needed()) and not (yield from self._run_for_office()):
-            self.enter(SLAVE)
+    def _decide_waiting(self) -> HaCoroutine[None]:
+        if (yield from self._can_become_master()) and not (yield from self._try_become_master()):
+            self.enter_state(SLAVE)
 
-    def _decide_slave(self) -> Program[None]:
-        if (yield from self._is_needed()):
-            yield from self._run_for_office()
+    def _decide_slave(self) -> HaCoroutine[None]:
+        if (yield from self._can_become_master()):
+            yield from self._try_become_master()
         else:
-            self.enter(WAITING)
+            self.enter_state(WAITING)
 
-    def _decide_master(self) -> Program[None]:
-        if not (yield from self.keep_lock()):
-            self.enter(LOST)
-        elif not (yield from self._may_idle()):
+    def _decide_master(self) -> HaCoroutine[None]:
+        if not (yield from self.acquire_lock()):
+            self.enter_state(LOST)
+        elif not (yield from self._can_go_idle()):
             self._idle_rounds = 0
         else:
             self._idle_rounds += 1
-            if self._idle_rounds > IDLE_ROUNDS:
+            if self._idle_rounds > MAX_IDLE_ROUNDS:
                 self._idle_rounds = 0
-                text = f"cluster had no service configured for {IDLE_ROUNDS} rounds, going idle."
+                text = f"cluster had no service configured for {MAX_IDLE_ROUNDS} rounds, going idle."
                 self.host.log("info", text)
                 yield from self.release_lock()
-                yield from self.say_goodbye()
-                self.enter(WAITING)
+                yield from self.close_watchdog()
+                self.enter_state(WAITING)
 
-    def _wait(self) -> Program[bool]:
-        if not self._ends:
+    def _work_waiting(self) -> HaCoroutine[bool]:
+        if not self._shutdown_requested:
             yield Sleep(IDLE_ROUND_S)
-        return not self._ends
+        return not self._shutdown_requested
 
-    def _stand_by(self) -> Program[bool]:
-        """A slave does not even sleep: it asks for the master's lock again at once."""
+    def _work_slave(self) -> HaCoroutine[bool]:
+        """Return without sleeping, so that the next round immediately tries to get the manager lock."""
         yield from ()
-        return not self._ends
+        return not self._shutdown_requested
 
-    def _give_up(self) -> Program[bool]:
-        """Who is not the master touches nothing, so that its node need not be reset."""
-        yield from self.say_goodbye()
-        if not self._ends:
-            self.enter(WAITING)
-        return not self._ends
+    def _work_lost(self) -> HaCoroutine[bool]:
+        """Close the watchdog. A former master makes no more changes, so its node needn't be fenced."""
+        yield from self.close_watchdog()
+        if not self._shutdown_requested:
+            self.enter_state(WAITING)
+        return not self._shutdown_requested
 
-    def _manage(self) -> Program[bool]:
-        began_s = self.host.now_s
-        if self._ends:
-            yield from self.say_goodbye()
+    def _work_master(self) -> HaCoroutine[bool]:
+        start_s = self.host.now_s
+        if self._shutdown_requested:
+            yield from self.close_watchdog()
             self.host.log("info", "voluntary release CRM lock")
             if not (yield from self.release_lock()):
                 self.host.log("notice", "CRM lock release failed, let the lock timeout")
             return False
-        if self.saw_cluster:
+        if self.pmxcfs_responded:
             try:
                 yield from self._manage_once()
-            except CallError as error:
+            except SyscallError as error:
                 self.host.log("err", f"got unexpected error - {error}")
         else:
             self.host.log("notice", "temporary inconsistent cluster state (cfs restart?), skip round")
-        yield SleepUntil(began_s + ROUND_S)
+        yield SleepUntil(start_s + ROUND_S)
         return True
 
-    def _manage_once(self) -> Program[None]:
+    def _manage_once(self) -> HaCoroutine[None]:
         assert self.manager is not None
-        yield from self.manager.round()
+        yield from self.manager.run_round()
         if self.manager.disarmed and not self._disarmed:
             self.host.log("info", "HA stack fully disarmed, releasing CRM watchdog")
-            yield from self.say_goodbye()
+            yield from self.close_watchdog()
         elif self._disarmed and not self.manager.disarmed:
             self.host.log("info", "re-arming HA stack")
         self._disarmed = self.manager.disarmed
 
-    STATES: ClassVar[Mapping[str, Row]] = {
-        WAITING: Row("no quorum, or nothing for a master to do", (SLAVE, MASTER), _decide_waiting, _wait),
-        SLAVE: Row("another node is master", (MASTER, WAITING), _decide_slave, _stand_by),
-        MASTER: Row("it holds the manager's lock and decides", (LOST, WAITING), _decide_master, _manage),
-        LOST: Row("its lock was not renewed; left at once", (WAITING,), None, _give_up),
+    STATES: ClassVar[Mapping[str, StateSpec]] = {
+        WAITING: StateSpec("no quorum, or nothing for a master to do", (SLAVE, MASTER), _decide_waiting, _work_waiting),
+        SLAVE: StateSpec("another node is master", (MASTER, WAITING), _decide_slave, _work_slave),
+        MASTER: StateSpec("it holds the manager's lock and decides", (LOST, WAITING), _decide_master, _work_master),
+        LOST: StateSpec("its lock was not renewed; left at once", (WAITING,), None, _work_lost),
     }

@@ -1,21 +1,21 @@
-"""What admins tell the master through ``ha/crm_commands`` (``Manager.pm: update_crm_commands``)."""
+"""The commands that administrators queue in `ha/crm_commands` (`Manager.pm: update_crm_commands`)."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from totemviz.ha.formats import Disarm, NodeRequest, Resource
-from totemviz.ha.states import NodeState
+from totemviz.ha.formats import DisarmStatus, HaResource, NodeRequest
+from totemviz.ha.states import HaNodeState
 
 if TYPE_CHECKING:
-    from totemviz.ha.manager import Manager
+    from totemviz.ha.manager import HaManager
 
 
-def obey(manager: Manager, command: str, resources: dict[str, Resource]) -> None:
-    """Do what a line of the file says, or note it at its service for the round that follows."""
+def execute_crm_command(manager: HaManager, command: str, resources: dict[str, HaResource]) -> None:
+    """Execute one line of `ha/crm_commands`. A service command is stored for the service's next step."""
     match command.split():
         case ["migrate" | "relocate" as task, sid, node]:
-            _move(manager, command, task, sid, node)
+            _request_move(manager, command, task, sid, node)
         case ["stop", sid, timeout_s] if timeout_s.isdecimal():
             if sid in manager.services:
                 manager.host.log("info", f"got crm command: {command}")
@@ -25,9 +25,9 @@ def obey(manager: Manager, command: str, resources: dict[str, Resource]) -> None
         case ["enable-node-maintenance", node]:
             _enable_maintenance(manager, command, node)
         case ["disable-node-maintenance", node]:
-            if (state := manager.nodes[node]) is not NodeState.MAINTENANCE:
-                why = f"requested, but it's in state {state}"
-                manager.host.log("warning", f"clearing maintenance of node {node} {why}")
+            if (state := manager.nodes[node]) is not HaNodeState.MAINTENANCE:
+                detail = f"requested, but it's in state {state}"
+                manager.host.log("warning", f"clearing maintenance of node {node} {detail}")
             manager.status.node_request[node] = NodeRequest()
         case ["disarm-ha", "freeze" | "ignore" as mode]:
             _disarm(manager, mode)
@@ -37,11 +37,11 @@ def obey(manager: Manager, command: str, resources: dict[str, Resource]) -> None
             manager.host.log("err", f"unable to parse crm command: {command}")
 
 
-def _move(manager: Manager, command: str, task: str, sid: str, node: str) -> None:
+def _request_move(manager: HaManager, command: str, task: str, sid: str, node: str) -> None:
     log, service = manager.host.log, manager.services.get(sid)
     if service is None:
         log("err", f"crm command error - no such service: {command}")
-    elif manager.nodes[node] is not NodeState.ONLINE:
+    elif manager.nodes[node] is not HaNodeState.ONLINE:
         log("err", f"crm command error - node not online: {command}")
     elif node == service.node:
         log("info", f"ignore crm command - service already on target node: {command}")
@@ -50,19 +50,19 @@ def _move(manager: Manager, command: str, task: str, sid: str, node: str) -> Non
         service.cmd = [task, node]
 
 
-def _enable_maintenance(manager: Manager, command: str, node: str) -> None:
+def _enable_maintenance(manager: HaManager, command: str, node: str) -> None:
     log, state = manager.host.log, manager.nodes[node]
     if manager.status.disarm is not None:
         log("warning", f"ignoring maintenance command for node {node} - HA stack is disarmed")
-    elif state is NodeState.ONLINE:
+    elif state is HaNodeState.ONLINE:
         manager.status.node_request[node] = NodeRequest(maintenance=1)
-    elif state is NodeState.MAINTENANCE:
+    elif state is HaNodeState.MAINTENANCE:
         log("info", f"ignoring crm command - node {node} is already in maintenance state")
     else:
         log("err", f"crm command error - node not online: {command}")
 
 
-def _disarm(manager: Manager, mode: str) -> None:
+def _disarm(manager: HaManager, mode: str) -> None:
     log, disarm = manager.host.log, manager.status.disarm
     if disarm is not None:
         log("notice", f"ignoring disarm-ha command - already in disarm state ({disarm.state})")
@@ -71,10 +71,10 @@ def _disarm(manager: Manager, mode: str) -> None:
     for sid in sorted(manager.services) if mode == "ignore" else ():
         log("info", f"disarm: suspending HA tracking for service '{sid}'")
         manager.host.changed("service", sid, manager.services[sid].state, "ignored")
-    manager.status.disarm = Disarm(mode, "disarming")
+    manager.status.disarm = DisarmStatus(mode, "disarming")
 
 
-def _arm(manager: Manager, resources: dict[str, Resource]) -> None:
+def _arm(manager: HaManager, resources: dict[str, HaResource]) -> None:
     log, disarm = manager.host.log, manager.status.disarm
     if disarm is None:
         log("notice", "ignoring arm-ha command - HA stack is not disarmed")

@@ -1,91 +1,98 @@
-"""What pve-ha-lrm and pve-ha-crm do alike: an endless loop of rounds over a lock, a watchdog and a table of states."""
+"""The main loop, lock handling, and watchdog handling that pve-ha-lrm and pve-ha-crm share."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from typing import Any, ClassVar, NamedTuple
 
-from totemviz.ha.cluster_fs import Files
-from totemviz.ha.syscalls import CallError, Host, Program, Sleep, Watchdog
+from totemviz.ha.cluster_fs import ClusterFs
+from totemviz.ha.syscalls import HaCoroutine, HaHost, Sleep, SyscallError, WatchdogCall
 
 STARTUP = "startup"
 WATCHDOG_CLOSED = "watchdog closed (disabled)"
 ROUND_S = 10
 IDLE_ROUND_S = 5
 SLOW_ROUND_S = 30
-LOCK_RETRIES, LOCK_RETRY_FOR_S = 5, 5
+LOCK_RETRIES, LOCK_RETRY_TIMEOUT_S = 5, 5
 
 
-class Row(NamedTuple):
-    """A state of a daemon: what it means, where it leads, and the two halves of a round in it.
+class StateSpec(NamedTuple):
+    """The definition of one state of an HA daemon.
 
-    ``decide`` may bring the daemon into another state; ``work`` is then that of the state it is in, and says whether
-    the daemon goes on.
+    Attributes:
+        text: A short description for users.
+        to: The states that can follow this one.
+        decide: Runs first in each round, and can change the state. It is None if there is nothing to decide.
+        work: Runs next, for the state that the daemon is then in. It returns whether the daemon keeps running.
     """
 
     text: str
     to: tuple[str, ...]
-    decide: Callable[[Any], Program[None]] | None
-    work: Callable[[Any], Program[bool]]
+    decide: Callable[[Any], HaCoroutine[None]] | None
+    work: Callable[[Any], HaCoroutine[bool]]
 
 
-class Daemon:
-    """One daemon from its start to its end, as a program: ``run``. ``terminate`` is run beside it on SIGTERM."""
+class HaDaemon:
+    """Base class of the LRM and CRM daemons.
 
-    STATES: ClassVar[Mapping[str, Row]]
+    `run` is the main coroutine. On SIGTERM, the host runs `terminate` concurrently with it.
+    """
 
-    def __init__(self, host: Host, lock: str) -> None:
+    STATES: ClassVar[Mapping[str, StateSpec]]
+
+    def __init__(self, host: HaHost, lock: str) -> None:
         self.host = host
-        self.files = Files(host)
+        self.fs = ClusterFs(host)
         self.state = STARTUP
         self.entered_s = 0
-        self.saw_cluster = False
-        """Whether pmxcfs answered at the beginning of this round."""
+        self.pmxcfs_responded = False
+        """Whether pmxcfs responded at the start of the current round."""
         self._lock = lock
-        self._watched = False
+        self._watchdog_open = False
 
-    def run(self) -> Program[None]:
+    def run(self) -> HaCoroutine[None]:
+        """Run rounds until the daemon shuts down or a call fails unexpectedly."""
         self.host.log("info", "starting server")
-        self.begin()
+        self.enter_initial_state()
         try:
-            while (yield from self.round()):
+            while (yield from self.run_round()):
                 pass
-        except CallError as error:
+        except SyscallError as error:
             self.host.log("err", f"ERROR: {error}")
         self.host.log("info", "server stopped")
 
-    def terminate(self, job: str = "") -> Program[None]:
-        """SIGTERM came, whatever the daemon waits in.
+    def terminate(self, job: str = "") -> HaCoroutine[None]:
+        """Handle SIGTERM, even while the main loop is blocked.
 
-        ``job``: it ends with its node, which systemd is about to ``reboot`` or to ``shutdown``.
+        `job` is "reboot" or "shutdown" if systemd is stopping the whole node, or "" if only the daemon is stopping.
         """
         self.host.log("info", "received signal TERM")
-        yield from self.shut_down(job)
+        yield from self.request_shutdown(job)
 
-    def begin(self) -> None:
-        self.enter(next(iter(self.STATES)))
+    def enter_initial_state(self) -> None:
+        self.enter_state(next(iter(self.STATES)))
 
-    def shut_down(self, job: str = "") -> Program[None]:
-        """Note that the daemon shall end."""
+    def request_shutdown(self, job: str = "") -> HaCoroutine[None]:
+        """Make the main loop end as soon as it safely can. For `job`, see `terminate`."""
         raise NotImplementedError
 
-    def round(self) -> Program[bool]:
-        """One round of the main loop (``do_one_iteration``); False if it was the last."""
-        began_s = self.host.now_s
-        self.saw_cluster = yield from self.files.refresh()
-        goes_on = yield from self.work()
-        if (took_s := self.host.now_s - began_s) > SLOW_ROUND_S:
-            self.host.log("warning", f"loop took too long ({took_s} seconds)")
-        return goes_on
+    def run_round(self) -> HaCoroutine[bool]:
+        """Run one round of the main loop, and return whether to continue (`do_one_iteration`)."""
+        start_s = self.host.now_s
+        self.pmxcfs_responded = yield from self.fs.refresh()
+        keep_running = yield from self.work()
+        if (duration_s := self.host.now_s - start_s) > SLOW_ROUND_S:
+            self.host.log("warning", f"loop took too long ({duration_s} seconds)")
+        return keep_running
 
-    def work(self) -> Program[bool]:
-        """First decide on the state, then do what it asks for."""
+    def work(self) -> HaCoroutine[bool]:
+        """Update the state, do the work of that state, and return whether to continue."""
         decide = self.STATES[self.state].decide
         if decide is not None:
             yield from decide(self)
         return (yield from self.STATES[self.state].work(self))
 
-    def enter(self, state: str) -> None:
+    def enter_state(self, state: str) -> None:
         old, self.state = self.state, state
         if state != old:
             self.entered_s = self.host.now_s
@@ -93,39 +100,42 @@ class Daemon:
             self.host.log("info", f"status change {old} => {state}")
             self.host.changed("daemon", "", old, state)
 
-    def keep_lock(self) -> Program[bool]:
-        """Take or renew the daemon's lock, in up to six tries; only this feeds the watchdog."""
-        began_s = self.host.now_s
+    def acquire_lock(self) -> HaCoroutine[bool]:
+        """Acquire or renew the daemon's lock in up to six attempts, and return whether that succeeded.
+
+        The watchdog is fed only after a successful attempt.
+        """
+        start_s = self.host.now_s
         for attempt in range(LOCK_RETRIES + 1):
-            if (yield from self.files.lock(self._lock)):
-                yield from self.feed()
+            if (yield from self.fs.acquire_lock(self._lock)):
+                yield from self.feed_watchdog()
                 return True
-            if attempt == LOCK_RETRIES or self.host.now_s - began_s > LOCK_RETRY_FOR_S:
+            if attempt == LOCK_RETRIES or self.host.now_s - start_s > LOCK_RETRY_TIMEOUT_S:
                 break
             yield Sleep(1)
         return False
 
-    def feed(self) -> Program[None]:
-        """Tell watchdog-mux that all is well; the first time, that it shall watch from now on."""
-        if self._watched:
+    def feed_watchdog(self) -> HaCoroutine[None]:
+        """Send a keepalive to watchdog-mux, or connect to it if the watchdog isn't open yet."""
+        if self._watchdog_open:
             try:
-                yield Watchdog("feed")
-            except CallError as error:
+                yield WatchdogCall("feed")
+            except SyscallError as error:
                 self.host.log("err", f"watchdog update failed - {error}")
             return
         try:
-            yield Watchdog("open")
-        except CallError as error:
-            raise CallError(f"unable to open watchdog socket - {error}") from None
-        self._watched = True
+            yield WatchdogCall("open")
+        except SyscallError as error:
+            raise SyscallError(f"unable to open watchdog socket - {error}") from None
+        self._watchdog_open = True
         self.host.log("info", "watchdog active")
 
-    def say_goodbye(self) -> Program[None]:
-        """Close the watchdog in order: the node is not reset for this daemon's silence any more."""
-        if self._watched:
-            yield Watchdog("close")
-            self._watched = False
+    def close_watchdog(self) -> HaCoroutine[None]:
+        """Close the watchdog cleanly, so that the node isn't fenced when this daemon stops feeding it."""
+        if self._watchdog_open:
+            yield WatchdogCall("close")
+            self._watchdog_open = False
             self.host.log("info", WATCHDOG_CLOSED)
 
-    def release_lock(self) -> Program[bool]:
-        return (yield from self.files.release(self._lock))
+    def release_lock(self) -> HaCoroutine[bool]:
+        return (yield from self.fs.release_lock(self._lock))

@@ -1,6 +1,7 @@
-"""What HA keeps in files below /etc/pve: the master's and the LRMs' JSON, and the admin's configuration.
+"""The formats of the HA status and configuration files in /etc/pve.
 
-Formats: ``PVE/HA/Config.pm``, ``PVE/SectionConfig.pm``; defaults: ``Config.pm: read_and_check_resources_config``.
+The formats follow `PVE/HA/Config.pm` and `PVE/SectionConfig.pm`, and the defaults follow
+`Config.pm: read_and_check_resources_config`.
 """
 
 from __future__ import annotations
@@ -11,13 +12,13 @@ from typing import NamedTuple, TypeVar
 
 import msgspec
 
-from totemviz.ha.states import NodeState, ServiceState
-from totemviz.ha.syscalls import CallError
+from totemviz.ha.states import HaNodeState, ServiceState
+from totemviz.ha.syscalls import SyscallError
 
-MANAGER_STATUS, COMMANDS = "ha/manager_status", "ha/crm_commands"
-RESOURCES, RULES, DATACENTER = "ha/resources.cfg", "ha/rules.cfg", "datacenter.cfg"
-FOLDERS = {"vm": "qemu-server", "ct": "lxc"}
-"""The kinds of guests, and where their configurations are below a node's folder."""
+MANAGER_STATUS_PATH, CRM_COMMANDS_PATH = "ha/manager_status", "ha/crm_commands"
+RESOURCES_PATH, RULES_PATH, DATACENTER_PATH = "ha/resources.cfg", "ha/rules.cfg", "datacenter.cfg"
+CONFIG_DIRECTORIES = {"vm": "qemu-server", "ct": "lxc"}
+"""The subdirectory of `nodes/NODE` that holds the configurations of each type of HA resource."""
 
 _HEADER = re.compile(r"(\S+):\s*(\S+)\s*")
 _OPTION = re.compile(r"\s+(\S+)(?:\s+(.*\S))?\s*")
@@ -25,8 +26,11 @@ _RULE_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]+")
 _NODE = re.compile(r"([a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?)(?::(\d+))?")
 
 
-class Service(msgspec.Struct, omit_defaults=True):
-    """A guest under HA, as the master sees it. ``uid`` names the present order to the LRM, and its result."""
+class ServiceStatus(msgspec.Struct, omit_defaults=True):
+    """The master's record of an HA-managed guest.
+
+    `uid` identifies the current command to the LRM, which reports the result under the same ID.
+    """
 
     state: ServiceState
     node: str = ""
@@ -40,31 +44,36 @@ class Service(msgspec.Struct, omit_defaults=True):
 
 
 class NodeRequest(msgspec.Struct, omit_defaults=True):
-    """What an admin asked of a node."""
+    """An administrator's request for a node. `maintenance` is 1 to request maintenance mode."""
 
     maintenance: int = 0
 
 
-class Disarm(msgspec.Struct):
-    """HA is switched off, or about to be: ``mode`` freeze or ignore, ``state`` disarming or disarmed."""
+class DisarmStatus(msgspec.Struct):
+    """The status of a request to disarm HA.
+
+    Attributes:
+        mode: "freeze" or "ignore".
+        state: "disarming" or "disarmed".
+    """
 
     mode: str
     state: str
 
 
 class ManagerStatus(msgspec.Struct, omit_defaults=True):
-    """``ha/manager_status``: what a new master goes on from."""
+    """The content of `ha/manager_status`, from which a new master resumes."""
 
     master_node: str = ""
     timestamp: int = 0
-    node_status: dict[str, NodeState] = {}
-    service_status: dict[str, Service] = {}
+    node_status: dict[str, HaNodeState] = {}
+    service_status: dict[str, ServiceStatus] = {}
     node_request: dict[str, NodeRequest] = {}
-    disarm: Disarm | None = None
+    disarm: DisarmStatus | None = None
 
 
-class Result(msgspec.Struct):
-    """How an order ended on its node."""
+class CommandResult(msgspec.Struct):
+    """The result of a command that an LRM has executed for a service."""
 
     sid: str
     state: str
@@ -72,27 +81,31 @@ class Result(msgspec.Struct):
 
 
 class LrmStatus(msgspec.Struct):
-    """``nodes/NODE/lrm_status``: what an LRM tells the master."""
+    """The content of `nodes/NODE/lrm_status`, in which an LRM reports to the master."""
 
     state: str = ""
     mode: str = "active"
-    results: dict[str, Result] = {}
+    results: dict[str, CommandResult] = {}
     timestamp: int = 0
 
 
 _T = TypeVar("_T")
 
 
-def decoded(content: bytes | None, kind: type[_T]) -> _T:
-    """A JSON file as a record; an empty or missing one is an empty record. Raises CallError if it is another thing."""
+def decode_json(content: bytes | None, struct_type: type[_T]) -> _T:
+    """Decode a JSON status file. An empty or missing file produces the default values.
+
+    Raises:
+        SyscallError: The content is invalid.
+    """
     try:
-        return msgspec.json.decode(content or b"{}", type=kind, strict=False)
+        return msgspec.json.decode(content or b"{}", type=struct_type, strict=False)
     except msgspec.DecodeError as error:
-        raise CallError(str(error)) from None
+        raise SyscallError(str(error)) from None
 
 
-class Resource(msgspec.Struct):
-    """A guest that an admin gave to HA, and the node its configuration is on."""
+class HaResource(msgspec.Struct):
+    """The configuration of an HA-managed guest, and the node that holds the guest's configuration file."""
 
     sid: str
     node: str = ""
@@ -102,8 +115,14 @@ class Resource(msgspec.Struct):
     max_relocate: int = 1
 
 
-class Rule(NamedTuple):
-    """A node affinity rule: these guests should be on these nodes, the highest priority first; ``strict``: must."""
+class NodeAffinityRule(NamedTuple):
+    """A rule that places guests on preferred nodes.
+
+    Attributes:
+        resources: The service IDs of the guests.
+        nodes: The priority of each node, by name. Higher priorities are preferred.
+        strict: Whether the guests can run only on these nodes.
+    """
 
     name: str
     resources: tuple[str, ...]
@@ -111,8 +130,11 @@ class Rule(NamedTuple):
     strict: bool
 
 
-def sections(content: bytes | None) -> Iterator[tuple[str, str, dict[str, str]]]:
-    """Type, name and options of each section of a configuration file."""
+def parse_sections(content: bytes | None) -> Iterator[tuple[str, str, dict[str, str]]]:
+    """Yield (type, name, options) for each section of a section configuration file.
+
+    A section's options are filled in after it is yielded, so exhaust the iterator before you read them.
+    """
     options: dict[str, str] | None = None
     for line in (content or b"").decode(errors="replace").splitlines():
         if line.lstrip().startswith("#"):
@@ -127,25 +149,28 @@ def sections(content: bytes | None) -> Iterator[tuple[str, str, dict[str, str]]]
             yield header[1].lower(), header[2], options
 
 
-def resources_of(content: bytes | None) -> dict[str, Resource]:
-    """``ha/resources.cfg``, without the guests' nodes."""
-    found = {}
-    for kind, name, options in list(sections(content)):
-        if kind not in FOLDERS:
+def parse_resources(content: bytes | None) -> dict[str, HaResource]:
+    """Parse `ha/resources.cfg` into resources by service ID. Their `node` fields are left empty."""
+    resources = {}
+    for kind, name, options in list(parse_sections(content)):
+        if kind not in CONFIG_DIRECTORIES:
             continue
-        resource = Resource(f"{kind}:{name}")
-        resource.state = {"enabled": "started"}.get(wanted := options.get("state", "started"), wanted)
+        resource = HaResource(f"{kind}:{name}")
+        resource.state = {"enabled": "started"}.get(requested := options.get("state", "started"), requested)
         resource.failback = _is_true(options.get("failback", "1"))
-        resource.max_restart = _number(options.get("max_restart"))
-        resource.max_relocate = _number(options.get("max_relocate"))
-        found[resource.sid] = resource
-    return found
+        resource.max_restart = _parse_retry_limit(options.get("max_restart"))
+        resource.max_relocate = _parse_retry_limit(options.get("max_relocate"))
+        resources[resource.sid] = resource
+    return resources
 
 
-def with_state(content: bytes | None, sid: str, state: str) -> bytes:
-    """``ha/resources.cfg`` with another wanted state of a guest; without the guest if that is empty."""
+def set_resource_state(content: bytes | None, sid: str, state: str) -> bytes:
+    """Return the content of `ha/resources.cfg` with the requested state of `sid` set to `state`.
+
+    If `state` is empty, the resource is removed.
+    """
     text = ""
-    for kind, name, options in list(sections(content)):
+    for kind, name, options in list(parse_sections(content)):
         if f"{kind}:{name}" == sid:
             if not state:
                 continue
@@ -154,21 +179,24 @@ def with_state(content: bytes | None, sid: str, state: str) -> bytes:
     return text.encode()
 
 
-def rules_of(content: bytes | None) -> list[Rule]:
-    """The node affinity rules of ``ha/rules.cfg`` that are whole and not disabled."""
+def parse_rules(content: bytes | None) -> list[NodeAffinityRule]:
+    """Return the valid, enabled node affinity rules in the content of `ha/rules.cfg`."""
     rules = []
-    for kind, name, options in list(sections(content)):
+    for kind, name, options in list(parse_sections(content)):
         if kind == "node-affinity" and "disable" not in options and _RULE_NAME.fullmatch(name):
-            nodes = [node for node in map(_NODE.fullmatch, _split(options.get("nodes", ""))) if node is not None]
-            resources = tuple(dict.fromkeys(_split(options.get("resources", ""))))
+            nodes = [node for node in map(_NODE.fullmatch, _split_list(options.get("nodes", ""))) if node is not None]
+            resources = tuple(dict.fromkeys(_split_list(options.get("resources", ""))))
             if nodes and resources:
                 priorities = {node[1]: int(node[2] or 0) for node in nodes}
-                rules.append(Rule(name, resources, priorities, _is_true(options.get("strict", "0"))))
+                rules.append(NodeAffinityRule(name, resources, priorities, _is_true(options.get("strict", "0"))))
     return rules
 
 
-def setting(content: bytes | None, option: str, key: str = "") -> str:
-    """An option of ``datacenter.cfg``, or one key of an option like ``ha: shutdown_policy=freeze``; "" if not set."""
+def parse_datacenter_setting(content: bytes | None, option: str, key: str = "") -> str:
+    """Return an option from the content of `datacenter.cfg`, or "" if it isn't set.
+
+    `key` selects one property of the option, such as `shutdown_policy` in `ha: shutdown_policy=freeze`.
+    """
     for line in (content or b"").decode(errors="replace").splitlines():
         name, _, value = line.partition(":")
         if name.strip() == option:
@@ -177,17 +205,17 @@ def setting(content: bytes | None, option: str, key: str = "") -> str:
     return ""
 
 
-def config_path(sid: str, node: str) -> str:
-    """Where the configuration of a guest on this node is."""
+def guest_config_path(sid: str, node: str) -> str:
+    """Return the path of the configuration of guest `sid` on `node`, relative to /etc/pve."""
     kind, _, vmid = sid.partition(":")
-    return f"nodes/{node}/{FOLDERS[kind]}/{vmid}.conf"
+    return f"nodes/{node}/{CONFIG_DIRECTORIES[kind]}/{vmid}.conf"
 
 
-def _split(value: str) -> list[str]:
+def _split_list(value: str) -> list[str]:
     return [part for part in re.split(r"[,;\s]+", value) if part]
 
 
-def _number(value: str | None) -> int:
+def _parse_retry_limit(value: str | None) -> int:
     return int(value) if value is not None and value.isdecimal() else 1
 
 

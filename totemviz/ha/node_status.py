@@ -1,78 +1,89 @@
-"""The master's view of the nodes: who is there, since when not, and fencing (``NodeStatus.pm``)."""
+"""The HA master's tracking and fencing of nodes (`NodeStatus.pm`)."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 
-from totemviz.ha.cluster_fs import Files
-from totemviz.ha.states import NODE_STATES, NodeState, Seen
-from totemviz.ha.syscalls import Host, Program
+from totemviz.ha.cluster_fs import ClusterFs
+from totemviz.ha.states import NODE_STATES, HaNodeState, NodePresence
+from totemviz.ha.syscalls import HaCoroutine, HaHost
 
 FENCE_DELAY_S = 60
 FORGET_AFTER_S = 3600
 
 
-class Nodes:
-    """``states`` is part of the manager's status; when a node was last online only this master knows."""
+class NodeStatusTracker:
+    """The master's record of each node's state and of when it was last online.
 
-    def __init__(self, host: Host, files: Files, states: dict[str, NodeState]) -> None:
+    `states` is saved in the manager status. The times aren't saved, so a new master doesn't know them.
+    """
+
+    def __init__(self, host: HaHost, fs: ClusterFs, states: dict[str, HaNodeState]) -> None:
         self.states = states
         self._host = host
-        self._files = files
-        self._online_s: dict[str, int] = {}
+        self._fs = fs
+        self._last_online_s: dict[str, int] = {}
 
-    def __getitem__(self, node: str) -> NodeState:
-        return self.states.get(node, NodeState.UNKNOWN)
+    def __getitem__(self, node: str) -> HaNodeState:
+        return self.states.get(node, HaNodeState.UNKNOWN)
 
     @property
     def online(self) -> list[str]:
-        """Nodes that may get guests, by name."""
-        return sorted(node for node, state in self.states.items() if state is NodeState.ONLINE)
+        """The sorted names of the nodes that can receive guests."""
+        return sorted(node for node, state in self.states.items() if state is HaNodeState.ONLINE)
 
     def update(self, online: Mapping[str, bool], modes: Mapping[str, str]) -> None:
-        """Take in who is in pmxcfs' group, and the modes of the LRMs."""
+        """Update the node states from the pmxcfs membership and the LRM modes, both by node name."""
         for node in sorted(online):
             if online[node]:
-                self._online_s[node] = self._host.now_s
-                self._look(node, Seen.MEMBER_LEAVING if modes.get(node) == "maintenance" else Seen.MEMBER)
+                self._last_online_s[node] = self._host.now_s
+                self._apply_presence(
+                    node, NodePresence.MEMBER_LEAVING if modes.get(node) == "maintenance" else NodePresence.MEMBER
+                )
         for node in sorted(self.states):
             if not online.get(node):
                 leaving = modes.get(node) == "maintenance"
-                absent = Seen.ABSENT_LEAVING if leaving else Seen.ABSENT
-                self._look(node, absent if node in online else Seen.REMOVED)
+                absent = NodePresence.ABSENT_LEAVING if leaving else NodePresence.ABSENT
+                self._apply_presence(node, absent if node in online else NodePresence.REMOVED)
 
-    def _look(self, node: str, seen: Seen) -> None:
+    def _apply_presence(self, node: str, presence: NodePresence) -> None:
         state = self[node]
-        if state is NodeState.GONE and seen is Seen.REMOVED:
-            if self.is_overdue(node, FORGET_AFTER_S):
+        if state is HaNodeState.GONE and presence is NodePresence.REMOVED:
+            if self.is_offline_delayed(node, FORGET_AFTER_S):
                 del self.states[node]
-                self._online_s.pop(node, None)
+                self._last_online_s.pop(node, None)
                 self._host.log("notice", f"deleting gone node '{node}', not a cluster member anymore.")
             return
-        self._set(node, NODE_STATES[state].next.get(seen, state))
+        self._set_state(node, NODE_STATES[state].next.get(presence, state))
 
-    def _set(self, node: str, state: NodeState) -> None:
+    def _set_state(self, node: str, state: HaNodeState) -> None:
         old = self[node]
         if state is not old:
             self.states[node] = state
             self._host.log("info", f"node '{node}': state changed from '{old}' => '{state}'")
             self._host.changed("node", node, old, state)
 
-    def is_overdue(self, node: str, delay_s: int = FENCE_DELAY_S) -> bool:
-        """Whether a node has not been online for so long; a new master begins to count when it first asks."""
-        if self[node] is NodeState.ONLINE:
-            return False
-        return self._host.now_s - self._online_s.setdefault(node, self._host.now_s) >= delay_s
+    def is_offline_delayed(self, node: str, delay_s: int = FENCE_DELAY_S) -> bool:
+        """Return whether `node` has been offline for at least `delay_s` seconds.
 
-    def fence(self, node: str) -> Program[bool]:
-        """Try to get a node's lock: who has it knows that the node's watchdog has run out."""
-        if self[node] is not NodeState.FENCE:
-            self._set(node, NodeState.FENCE)
+        A new master starts counting at its first call for that node.
+        """
+        if self[node] is HaNodeState.ONLINE:
+            return False
+        return self._host.now_s - self._last_online_s.setdefault(node, self._host.now_s) >= delay_s
+
+    def fence(self, node: str) -> HaCoroutine[bool]:
+        """Try to acquire the agent lock of `node`, and return whether that succeeded.
+
+        Holding the lock proves that the node's watchdog has expired.
+        """
+        if self[node] is not HaNodeState.FENCE:
+            self._set_state(node, HaNodeState.FENCE)
             self._host.notify(f"FENCE: Try to fence node '{node}'")
-        if not (yield from self._files.lock(f"ha_agent_{node}_lock")):
+        if not (yield from self._fs.acquire_lock(f"ha_agent_{node}_lock")):
             return False
         acknowledged = f"fencing: acknowledged - got agent lock for node '{node}'"
         self._host.log("info", acknowledged)
-        self._set(node, NodeState.UNKNOWN)
+        self._set_state(node, HaNodeState.UNKNOWN)
         self._host.notify(f"SUCCEED: {acknowledged}")
         return True

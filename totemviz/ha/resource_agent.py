@@ -1,18 +1,18 @@
-"""A worker of the LRM: it carries out one order for one guest (``LRM.pm: exec_resource_agent``)."""
+"""The LRM worker that executes one command for one guest (`LRM.pm: exec_resource_agent`)."""
 
 from __future__ import annotations
 
 from typing import NamedTuple
 
-from totemviz.ha.formats import Resource
-from totemviz.ha.states import Exit
-from totemviz.ha.syscalls import Agent, CallError, Host, Program
+from totemviz.ha.formats import HaResource
+from totemviz.ha.states import AgentExitCode
+from totemviz.ha.syscalls import GuestOperation, HaCoroutine, HaHost, SyscallError
 
-DIED = 255
+WORKER_DIED_EXIT_CODE = 255
 
 
-class Order(NamedTuple):
-    """What is to be done: the state in which the master has the guest, and the details of that."""
+class ServiceCommand(NamedTuple):
+    """A command for an LRM worker: the state that the master has set for a service, and its options."""
 
     sid: str
     state: str
@@ -20,58 +20,61 @@ class Order(NamedTuple):
     timeout_s: int | None = None
 
 
-def execute(host: Host, order: Order, resource: Resource | None) -> Program[int]:
-    """Carry an order out, as a process of its own or as a part of the LRM's; returns how it ended, an ``Exit``."""
+def execute_command(host: HaHost, command: ServiceCommand, resource: HaResource | None) -> HaCoroutine[int]:
+    """Execute a command, and return an `AgentExitCode`, or 255 if a call fails.
+
+    This can run in a forked process or in the LRM itself.
+    """
     try:
-        return (yield from _execute(host, order, resource))
-    except CallError as error:
+        return (yield from _execute(host, command, resource))
+    except SyscallError as error:
         host.log("err", str(error))
-        return DIED
+        return WORKER_DIED_EXIT_CODE
 
 
-def _execute(host: Host, order: Order, resource: Resource | None) -> Program[int]:
-    sid, state = order.sid, order.state
+def _execute(host: HaHost, command: ServiceCommand, resource: HaResource | None) -> HaCoroutine[int]:
+    sid, state = command.sid, command.state
     if resource is None:
         host.log("err", f"missing resource configuration for '{sid}'")
-        return Exit.UNKNOWN_SERVICE
+        return AgentExitCode.UNKNOWN_SERVICE
     if state == "error":
         advice = "needs manual intervention. Look up 'ERROR RECOVERY' in the documentation."
         host.log("err", f"service {sid} is in an error state and {advice}")
-        return Exit.SUCCESS
+        return AgentExitCode.SUCCESS
     if resource.node != host.name:
         host.log("err", f"service '{sid}' not on this node")
-        return Exit.WRONG_NODE
-    runs: bool = yield Agent("running", sid)
+        return AgentExitCode.WRONG_NODE
+    is_running: bool = yield GuestOperation("running", sid)
     if state == "started":
-        return Exit.SUCCESS if runs else (yield from _start(host, sid))
+        return AgentExitCode.SUCCESS if is_running else (yield from _start(host, sid))
     if state in ("request_stop", "stopped"):
-        return (yield from _stop(host, order)) if runs else Exit.SUCCESS
+        return (yield from _stop(host, command)) if is_running else AgentExitCode.SUCCESS
     if state in ("migrate", "relocate"):
-        if order.target == host.name or (yield Agent("move", sid, order.target, live=state == "migrate")):
-            return Exit.SUCCESS
+        if command.target == host.name or (yield GuestOperation("move", sid, command.target, live=state == "migrate")):
+            return AgentExitCode.SUCCESS
         host.log("err", f"service {sid} not moved (migration error)")
-        return Exit.ERROR
+        return AgentExitCode.ERROR
     host.log("err", f"implement me (cmd '{state}')")
-    return Exit.UNKNOWN_COMMAND
+    return AgentExitCode.UNKNOWN_COMMAND
 
 
-def _start(host: Host, sid: str) -> Program[int]:
+def _start(host: HaHost, sid: str) -> HaCoroutine[int]:
     host.log("info", f"starting service {sid}")
-    yield Agent("start", sid)
-    if (yield Agent("running", sid)):
+    yield GuestOperation("start", sid)
+    if (yield GuestOperation("running", sid)):
         host.log("info", f"service status {sid} started")
-        return Exit.SUCCESS
+        return AgentExitCode.SUCCESS
     host.log("warning", f"unable to start service {sid}")
-    return Exit.ERROR
+    return AgentExitCode.ERROR
 
 
-def _stop(host: Host, order: Order) -> Program[int]:
-    sid, timeout_s = order.sid, order.timeout_s
+def _stop(host: HaHost, command: ServiceCommand) -> HaCoroutine[int]:
+    sid, timeout_s = command.sid, command.timeout_s
     limit = "" if timeout_s is None else f" (timeout={timeout_s})"
     host.log("info", f"stopping service {sid}{limit}")
-    yield Agent("stop", sid, timeout_s=timeout_s)
-    if (yield Agent("running", sid)):
+    yield GuestOperation("stop", sid, timeout_s=timeout_s)
+    if (yield GuestOperation("running", sid)):
         host.log("info", f"unable to stop service {sid} (still running)")
-        return Exit.ERROR
+        return AgentExitCode.ERROR
     host.log("info", f"service status {sid} stopped")
-    return Exit.SUCCESS
+    return AgentExitCode.SUCCESS

@@ -1,122 +1,135 @@
-"""What the master does with a service, by the state it is in (``Manager.pm: next_state_*``)."""
+"""The HA master's state machine for services (`Manager.pm: next_state_*`)."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
-from totemviz.ha.formats import Resource, Result, Service, config_path
-from totemviz.ha.placement import Prefer
-from totemviz.ha.states import Exit, NodeState, ServiceState
-from totemviz.ha.syscalls import Change, Program, Read, Write
+from totemviz.ha.formats import CommandResult, HaResource, ServiceStatus, guest_config_path
+from totemviz.ha.placement import NodePreference
+from totemviz.ha.states import AgentExitCode, HaNodeState, ServiceState
+from totemviz.ha.syscalls import FileOperation, HaCoroutine, ReadFileCall, WriteFileCall
 
 if TYPE_CHECKING:
-    from totemviz.ha.manager import Manager
+    from totemviz.ha.manager import HaManager
 
 REMOVABLE_LOCKS = frozenset(
     ("backup", "mounted", "migrate", "clone", "rollback", "snapshot", "snapshot-delete", "suspending", "suspended")
 )
-"""What may have held a guest's configuration when its node died; after its reset nobody does."""
+"""The guest configuration locks that can be removed safely after the guest's node was fenced."""
 
 
-class Case(NamedTuple):
-    """A service as the master finds it: its state, what is configured, and how the last order ended, if it did."""
+class ServiceContext(NamedTuple):
+    """The input of a service state handler.
+
+    Attributes:
+        sid: The service ID, such as `vm:100`.
+        service: The master's record of the service.
+        resource: The configuration of the service.
+        result: The result of the current command, or None if the LRM hasn't reported one.
+    """
 
     sid: str
-    service: Service
-    resource: Resource
-    result: Result | None
+    service: ServiceStatus
+    resource: HaResource
+    result: CommandResult | None
 
 
-Step = Callable[["Manager", Case], Program[None] | None]
+ServiceStateHandler = Callable[["HaManager", ServiceContext], HaCoroutine[None] | None]
 
 
-class ServiceRow(NamedTuple):
-    """A state: what it means, the master's step in a round, and where it leads.
+class ServiceStateSpec(NamedTuple):
+    """The definition of one service state.
 
-    ``active``: an LRM with such a service needs lock and watchdog. ``ordered``: it does something about it.
-    ``loads_node``, ``loads_target``: where it counts when the master looks for the node with the fewest guests.
+    Attributes:
+        text: A short description for users.
+        handler: The function that the master calls in each round, if any.
+        to: The states that can follow this one.
+        active: Whether the service's LRM must hold its lock and feed the watchdog.
+        has_lrm_command: Whether the LRM runs a command for a service in this state.
+        loads_node: Whether the service counts toward the load of its current node.
+        loads_target: Whether the service counts toward the load of its migration target.
     """
 
     text: str
-    step: Step | None
+    handler: ServiceStateHandler | None
     to: tuple[ServiceState, ...]
     active: bool = True
-    ordered: bool = True
+    has_lrm_command: bool = True
     loads_node: bool = True
     loads_target: bool = False
 
-    def loaded(self, service: Service) -> tuple[str, str]:
-        """The nodes it loads now: while it moves, two."""
+    def used_nodes(self, service: ServiceStatus) -> tuple[str, str]:
+        """Return the (current node, target node) that the service loads, with "" for one that it doesn't."""
         return service.node if self.loads_node else "", service.target if self.loads_target else ""
 
 
-def _request_start(manager: Manager, case: Case) -> None:
-    manager.change(case.sid, ServiceState.STARTED, node=case.service.node)
+def _next_state_request_start(manager: HaManager, context: ServiceContext) -> None:
+    manager.change_service_state(context.sid, ServiceState.STARTED, node=context.service.node)
 
 
-def _fence_if_overdue(manager: Manager, case: Case) -> None:
-    if manager.nodes.is_overdue(case.service.node):
-        manager.change(case.sid, ServiceState.FENCE)
+def _fence_if_overdue(manager: HaManager, context: ServiceContext) -> None:
+    if manager.nodes.is_offline_delayed(context.service.node):
+        manager.change_service_state(context.sid, ServiceState.FENCE)
 
 
-def _request_stop(manager: Manager, case: Case) -> None:
-    if case.result is None:
-        _fence_if_overdue(manager, case)
-    elif case.result.exit_code == Exit.SUCCESS:
-        manager.change(case.sid, ServiceState.STOPPED)
+def _next_state_request_stop(manager: HaManager, context: ServiceContext) -> None:
+    if context.result is None:
+        _fence_if_overdue(manager, context)
+    elif context.result.exit_code == AgentExitCode.SUCCESS:
+        manager.change_service_state(context.sid, ServiceState.STOPPED)
     else:
-        manager.host.log("err", f"service '{case.sid}' stop failed (exit code {case.result.exit_code})")
-        manager.change(case.sid, ServiceState.ERROR)
+        manager.host.log("err", f"service '{context.sid}' stop failed (exit code {context.result.exit_code})")
+        manager.change_service_state(context.sid, ServiceState.ERROR)
 
 
-def _moving(manager: Manager, case: Case) -> None:
-    """A migration or relocation ends on the new node, or, if it failed, on the old one."""
-    sid, service, resource, result = case
-    wanted = _as_configured(resource)
+def _next_state_migrate_relocate(manager: HaManager, context: ServiceContext) -> None:
+    """Finish a migration or relocation on the target node or, if it failed, on the source node."""
+    sid, service, resource, result = context
+    requested_state = _requested_state(resource)
     if result is None:
-        _fence_if_overdue(manager, case)
-    elif result.exit_code == Exit.SUCCESS:
-        manager.change(sid, wanted, node=service.target)
-    elif result.exit_code == Exit.WRONG_NODE:
+        _fence_if_overdue(manager, context)
+    elif result.exit_code == AgentExitCode.SUCCESS:
+        manager.change_service_state(sid, requested_state, node=service.target)
+    elif result.exit_code == AgentExitCode.WRONG_NODE:
         manager.host.log("err", f"service '{sid}' - migration failed: service registered on wrong node!")
-        manager.change(sid, ServiceState.ERROR)
-        _fence_if_overdue(manager, case)
+        manager.change_service_state(sid, ServiceState.ERROR)
+        _fence_if_overdue(manager, context)
     else:
         manager.host.log("err", f"service '{sid}' - migration failed (exit code {result.exit_code})")
-        manager.change(sid, wanted, node=service.node)
+        manager.change_service_state(sid, requested_state, node=service.node)
 
 
-def _as_configured(resource: Resource) -> ServiceState:
+def _requested_state(resource: HaResource) -> ServiceState:
     return ServiceState.STARTED if resource.state == "started" else ServiceState.REQUEST_STOP
 
 
-def _stopped(manager: Manager, case: Case) -> None:
-    sid, service, resource, _ = case
+def _next_state_stopped(manager: HaManager, context: ServiceContext) -> None:
+    sid, service, resource, _ = context
     log = manager.host.log
-    if service.node != resource.node:  # its node died while it was moving
+    if service.node != resource.node:  # The node failed during a migration.
         log("info", f"fixup service '{sid}' location ({service.node} => {resource.node})")
         service.node = resource.node
     if service.cmd:
         task, target = service.cmd[0], str(service.cmd[1])
         if task == "stop":
             log("info", f"ignore service '{sid}' {task} request - service already stopped")
-        elif _can_move(manager, case, target):
-            manager.change(sid, ServiceState(str(task)), node=service.node, target=target)
+        elif _can_move(manager, context, target):
+            manager.change_service_state(sid, ServiceState(str(task)), node=service.node, target=target)
             return
         service.cmd = []
     if resource.state == "disabled":
         return
-    if manager.nodes[service.node] is not NodeState.MAINTENANCE and manager.nodes.is_overdue(service.node):
-        manager.change(sid, ServiceState.FENCE)
+    if manager.nodes[service.node] is not HaNodeState.MAINTENANCE and manager.nodes.is_offline_delayed(service.node):
+        manager.change_service_state(sid, ServiceState.FENCE)
     elif resource.state == "started":
-        manager.change(sid, ServiceState.REQUEST_START, node=service.node)
+        manager.change_service_state(sid, ServiceState.REQUEST_START, node=service.node)
 
 
-def _can_move(manager: Manager, case: Case, target: str) -> bool:
-    """Whether the command of a service to go to ``target`` still makes sense."""
-    sid, service = case.sid, case.service
-    if manager.nodes[target] is not NodeState.ONLINE:
+def _can_move(manager: HaManager, context: ServiceContext, target: str) -> bool:
+    """Return whether `target` is online and isn't the service's current node. If not, log the reason."""
+    sid, service = context.sid, context.service
+    if manager.nodes[target] is not HaNodeState.ONLINE:
         manager.host.log("err", f"ignore service '{sid}' {service.cmd[0]} request - node '{target}' not online")
         return False
     if service.node == target:
@@ -126,134 +139,138 @@ def _can_move(manager: Manager, case: Case, target: str) -> bool:
     return True
 
 
-def _started(manager: Manager, case: Case) -> Program[None] | None:
-    sid, service, resource, _ = case
-    if manager.nodes[service.node] is not NodeState.ONLINE:
-        _fence_if_overdue(manager, case)
-        if manager.nodes[service.node] is not NodeState.MAINTENANCE:
+def _next_state_started(manager: HaManager, context: ServiceContext) -> HaCoroutine[None] | None:
+    sid, service, resource, _ = context
+    if manager.nodes[service.node] is not HaNodeState.ONLINE:
+        _fence_if_overdue(manager, context)
+        if manager.nodes[service.node] is not HaNodeState.MAINTENANCE:
             return None
-        service.maintenance_node = service.node  # it shall come back
+        # Remember the node, so that the service moves back after the maintenance.
+        service.maintenance_node = service.node
     if resource.state != "started":
-        manager.change(sid, ServiceState.REQUEST_STOP)
+        manager.change_service_state(sid, ServiceState.REQUEST_STOP)
         return None
     if service.cmd:
-        return _commanded(manager, case)
-    prefer = _judge_start(manager, case)
-    if prefer is not None:
-        _place(manager, case, prefer)
+        return _execute_pending_command(manager, context)
+    preference = _evaluate_start_result(manager, context)
+    if preference is not None:
+        _place_service(manager, context, preference)
     return None
 
 
-def _commanded(manager: Manager, case: Case) -> Program[None]:
-    """Do what an admin asked of a running guest."""
-    sid, service = case.sid, case.service
+def _execute_pending_command(manager: HaManager, context: ServiceContext) -> HaCoroutine[None]:
+    """Execute the stop, migrate, or relocate command that is pending for a started service."""
+    sid, service = context.sid, context.service
     task, value = service.cmd
     if task == "stop":
-        how = f"graceful stop with timeout '{value}'" if value else "immediate service hard-stop"
-        manager.host.log("info", f"request {how} for service '{sid}'")
-        manager.change(sid, ServiceState.REQUEST_STOP, timeout=value)
-        yield from manager.files.want_stopped(sid)
-    elif _can_move(manager, case, str(value)):
+        stop_kind = f"graceful stop with timeout '{value}'" if value else "immediate service hard-stop"
+        manager.host.log("info", f"request {stop_kind} for service '{sid}'")
+        manager.change_service_state(sid, ServiceState.REQUEST_STOP, timeout=value)
+        yield from manager.fs.request_stopped_state(sid)
+    elif _can_move(manager, context, str(value)):
         manager.host.log("info", f"{task} service '{sid}' to node '{value}'")
-        manager.change(sid, ServiceState(str(task)), node=service.node, target=value)
+        manager.change_service_state(sid, ServiceState(str(task)), node=service.node, target=value)
     service.cmd = []
 
 
-def _judge_start(manager: Manager, case: Case) -> Prefer | None:
-    """How the start went says where the guest may be next; None if it is in error now."""
-    sid, service, resource, result = case
+def _evaluate_start_result(manager: HaManager, context: ServiceContext) -> NodePreference | None:
+    """Return the node preference that follows from the result of a start.
+
+    If the service can't be relocated any more, move it to the error state and return None.
+    """
+    sid, service, resource, result = context
     log = manager.host.log
     if result is None:
-        return Prefer.STAY
+        return NodePreference.STAY
     failed = ", ".join(service.failed_nodes)
-    if result.exit_code == Exit.SUCCESS:
+    if result.exit_code == AgentExitCode.SUCCESS:
         if failed:
             log("info", f"relocation policy successful for '{sid}' on node '{service.node}', failed nodes: {failed}")
         service.failed_nodes = []
         service.running = 1
-        return Prefer.STAY
+        return NodePreference.STAY
     service.failed_nodes = [*service.failed_nodes, service.node]
     failed = ", ".join(service.failed_nodes)
-    if result.exit_code not in (Exit.ERROR, Exit.WRONG_NODE):
+    if result.exit_code not in (AgentExitCode.ERROR, AgentExitCode.WRONG_NODE):
         log("err", f"service '{sid}' got unrecoverable error (exit code {result.exit_code})")
     elif len(service.failed_nodes) > resource.max_relocate:
         log("err", f"recovery policy for service {sid} failed, entering error state. Failed nodes: {failed}")
     else:
         service.running = 0
         log("warning", f"starting service {sid} on node '{service.node}' failed, relocating service.")
-        return Prefer.NEXT
-    manager.change(sid, ServiceState.ERROR)
+        return NodePreference.NEXT
+    manager.change_service_state(sid, ServiceState.ERROR)
     return None
 
 
-def _place(manager: Manager, case: Case, prefer: Prefer) -> None:
-    """Move a guest to the node where it should be, or leave it."""
-    sid, service, resource, result = case
+def _place_service(manager: HaManager, context: ServiceContext, preference: NodePreference) -> None:
+    """Select a node for a started service, and begin to move the service if it is on another node."""
+    sid, service, resource, result = context
     log = manager.host.log
-    node = manager.placement.select(service, resource, prefer)
-    home = service.maintenance_node
+    node = manager.placement.select_node(service, resource, preference)
+    maintenance_node = service.maintenance_node
     if node is not None and node != service.node:
-        if home == node:
-            log("info", f"moving service '{sid}' back to '{home}', node came back from maintenance.")
+        if maintenance_node == node:
+            log("info", f"moving service '{sid}' back to '{maintenance_node}', node came back from maintenance.")
             service.maintenance_node = ""
-        elif home and home != service.node:
-            log("info", f"dropping maintenance fallback node '{home}' for '{sid}'")
+        elif maintenance_node and maintenance_node != service.node:
+            log("info", f"dropping maintenance fallback node '{maintenance_node}' for '{sid}'")
             service.maintenance_node = ""
         live = sid.startswith("vm:")
-        moves = f"migrate service '{sid}' to node '{node}' (running)"
-        log("info", moves if live else f"relocate service '{sid}' to node '{node}'")
-        how = ServiceState.MIGRATE if live else ServiceState.RELOCATE
-        manager.change(sid, how, node=service.node, target=node)
+        migrate_message = f"migrate service '{sid}' to node '{node}' (running)"
+        log("info", migrate_message if live else f"relocate service '{sid}' to node '{node}'")
+        new_state = ServiceState.MIGRATE if live else ServiceState.RELOCATE
+        manager.change_service_state(sid, new_state, node=service.node, target=node)
         return
-    if prefer is Prefer.NEXT and node is None:
+    if preference is NodePreference.NEXT and node is None:
         tried = f"retry start on current node. Tried nodes: {', '.join(service.failed_nodes)}"
         log("warning", f"Start Error Recovery: Tried all available nodes for service '{sid}', {tried}")
-    if home and home == service.node and manager.nodes[home] is NodeState.ONLINE:
-        log("info", f"service '{sid}': clearing stale maintenance node '{home}' setting (is current node)")
+    if maintenance_node and maintenance_node == service.node and manager.nodes[maintenance_node] is HaNodeState.ONLINE:
+        log("info", f"service '{sid}': clearing stale maintenance node '{maintenance_node}' setting (is current node)")
         service.maintenance_node = ""
-    if result is not None:  # a new order: the LRM looks again whether the guest runs
+    if result is not None:  # A new UID makes the LRM check again whether the guest is running.
         service.uid = manager.new_uid(service.state)
 
 
-def _frozen(manager: Manager, case: Case) -> None:
-    if manager.modes.get(case.service.node) == "active":
-        manager.change(case.sid, _as_configured(case.resource))
+def _next_state_freeze(manager: HaManager, context: ServiceContext) -> None:
+    if manager.lrm_modes.get(context.service.node) == "active":
+        manager.change_service_state(context.sid, _requested_state(context.resource))
 
 
-def _error(manager: Manager, case: Case) -> None:
-    if case.resource.state == "disabled":
-        case.service.failed_nodes = []
-        manager.change(case.sid, ServiceState.STOPPED)
+def _next_state_error(manager: HaManager, context: ServiceContext) -> None:
+    if context.resource.state == "disabled":
+        context.service.failed_nodes = []
+        manager.change_service_state(context.sid, ServiceState.STOPPED)
 
 
-def _recovery(manager: Manager, case: Case) -> Program[None]:
-    """Give a guest of a fenced node to another one: its configuration moves into that node's folder."""
-    sid, service, resource, _ = case
-    log, old = manager.host.log, service.node
-    node = manager.placement.select(service, resource, Prefer.BEST)
+def _next_state_recovery(manager: HaManager, context: ServiceContext) -> HaCoroutine[None]:
+    """Recover a guest from a fenced node by moving its configuration to the selected node."""
+    sid, service, resource, _ = context
+    log, fenced_node = manager.host.log, service.node
+    node = manager.placement.select_node(service, resource, NodePreference.BEST)
     if node is None:
-        log("err", f"recovering service '{sid}' from fenced node '{old}' failed, no recovery node found")
-        _error(manager, case)  # disabling it is the way out
+        log("err", f"recovering service '{sid}' from fenced node '{fenced_node}' failed, no recovery node found")
+        _next_state_error(manager, context)  # An administrator can end the recovery by disabling the service.
         return
-    if node == old:
-        log("info", f"recover service '{sid}' to previous failed and fenced node '{old}' again")
+    if node == fenced_node:
+        log("info", f"recover service '{sid}' to previous failed and fenced node '{fenced_node}' again")
     else:
-        log("info", f"recover service '{sid}' from fenced node '{old}' to node '{node}'")
-    yield from _unlock(manager, sid, old)
-    yield Change("rename", config_path(sid, old), to=config_path(sid, node))
-    yield from manager.files.refresh()
+        log("info", f"recover service '{sid}' from fenced node '{fenced_node}' to node '{node}'")
+    yield from _remove_config_lock(manager, sid, fenced_node)
+    yield FileOperation("rename", guest_config_path(sid, fenced_node), to=guest_config_path(sid, node))
+    yield from manager.fs.refresh()
     resource.node = service.node = node
-    manager.change(sid, _as_configured(resource), node=node)
+    manager.change_service_state(sid, _requested_state(resource), node=node)
 
 
-def _unlock(manager: Manager, sid: str, node: str) -> Program[None]:
-    """Remove a lock that the dead node left in the guest's configuration."""
-    path = config_path(sid, node)
-    content: bytes = (yield Read(path)) or b""
+def _remove_config_lock(manager: HaManager, sid: str, node: str) -> HaCoroutine[None]:
+    """Remove a lock that the fenced node left in the guest's configuration."""
+    path = guest_config_path(sid, node)
+    content: bytes = (yield ReadFileCall(path)) or b""
     for line in content.splitlines(keepends=True):
         option, _, lock = line.decode(errors="replace").strip().partition(": ")
         if option == "lock" and lock in REMOVABLE_LOCKS:
-            yield Write(path, content.replace(line, b"", 1))
+            yield WriteFileCall(path, content.replace(line, b"", 1))
             manager.host.log(
                 "warning", f"removed leftover lock '{lock}' from recovered service '{sid}' to allow its start."
             )
@@ -261,37 +278,49 @@ def _unlock(manager: Manager, sid: str, node: str) -> Program[None]:
 
 
 _S = ServiceState
-_AFTER_A_MOVE = (_S.STARTED, _S.REQUEST_STOP, _S.FENCE, _S.ERROR)
-_WHEN_STARTED = (_S.REQUEST_STOP, _S.MIGRATE, _S.RELOCATE, _S.ERROR)
-_WHEN_STOPPED = (_S.REQUEST_START, _S.MIGRATE, _S.RELOCATE, _S.FREEZE, _S.FENCE)
-_WHEN_RECOVERED = (_S.STARTED, _S.REQUEST_STOP, _S.STOPPED)
+_AFTER_MOVE = (_S.STARTED, _S.REQUEST_STOP, _S.FENCE, _S.ERROR)
+_AFTER_STARTED = (_S.REQUEST_STOP, _S.MIGRATE, _S.RELOCATE, _S.ERROR)
+_AFTER_STOPPED = (_S.REQUEST_START, _S.MIGRATE, _S.RELOCATE, _S.FREEZE, _S.FENCE)
+_AFTER_RECOVERY = (_S.STARTED, _S.REQUEST_STOP, _S.STOPPED)
 
-SERVICE_STATES: Mapping[ServiceState, ServiceRow] = {
-    _S.REQUEST_START: ServiceRow(
+SERVICE_STATES: Mapping[ServiceState, ServiceStateSpec] = {
+    _S.REQUEST_START: ServiceStateSpec(
         "it shall start, the master looks where",
-        _request_start,
+        _next_state_request_start,
         (_S.STARTED, _S.FREEZE),
         active=False,
-        ordered=False,
+        has_lrm_command=False,
         loads_node=False,
     ),
-    _S.STARTED: ServiceRow("its LRM starts it whenever it is off", _started, (*_WHEN_STARTED, _S.FREEZE, _S.FENCE)),
-    _S.REQUEST_STOP: ServiceRow("its LRM shall stop it", _request_stop, (_S.STOPPED, _S.FREEZE, _S.FENCE, _S.ERROR)),
-    _S.STOPPED: ServiceRow(
-        "its LRM stops it whenever it runs", _stopped, _WHEN_STOPPED, active=False, loads_node=False
+    _S.STARTED: ServiceStateSpec(
+        "its LRM starts it whenever it is off", _next_state_started, (*_AFTER_STARTED, _S.FREEZE, _S.FENCE)
     ),
-    _S.MIGRATE: ServiceRow("it moves while it runs", _moving, _AFTER_A_MOVE, loads_target=True),
-    _S.RELOCATE: ServiceRow("it is stopped, moved and started", _moving, _AFTER_A_MOVE, loads_target=True),
-    _S.FREEZE: ServiceRow(
+    _S.REQUEST_STOP: ServiceStateSpec(
+        "its LRM shall stop it", _next_state_request_stop, (_S.STOPPED, _S.FREEZE, _S.FENCE, _S.ERROR)
+    ),
+    _S.STOPPED: ServiceStateSpec(
+        "its LRM stops it whenever it runs", _next_state_stopped, _AFTER_STOPPED, active=False, loads_node=False
+    ),
+    _S.MIGRATE: ServiceStateSpec(
+        "it moves while it runs", _next_state_migrate_relocate, _AFTER_MOVE, loads_target=True
+    ),
+    _S.RELOCATE: ServiceStateSpec(
+        "it is stopped, moved and started", _next_state_migrate_relocate, _AFTER_MOVE, loads_target=True
+    ),
+    _S.FREEZE: ServiceStateSpec(
         "its LRM restarts, or HA is disarmed: nobody touches it",
-        _frozen,
+        _next_state_freeze,
         (_S.STARTED, _S.REQUEST_STOP),
         active=False,
-        ordered=False,
+        has_lrm_command=False,
     ),
-    # The way out is RECOVERY. The others are taken by a guest whose node died in maintenance mode: it is asked to move
-    # in the round in which it is to be fenced.
-    _S.FENCE: ServiceRow("its node is to be fenced", None, (_S.RECOVERY, *_WHEN_STARTED)),
-    _S.RECOVERY: ServiceRow("its node was fenced, another is sought", _recovery, _WHEN_RECOVERED, ordered=False),
-    _S.ERROR: ServiceRow("HA gave up; an admin must disable it", _error, (_S.STOPPED, _S.FENCE), active=False),
+    # FENCE normally leads to RECOVERY. The other states occur if a node fails in maintenance mode, because its guests
+    # are asked to move in the same round in which they enter FENCE.
+    _S.FENCE: ServiceStateSpec("its node is to be fenced", None, (_S.RECOVERY, *_AFTER_STARTED)),
+    _S.RECOVERY: ServiceStateSpec(
+        "its node was fenced, another is sought", _next_state_recovery, _AFTER_RECOVERY, has_lrm_command=False
+    ),
+    _S.ERROR: ServiceStateSpec(
+        "HA gave up; an admin must disable it", _next_state_error, (_S.STOPPED, _S.FENCE), active=False
+    ),
 }

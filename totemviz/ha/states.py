@@ -1,6 +1,6 @@
-"""States of nodes and services in the master's eyes, and what makes a node change its state.
+"""The states that the HA master assigns to nodes and services, and the node state transitions.
 
-What the master does with a service in each state is a table, too: ``services.SERVICE_STATES``.
+For the service state transitions, see `service_transitions.SERVICE_STATES`.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import msgspec
 
 
 class ServiceState(StrEnum):
-    """What the master wants of a guest, or waits for (``Manager.pm: $valid_service_states``)."""
+    """The state of an HA-managed guest in the manager status (`Manager.pm: $valid_service_states`)."""
 
     REQUEST_START = "request_start"
     STARTED = "started"
@@ -27,8 +27,8 @@ class ServiceState(StrEnum):
     ERROR = "error"
 
 
-class Exit(IntEnum):
-    """How an order to an LRM ended (``Tools.pm``)."""
+class AgentExitCode(IntEnum):
+    """The exit code of a command that an LRM has executed (`Tools.pm`)."""
 
     SUCCESS = 0
     ERROR = 1
@@ -38,8 +38,8 @@ class Exit(IntEnum):
     UNKNOWN_SERVICE = 7
 
 
-class NodeState(StrEnum):
-    """What the master thinks of a node (``NodeStatus.pm: $valid_node_states``)."""
+class HaNodeState(StrEnum):
+    """The state of a node in the manager status (`NodeStatus.pm: $valid_node_states`)."""
 
     ONLINE = "online"
     MAINTENANCE = "maintenance"
@@ -48,8 +48,8 @@ class NodeState(StrEnum):
     GONE = "gone"
 
 
-class Seen(StrEnum):
-    """What the master sees of a node at the beginning of a round."""
+class NodePresence(StrEnum):
+    """A node's membership and maintenance status, as the master observes it at the start of a round."""
 
     MEMBER = "in pmxcfs' group"
     MEMBER_LEAVING = "in the group, its LRM in maintenance mode"
@@ -58,13 +58,17 @@ class Seen(StrEnum):
     REMOVED = "not in corosync.conf"
 
 
-class NodeRow(msgspec.Struct, frozen=True):
-    """What a state means, and the next one, by what is seen; any other sight changes nothing."""
+class NodeStateSpec(msgspec.Struct, frozen=True):
+    """The description of a node state and its transitions.
+
+    If a `NodePresence` isn't in `next`, it leaves the state unchanged.
+    """
 
     text: str
-    next: dict[Seen, NodeState] = {}
+    next: dict[NodePresence, HaNodeState] = {}
 
 
 NODE_STATES = msgspec.convert(
-    tomllib.loads(Path(__file__).with_name("node_status.toml").read_text(encoding="utf-8")), dict[NodeState, NodeRow]
+    tomllib.loads(Path(__file__).with_name("node_status.toml").read_text(encoding="utf-8")),
+    dict[HaNodeState, NodeStateSpec],
 )

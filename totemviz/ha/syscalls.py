@@ -1,7 +1,7 @@
-"""The room's door: what HA's programs ask of the machine they run on, and what they say.
+"""The interface between the HA daemons and the node that they run on.
 
-A program is a generator. It yields a call, waits in it, and goes on with the answer; a call that fails is thrown into
-it as a ``CallError``. What never waits (its name, its clock, its log) it has from its ``Host``.
+A daemon is a generator that yields a `Syscall` and is resumed with the result. If the call fails, a `SyscallError` is
+thrown into the generator. Operations that never block, such as reading the clock and logging, are provided by `HaHost`.
 """
 
 from __future__ import annotations
@@ -10,12 +10,12 @@ from collections.abc import Callable, Generator, Mapping
 from typing import Any, Literal, NamedTuple, Protocol, TypeAlias, TypeVar
 
 
-class CallError(Exception):
-    """A call failed. The text is the reason, in the words in which daemons log it (``Permission denied``)."""
+class SyscallError(Exception):
+    """A failed call. The message is the reason as the daemons log it, such as "Permission denied"."""
 
 
-class Host(Protocol):
-    """The process a program runs in: its node's name and wall clock, its pid, and who listens to it."""
+class HaHost(Protocol):
+    """The process that an HA daemon runs in, with its node name, PID, wall clock, and log."""
 
     @property
     def name(self) -> str: ...
@@ -25,60 +25,69 @@ class Host(Protocol):
     def now_s(self) -> int: ...
 
     def log(self, level: Literal["err", "warning", "notice", "info", ""], text: str) -> None:
-        """A line for syslog, which drops it if it has no level."""
+        """Write a message to syslog. A message with an empty level is dropped."""
 
     def changed(self, what: Literal["daemon", "node", "service", "client"], name: str, old: str, new: str) -> None:
-        """A state has changed: the daemon's own, a node's or service's in the master's eyes, or that of a client (its
-        pid) in those of watchdog-mux: heard, silent, expired, gone.
+        """Report a state change.
+
+        Args:
+            what: Whose state changed: this daemon, a node or service that the master tracks, or a watchdog-mux client.
+            name: The node name, service ID, or client PID. It is empty for the daemon itself.
+            old: The previous state.
+            new: The new state. The states of a client are "heard", "silent", "expired", and "gone".
         """
 
     def notify(self, subject: str) -> None:
-        """A notification to the admin (by default a mail)."""
+        """Send a notification to the administrator, which is an email by default."""
 
 
-class Guest(NamedTuple):
-    """Where a guest's configuration lies, and whether its node says that it runs."""
+class GuestStatus(NamedTuple):
+    """The node that holds a guest's configuration, and whether that node reports it as running."""
 
     node: str
     running: bool
 
 
-class Cluster(NamedTuple):
-    """What pmxcfs knows: each node of corosync.conf, and whether it is in the group; the guests as ``vm:100``.
+class ClusterSnapshot(NamedTuple):
+    """The nodes and guests as pmxcfs reports them.
 
-    ``failure``: why it did not answer; what it said before is forgotten then.
+    Attributes:
+        online: Whether each configured node is in the pmxcfs group, by node name.
+        guests: The guests by service ID, such as `vm:100`.
+        failure: The reason that pmxcfs didn't respond, or "". After a failure, the other fields are empty.
     """
 
     online: Mapping[str, bool]
-    guests: Mapping[str, Guest]
+    guests: Mapping[str, GuestStatus]
     failure: str = ""
 
 
-class Refresh(NamedTuple):
-    """Ask pmxcfs over its socket what has changed (``Cluster.pm: cfs_update``). The answer is a ``Cluster``."""
+class RefreshCluster(NamedTuple):
+    """A call that fetches a `ClusterSnapshot` from pmxcfs over IPC (`Cluster.pm: cfs_update`)."""
 
 
-class Quorate(NamedTuple):
-    """Look whether /etc/pve can be written (``Cluster.pm: check_cfs_quorum``). The answer is a bool."""
+class CheckQuorum(NamedTuple):
+    """A call that returns whether /etc/pve is writable (`Cluster.pm: check_cfs_quorum`)."""
 
 
-class Read(NamedTuple):
-    """The content of a file below /etc/pve; None if there is none."""
+class ReadFileCall(NamedTuple):
+    """A call that returns the content of a file in /etc/pve, or None if it doesn't exist."""
 
     path: str
 
 
-class Write(NamedTuple):
-    """A file written as all of Proxmox' tools do, through a temporary one (``PVE/File.pm: file_set_contents``)."""
+class WriteFileCall(NamedTuple):
+    """A call that replaces a file by using a temporary file (`PVE/File.pm: file_set_contents`)."""
 
     path: str
     content: bytes
 
 
-class Change(NamedTuple):
-    """A system call below /etc/pve; ``utime`` sets a lock's time, 0 to ask for its end.
+class FileOperation(NamedTuple):
+    """A call that modifies /etc/pve without writing file content.
 
-    ``lock`` and ``unlock`` are several: a cluster-wide lock is tried for 10 s (``Cluster.pm: $cfs_lock``).
+    "utime" sets the mtime of a lock to `time_s`, and a time of 0 is an unlock request. "lock" and "unlock" each take
+    several system calls. "lock" tries to acquire a cluster lock for up to 10 seconds (`Cluster.pm: $cfs_lock`).
     """
 
     operation: Literal["mkdir", "rmdir", "utime", "rename", "lock", "unlock"]
@@ -88,28 +97,31 @@ class Change(NamedTuple):
 
 
 class Sleep(NamedTuple):
-    """Nothing happens for so long; a signal ends it early."""
+    """A call that blocks for `seconds`, or until a signal arrives."""
 
     seconds: int
 
 
 class SleepUntil(NamedTuple):
-    """The same until the wall clock, looked at every second, shows ``time_s`` or more."""
+    """A call that blocks until the wall clock reaches `time_s`. The clock is checked every second."""
 
     time_s: int
 
 
-class Watchdog(NamedTuple):
-    """The connection to watchdog-mux, which must hear something every minute, or a goodbye before the process ends."""
+class WatchdogCall(NamedTuple):
+    """A call that opens, feeds, or closes the connection to watchdog-mux.
+
+    An open connection must be fed at least once a minute, and must be closed before the process exits.
+    """
 
     action: Literal["open", "feed", "close"]
 
 
-class Agent(NamedTuple):
-    """Something done to a guest of this node by its tools; answered when their task has ended.
+class GuestOperation(NamedTuple):
+    """A call that queries, starts, stops, or moves a local guest, and blocks until the task ends.
 
-    ``running`` asks whether it runs, ``move`` is answered with whether it is on ``target`` now. ``live``: without being
-    stopped, if it is a VM.
+    "running" returns whether the guest is running. "move" returns whether the guest is now on `target`. If `live` is
+    true, a VM is migrated without being stopped.
     """
 
     action: Literal["running", "start", "stop", "move"]
@@ -119,35 +131,54 @@ class Agent(NamedTuple):
     timeout_s: int | None = None
 
 
-class Fork(NamedTuple):
-    """Run another program beside this one, in a process of its own; answered with its pid."""
+class ForkProcess(NamedTuple):
+    """A call that runs `program` in a new process and returns its PID."""
 
-    program: Callable[[Host], Program[int]]
-
-
-class Reap(NamedTuple):
-    """What a forked program returned; None while it runs."""
-
-    pid: int
+    program: Callable[[HaHost], HaCoroutine[int]]
 
 
-class Heard(NamedTuple):
-    """Input of watchdog-mux from the client with ``pid``; ``hangup``: its end without a goodbye."""
+class ReapProcess(NamedTuple):
+    """A call that returns the exit code of a forked process, or None if it is still running."""
 
     pid: int
-    what: Literal["connect", "alive", "goodbye", "hangup"]
 
 
-class Listen(NamedTuple):
-    """Wait for input of watchdog-mux, for a second at most. The answer is a ``Heard``, or None."""
+class WatchdogClientEvent(NamedTuple):
+    """An event that watchdog-mux receives from the client with `pid`.
+
+    "hangup" means that the client disconnected without closing the watchdog cleanly.
+    """
+
+    pid: int
+    kind: Literal["connect", "alive", "goodbye", "hangup"]
 
 
-class Ping(NamedTuple):
-    """Feed /dev/watchdog, which is opened with the first: without the next it resets the machine 10 s later."""
+class PollWatchdogClients(NamedTuple):
+    """A call that waits up to one second, and returns a `WatchdogClientEvent` or None."""
 
 
-Call: TypeAlias = (
-    Refresh | Quorate | Read | Write | Change | Sleep | SleepUntil | Watchdog | Agent | Fork | Reap | Listen | Ping
+class PingWatchdogDevice(NamedTuple):
+    """A call that feeds /dev/watchdog. The first call opens the device.
+
+    The device resets the node if it isn't fed again within 10 seconds.
+    """
+
+
+Syscall: TypeAlias = (
+    RefreshCluster
+    | CheckQuorum
+    | ReadFileCall
+    | WriteFileCall
+    | FileOperation
+    | Sleep
+    | SleepUntil
+    | WatchdogCall
+    | GuestOperation
+    | ForkProcess
+    | ReapProcess
+    | PollWatchdogClients
+    | PingWatchdogDevice
 )
 _T = TypeVar("_T")
-Program: TypeAlias = Generator[Call, Any, _T]
+HaCoroutine: TypeAlias = Generator[Syscall, Any, _T]
+"""A generator that yields `Syscall` requests, receives their results, and returns a value."""

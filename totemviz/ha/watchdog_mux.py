@@ -1,61 +1,63 @@
-"""watchdog-mux: it feeds the machine's one watchdog for as long as each of its clients has been heard of.
+"""The watchdog multiplexer, which feeds the node's watchdog while all of its clients are alive.
 
-From ``watchdog-mux.c: main``, loop by loop:
+The loop follows `watchdog-mux.c: main`:
 
-* The loop waits for input, 1 s at most; only when that second passes without any does it look at its clients and ping
-  the device. Ages are differences of whole seconds of the *wall clock* (``time(NULL)``): a clock that is set forward by
-  more than a minute makes every client look silent, and one that is set back hides a silence.
-* A client silent for more than 50 s is warned of, for more than 60 s it has expired: no more pings.
-* The next time around the loop ends, and the process with it. The kernel pings the device one last time when the
-  process closes it without the magic letter (drivers/watchdog/watchdog_dev.c: watchdog_release).
+- It waits up to 1 second for input. Only if no input arrives does it check its clients and feed the device.
+- It measures time in whole seconds of the wall clock (`time(NULL)`). Setting the clock forward by more than a minute
+  makes every client expire, and setting it back hides a silent client.
+- It logs a warning when a client has been silent for more than 50 seconds. After more than 60 seconds, the client
+  expires, and the device is no longer fed.
+- The process exits in the next iteration. Because it closes the device without the magic character, the kernel feeds
+  the device one last time (`drivers/watchdog/watchdog_dev.c: watchdog_release`).
 
-So, with a clock that is right, a node is reset some 72 s after its last sign of life, not 60: 61, 1 more until the
-process ends, and 10. A client that is killed costs the node its life in 11 s.
+With a correct clock, a node is therefore reset about 72 seconds after the last keepalive: 61 seconds until the client
+expires, 1 second until the process exits, and 10 seconds for the device. If a client is killed, the node is reset after
+11 seconds.
 """
 
 from __future__ import annotations
 
 import msgspec
 
-from totemviz.ha.syscalls import Heard, Host, Listen, Ping, Program
+from totemviz.ha.syscalls import HaCoroutine, HaHost, PingWatchdogDevice, PollWatchdogClients, WatchdogClientEvent
 
 DEVICE_TIMEOUT_S = 10
 CLIENT_TIMEOUT_S = 60
 CLIENT_WARNING_S = CLIENT_TIMEOUT_S - 10
 
 
-class _Client(msgspec.Struct):
-    heard_s: int
+class _WatchdogClient(msgspec.Struct):
+    last_keepalive_s: int
     warned: bool = False
 
 
 class WatchdogMux:
-    """The daemon, as a program: ``run``. ``feeding``: whether it still pings the device."""
+    """The watchdog-mux daemon. `feeding` is true until a client expires or disconnects uncleanly."""
 
-    def __init__(self, host: Host) -> None:
+    def __init__(self, host: HaHost) -> None:
         self.feeding = True
         self._host = host
-        self._clients: dict[int, _Client] = {}
+        self._clients: dict[int, _WatchdogClient] = {}
 
-    def run(self) -> Program[None]:
-        """From the boot to its end, after which the kernel pings the device once more."""
-        yield Ping()
+    def run(self) -> HaCoroutine[None]:
+        """Feed the watchdog device until a client expires or disconnects uncleanly."""
+        yield PingWatchdogDevice()
         self._host.log("info", "Watchdog driver 'Software Watchdog', version 0")
         while True:
-            heard: Heard | None = yield Listen()
+            event: WatchdogClientEvent | None = yield PollWatchdogClients()
             if not self.feeding:
                 break
-            if heard is not None:
-                self._hear(heard)
+            if event is not None:
+                self._handle_client_event(event)
                 continue
             for pid, client in self._clients.items():
-                self._check(pid, client)
+                self._check_client(pid, client)
             if self.feeding:
-                yield Ping()
+                yield PingWatchdogDevice()
         self._host.log("info", "exit watchdog-mux with active connections")
 
-    def _check(self, pid: int, client: _Client) -> None:
-        silent_s = self._host.now_s - client.heard_s
+    def _check_client(self, pid: int, client: _WatchdogClient) -> None:
+        silent_s = self._host.now_s - client.last_keepalive_s
         if client.warned and silent_s <= CLIENT_WARNING_S:
             client.warned = False
             self._host.log("info", f"client (PID {pid}) watchdog was updated before expiring")
@@ -68,19 +70,19 @@ class WatchdogMux:
             self._host.changed("client", str(pid), "silent", "expired")
             self._host.log("info", f"client (PID {pid}) watchdog expired - disable watchdog updates")
 
-    def _hear(self, heard: Heard) -> None:
-        pid, what = heard
-        if what == "connect":
+    def _handle_client_event(self, event: WatchdogClientEvent) -> None:
+        pid, kind = event
+        if kind == "connect":
             self._host.log("info", f"added new client (PID {pid}) to watch")
-        if what in ("connect", "alive"):
-            self._clients.setdefault(pid, _Client(0)).heard_s = self._host.now_s
-        elif what == "hangup":
+        if kind in ("connect", "alive"):
+            self._clients.setdefault(pid, _WatchdogClient(0)).last_keepalive_s = self._host.now_s
+        elif kind == "hangup":
             self.feeding = False
             self._host.changed("client", str(pid), "heard", "gone")
             self._host.log("info", f"client (PID {pid}) did not stop watchdog - disable watchdog updates")
         else:
             del self._clients[pid]
-            gone = "has disconnected cleanly. Removing it gracefully from the watch"
-            self._host.log("info", f"client (PID {pid}) {gone}")
+            detail = "has disconnected cleanly. Removing it gracefully from the watch"
+            self._host.log("info", f"client (PID {pid}) {detail}")
             if not self._clients:
                 self._host.log("info", "all watchdog client connections to the multiplexer closed")

@@ -1,7 +1,7 @@
-"""What a learner does, as data: the solutions of tasks, and the examples of near misses.
+"""Learner actions, as written in the solutions and near-miss examples of a lesson file.
 
-``action`` names it. Whatever can be done to a cluster is written as in a scenario's ``[[interventions]]`` (without
-``at``: it happens where the learner stands); these here move in time instead.
+The `action` key selects the type. An action is either one of the navigation actions defined here, or an intervention.
+Interventions are written as in a scenario, but without `at`, because they are applied at the cursor.
 """
 
 from __future__ import annotations
@@ -10,69 +10,75 @@ from typing import TypeAlias
 
 import msgspec
 
-from totemviz.analysis.causal_chain import story
-from totemviz.analysis.causal_graph import Causes
-from totemviz.analysis.focus_event import subject
+from totemviz.analysis.causal_chain import build_causal_chain
+from totemviz.analysis.causal_graph import CausalGraph
+from totemviz.analysis.focus_event import find_focus_event
 from totemviz.debugger.conditions import compile_condition
-from totemviz.debugger.cursor import Step
-from totemviz.session.jobs import finish
+from totemviz.debugger.cursor import StepUnit
+from totemviz.session.jobs import run_job
 from totemviz.session.session import Simulation
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.units import Duration
 
 
-class _Move(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, tag_field="action"):
-    """Base of the moves in time."""
+class _NavigationAction(
+    msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, tag_field="action"
+):
+    """Base class for actions that move the cursor or switch branches."""
 
 
-class Wait(_Move, frozen=True, tag="wait"):
-    """Let so much virtual time pass, or less: until the state ``goal`` is there."""
+class WaitAction(_NavigationAction, frozen=True, tag="wait"):
+    """Run the simulation for `duration`, or until the optional condition `goal` becomes true."""
 
     duration: Duration
     goal: str = ""
 
 
-class StepOn(_Move, frozen=True, tag="step"):
-    """Step forward, so many times at most: until the task is done."""
+class StepForwardAction(_NavigationAction, frozen=True, tag="step"):
+    """Step forward up to `times` times, stopping early if the task is completed."""
 
-    unit: Step
+    unit: StepUnit
     times: int = 1
 
 
-class StepBack(_Move, frozen=True, tag="step_back"):
-    """Step back, so many times at most: until the task is done."""
+class StepBackAction(_NavigationAction, frozen=True, tag="step_back"):
+    """Step backward up to `times` times, stopping early if the task is completed."""
 
-    unit: Step
+    unit: StepUnit
     times: int = 1
 
 
-class Undo(_Move, frozen=True, tag="undo"):
-    """Undo the last thing done."""
+class UndoAction(_NavigationAction, frozen=True, tag="undo"):
+    """Undo the last intervention."""
 
 
-class WhatIf(_Move, frozen=True, tag="what_if"):
-    """The same run once more, without the first cause of what happened here."""
+class WhatIfAction(_NavigationAction, frozen=True, tag="what_if"):
+    """Rerun the simulation without the root cause of the event at the cursor."""
 
 
-Move: TypeAlias = Wait | StepOn | StepBack | Undo | WhatIf
-Act: TypeAlias = AnyIntervention | Move
+NavigationAction: TypeAlias = WaitAction | StepForwardAction | StepBackAction | UndoAction | WhatIfAction
+LessonAction: TypeAlias = AnyIntervention | NavigationAction
 
 
-def act_once(session: Simulation, act: Act) -> None:
-    """Do it where the session stands; of several steps the first. Raises ValueError if the cluster refuses it."""
-    if isinstance(act, Wait) and act.goal:
-        nodes = [node.info for node in session.cursor.view.nodes.values()]
-        finish(session.running_until(compile_condition(act.goal, nodes), act.duration))
-    elif isinstance(act, Wait):
-        session.advance(act.duration)
-    elif isinstance(act, StepOn):
-        session.forward(act.unit)
-    elif isinstance(act, StepBack):
-        session.back(act.unit)
-    elif isinstance(act, Undo):
-        finish(session.undoing())
-    elif isinstance(act, WhatIf):
-        happened = subject(session.timeline, session.cursor.view)
-        finish(session.leaving_out(story(Causes(session.timeline), happened).first.id))
+def perform_action(session: Simulation, action: LessonAction) -> None:
+    """Perform a learner action at the cursor. A step action moves by one step, regardless of `times`.
+
+    Raises:
+        ValueError: The action is not possible in the current state of the cluster.
+    """
+    if isinstance(action, WaitAction) and action.goal:
+        nodes = [node.info for node in session.cursor.state.nodes.values()]
+        run_job(session.run_until_job(compile_condition(action.goal, nodes), action.duration))
+    elif isinstance(action, WaitAction):
+        session.advance(action.duration)
+    elif isinstance(action, StepForwardAction):
+        session.step_forward(action.unit)
+    elif isinstance(action, StepBackAction):
+        session.step_back(action.unit)
+    elif isinstance(action, UndoAction):
+        run_job(session.undo_job())
+    elif isinstance(action, WhatIfAction):
+        event = find_focus_event(session.timeline, session.cursor.state)
+        run_job(session.what_if_job(build_causal_chain(CausalGraph(session.timeline), event).first.id))
     else:
-        session.intervene(act)
+        session.intervene(action)

@@ -13,7 +13,7 @@ from typing import NamedTuple
 import msgspec
 
 from totemviz.lessons.schema import Lesson
-from totemviz.lessons.variants import Variant
+from totemviz.lessons.variants import LessonVariant
 
 CHALLENGE_LESSON = "three-am"
 """The lesson whose variants are the challenges."""
@@ -42,17 +42,17 @@ class Challenge(NamedTuple):
     @property
     def summary(self) -> str:
         """The symptom, as the caller reports it."""
-        return self._variant.moved(self._node_order).call
+        return self._variant.remap_nodes(self._node_order).call
 
     def build_lesson(self) -> Lesson:
         """Return the lesson that plays this challenge. The result is the same every time."""
         scenario = msgspec.structs.replace(self.base.scenario, title=self.title.lower())
         lesson = msgspec.structs.replace(self.base, path=Path(self.name), title=self.title, place=0, scenario=scenario)
-        lesson = lesson.of_variant(self._variant, self._node_order).shuffled(self.number)
+        lesson = lesson.for_variant(self._variant, self._node_order).with_shuffled_choices(self.number)
         return msgspec.structs.replace(lesson, variants=())  # Otherwise, a second attempt would pick another variant.
 
     @property
-    def _variant(self) -> Variant:
+    def _variant(self) -> LessonVariant:
         return self.base.variants[self.number - 1]
 
     @property

@@ -1,206 +1,227 @@
-"""Whether a task is done: its checks and its goal, fed with the events a learner has seen.
+"""Detection of completed lesson tasks, based on the events up to the cursor.
 
-It does not matter in which order things are done, unless a check says ``after``: what counts is that events which fit
-are *there*. So nothing has to be done a second time because something else was done first.
+Checks can be met in any order, unless a check names a predecessor in `after`. A learner therefore never has to repeat
+an action because they did something else first.
 """
 
 from __future__ import annotations
 
 from totemviz.debugger.conditions import Condition, compile_condition
-from totemviz.lessons.event_patterns import Matcher
-from totemviz.lessons.schema import IT, Check, Near, Step
+from totemviz.lessons.event_patterns import EventMatcher
+from totemviz.lessons.schema import NEAR_MISS_EVENT_NAME, NearMiss, Step, TaskCheck
 from totemviz.session.session import Session
-from totemviz.state.cluster import ClusterView
+from totemviz.state.cluster import ClusterState
 from totemviz.trace.events import Event, RunStarted
 
-FORMING = ("COMMIT", "RECOVERY")
+FORMING_STATES = ("COMMIT", "RECOVERY")
 
 
-def is_forming(view: ClusterView) -> bool:
-    """Whether a ring is being formed, or not all of its nodes have counted its votes yet.
+def is_membership_forming(state: ClusterState) -> bool:
+    """Return whether a membership is still forming, or its nodes don't yet agree on the votes.
 
-    No task ends then: what is to be seen lasts for some microseconds, and nobody means it.
+    Tasks aren't completed during this phase, because its intermediate states last only microseconds.
     """
-    nodes = [node for node in view.nodes.values() if node.corosync_alive]
+    nodes = [node for node in state.nodes.values() if node.corosync_alive]
     counts = {(node.ring_id, node.votes) for node in nodes}
     is_settled = len(counts) == len({node.ring_id for node in nodes})
-    return not is_settled or any(node.state in FORMING or node.counted_in != node.ring_id for node in nodes)
+    return not is_settled or any(node.state in FORMING_STATES or node.quorum_ring_id != node.ring_id for node in nodes)
 
 
-class _Wanted:
-    """A check, compiled, with the events that fit it so far."""
+class _CheckState:
+    """A compiled check and the events that have matched it so far."""
 
-    def __init__(self, check: Check, after: list[_Wanted], goal: Condition | None) -> None:
+    def __init__(self, check: TaskCheck, after: list[_CheckState], goal: Condition | None) -> None:
         self.check = check
         self.after = after
         self.goal = goal
-        self.event = Matcher(check) if check.event else None
-        self.never = Matcher(check.no_event) if check.no_event is not None else None
-        self.fits: list[Event] = []
-        self.met: Event | None = None
-        """The event that completed it: the first that can."""
+        self.matcher = EventMatcher(check) if check.event else None
+        self.forbidden = EventMatcher(check.no_event) if check.no_event is not None else None
+        self.matched_events: list[Event] = []
+        self.completed_by: Event | None = None
+        """The earliest event that completed the check, or None if the check isn't complete."""
 
     @property
-    def is_there(self) -> bool:
-        """Whether its event is there; a state, or silence, is looked at when all events are."""
-        return self.met is not None or self.goal is not None or self.never is not None
+    def has_required_events(self) -> bool:
+        """Whether the check needs no more events. Goals and quiet periods are evaluated separately."""
+        return self.completed_by is not None or self.goal is not None or self.forbidden is not None
 
-    def fitted_by(self, event: Event) -> bool:
-        """Whether this is an event the check counts."""
-        return self.event is not None and self.event.matches(event)
+    def matches(self, event: Event) -> bool:
+        """Return whether the event matches the pattern of this check."""
+        return self.matcher is not None and self.matcher.matches(event)
 
-    def may_count(self, event: Event) -> bool:
-        """Whether everything it must come after came before this event."""
-        return all(other.met is not None and other.met.id < event.id for other in self.after)
+    def is_in_order(self, event: Event) -> bool:
+        """Return whether all predecessors of this check were completed before the event."""
+        return all(other.completed_by is not None and other.completed_by.id < event.id for other in self.after)
 
-    def settle(self) -> None:
-        """Find the event that completes it; those it must come after are settled already."""
+    def update(self) -> None:
+        """Recompute `completed_by`. The predecessors of this check must already be up to date."""
         if self.goal is None:
-            counting = [event for event in self.fits if self.may_count(event)]
-            self.met = counting[self.check.count - 1] if len(counting) >= self.check.count else None
+            eligible = [event for event in self.matched_events if self.is_in_order(event)]
+            self.completed_by = eligible[self.check.count - 1] if len(eligible) >= self.check.count else None
 
 
-class TaskWatch:
-    """Follows one task from the event ``anchor`` on, which does not count itself.
+class TaskTracker:
+    """Tracker that decides when the task of one lesson step is complete.
 
-    ``last`` is the event at which it was done, ``found`` the events by the names of their checks; ``missed`` is the
-    near miss the learner has made, with the event that showed it.
+    Only events after the event ID `anchor` count.
+
+    Attributes:
+        done: Whether the task is complete.
+        completed_at: The ID of the event at which the task was completed.
+        named_events: The event that met each named check, by check name.
+        near_miss: The learner's current near miss and the event that revealed it, or None.
     """
 
     def __init__(self, step: Step, session: Session, anchor: int) -> None:
         self.timeline = session.timeline
-        self.last = anchor
-        self.found: dict[str, Event] = {}
-        self.missed: tuple[Near, Event] | None = None
+        self.completed_at = anchor
+        self.named_events: dict[str, Event] = {}
+        self.near_miss: tuple[NearMiss, Event] | None = None
         self.done = False
         start = self.timeline[0].body if len(self.timeline) else None
         nodes = start.nodes if isinstance(start, RunStarted) else ()
-        self._wanted: list[_Wanted] = []
+        self._checks: list[_CheckState] = []
         for check in step.check:
-            after = [wanted for wanted in self._wanted if check.after and wanted.check.name == check.after]
+            after = [tracked for tracked in self._checks if check.after and tracked.check.name == check.after]
             goal = compile_condition(check.goal, nodes) if check.goal else None
-            self._wanted.append(_Wanted(check, after, goal))
-        self._goals = [wanted.goal for wanted in self._wanted if wanted.goal is not None]
+            self._checks.append(_CheckState(check, after, goal))
+        self._goals = [tracked.goal for tracked in self._checks if tracked.goal is not None]
         self._goals += [compile_condition(step.goal, nodes)] if step.goal else []
-        self._near = [(near, Matcher(near)) for near in step.near]
-        self._states = {near.goal: compile_condition(near.goal, nodes) for near in step.near if near.goal}
-        self._next = anchor + 1
-        self._since_ns = self.timeline[anchor].time_ns if 0 <= anchor < len(self.timeline) else 0
-        self._was_forming, self._at_once = False, step.at_once
-        patterns = [wanted.event for wanted in self._wanted if wanted.event is not None]
-        self._telling = {matcher.body for matcher in (*patterns, *(matcher for _, matcher in self._near))}
+        self._near_misses = [(near, EventMatcher(near)) for near in step.near]
+        self._near_miss_goals = {near.goal: compile_condition(near.goal, nodes) for near in step.near if near.goal}
+        self._next_event_id = anchor + 1
+        self._quiet_since_ns = self.timeline[anchor].time_ns if 0 <= anchor < len(self.timeline) else 0
+        self._was_forming, self._can_end_while_forming = False, step.at_once
+        patterns = [tracked.matcher for tracked in self._checks if tracked.matcher is not None]
+        self._relevant_types = {
+            matcher.body_type for matcher in (*patterns, *(matcher for _, matcher in self._near_misses))
+        }
 
-    def heeds(self, event: Event, session: Session) -> bool:
-        """Whether anything can change for this task at an event the cursor has come to: mostly nothing can."""
-        known = type(event.body) in self._telling or session.timeline is not self.timeline
-        return known or self._all_there
+    def is_relevant(self, event: Event, session: Session) -> bool:
+        """Return whether the event could affect the task. This is a fast filter that precedes `update`."""
+        might_match = type(event.body) in self._relevant_types or session.timeline is not self.timeline
+        return might_match or self._has_required_events
 
-    def look(self, session: Session) -> bool:
-        """Look at everything new up to the cursor; True if the task is done."""
+    def update(self, session: Session) -> bool:
+        """Process all new events up to the cursor, and return whether the task is complete."""
         position = session.cursor.position
-        while self._next <= position and self.spoiled_at is None:
-            event = self.timeline[self._next]
-            if not self._goals and self._is_quiet(event.time_ns):
-                break  # the task was done before, with nothing more to wait for
-            self._feed(event, session)
-            self._next += 1
-        if self.missed is not None and not self._lasts(self.missed[0], session):
-            self.missed = None
-        if not self.done and self.spoiled_at is None and self._is_quiet(session.cursor_time_ns):
-            self._judge(session, position)
+        while self._next_event_id <= position and self.failed_at is None:
+            event = self.timeline[self._next_event_id]
+            if not self._goals and self._has_quiet_period_passed(event.time_ns):
+                break  # The task was already complete before this event.
+            self._process_event(event, session)
+            self._next_event_id += 1
+        if self.near_miss is not None and not self._still_applies(self.near_miss[0], session):
+            self.near_miss = None
+        if not self.done and self.failed_at is None and self._has_quiet_period_passed(session.cursor_time_ns):
+            self._evaluate_goals(session, position)
         return self.done
 
-    def ticks(self, session: Session) -> tuple[bool, ...]:
-        """For each check whether it is met, as far as that is to be seen now."""
-        view, now_ns = session.cursor.view, session.cursor_time_ns
+    def check_results(self, session: Session) -> tuple[bool, ...]:
+        """Return whether each check is met at the cursor, in the order of the checks."""
+        state, now_ns = session.cursor.state, session.cursor_time_ns
         return tuple(
-            wanted.goal.holds(view, None, now_ns) if wanted.goal is not None else wanted.met is not None
-            for wanted in self._wanted
+            check.goal.is_true(state, None, now_ns) if check.goal is not None else check.completed_by is not None
+            for check in self._checks
         )
 
     @property
-    def counted(self) -> list[Event]:
-        """The events that have met a part of the task which has words of its own."""
-        return [wanted.met for wanted in self._wanted if wanted.met is not None and wanted.check.task]
+    def subtask_events(self) -> list[Event]:
+        """The events that completed checks with their own `task` text."""
+        return [
+            tracked.completed_by for tracked in self._checks if tracked.completed_by is not None and tracked.check.task
+        ]
 
     @property
-    def _all_there(self) -> bool:
-        return all(wanted.is_there for wanted in self._wanted)
+    def _has_required_events(self) -> bool:
+        return all(check.has_required_events for check in self._checks)
 
     @property
-    def spoiled_at(self) -> int | None:
-        """The event since which the task cannot be done any more, if there is one: time stands there."""
-        return self.missed[1].id if self.missed is not None and self.missed[0].spoils else None
+    def failed_at(self) -> int | None:
+        """The ID of the event that made the task impossible, or None. Playback pauses at that event."""
+        return self.near_miss[1].id if self.near_miss is not None and self.near_miss[0].spoils else None
 
-    def _is_quiet(self, now_ns: int) -> bool:
-        """Whether all events are there, and after them nothing that must not happen did, for as long as is asked."""
-        return self._all_there and now_ns >= self._since_ns + max((w.check.during for w in self._wanted), default=0)
+    def _has_quiet_period_passed(self, now_ns: int) -> bool:
+        """Return whether all required events occurred, with no forbidden event for `during` afterward."""
+        return self._has_required_events and now_ns >= self._quiet_since_ns + max(
+            (tracked.check.during for tracked in self._checks), default=0
+        )
 
-    def _judge(self, session: Session, position: int) -> None:
-        """All events are there: look at the states, and whether they last longer than some microseconds."""
-        view, now_ns = session.cursor.view, session.cursor_time_ns
+    def _evaluate_goals(self, session: Session, position: int) -> None:
+        """Complete the task if all goals hold and no membership is forming."""
+        state, now_ns = session.cursor.state, session.cursor_time_ns
         event = self.timeline[position] if position >= 0 else None
-        forming = is_forming(view) and not self._at_once
-        if not forming and all(goal.holds(view, event, now_ns) for goal in self._goals):
-            self.last = position if self._goals or self._was_forming else min(position, self._next - 1)
+        forming = is_membership_forming(state) and not self._can_end_while_forming
+        if not forming and all(goal.is_true(state, event, now_ns) for goal in self._goals):
+            self.completed_at = position if self._goals or self._was_forming else min(position, self._next_event_id - 1)
             self.done = True
-            self._name(position)
+            self._collect_named_events(position)
         self._was_forming = forming
 
-    def _feed(self, event: Event, session: Session) -> None:
+    def _process_event(self, event: Event, session: Session) -> None:
         counts = False
-        for wanted in self._wanted:
-            if wanted.never is not None and wanted.never.matches(event):
-                self._since_ns = event.time_ns
-            if wanted.fitted_by(event):
-                self._count(wanted, event)
-                counts |= wanted.may_count(event)
+        for tracked in self._checks:
+            if tracked.forbidden is not None and tracked.forbidden.matches(event):
+                self._quiet_since_ns = event.time_ns
+            if tracked.matches(event):
+                self._record_match(tracked, event)
+                counts |= tracked.is_in_order(event)
         if counts:
             return
-        met = {wanted.check.name for wanted in self._wanted if wanted.met is not None} - {""}
-        for near, matcher in self._near:
-            if near.before not in met and matcher.matches(event) and self._lasts(near, session):
-                self.missed = (near, event)
+        met = {tracked.check.name for tracked in self._checks if tracked.completed_by is not None} - {""}
+        for near_miss, matcher in self._near_misses:
+            if near_miss.before not in met and matcher.matches(event) and self._still_applies(near_miss, session):
+                self.near_miss = (near_miss, event)
                 return
 
-    def _lasts(self, near: Near, session: Session) -> bool:
-        """Whether a near miss is one as things stand."""
-        state = self._states.get(near.goal)
-        return state is None or state.holds(session.cursor.view, None, session.cursor_time_ns)
+    def _still_applies(self, near_miss: NearMiss, session: Session) -> bool:
+        """Return whether the goal of a near miss holds at the cursor. True if it has no goal."""
+        goal = self._near_miss_goals.get(near_miss.goal)
+        return goal is None or goal.is_true(session.cursor.state, None, session.cursor_time_ns)
 
-    def _count(self, fitting: _Wanted, event: Event) -> None:
-        """An event fits a check: see what is met now."""
-        fitting.fits.append(event)
-        before = sum(wanted.met is not None for wanted in self._wanted)
-        for wanted in self._wanted:
-            wanted.settle()
-        if sum(wanted.met is not None for wanted in self._wanted) > before:
-            self._since_ns = event.time_ns
-            if self.missed is not None and self._makes_up_for(fitting, self.missed[0]):
-                self.missed = None
+    def _record_match(self, matched: _CheckState, event: Event) -> None:
+        """Record that an event matches a check, and update all checks."""
+        matched.matched_events.append(event)
+        completed_before = sum(check.completed_by is not None for check in self._checks)
+        for check in self._checks:
+            check.update()
+        if sum(check.completed_by is not None for check in self._checks) > completed_before:
+            self._quiet_since_ns = event.time_ns
+            if self.near_miss is not None and self._corrects_near_miss(matched, self.near_miss[0]):
+                self.near_miss = None
 
-    def _makes_up_for(self, fitting: _Wanted, near: Near) -> bool:
-        """Whether what looked like a check is done now: that check, if there is one; else the task has gone on."""
-        alike = [wanted for wanted in self._wanted if wanted.check.event == near.event]
-        return fitting in alike or not alike
+    def _corrects_near_miss(self, matched: _CheckState, near_miss: NearMiss) -> bool:
+        """Return whether completing the check `matched` clears a near miss.
 
-    def _name(self, position: int) -> None:
-        """Find the events that texts speak of: the latest ones that led to the end, if something was done twice."""
-        taken: dict[int, Event] = {}
-        for wanted in reversed(self._wanted):
-            later = [taken[id(other)].id for other in self._wanted if wanted in other.after and id(other) in taken]
+        If any checks expect the same kind of event as the near miss, only those checks clear it. Otherwise, any check
+        does.
+        """
+        similar = [tracked for tracked in self._checks if tracked.check.event == near_miss.event]
+        return matched in similar or not similar
+
+    def _collect_named_events(self, position: int) -> None:
+        """Fill `named_events`. If the learner repeated an action, the latest matching events are used."""
+        selected: dict[int, Event] = {}
+        for tracked in reversed(self._checks):
+            later = [
+                selected[id(other)].id for other in self._checks if tracked in other.after and id(other) in selected
+            ]
             limit = min(later, default=position + 1)
-            event = next((event for event in reversed(wanted.fits) if event.id < limit), wanted.met)
-            if event is None and wanted.event is not None:  # a state that was there before the task
+            event = next(
+                (event for event in reversed(tracked.matched_events) if event.id < limit), tracked.completed_by
+            )
+            if event is None and tracked.matcher is not None:  # The goal already held before the task began.
                 earlier = (self.timeline[index] for index in range(position, -1, -1))
-                event = next((event for event in earlier if wanted.fitted_by(event)), None)
+                event = next((event for event in earlier if tracked.matches(event)), None)
             if event is not None:
-                taken[id(wanted)] = event
-                if wanted.check.name:
-                    self.found[wanted.check.name] = event
+                selected[id(tracked)] = event
+                if tracked.check.name:
+                    self.named_events[tracked.check.name] = event
 
 
-def words_of_miss(missed: tuple[Near, Event], found: dict[str, Event]) -> tuple[str, dict[str, Event]]:
-    """What to tell about a near miss, and the events its text may speak of."""
-    near, event = missed
-    return near.say, found | {IT: event}
+def get_near_miss_text(
+    near_miss: tuple[NearMiss, Event], named_events: dict[str, Event]
+) -> tuple[str, dict[str, Event]]:
+    """Return the feedback text for a near miss, and the events that its placeholders can refer to."""
+    near, event = near_miss
+    return near.say, named_events | {NEAR_MISS_EVENT_NAME: event}

@@ -1,4 +1,4 @@
-"""After the last lesson: what its learner knows now, and what to type at home; about the own cluster if it is known."""
+"""The summary that is shown after the last lesson: key facts and commands to try."""
 
 from __future__ import annotations
 
@@ -6,34 +6,45 @@ import tomllib
 from pathlib import Path
 
 from totemviz.corosync.conf import CorosyncConf
-from totemviz.diagnosis.lint.fault_tolerance import verdicts
-from totemviz.diagnosis.lint.quorum_rules import quorum_arithmetic
-from totemviz.diagnosis.report import Report, ReportSection, plain
-from totemviz.diagnosis.runbooks import recipe
-from totemviz.replay.logs import JOURNAL
+from totemviz.diagnosis.lint.fault_tolerance import describe_fault_tolerance
+from totemviz.diagnosis.lint.quorum_rules import calculate_votes
+from totemviz.diagnosis.report import Report, ReportSection, make_bullet_section
+from totemviz.diagnosis.runbooks import load_runbook
+from totemviz.replay.logs import JOURNALCTL_COMMAND
 
 _TEXTS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
 
 
-def ending(conf: CorosyncConf, is_own: bool) -> Report:
-    """Ten sentences and five commands. ``is_own``: it is the learner's cluster, so who may fail in it is said, too."""
-    own = verdicts(conf) if is_own else ["Open your corosync.conf here, and this speaks of your nodes."]
-    totem, votes, disarm = conf.totem, quorum_arithmetic(conf), recipe("ha-off").commands()[0][1]
-    figures = {
-        "node": conf.nodes[-1].name if is_own else "a node",
-        "silent": f"{totem.silent_death_ms / 1000:.1f} s",
+def build_course_summary(conf: CorosyncConf, is_own_cluster: bool) -> Report:
+    """Build the end-of-course report, using the timeouts and votes in `conf`.
+
+    If `is_own_cluster` is true, `conf` describes the learner's real cluster, and the report also says which node
+    failures that cluster tolerates.
+    """
+    verdict_lines = (
+        describe_fault_tolerance(conf)
+        if is_own_cluster
+        else ["Open your corosync.conf here, and this speaks of your nodes."]
+    )
+    totem, votes, disarm = conf.totem, calculate_votes(conf), load_runbook("ha-off").list_commands()[0][1]
+    values = {
+        "node": conf.nodes[-1].name if is_own_cluster else "a node",
+        "silent": f"{totem.failure_detection_ms / 1000:.1f} s",
         "token": f"{totem.token_ms / 1000:.1f} s",
         "consensus": f"{totem.consensus_ms / 1000:.1f} s",
         "votes": f"{votes.quorum} of {votes.expected}",
     }
-    commands = {**_TEXTS["at_home"], JOURNAL: _TEXTS["journal"], disarm: _TEXTS["disarm"]}
+    commands = {**_TEXTS["at_home"], JOURNALCTL_COMMAND: _TEXTS["journal"], disarm: _TEXTS["disarm"]}
     return Report(
         headline="That was the whole course.",
         sections=(
-            plain("What you know now", (text.format_map(figures) for text in _TEXTS["known"])),
-            plain(f"Your cluster {conf.cluster_name if is_own else ''}".rstrip(), own),
-            ReportSection("What to type at home", table=tuple(f"{it}\n      {does}" for it, does in commands.items())),
+            make_bullet_section("What you know now", (text.format_map(values) for text in _TEXTS["known"])),
+            make_bullet_section(f"Your cluster {conf.cluster_name if is_own_cluster else ''}".rstrip(), verdict_lines),
+            ReportSection(
+                "What to type at home",
+                table=tuple(f"{command}\n      {purpose}" for command, purpose in commands.items()),
+            ),
         ),
-        data={},
-        private={},
+        json_fields={},
+        pseudonyms={},
     )

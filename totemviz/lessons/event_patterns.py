@@ -1,8 +1,10 @@
-"""Patterns over events: ``event = "fsync_started", node = 3, where = {process = "pmxcfs"}``.
+"""Patterns that select events in lesson files.
 
-A condition in ``where`` is a value (the field equals it) or a table of comparisons: ``at_least``, ``at_most``,
-``contains`` (a value in a list, or a word in a text), ``not``. A field whose name ends in ``_ns`` takes a duration
-(``"12s"``).
+An example is `event = "fsync_started", node = 3, where = {process = "pmxcfs"}`.
+
+Each entry in `where` is either a value that the field must equal, or a table of comparisons: `at_least`, `at_most`,
+`contains` (an item of a list, or a substring), `is`, and `not`. A field whose name ends in `_ns` accepts a duration
+such as `"12s"`.
 """
 
 from __future__ import annotations
@@ -13,9 +15,9 @@ from typing import Any
 
 import msgspec
 
-from totemviz.errors import UserError, use_one_of
+from totemviz.errors import UserError, suggest_names
 from totemviz.trace.events import BODY_BY_KIND, Event
-from totemviz.units import Offset
+from totemviz.units import SignedDuration
 
 COMPARISONS: dict[str, Callable[[Any, Any], bool]] = {
     "at_least": operator.ge,
@@ -26,57 +28,63 @@ COMPARISONS: dict[str, Callable[[Any, Any], bool]] = {
 }
 
 
-class PatternError(UserError):
-    """A pattern that can never be met: ``place`` is the key below the pattern, the message ends with the mend."""
+class LessonFieldError(UserError):
+    """An invalid value in a lesson file. `key_path` lists the TOML keys that lead to the value."""
 
-    def __init__(self, place: tuple[str, ...], what: str) -> None:
-        super().__init__(what)
-        self.place = place
+    def __init__(self, key_path: tuple[str, ...], message: str) -> None:
+        super().__init__(message)
+        self.key_path = key_path
 
 
-class Pattern(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """Which events are meant. ``node`` None: any node."""
+class EventPattern(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """A description of events by kind, node, and field values. If `node` is None, any node matches."""
 
     event: str
     node: int | None = None
     where: dict[str, Any] = {}
 
 
-class Matcher:
-    """A compiled pattern. Raises PatternError if no event can ever match."""
+class EventMatcher:
+    """A compiled `EventPattern`.
 
-    def __init__(self, pattern: Pattern) -> None:
+    The constructor raises `LessonFieldError` if the pattern has an unknown event kind, field, or comparison, or a value
+    of the wrong type.
+    """
+
+    def __init__(self, pattern: EventPattern) -> None:
         if pattern.event not in BODY_BY_KIND:
-            mend = use_one_of(BODY_BY_KIND, pattern.event)
-            raise PatternError(("event",), f"unknown event {pattern.event!r}; {mend}")
-        self.body = BODY_BY_KIND[pattern.event]
+            hint = suggest_names(BODY_BY_KIND, pattern.event)
+            raise LessonFieldError(("event",), f"unknown event {pattern.event!r}; {hint}")
+        self.body_type = BODY_BY_KIND[pattern.event]
         self.node = pattern.node
         self.conditions = [
-            _condition(pattern.event, field, word, value)
-            for field, wanted in pattern.where.items()
-            for word, value in (wanted if isinstance(wanted, dict) else {"is": wanted}).items()
+            _compile_comparison(pattern.event, field, comparison, value)
+            for field, expected in pattern.where.items()
+            for comparison, value in (expected if isinstance(expected, dict) else {"is": expected}).items()
         ]
 
     def matches(self, event: Event) -> bool:
         body = event.body
-        if type(body) is not self.body or (self.node is not None and event.node != self.node):
+        if type(body) is not self.body_type or (self.node is not None and event.node != self.node):
             return False
         return all(compare(getattr(body, field), value) for field, compare, value in self.conditions)
 
 
-def _condition(event: str, field: str, word: str, value: Any) -> tuple[str, Callable[[Any, Any], bool], Any]:
-    """A field, what it is compared by, and with what."""
+def _compile_comparison(
+    event: str, field: str, comparison: str, value: Any
+) -> tuple[str, Callable[[Any, Any], bool], Any]:
+    """Validate one `where` entry and return (field name, comparison function, expected value)."""
     types = {info.name: info.type for info in msgspec.structs.fields(BODY_BY_KIND[event])}
-    place = ("where", field)
+    key_path = ("where", field)
     if field not in types:
-        raise PatternError(place, f"{event} has no {field!r}; it has {', '.join(types) or 'no fields'}")
-    if word not in COMPARISONS:
-        raise PatternError(place, f"unknown comparison {word!r}; use {', '.join(COMPARISONS)}")
-    if word != "contains":
+        raise LessonFieldError(key_path, f"{event} has no {field!r}; it has {', '.join(types) or 'no fields'}")
+    if comparison not in COMPARISONS:
+        raise LessonFieldError(key_path, f"unknown comparison {comparison!r}; use {', '.join(COMPARISONS)}")
+    if comparison != "contains":
         try:
             if field.endswith("_ns") and isinstance(value, str):
-                value = int(Offset.parse(value))
+                value = int(SignedDuration.parse(value))
             value = msgspec.convert(value, types[field])
         except ValueError as error:
-            raise PatternError(place, f"{field} cannot be {value!r}: {error}") from None
-    return field, COMPARISONS[word], value
+            raise LessonFieldError(key_path, f"{field} cannot be {value!r}: {error}") from None
+    return field, COMPARISONS[comparison], value

@@ -1,6 +1,7 @@
-"""Figures in the texts of a lesson: read from the run they stand in, so that they cannot be wrong.
+"""Placeholders in lesson text that are filled with values from the current run.
 
-The placeholders stand in a table of ``lessons/README.md``. Those of the screen the cockpit puts in.
+The lesson authoring guide lists all placeholders. Those that refer to the UI, such as `{key:write}`, are left for the
+TUI to fill.
 """
 
 from __future__ import annotations
@@ -11,71 +12,84 @@ from typing import Any
 
 import msgspec
 
-from totemviz.narration.formatting import span
+from totemviz.narration.formatting import format_duration
 from totemviz.trace.events import BODY_BY_KIND, Event, RunStarted
 from totemviz.units import MS
 
-PLACEHOLDER = re.compile(r"\{(\w+):([^{}]*)\}")
-OF_THE_RUN = ("span", "value", "timeout")
-OF_THE_SCREEN = ("key", "fault", "see")
-OF_THE_VARIANT = "variant"
-TIMEOUTS = ("token", "token_warning", "token_retransmit", "hold", "join", "consensus", "merge")
+PLACEHOLDER_PATTERN = re.compile(r"\{(\w+):([^{}]*)\}")
+RUN_PLACEHOLDERS = ("span", "value", "timeout")
+UI_PLACEHOLDERS = ("key", "fault", "see")
+VARIANT_PLACEHOLDER = "variant"
+TIMEOUT_NAMES = ("token", "token_warning", "token_retransmit", "hold", "join", "consensus", "merge")
 
 
-def check_figures(text: str, known: Mapping[str, str]) -> str:
-    """What is wrong with the figures in a text, empty if nothing; ``known``: names of checks with the kind of event."""
-    for kind, what in PLACEHOLDER.findall(text):
-        if kind == OF_THE_VARIANT:
+def find_placeholder_error(text: str, event_kinds: Mapping[str, str]) -> str:
+    """Return an error message for the first invalid placeholder in `text`, or "" if all are valid.
+
+    `event_kinds` maps the name of each check that the text can refer to, to its event kind.
+    """
+    for kind, argument in PLACEHOLDER_PATTERN.findall(text):
+        if kind == VARIANT_PLACEHOLDER:
             continue
-        if kind not in OF_THE_RUN + OF_THE_SCREEN:
-            return f"{{{kind}:{what}}}: unknown; use one of {', '.join(OF_THE_RUN + OF_THE_SCREEN)}"
-        if kind == "timeout" and not set(what.split("+")) <= {*TIMEOUTS}:
-            return f"{{{kind}:{what}}}: no such timeout; use one of {', '.join(TIMEOUTS)}"
+        if kind not in RUN_PLACEHOLDERS + UI_PLACEHOLDERS:
+            return f"{{{kind}:{argument}}}: unknown; use one of {', '.join(RUN_PLACEHOLDERS + UI_PLACEHOLDERS)}"
+        if kind == "timeout" and not set(argument.split("+")) <= {*TIMEOUT_NAMES}:
+            return f"{{{kind}:{argument}}}: no such timeout; use one of {', '.join(TIMEOUT_NAMES)}"
         if kind not in ("span", "value"):
             continue
-        names = [name.partition(".")[0].strip() for name in what.split(",")]
+        names = [name.partition(".")[0].strip() for name in argument.split(",")]
         if kind == "span" and len(names) != 2:
-            return f"{{{kind}:{what}}}: name two checks, as in {{span:stall,loss}}"
+            return f"{{{kind}:{argument}}}: name two checks, as in {{span:stall,loss}}"
         for name in names:
-            if name not in known:
-                there = ", ".join(known) or "none"
-                return f"{{{kind}:{what}}}: no check named {name!r} is met by then (there: {there}); give one that name"
+            if name not in event_kinds:
+                available = ", ".join(event_kinds) or "none"
+                return f"{{{kind}:{argument}}}: no check named {name!r} is met by then (there: {available}); give one that name"
         if kind == "value":
-            fields = [info.name for info in msgspec.structs.fields(BODY_BY_KIND[known[names[0]]])]
-            if what.partition(".")[2] not in fields:
-                return f"{{{kind}:{what}}}: {known[names[0]]} has {', '.join(fields)}; write {{value:{names[0]}.FIELD}}"
+            fields = [info.name for info in msgspec.structs.fields(BODY_BY_KIND[event_kinds[names[0]]])]
+            if argument.partition(".")[2] not in fields:
+                return f"{{{kind}:{argument}}}: {event_kinds[names[0]]} has {', '.join(fields)}; write {{value:{names[0]}.FIELD}}"
     return ""
 
 
-def with_figures(text: str, found: Mapping[str, Event], start: Event | None) -> str:
-    """The text with the figures of a run; ``found``: events by name, ``start``: the run's first event."""
+def fill_placeholders(text: str, named_events: Mapping[str, Event], start_event: Event | None) -> str:
+    """Replace the `span`, `value`, and `timeout` placeholders in `text` with values from a run.
 
-    def figure(match: re.Match[str]) -> str:
-        kind, what = match.groups()
-        if kind not in OF_THE_RUN:
+    Args:
+        text: The lesson text. Other placeholders are left unchanged.
+        named_events: The event that met each named check. A missing event is rendered as "…".
+        start_event: The first event of the run, which holds the timeouts.
+    """
+
+    def substitute(match: re.Match[str]) -> str:
+        kind, argument = match.groups()
+        if kind not in RUN_PLACEHOLDERS:
             return match[0]
         if kind == "timeout":
-            timeouts = start.body.timeouts_ms if start is not None and isinstance(start.body, RunStarted) else {}
-            named = what.split("+")
-            return f"{sum(timeouts[name] for name in named)} ms" if timeouts.keys() >= {*named} else "…"
-        name, _, field = what.partition(".")
-        events = [found.get(part.strip()) for part in name.split(",")]
+            timeouts = (
+                start_event.body.timeouts_ms
+                if start_event is not None and isinstance(start_event.body, RunStarted)
+                else {}
+            )
+            timeout_names = argument.split("+")
+            return f"{sum(timeouts[name] for name in timeout_names)} ms" if timeouts.keys() >= {*timeout_names} else "…"
+        name, _, field = argument.partition(".")
+        events = [named_events.get(part.strip()) for part in name.split(",")]
         if None in events:
             return "…"
         first, last = events[0], events[-1]
         assert first is not None and last is not None
         if kind == "span":
-            return span(abs(last.time_ns - first.time_ns))
+            return format_duration(abs(last.time_ns - first.time_ns))
         # Lessons are untrusted, and text from a variant reaches this point without being validated.
         fields = msgspec.structs.asdict(first.body)
-        return _worded(field, fields[field]) if field in fields else "…"
+        return _format_field_value(field, fields[field]) if field in fields else "…"
 
-    return PLACEHOLDER.sub(figure, text)
+    return PLACEHOLDER_PATTERN.sub(substitute, text)
 
 
-def _worded(field: str, value: Any) -> str:
+def _format_field_value(field: str, value: Any) -> str:
     if field.endswith("_ns"):
-        return span(value)
+        return format_duration(value)
     if field.endswith("_ms"):
-        return span(value * MS)
+        return format_duration(value * MS)
     return ", ".join(map(str, value)) if isinstance(value, tuple | list) else str(value)

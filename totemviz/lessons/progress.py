@@ -1,10 +1,10 @@
-"""What is kept of lessons between two sittings: a JSON file for each in ``folders.state_folder``.
+"""Saved lesson progress, stored as one JSON file per lesson in the state directory.
 
-Besides the steps done it keeps the run itself, as a scenario with its interventions and the position of the cursor: a
-run is deterministic, so that is the same cluster at the same event.
+Each file holds the completed steps, the scenario with its interventions, and the cursor position. Because runs are
+deterministic, this restores the same cluster at the same event.
 
-Somebody may have cockpits open in several terminals for days. So each writes only the lesson that it got on with, and
-looks what the others did before. A file that cannot be read is set aside, never overwritten.
+Several instances of the app can be open at once, so each instance rereads the files before it saves, and writes only
+the lessons that it changed. An unreadable file is renamed, never overwritten.
 """
 
 from __future__ import annotations
@@ -16,32 +16,41 @@ from typing import TypeVar
 import msgspec
 
 from totemviz.corosync.conf import ConfError
-from totemviz.lessons.quiz import Answer
+from totemviz.lessons.quiz import QuizAnswer
 from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.schema import Lesson
-from totemviz.session.paths import state_folder, write_whole
-from totemviz.sim.scenario import ScenarioError, check, dump_scenario, parse_scenario
+from totemviz.session.paths import get_state_dir, write_private_file
+from totemviz.sim.scenario import ScenarioError, dump_scenario, parse_scenario, validate_scenario
 from totemviz.trace.events import Event
 
-FOLDER = "lessons"
-FORMER_FILE = "lessons.json"
-"""All lessons were kept in it by version 0.1.0."""
+PROGRESS_SUBDIR = "lessons"
+LEGACY_PROGRESS_FILE = "lessons.json"
+"""The file in which version 0.1.0 stored the progress of all lessons."""
 
-Form = TypeVar("Form")
-DONE, HERE, AHEAD = "✓", "▸", "·"
+T = TypeVar("T")
+GLYPH_FINISHED, GLYPH_STARTED, GLYPH_NOT_STARTED = "✓", "▸", "·"
 
 
-class Record(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One lesson: steps done of ``steps``, the predictions and the events that completed tasks by step, and the run.
+class ProgressRecord(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The saved progress of one lesson.
 
-    ``begin`` is the event the lesson began at; ``found`` are the events its texts speak of. ``once`` stays true for a
-    lesson that was finished and is taken again; ``rounds`` counts how often it was, which draws the next variant.
+    Attributes:
+        done: The number of completed steps.
+        steps: The total number of steps.
+        once: Whether the lesson was ever finished. This stays true when the lesson is restarted.
+        predicted: The learner's predictions, by step index.
+        met: The ID of the event that completed each task, by step index.
+        found: The event that met each named check, by check name.
+        begin: The ID of the event at which the lesson began.
+        scenario: The run, as scenario TOML.
+        position: The cursor position in the run.
+        rounds: How many times the lesson was finished. This selects the next variant.
     """
 
     done: int
     steps: int
     once: bool = False
-    predicted: dict[int, Answer] = {}
+    predicted: dict[int, QuizAnswer] = {}
     met: dict[int, int] = {}
     found: dict[str, Event] = {}
     begin: int = -1
@@ -54,120 +63,139 @@ class Record(msgspec.Struct, frozen=True, omit_defaults=True):
         return self.done >= self.steps
 
 
-class Progress:
-    """The records by lesson name. ``warning`` is one line if something cannot be read or kept."""
+class ProgressStore:
+    """The saved progress of all lessons.
 
-    def __init__(self, folder: Path | None = None) -> None:
-        self._state = folder or state_folder()
+    Attributes:
+        records: The progress by lesson name, with the most recently saved lesson last.
+        warning: A message for the user if a file couldn't be read or written, otherwise "".
+    """
+
+    def __init__(self, directory: Path | None = None) -> None:
+        self._state_dir = directory or get_state_dir()
         self.warning = ""
-        self.records: dict[str, Record] = {}
-        self._unkept: dict[str, Record] = {}
-        self._problem = ""
-        self.look()
+        self.records: dict[str, ProgressRecord] = {}
+        self._unsaved: dict[str, ProgressRecord] = {}
+        self._save_error = ""
+        self.reload()
 
-    def path(self, name: str) -> Path:
-        return self._state / FOLDER / f"{name}.json"
+    def get_path(self, name: str) -> Path:
+        """Return the path of the progress file for the lesson called `name`."""
+        return self._state_dir / PROGRESS_SUBDIR / f"{name}.json"
 
-    def look(self) -> None:
-        """Take in what was done in other terminals; the lesson that was taken last comes last."""
-        found = self._read(self._state / FORMER_FILE, dict[str, Record]) or {}
-        for path in sorted((self._state / FOLDER).glob("*.json"), key=_written_ns):
-            if (record := self._read(path, Record)) is not None:
-                found[path.stem] = record
-        self.records = found | self._unkept
+    def reload(self) -> None:
+        """Reread the progress files, to pick up changes from other instances of the app."""
+        records = self._read_json(self._state_dir / LEGACY_PROGRESS_FILE, dict[str, ProgressRecord]) or {}
+        for path in sorted((self._state_dir / PROGRESS_SUBDIR).glob("*.json"), key=_get_mtime_ns):
+            if (record := self._read_json(path, ProgressRecord)) is not None:
+                records[path.stem] = record
+        self.records = records | self._unsaved
 
-    def note(self, run: LessonRun) -> None:
-        """Keep where a run is, unless it was only looked at. What cannot be kept is tried again with the next note."""
+    def save(self, run: LessonRun) -> None:
+        """Save the progress of a run if it has changed.
+
+        A write error sets `warning` instead of raising an exception, and the next call retries the write.
+        """
         name = run.lesson.name
-        if _record(run, self.records.get(name)) != self.records.get(name):
-            self.look()
-            known = self.records.get(name)
-            self._unkept[name] = self.records[name] = _record(run, known)
-        before, self._problem = self._problem, ""
+        if _make_record(run, self.records.get(name)) != self.records.get(name):
+            self.reload()
+            previous = self.records.get(name)
+            self._unsaved[name] = self.records[name] = _make_record(run, previous)
+        previous_error, self._save_error = self._save_error, ""
         try:
-            for name, record in [*self._unkept.items()]:
-                write_whole(self.path(name), msgspec.json.format(msgspec.json.encode(record)).decode())
-                del self._unkept[name]
+            for name, record in [*self._unsaved.items()]:
+                write_private_file(self.get_path(name), msgspec.json.format(msgspec.json.encode(record)).decode())
+                del self._unsaved[name]
         except OSError as error:
-            self._problem = f"What you learn is not kept! {self._state / FOLDER}: {error.strerror}. Make room there."
-            if self._problem != before:
-                self.warning = self._problem
+            self._save_error = (
+                f"What you learn is not kept! {self._state_dir / PROGRESS_SUBDIR}: {error.strerror}. Make room there."
+            )
+            if self._save_error != previous_error:
+                self.warning = self._save_error
 
-    def mark(self, lesson: Lesson) -> str:
-        """``✓`` for a lesson that was finished once, ``▸`` for one that was begun, else ``·``."""
+    def get_glyph(self, lesson: Lesson) -> str:
+        """Return `✓` if the lesson was ever finished, `▸` if it was started, and `·` otherwise."""
         record = self.records.get(lesson.name)
         if record is None:
-            return AHEAD
-        return DONE if record.once else HERE
+            return GLYPH_NOT_STARTED
+        return GLYPH_FINISHED if record.once else GLYPH_STARTED
 
-    def begin_anew(self, lesson: Lesson) -> None:
-        """Start a lesson from its beginning next time; one that was finished once stays ticked."""
+    def restart(self, lesson: Lesson) -> None:
+        """Make the next `resume` start the lesson from the beginning. A finished lesson keeps its `✓`."""
         if (record := self.records.get(lesson.name)) is not None:
-            self._unkept[lesson.name] = Record(0, 0, once=record.once, rounds=record.rounds)
+            self._unsaved[lesson.name] = ProgressRecord(0, 0, once=record.once, rounds=record.rounds)
 
     def resume(self, lesson: Lesson) -> LessonRun:
-        """The lesson where it was left; from its beginning if it was never begun, is finished, or has changed since."""
-        self.look()
+        """Open a lesson where the learner left off.
+
+        The lesson starts from the beginning if it is new or finished, or if the saved progress no longer fits the
+        lesson file.
+        """
+        self.reload()
         record = self.records.get(lesson.name)
-        lesson = lesson.drawn(record.rounds if record is not None else 0)
+        lesson = lesson.for_attempt(record.rounds if record is not None else 0)
         run = None
         if record is not None and not record.finished and record.steps == len(lesson.steps):
-            run = _resumed(lesson, record)
+            run = _restore_run(lesson, record)
         return run if run is not None else LessonRun.open(lesson)
 
-    def _read(self, path: Path, form: type[Form]) -> Form | None:
-        """What a file holds; one that cannot be read is set aside."""
+    def _read_json(self, path: Path, data_type: type[T]) -> T | None:
+        """Decode a JSON file, or return None if the file is missing or unreadable.
+
+        An unreadable file is renamed to `NAME.broken-N`, and `warning` is set.
+        """
         try:
-            return msgspec.json.decode(path.read_bytes(), type=form)
+            return msgspec.json.decode(path.read_bytes(), type=data_type)
         except FileNotFoundError:
             return None
         except (OSError, msgspec.MsgspecError) as error:
-            what = error.strerror if isinstance(error, OSError) else f"not a progress file ({error})"
-            self.warning = f"{path}: {what}"
+            reason = error.strerror if isinstance(error, OSError) else f"not a progress file ({error})"
+            self.warning = f"{path}: {reason}"
         number = 1
-        while (aside := path.with_name(f"{path.name}.broken-{number}")).exists():
+        while (backup := path.with_name(f"{path.name}.broken-{number}")).exists():
             number += 1
         with suppress(OSError):
-            path.rename(aside)
-            self.warning += f"; it is now {aside.name}, what it was about starts afresh"
+            path.rename(backup)
+            self.warning += f"; it is now {backup.name}, what it was about starts afresh"
         return None
 
 
-def _written_ns(path: Path) -> int:
-    with suppress(OSError):  # removed by now
+def _get_mtime_ns(path: Path) -> int:
+    with suppress(OSError):  # The file might have been deleted since it was listed.
         return path.stat().st_mtime_ns
     return 0
 
 
-def _record(run: LessonRun, before: Record | None) -> Record:
-    """Where a run is; ``before`` is what was known of its lesson."""
-    scenario, position = run.kept()
-    return Record(
+def _make_record(run: LessonRun, previous: ProgressRecord | None) -> ProgressRecord:
+    """Build the progress record for a run. `previous` is the lesson's last saved record, if any."""
+    scenario, position = run.export_run()
+    return ProgressRecord(
         run.index,
         len(run.lesson.steps),
-        run.finished or (before is not None and before.once),
-        dict(run.predicted),
-        dict(run.met),
-        dict(run.found),
-        run.begin,
+        run.finished or (previous is not None and previous.once),
+        dict(run.predictions),
+        dict(run.completed_at),
+        dict(run.named_events),
+        run.start_event_id,
         dump_scenario(scenario) if scenario is not None else "",
         position,
-        rounds=(before.rounds if before is not None else 0) + (run.finished and not (before and before.finished)),
+        rounds=(previous.rounds if previous is not None else 0)
+        + (run.finished and not (previous and previous.finished)),
     )
 
 
-def _resumed(lesson: Lesson, record: Record) -> LessonRun | None:
-    """None if the run cannot be made again, or its answers do not fit the lesson."""
+def _restore_run(lesson: Lesson, record: ProgressRecord) -> LessonRun | None:
+    """Rebuild a run from its record, or return None if the record doesn't fit the lesson."""
     for index, step in enumerate(lesson.steps[: record.done + 1]):
-        taken = record.predicted.get(index)
-        if step.predict is None or (taken is None and index == record.done):
+        answer = record.predicted.get(index)
+        if step.predict is None or (answer is None and index == record.done):
             continue
-        if taken is None or not step.predict.fits(taken):
+        if answer is None or not step.predict.is_valid_answer(answer):
             return None
     try:
         scenario = parse_scenario(record.scenario, lesson.name)
-        check(scenario, lesson.conf, lesson.name)
+        validate_scenario(scenario, lesson.conf, lesson.name)
     except (ScenarioError, ConfError):
         return None
-    where = (record.done, record.predicted, record.met, record.found, record.begin)
-    return LessonRun.again(lesson, scenario, record.position, *where)
+    saved_state = (record.done, record.predicted, record.met, record.found, record.begin)
+    return LessonRun.restore(lesson, scenario, record.position, *saved_state)

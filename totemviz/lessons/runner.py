@@ -1,4 +1,4 @@
-"""One learner in one lesson: which step, which part of it, what is told now."""
+"""The state machine that takes a learner through the steps of a lesson."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from totemviz.lessons.checks import TaskWatch, words_of_miss
-from totemviz.lessons.placeholders import with_figures
-from totemviz.lessons.quiz import Answer, Question
+from totemviz.lessons.checks import TaskTracker, get_near_miss_text
+from totemviz.lessons.placeholders import fill_placeholders
+from totemviz.lessons.quiz import Question, QuizAnswer
 from totemviz.lessons.schema import Lesson, Step
 from totemviz.session.branches import Branch
-from totemviz.session.jobs import Instalments, finish
+from totemviz.session.jobs import Job, run_job
 from totemviz.session.session import Session, Simulation
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import Intervention
@@ -25,89 +25,102 @@ from totemviz.trace.events import Event
 from totemviz.units import MS, Duration
 
 
-class Part(Enum):
-    """The parts of a step, in their order. The world moves only in a task."""
+class Phase(Enum):
+    """The phases of a lesson step, in order. The simulation runs only during the task phase."""
 
     PREDICT = "predict"
     TASK = "task"
-    SAW = "saw"
-    WHY = "why"
+    OBSERVE = "saw"
+    EXPLAIN = "why"
 
 
 LAST_HINT = "There is no other hint. {key:lesson.hint} once more does it for you."
 
 
-class _Place(NamedTuple):
-    """Where a lesson was left for free play: the branch, the cursor and its time, and how many events there were."""
+class _Bookmark(NamedTuple):
+    """The branch and cursor position at which the learner left a lesson for free play."""
 
     branch: Branch
     position: int
     time_ns: int
-    events: int
+    event_count: int
 
 
 class LessonRun:
-    """A lesson being taken. Move the session as you like, then call ``update``."""
+    """One attempt at a lesson. Call `update` after each change to the session.
+
+    Attributes:
+        index: The index of the current step.
+        phase: The phase of the current step.
+        in_free_play: Whether the learner has left the lesson to experiment.
+        start_event_id: The ID of the event at which the lesson began.
+    """
 
     def __init__(self, lesson: Lesson, session: Session) -> None:
         self.lesson = lesson
         self.index = 0
-        self.part = Part.TASK
-        self.left = False
+        self.phase = Phase.TASK
+        self.in_free_play = False
         self.hints_shown = 0
-        self.predicted: dict[int, Answer] = {}
-        """What the learner expected, by step."""
-        self.put: tuple[int, ...] = ()
-        """The events put in order so far, by the indices of their choices."""
-        self._last_put: tuple[int, ...] = ()
-        self.met: dict[int, int] = {}
-        """The event that completed a step's task, by step, as far as it is on this course of events."""
-        self.found: dict[str, Event] = {}
-        """Events by the names texts have for them."""
-        self.look_again = ""
-        """What to tell a learner who saw something else than there was."""
-        self._gate = -1
+        self.predictions: dict[int, QuizAnswer] = {}
+        """The learner's predictions, by step index."""
+        self.partial_order: tuple[int, ...] = ()
+        """The indexes of the choices that the learner has picked so far in an ordering question."""
+        self._previous_order: tuple[int, ...] = ()
+        self.completed_at: dict[int, int] = {}
+        """The ID of the event that completed each task on the current branch, by step index."""
+        self.named_events: dict[str, Event] = {}
+        """The event that met each named check, by check name."""
+        self.retry_feedback = ""
+        """The feedback for the last answer to an observation question if it was wrong, otherwise ""."""
+        self._pause_event_id = -1
         self._asked_at: tuple[int, int] | None = None
-        self._watch: TaskWatch | None = None
-        self._fresh: list[Step] = []
-        self._place: _Place | None = None
+        self._tracker: TaskTracker | None = None
+        self._newly_completed: list[Step] = []
+        self._bookmark: _Bookmark | None = None
         self._furthest = (-1, 0)
         self.attach(session)
 
     @classmethod
     def open(cls, lesson: Lesson) -> LessonRun:
-        """A fresh cluster at the virtual time where the lesson begins."""
-        return finish(cls.opening(lesson))
+        """Start a lesson on a new simulation that has run to the lesson's start time."""
+        return run_job(cls.open_job(lesson))
 
     @classmethod
-    def opening(cls, lesson: Lesson) -> Instalments[LessonRun]:
-        """The same in instalments, for a lesson that begins late."""
+    def open_job(cls, lesson: Lesson) -> Job[LessonRun]:
+        """Return a job that starts a lesson on a new simulation, like `open`, and reports progress."""
         session = Simulation(lesson.scenario, lesson.conf)
-        yield from session.advancing(lesson.start)
+        yield from session.advance_job(lesson.start)
         return cls(lesson, session)
 
     @classmethod
-    def again(cls, lesson: Lesson, scenario: Scenario, position: int, *where: Any) -> LessonRun:
-        """The same run as far as it had come, with ``where`` a lesson was left in it (``resume``)."""
+    def restore(cls, lesson: Lesson, scenario: Scenario, position: int, *saved_state: Any) -> LessonRun:
+        """Replay a scenario up to the event ID `position`, and resume the lesson there.
+
+        `saved_state` holds the arguments for `resume`.
+        """
         session = Simulation(scenario, lesson.conf)
         while len(session.timeline) <= position and session.world.step():
             pass
         session.cursor.move_to(position)
         run = cls(lesson, session)
-        run.resume(*where)
+        run.resume(*saved_state)
         return run
 
-    def copies(self) -> Callable[[], LessonRun]:
-        """Gives the run as it is now, as often as it is asked: each copy goes its own way."""
-        (scenario, position), where = self.kept(), (self.index, {**self.predicted}, {**self.met}, {**self.found})
+    def snapshot(self) -> Callable[[], LessonRun]:
+        """Return a function that creates an independent copy of the run as it is now."""
+        (scenario, position), saved_state = (
+            self.export_run(),
+            (self.index, {**self.predictions}, {**self.completed_at}, {**self.named_events}),
+        )
         assert scenario is not None
-        return partial(self.again, self.lesson, scenario, position, *where, self.begin)
+        return partial(self.restore, self.lesson, scenario, position, *saved_state, self.start_event_id)
 
-    # ------------------------------------------------------------------------------------------------- where we are
+    # Current state
 
     @property
     def step(self) -> Step | None:
-        """The step to do now, None when the lesson is finished."""
+        """The current step, or None if the lesson is finished."""
         return self.lesson.steps[self.index] if self.index < len(self.lesson.steps) else None
 
     @property
@@ -115,222 +128,260 @@ class LessonRun:
         return self.step is None
 
     @property
-    def place(self) -> tuple[int, int]:
-        """(number of the step from 1, number of steps)."""
+    def step_counter(self) -> tuple[int, int]:
+        """The number of the current step, starting at 1, and the total number of steps."""
         total = len(self.lesson.steps)
         return min(self.index + 1, total), total
 
     @property
-    def at(self) -> tuple[int, Part, HostModel | None]:
-        """Where the lesson stands; whoever gets on with it changes this."""
-        return self.index, self.part, self.wants_model
+    def progress_key(self) -> tuple[int, Phase, HostModel | None]:
+        """A value that changes whenever the learner advances in the lesson."""
+        return self.index, self.phase, self.required_host_model
 
     @property
     def question(self) -> Question | None:
-        """What is asked now; the world stands still until it is answered."""
-        if self.step is None or self.left or self.wants_model is not None:
+        """The question that the learner must answer before the simulation continues, or None."""
+        if self.step is None or self.in_free_play or self.required_host_model is not None:
             return None
-        return {Part.PREDICT: self.step.predict, Part.SAW: self.step.saw}.get(self.part)
+        return {Phase.PREDICT: self.step.predict, Phase.OBSERVE: self.step.saw}.get(self.phase)
 
     @property
-    def held(self) -> bool:
-        """Whether the world must stand still."""
-        return not self.left and not self.finished and (self.part is not Part.TASK or self.wants_model is not None)
+    def is_paused(self) -> bool:
+        """Whether the lesson currently prevents the simulation from advancing."""
+        return (
+            not self.in_free_play
+            and not self.finished
+            and (self.phase is not Phase.TASK or self.required_host_model is not None)
+        )
 
     @property
-    def at_gate(self) -> bool:
-        """Whether the cursor stands where the world is held, not before it."""
-        return self.session.cursor.position >= self._gate
+    def is_at_pause_point(self) -> bool:
+        """Whether the cursor has reached the event at which the lesson pauses."""
+        return self.session.cursor.position >= self._pause_event_id
 
     @property
-    def wants_model(self) -> HostModel | None:
-        """The host model the step plays in (else the step before, else the scenario), if the session runs another."""
-        if self.step is None or self.left or not isinstance(self.session, Simulation):
+    def required_host_model(self) -> HostModel | None:
+        """The host model that the session must switch to for this step, or None if it already fits.
+
+        A step without a host model inherits that of the previous step, or of the scenario.
+        """
+        if self.step is None or self.in_free_play or not isinstance(self.session, Simulation):
             return None
-        named = [step.host_model for step in self.lesson.steps[: self.index + 1] if step.host_model is not None]
-        model = named[-1] if named else self.lesson.scenario.host_model
+        models = [step.host_model for step in self.lesson.steps[: self.index + 1] if step.host_model is not None]
+        model = models[-1] if models else self.lesson.scenario.host_model
         return model if self.session.scenario.host_model is not model else None
 
     @property
-    def spoiled(self) -> bool:
-        """Whether the task cannot be done any more on this course of events."""
-        return self._watch is not None and self._watch.spoiled_at is not None
+    def has_failed(self) -> bool:
+        """Whether the current task can no longer be completed on this branch."""
+        return self._tracker is not None and self._tracker.failed_at is not None
 
     @property
-    def missed(self) -> str:
-        """What to tell about a near miss; empty if there was none."""
-        if self._watch is None or self._watch.missed is None or self.part is not Part.TASK:
+    def near_miss_text(self) -> str:
+        """The feedback for the learner's current near miss, or "" if there is none."""
+        if self._tracker is None or self._tracker.near_miss is None or self.phase is not Phase.TASK:
             return ""
-        text, found = words_of_miss(self._watch.missed, self.found)
-        return with_figures(text, found, self._start)
+        text, named_events = get_near_miss_text(self._tracker.near_miss, self.named_events)
+        return fill_placeholders(text, named_events, self._start_event)
 
     @property
     def hides_cause(self) -> bool:
-        """Whether the learner is still to find out by himself what has happened."""
-        asked = next((i for i, step in enumerate(self.lesson.steps) if step.saw and step.saw.of == "cause"), -1)
-        return not self.left and (self.index, self.part is Part.WHY) < (asked, True)
+        """Whether the UI must hide the cause of the incident, because the learner has yet to identify it."""
+        question_index = next(
+            (i for i, step in enumerate(self.lesson.steps) if step.saw and step.saw.of == "cause"), -1
+        )
+        return not self.in_free_play and (self.index, self.phase is Phase.EXPLAIN) < (question_index, True)
 
     @property
     def tasks(self) -> tuple[tuple[str, bool], ...]:
-        """The parts of the present task in their order, each with whether it is done."""
+        """The (text, is complete) pairs of the subtasks, followed by the step's main task."""
         if self.step is None:
             return ()
-        ticks = self._watch.ticks(self.session) if self._watch is not None else (False,) * len(self.step.check)
-        parts = [(check.task, tick) for check, tick in zip(self.step.check, ticks, strict=True) if check.task]
-        return (*parts, (self.step.task, False))
+        results = (
+            self._tracker.check_results(self.session) if self._tracker is not None else (False,) * len(self.step.check)
+        )
+        subtasks = [(check.task, is_met) for check, is_met in zip(self.step.check, results, strict=True) if check.task]
+        return (*subtasks, (self.step.task, False))
 
     @property
-    def counted(self) -> list[Event]:
-        """The events that gave the parts of the task their ticks."""
-        return self._watch.counted if self._watch is not None else []
+    def subtask_events(self) -> list[Event]:
+        """The events that completed the subtasks of the current step."""
+        return self._tracker.subtask_events if self._tracker is not None else []
 
     @property
-    def verdict(self) -> bool | None:
-        """Whether the prediction of this step was right; None if there was none."""
+    def prediction_result(self) -> bool | None:
+        """Whether the current step's prediction was correct, or None if it is missing or undecided."""
         question = self.step.predict if self.step is not None else None
-        if question is None or self.index not in self.predicted:
+        if question is None or self.index not in self.predictions:
             return None
-        return question.judge(self.predicted[self.index], self.found)
+        return question.grade(self.predictions[self.index], self.named_events)
 
     @property
-    def why(self) -> str:
-        """The explanation of this step: of the choice taken, then of what happened."""
+    def explanation(self) -> str:
+        """The feedback on the learner's prediction, followed by the explanation of the current step."""
         step = self.step
         if step is None:
             return ""
-        because = ""
-        if step.predict is not None and self.index in self.predicted:
-            taken, right = self.predicted[self.index], step.predict.right(self.found)
-            said = f"You said “{step.predict.told(taken)}”."
-            if step.saw is not None:  # that was answered last, and only a right answer leads here
-                said = f"Right. Earlier: “{step.predict.question}” {said}"
-            if right is not None and step.predict.span:
-                said = f"{said} It took {step.predict.told(right)}."
-            because = f"{said} {step.predict.because_of(taken).strip()}".strip()
-            if right is not None and not step.predict.span and not self.verdict:
-                because = f"{because} The right answer: “{step.predict.told(right)}”."
-        return "\n\n".join(text.strip() for text in (because, step.why) if text)
+        feedback = ""
+        if step.predict is not None and self.index in self.predictions:
+            answer, correct = self.predictions[self.index], step.predict.get_correct_answer(self.named_events)
+            recap = f"You said “{step.predict.format_answer(answer)}”."
+            if step.saw is not None:  # The observation question came last, and only a correct answer leads here.
+                recap = f"Right. Earlier: “{step.predict.question}” {recap}"
+            if correct is not None and step.predict.span:
+                recap = f"{recap} It took {step.predict.format_answer(correct)}."
+            feedback = f"{recap} {step.predict.get_feedback(answer).strip()}".strip()
+            if correct is not None and not step.predict.span and not self.prediction_result:
+                feedback = f"{feedback} The right answer: “{step.predict.format_answer(correct)}”."
+        return "\n\n".join(text.strip() for text in (feedback, step.why) if text)
 
-    def told(self, text: str) -> str:
-        """A text of the lesson with the figures of this run."""
+    def render_text(self, text: str) -> str:
+        """Return lesson text with its variant and run placeholders filled in."""
         if self.lesson.variant is not None:
-            text = self.lesson.variant.told(text, self._timeline)
-        return with_figures(text, self.found, self._start)
+            text = self.lesson.variant.render_text(text, self._timeline)
+        return fill_placeholders(text, self.named_events, self._start_event)
 
-    # --------------------------------------------------------------------------------------------- what happens now
+    # Learner input
 
     def update(self) -> list[Step]:
-        """Look at what the learner has seen since the last call; returns the steps whose tasks became done.
+        """Check the events up to the cursor, and return the steps completed since the last call.
 
-        While the world is held the cursor cannot be beyond the event that completed the task: it is moved back there;
-        and while the lesson asks what comes next it does not move at all.
+        While the lesson is paused, this moves the cursor back if it is past the event that completed the task. While a
+        prediction is pending, this undoes any cursor movement.
         """
-        self._look()
+        self._check_task()
         session = self.session
-        if not self.left:
+        if not self.in_free_play:
             self._furthest = max(self._furthest, (session.cursor.position, session.cursor_time_ns))
-        if self.held and session.cursor.position > self._gate:
-            session.cursor.move_to(self._gate)
-        if self.held and self.part is Part.PREDICT:
+        if self.is_paused and session.cursor.position > self._pause_event_id:
+            session.cursor.move_to(self._pause_event_id)
+        if self.is_paused and self.phase is Phase.PREDICT:
             if self._asked_at is None:
                 self._asked_at = (session.cursor.position, session.cursor_time_ns)
             elif self._asked_at != (session.cursor.position, session.cursor_time_ns):
-                session.stand_at(*self._asked_at)
-        done, self._fresh = self._fresh, []
+                session.seek(*self._asked_at)
+        done, self._newly_completed = self._newly_completed, []
         return done
 
-    def come_to_present(self) -> None:
-        """Go where a deed takes place: to the furthest moment that was seen, for who went back did so to look.
+    def seek_for_intervention(self) -> None:
+        """Move the cursor to where an intervention should be applied.
 
-        Only when the task cannot be done any more may its past be changed, and nothing before the task.
+        Normally this is the furthest point that the learner has seen, because a learner who stepped back only wanted to
+        look. If the task has failed, the learner can intervene in the past, but not before the start of the task.
         """
-        if self.left or self.part is not Part.TASK or self.finished:
+        if self.in_free_play or self.phase is not Phase.TASK or self.finished:
             return
-        here = (self.session.cursor.position, self.session.cursor_time_ns)
-        if self.spoiled:
-            self._come_to(self._anchor)
-        elif here < self._furthest:
-            self.session.stand_at(*self._furthest)
+        current = (self.session.cursor.position, self.session.cursor_time_ns)
+        if self.has_failed:
+            self._seek_forward_to(self._task_start_id)
+        elif current < self._furthest:
+            self.session.seek(*self._furthest)
 
     def answer(self, number: int) -> None:
-        """Answer the question: by the index of a choice, or with a time in nanoseconds.
+        """Answer the current question with a choice index, or with a duration in nanoseconds.
 
-        Events are put in order one by one, and one that is named again is taken back.
-        Who saw something else than there was is asked to look again. Raises ValueError if that is no answer, or if
-        nothing is asked.
+        For an ordering question, call this once per choice. Repeating a choice removes it from the order. A wrong
+        answer to an observation question sets `retry_feedback`, and the question stays open.
+
+        Raises:
+            ValueError: No question is open, or the answer is out of range.
         """
         question = self.question
         if question is None:
             raise ValueError("nothing is asked at the moment")
-        answer: Answer = int(number)
-        if question.is_order and 0 <= number < len(question.choices):
-            on_from_last = (*self._last_put[1:], number)  # one letter too early must not spoil the right ones behind it
-            if not self.put and question.fits(on_from_last) and question.judge(on_from_last, self.found):
-                self.put = on_from_last
+        answer: QuizAnswer = int(number)
+        if question.is_ordering and 0 <= number < len(question.choices):
+            # One stray keypress must not invalidate the correct sequence that follows it.
+            shifted_order = (*self._previous_order[1:], number)
+            if (
+                not self.partial_order
+                and question.is_valid_answer(shifted_order)
+                and question.grade(shifted_order, self.named_events)
+            ):
+                self.partial_order = shifted_order
             else:
-                others = tuple(index for index in self.put if index != number)
-                self.put = (*self.put, number) if others == self.put else others  # what is put already is taken back
-            self._last_put = ()
-            if len(self.put) < len(question.choices):
+                others = tuple(index for index in self.partial_order if index != number)
+                # Picking a choice a second time removes it.
+                self.partial_order = (*self.partial_order, number) if others == self.partial_order else others
+            self._previous_order = ()
+            if len(self.partial_order) < len(question.choices):
                 return
-            answer = self.put
-        if not question.fits(answer):
+            answer = self.partial_order
+        if not question.is_valid_answer(answer):
             raise ValueError("that is no answer to what is asked")
-        if self.part is Part.PREDICT:
-            self.predicted[self.index] = answer
+        if self.phase is Phase.PREDICT:
+            self.predictions[self.index] = answer
         else:
-            self.put, self._last_put = (), self.put
-            self.look_again = "" if question.judge(answer, self.found) else question.because_of(answer)
-            if self.look_again:
+            self.partial_order, self._previous_order = (), self.partial_order
+            self.retry_feedback = "" if question.grade(answer, self.named_events) else question.get_feedback(answer)
+            if self.retry_feedback:
                 return
-        self._next_part()
+        self._enter_next_phase()
 
-    def go_on(self) -> None:
-        """The explanation is read: the next step. Raises ValueError if nothing is being explained."""
-        if self.part is not Part.WHY:
+    def next_step(self) -> None:
+        """Dismiss the explanation and start the next step. Raise `ValueError` in any other phase."""
+        if self.phase is not Phase.EXPLAIN:
             raise ValueError("nothing is being explained at the moment")
-        self._next_part()
+        self._enter_next_phase()
 
-    def hint(self) -> bool:
-        """Give one hint more; False if the last one has said already that nothing is left but to be shown."""
-        if self.hints_shown == len(self._hints):
+    def reveal_hint(self) -> bool:
+        """Reveal the next hint. Return False if all hints are already shown."""
+        if self.hints_shown == len(self._all_hints):
             return False
         self.hints_shown += 1
-        return bool(self._hints[self.hints_shown - 1]) or self.hint()
+        return bool(self._all_hints[self.hints_shown - 1]) or self.reveal_hint()
 
     @property
     def hints(self) -> tuple[str, ...]:
-        """The hints given for this step, the most telling last."""
-        return tuple(filter(None, self._hints[: self.hints_shown]))
+        """The hints that have been revealed for this step, with the most specific hint last."""
+        return tuple(filter(None, self._all_hints[: self.hints_shown]))
 
     @property
-    def _hints(self) -> tuple[str, ...]:
-        """Without the sentences that tell how to do what the learner has done already; some say nothing else."""
+    def _all_hints(self) -> tuple[str, ...]:
+        """The step's hints without sentences about actions that are already done. Some can be empty."""
         if self.step is None:
             return ()
-        done = {f"{{fault:{action}}}" for action in self._deeds()}
+        done = {f"{{fault:{action}}}" for action in self._find_performed_actions()}
         done |= {"{key:write}"} if "{fault:write}" in done else set()
         sentences = ([*re.split(r"(?<=[.!?]) +", hint)] for hint in self.step.hints)
-        left = (" ".join(one for one in some if not any(deed in one for deed in done)) for some in sentences)
-        return (*left, LAST_HINT)
+        remaining = (
+            " ".join(
+                sentence for sentence in hint_sentences if not any(placeholder in sentence for placeholder in done)
+            )
+            for hint_sentences in sentences
+        )
+        return (*remaining, LAST_HINT)
 
-    def _deeds(self) -> set[str]:
-        """The actions of the solution that were done for this task, on the same node."""
-        if not isinstance(self.session, Simulation) or self.missed or self.step is None:
+    def _find_performed_actions(self) -> set[str]:
+        """Return the tags of the solution's actions that the learner has performed on the right node."""
+        if not isinstance(self.session, Simulation) or self.near_miss_text or self.step is None:
             return set()
-        done = [deed.intervention for deed in self.session.world.done if deed.intervention.after_event >= self._anchor]
-        told = {(type(deed), getattr(deed, "node", 0)) for deed in done if not deed.story}
-        wanted = (act for act in self.step.solution if isinstance(act, Intervention))
-        return {str(act.__struct_config__.tag) for act in wanted if (type(act), getattr(act, "node", 0)) in told}
+        done = [
+            applied.intervention
+            for applied in self.session.world.applied
+            if applied.intervention.after_event >= self._task_start_id
+        ]
+        performed = {
+            (type(intervention), getattr(intervention, "node", 0)) for intervention in done if not intervention.story
+        }
+        required = (action for action in self.step.solution if isinstance(action, Intervention))
+        return {
+            str(action.__struct_config__.tag)
+            for action in required
+            if (type(action), getattr(action, "node", 0)) in performed
+        }
 
-    # ------------------------------------------------------------------------------------------------ other sessions
+    # Switching sessions
 
-    def switch(self) -> Simulation:
-        """Start the same cluster with the same interventions in the host model the step wants; returns the session.
+    def switch_host_model(self) -> Simulation:
+        """Rerun the scenario in the host model that the step requires, and return the new session.
 
-        The cursor stands where the lesson began, before anything was done. Raises RuntimeError if no switch is wanted.
+        The cursor is placed at the start of the lesson, before the first intervention.
+
+        Raises:
+            RuntimeError: The session already uses the required host model.
         """
-        model, session = self.wants_model, self.session
+        model, session = self.required_host_model, self.session
         if model is None or not isinstance(session, Simulation):
             raise RuntimeError("this step plays in the model that runs already")
         other = session.with_host_model(model)
@@ -340,151 +391,170 @@ class LessonRun:
         return other
 
     def attach(self, session: Session) -> None:
-        """Go on with another session; what happened in it up to its cursor does not count for the present step."""
+        """Continue the lesson in another session. Events up to its cursor don't count toward the task."""
         self.session = session
         if isinstance(session, Simulation):
-            session.gate = self._is_held
-            session.begin = lambda: -1 if self.left or self.finished else self._anchor
+            session.should_pause = self._should_pause
+            session.undo_limit = lambda: -1 if self.in_free_play or self.finished else self._task_start_id
         self._timeline = session.timeline
         self._furthest = (session.cursor.position, session.cursor_time_ns)
-        self.met = {}
-        self.begin = session.cursor.position
-        self._enter()
+        self.completed_at = {}
+        self.start_event_id = session.cursor.position
+        self._enter_phase()
 
-    def leave(self) -> None:
-        """Free play: nothing counts and nothing is held back until ``come_back``."""
+    def start_free_play(self) -> None:
+        """Suspend the lesson, so that it neither checks tasks nor pauses until `end_free_play`."""
         session = self.session
-        if isinstance(session, Simulation) and not self.left:
-            self._place = self._here(session)
-        self.left = True
+        if isinstance(session, Simulation) and not self.in_free_play:
+            self._bookmark = self._make_bookmark(session)
+        self.in_free_play = True
 
-    def come_back(self) -> None:
-        """The lesson goes on with the cluster as it was left; what was played freely stays as a branch of its own."""
-        place, self._place, session = self._place, None, self.session
-        if place is not None and isinstance(session, Simulation) and place.branch in session.family.branches:
-            session.switch(place.branch)
-            if len(session.timeline) > place.events:
-                session.cursor.move_to(place.events - 1)
-                finish(session.branching_off("the lesson"))
-            session.stand_at(place.position, place.time_ns)
-        self.left = False
+    def end_free_play(self) -> None:
+        """Resume the lesson where it was suspended. The learner's experiments remain as a branch."""
+        bookmark, self._bookmark, session = self._bookmark, None, self.session
+        if bookmark is not None and isinstance(session, Simulation) and bookmark.branch in session.branch_tree.branches:
+            session.switch_branch(bookmark.branch)
+            if len(session.timeline) > bookmark.event_count:
+                session.cursor.move_to(bookmark.event_count - 1)
+                run_job(session.fork_job("the lesson"))
+            session.seek(bookmark.position, bookmark.time_ns)
+        self.in_free_play = False
         self.update()
 
     @staticmethod
-    def _here(session: Simulation) -> _Place:
-        return _Place(session.family.current, session.cursor.position, session.cursor_time_ns, len(session.timeline))
+    def _make_bookmark(session: Simulation) -> _Bookmark:
+        return _Bookmark(
+            session.branch_tree.current, session.cursor.position, session.cursor_time_ns, len(session.timeline)
+        )
 
-    def kept(self) -> tuple[Scenario | None, int]:
-        """The lesson's own run as a scenario, and the position in it; free play does not belong to it."""
+    def export_run(self) -> tuple[Scenario | None, int]:
+        """Return the lesson's run as a scenario, and the cursor position. Free play is excluded.
+
+        The scenario is None if the session isn't a simulation.
+        """
         if not isinstance(self.session, Simulation):
             return None, self.session.cursor.position
-        place = self._place if self._place is not None else self._here(self.session)
-        return place.branch.world.scenario_until(place.events - 1), place.position
+        bookmark = self._bookmark if self._bookmark is not None else self._make_bookmark(self.session)
+        return bookmark.branch.world.scenario_until(bookmark.event_count - 1), bookmark.position
 
     def resume(
-        self, index: int, predicted: dict[int, Answer], met: dict[int, int], found: dict[str, Event], begin: int
+        self,
+        index: int,
+        predictions: dict[int, QuizAnswer],
+        completed_at: dict[int, int],
+        named_events: dict[str, Event],
+        start_event_id: int,
     ) -> None:
-        """Take up a lesson where it was left, on the same course of events."""
-        self.found = dict(found)
+        """Restore saved progress. The session must hold the run in which the progress was saved."""
+        self.named_events = dict(named_events)
         self.index = max(0, min(index, len(self.lesson.steps)))
-        self.predicted, self.met, self.begin = dict(predicted), dict(met), begin
-        self._enter()
+        self.predictions, self.completed_at, self.start_event_id = dict(predictions), dict(completed_at), start_event_id
+        self._enter_phase()
 
-    # ------------------------------------------------------------------------------------------------------- inside
+    # Internal state
 
     @property
-    def _start(self) -> Event | None:
+    def _start_event(self) -> Event | None:
         return self._timeline[0] if len(self._timeline) else None
 
     @property
-    def _anchor(self) -> int:
-        """The event after which things count for the present task."""
-        return max((event for index, event in self.met.items() if index < self.index), default=self.begin)
+    def _task_start_id(self) -> int:
+        """The ID of the last event that doesn't count toward the current task."""
+        return max(
+            (event for index, event in self.completed_at.items() if index < self.index), default=self.start_event_id
+        )
 
-    def _is_held(self) -> bool:
-        """Asked by the session before every event: while a task is being done that must cost next to nothing."""
-        watch, event = self._watch, self.session.cursor.event
-        if watch is not None and event is not None and not watch.heeds(event, self.session):
+    def _should_pause(self) -> bool:
+        """Return whether the simulation must pause. This runs before every event, so it must be fast."""
+        tracker, event = self._tracker, self.session.cursor.event
+        if tracker is not None and event is not None and not tracker.is_relevant(event, self.session):
             return False
-        self._look()
-        spoiled_at = self._watch.spoiled_at if self._watch is not None and not self.left else None
-        return (self.held and self.at_gate) or (spoiled_at is not None and self.session.cursor.position >= spoiled_at)
+        self._check_task()
+        failed_at = self._tracker.failed_at if self._tracker is not None and not self.in_free_play else None
+        return (self.is_paused and self.is_at_pause_point) or (
+            failed_at is not None and self.session.cursor.position >= failed_at
+        )
 
-    def _look(self) -> None:
-        if self.left:
+    def _check_task(self) -> None:
+        if self.in_free_play:
             return
-        self._follow_timeline()
-        while self._watch is not None and self._watch.look(self.session):
+        self._handle_branch_change()
+        while self._tracker is not None and self._tracker.update(self.session):
             assert self.step is not None
-            self.met[self.index] = self._gate = self._watch.last
-            self.found |= self._watch.found
-            self._fresh.append(self.step)
-            self._next_part()
+            self.completed_at[self.index] = self._pause_event_id = self._tracker.completed_at
+            self.named_events |= self._tracker.named_events
+            self._newly_completed.append(self.step)
+            self._enter_next_phase()
 
-    def _enter(self, after: Part | None = None) -> None:
-        """Stand at the first part of the present step that is still to do, after the one given."""
+    def _enter_phase(self, after: Phase | None = None) -> None:
+        """Enter the first pending phase of the current step that follows `after`, or else the next step."""
         step = self.step
-        self.look_again, self.put = "", ()
-        self._watch = self._asked_at = None
+        self.retry_feedback, self.partial_order = "", ()
+        self._tracker = self._asked_at = None
         if step is None:
             return
-        is_there = {
-            Part.PREDICT: step.predict is not None and self.index not in self.predicted,
-            Part.TASK: bool(step.task) and self.index not in self.met,
-            Part.SAW: step.saw is not None and step.saw.right(self.found) is not None,
-            Part.WHY: bool(self.why),
+        is_pending = {
+            Phase.PREDICT: step.predict is not None and self.index not in self.predictions,
+            Phase.TASK: bool(step.task) and self.index not in self.completed_at,
+            Phase.OBSERVE: step.saw is not None and step.saw.get_correct_answer(self.named_events) is not None,
+            Phase.EXPLAIN: bool(self.explanation),
         }
-        parts = list(Part)
-        ahead = parts[parts.index(after) + 1 :] if after is not None else parts
-        part = next((part for part in ahead if is_there[part]), None)
-        if part is None:
+        phases = list(Phase)
+        remaining = phases[phases.index(after) + 1 :] if after is not None else phases
+        phase = next((phase for phase in remaining if is_pending[phase]), None)
+        if phase is None:
             self.index += 1
             self.hints_shown = 0
-            self._enter()
-            self._come_to(self._gate)  # who went back to look is back when it goes on
+            self._enter_phase()
+            # Return a learner who stepped back to the point where the lesson continues.
+            self._seek_forward_to(self._pause_event_id)
             return
-        self.part = part
-        self._gate = self.met.get(self.index, self._anchor)
-        if part is Part.TASK and self.wants_model is None:
-            self._do_meanwhile(step)
-            self._watch = TaskWatch(step, self.session, self._anchor)
+        self.phase = phase
+        self._pause_event_id = self.completed_at.get(self.index, self._task_start_id)
+        if phase is Phase.TASK and self.required_host_model is None:
+            self._apply_background_interventions(step)
+            self._tracker = TaskTracker(step, self.session, self._task_start_id)
 
-    def _come_to(self, event: int) -> None:
-        """Stand at an event if the cursor is before it."""
-        if self.session.cursor.position < event:
-            self.session.stand_at(event, 0)
+    def _seek_forward_to(self, event_id: int) -> None:
+        """Move the cursor to an event, unless it is already at or past that event."""
+        if self.session.cursor.position < event_id:
+            self.session.seek(event_id, 0)
 
-    def _do_meanwhile(self, step: Step) -> None:
-        """What other people do when this task begins, unless they have done it on this course of events."""
+    def _apply_background_interventions(self, step: Step) -> None:
+        """Apply the step's `meanwhile` interventions, except those already applied on this branch."""
         session = self.session
         if not step.meanwhile or not isinstance(session, Simulation):
             return
-        done = [done.intervention for done in session.world.done if done.intervention.after_event >= self._anchor]
-        plain = [msgspec.structs.replace(deed.loosened(), at=Duration(0)) for deed in done]
-        for deed in step.meanwhile:
-            if deed not in plain:
-                session.intervene(deed)
+        applied = [
+            applied.intervention
+            for applied in session.world.applied
+            if applied.intervention.after_event >= self._task_start_id
+        ]
+        untimed = [msgspec.structs.replace(intervention.without_position(), at=Duration(0)) for intervention in applied]
+        for intervention in step.meanwhile:
+            if intervention not in untimed:
+                session.intervene(intervention)
 
-    def _next_part(self) -> None:
-        self._enter(self.part)
+    def _enter_next_phase(self) -> None:
+        self._enter_phase(self.phase)
 
-    def _follow_timeline(self) -> None:
-        """Another past was made, by an undo or a change: judge afresh whatever was done after the two part."""
+    def _handle_branch_change(self) -> None:
+        """Reopen any tasks that were completed after the point where the new branch diverges."""
         new, old = self.session.timeline, self._timeline
         if new is old:
             return
-        if self.wants_model is not None:
-            return  # another cluster altogether; the lesson asks for its own
+        if self.required_host_model is not None:
+            return  # This run is unrelated, and the lesson will ask to switch to its own host model.
         pairs = zip(old, new, strict=False)
         common = sum(1 for _ in takewhile(lambda pair: pair[0] is pair[1] or pair[0] == pair[1], pairs))
         self._timeline = new
         self._furthest = (self.session.cursor.position, self.session.cursor_time_ns)
-        gone = [index for index, event in self.met.items() if event >= common]
-        self.met = {index: event for index, event in self.met.items() if event < common}
-        self.begin = min(self.begin, common - 1)
-        if gone:
-            self.index = min(gone)
+        undone_steps = [index for index, event in self.completed_at.items() if event >= common]
+        self.completed_at = {index: event for index, event in self.completed_at.items() if event < common}
+        self.start_event_id = min(self.start_event_id, common - 1)
+        if undone_steps:
+            self.index = min(undone_steps)
             self.hints_shown = 0
-        if gone or self.part is Part.TASK:
-            self._enter()
-        self._gate = min(self._gate, common - 1)
+        if undone_steps or self.phase is Phase.TASK:
+            self._enter_phase()
+        self._pause_event_id = min(self._pause_event_id, common - 1)

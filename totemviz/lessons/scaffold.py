@@ -1,4 +1,7 @@
-"""A lesson drafted from a run: what was done becomes tasks, what came of it checks; the words are left to write."""
+"""Generation of a lesson skeleton from a saved run.
+
+Interventions become tasks, and their results become checks. The author writes the text.
+"""
 
 from __future__ import annotations
 
@@ -11,17 +14,17 @@ import msgspec
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.debugger.cursor import Cursor
 from totemviz.lessons.schema import Lesson, Step
-from totemviz.narration.event_text import deed_words
-from totemviz.narration.formatting import as_sentence
-from totemviz.session.serialize import current_run
-from totemviz.sim.interventions import AnyIntervention, Intervention, Tamper, Write
-from totemviz.sim.scenario import Scenario, as_toml
+from totemviz.narration.event_text import describe_intervention
+from totemviz.narration.formatting import format_sentence
+from totemviz.session.serialize import extract_current_branch
+from totemviz.sim.interventions import AnyIntervention, Intervention, PacketIntervention, WriteFile
+from totemviz.sim.scenario import Scenario, to_toml_table
 from totemviz.sim.world import World
-from totemviz.trace.events import DatagramSent, Event, Intervened, kind_of
+from totemviz.trace.events import DatagramSent, Event, Intervened, get_event_kind
 from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND, Duration
 
-DECISIVE = (
+OUTCOME_EVENT_KINDS = (
     "node_fenced",
     "daemon_exited",
     "membership_installed",
@@ -30,123 +33,133 @@ DECISIVE = (
     "process_blocked",
     "process_killed",
 )
-"""What a task may end in, the most telling first."""
+"""The kinds of events that can complete a generated task, in order of preference."""
 
-HINTS = {
-    Write: "{key:write} writes a file.",
-    Tamper: "{key:event.next} steps on until it is sent; {key:flights} has what can be done to it then.",
+DEFAULT_HINTS = {
+    WriteFile: "{key:write} writes a file.",
+    PacketIntervention: "{key:event.next} steps on until it is sent; {key:flights} has what can be done to it then.",
     Intervention: "{key:fault} has everything that can be done to a node.",
 }
 
-WRITE_ME = "…"
+TODO_MARKER = "…"
 
 
-def draft(saved: Scenario, conf: CorosyncConf, title: str) -> str:
-    """The TOML of a lesson that leads through a saved run: a step for each thing that was done there.
+def generate_lesson(saved: Scenario, conf: CorosyncConf, title: str) -> str:
+    """Return the TOML of a lesson with one step for each user intervention in a saved run.
 
-    A stop of the session becomes the goal of the last one. What belonged to a story stays in the scenario. Raises
-    ValueError if nothing was done.
+    The first breakpoint of the saved session becomes the goal of the last step. Scripted interventions stay in the
+    lesson's scenario.
+
+    Raises:
+        ValueError: The run has no user interventions.
     """
     import tomlkit  # noqa: PLC0415
 
-    run = current_run(saved)
-    given = tuple(action.loosened() for action in run.interventions if action.story)
+    run = extract_current_branch(saved)
+    scripted = tuple(action.without_position() for action in run.interventions if action.story)
     actions = [action for action in run.interventions if not action.story]
     if not actions:
         raise ValueError("nothing was done in it; a lesson needs something to do")
-    timeline = _played(saved, run, conf)
-    told = (event for event in timeline if isinstance(event.body, Intervened))
-    done = [event for action, event in zip(run.interventions, told, strict=False) if not action.story]
-    begin_ns = max(0, done[0].time_ns - SECOND // 2)
-    ends = [*(event.id for event in done[1:]), len(timeline)]
+    timeline = _replay(saved, run, conf)
+    intervention_events = (event for event in timeline if isinstance(event.body, Intervened))
+    user_events = [
+        event for action, event in zip(run.interventions, intervention_events, strict=False) if not action.story
+    ]
+    begin_ns = max(0, user_events[0].time_ns - SECOND // 2)
+    ends = [*(event.id for event in user_events[1:]), len(timeline)]
     cursor = Cursor(timeline)
     cursor.move_to(0)
     steps = []
-    for action, event, end in zip(actions, done, ends, strict=False):
-        again, waits = _to_do_again(action, timeline)
-        words = deed_words(msgspec.structs.replace(event, body=Intervened("", again.text)), cursor.view)
-        steps.append(_step(again, event, words, _effect(timeline, event, end)))
+    for action, event, end in zip(actions, user_events, ends, strict=False):
+        replayable, waits = _make_replayable(action, timeline)
+        description = describe_intervention(
+            msgspec.structs.replace(event, body=Intervened("", replayable.text)), cursor.state
+        )
+        steps.append(_build_step(replayable, event, description, _find_outcome(timeline, event, end)))
         steps[-1]["solution"][:0] = waits
-    for before, (first, second) in zip(steps[1:], pairwise(done), strict=False):
+    for step, (first, second) in zip(steps[1:], pairwise(user_events), strict=False):
         if second.time_ns - first.time_ns > SECOND // 10:
             wait = Duration((second.time_ns - first.time_ns) // 1_000_000 * 1_000_000)
-            before["solution"].insert(0, {"action": "wait", "duration": str(wait)})
+            step["solution"].insert(0, {"action": "wait", "duration": str(wait)})
     if saved.session is not None and saved.session.stops:
         steps[-1]["goal"] = saved.session.stops[0]
-    plain = msgspec.structs.replace(run, title=title, interventions=given)
+    scenario = msgspec.structs.replace(run, title=title, interventions=scripted)
     document = {
         "title": title,
-        "summary": f"{WRITE_ME} the question it answers",
+        "summary": f"{TODO_MARKER} the question it answers",
         "start": str(Duration(begin_ns // 1_000_000 * 1_000_000)),
-        "scenario": as_toml(plain),
+        "scenario": to_toml_table(scenario),
         "steps": steps,
     }
     return tomlkit.dumps(document)
 
 
-def _played(saved: Scenario, run: Scenario, conf: CorosyncConf) -> Timeline:
-    """The run again, as far as it had come."""
-    kept = saved.session
-    branch = next((branch for branch in kept.branches if branch.name == kept.current), None) if kept else None
+def _replay(saved: Scenario, run: Scenario, conf: CorosyncConf) -> Timeline:
+    """Replay a run up to the time at which it was saved, and return its timeline."""
+    session = saved.session
+    branch = next((branch for branch in session.branches if branch.name == session.current), None) if session else None
     world = World(run, conf)
     world.run_until(int(branch.until) if branch is not None else int(run.stop_after))
     return world.timeline
 
 
-def _to_do_again(action: AnyIntervention, timeline: Timeline) -> tuple[AnyIntervention, list[dict[str, str]]]:
-    """The deed as it can be done in any run, and what must be waited for.
+def _make_replayable(action: AnyIntervention, timeline: Timeline) -> tuple[AnyIntervention, list[dict[str, str]]]:
+    """Return an intervention that works in any run, and the wait actions that must precede it.
 
-    The number of a datagram is another one each time: what kind it is, and who sends it, says enough.
+    Event IDs differ between runs, so a packet is identified by its kind and sender instead.
     """
-    if not isinstance(action, Tamper) or not action.sent:
+    if not isinstance(action, PacketIntervention) or not action.sent:
         return action, []
     sent = timeline[action.sent] if action.sent < len(timeline) else None
-    if sent is None or not isinstance(sent.body, DatagramSent):  # saved by another version, in whose run it was one
+    # The run was saved by another version, in which this event was a packet.
+    if sent is None or not isinstance(sent.body, DatagramSent):
         kind, goal = action.kind or "mcast", f"happened({action.kind or 'mcast'})"
     else:
         kind, goal = sent.body.kind, f"happened({sent.body.kind}, {sent.node})"
     return msgspec.structs.replace(action, sent=0, kind=kind), [{"action": "wait", "duration": "10s", "goal": goal}]
 
 
-def _effect(timeline: Timeline, deed: Event, end: int) -> Event | None:
-    """What came of a deed before the next one: a save is done; else the most telling event."""
-    after = [event for event in timeline[deed.id + 1 : end] if getattr(event.body, "write", 1) > 0]  # not of services
-    saves = isinstance(deed.body, Intervened) and deed.body.action == "write"
-    kinds = ("write_finished",) if saves else DECISIVE
-    return next((event for kind in kinds for event in after if kind_of(event.body) == kind), None)
+def _find_outcome(timeline: Timeline, intervention: Event, end: int) -> Event | None:
+    """Return the most significant event between an intervention and the event ID `end`, or None."""
+    # Skip writes by services, which have negative IDs.
+    after = [event for event in timeline[intervention.id + 1 : end] if getattr(event.body, "write", 1) > 0]
+    is_write = isinstance(intervention.body, Intervened) and intervention.body.action == "write"
+    kinds = ("write_finished",) if is_write else OUTCOME_EVENT_KINDS
+    return next((event for kind in kinds for event in after if get_event_kind(event.body) == kind), None)
 
 
-def _step(action: AnyIntervention, deed: Event, told: str, effect: Event | None) -> dict[str, Any]:
-    act = {key: value for key, value in as_toml(action).items() if key not in Intervention.__struct_fields__}
-    hint = next(hint for kind, hint in HINTS.items() if isinstance(action, kind))
-    where = {"action": act["action"]} if deed.node else {"text": action.text}  # which says whom it was done to
-    checks: list[dict[str, Any]] = [{"event": "intervened", **_of(deed), "where": where, "name": "deed"}]
-    if effect is not None:
-        checks.append({"event": kind_of(effect.body), **_of(effect), "after": "deed"})
-        if hasattr(effect.body, "write"):
+def _build_step(action: AnyIntervention, event: Event, description: str, outcome: Event | None) -> dict[str, Any]:
+    solution = {key: value for key, value in to_toml_table(action).items() if key not in Intervention.__struct_fields__}
+    hint = next(hint for kind, hint in DEFAULT_HINTS.items() if isinstance(action, kind))
+    # The text identifies the affected nodes.
+    where = {"action": solution["action"]} if event.node else {"text": action.text}
+    checks: list[dict[str, Any]] = [{"event": "intervened", **_make_node_filter(event), "where": where, "name": "deed"}]
+    if outcome is not None:
+        checks.append({"event": get_event_kind(outcome.body), **_make_node_filter(outcome), "after": "deed"})
+        if hasattr(outcome.body, "write"):
             checks[-1]["where"] = {"write": {"at_least": 1}}
     return {
-        "title": WRITE_ME,
-        "text": f"{WRITE_ME} why somebody would do this",
-        "task": as_sentence(told),
+        "title": TODO_MARKER,
+        "text": f"{TODO_MARKER} why somebody would do this",
+        "task": format_sentence(description),
         "hints": [hint],
-        "solution": [act],
-        "why": f"{WRITE_ME} what was to be seen, and why",
+        "solution": [solution],
+        "why": f"{TODO_MARKER} what was to be seen, and why",
         "check": checks,
     }
 
 
-def _of(event: Event) -> dict[str, int]:
+def _make_node_filter(event: Event) -> dict[str, int]:
     return {"node": event.node} if event.node else {}
 
 
-def unwritten(lesson: Lesson) -> Iterator[str]:
-    """A line for each text that still begins as it was drafted."""
-    places: list[tuple[str, Lesson | Step, tuple[str, ...]]] = [("", lesson, ("title", "summary"))]
-    places += [
+def find_unwritten_text(lesson: Lesson) -> Iterator[str]:
+    """Yield a message for each text field of a lesson that still starts with `TODO_MARKER`."""
+    sections: list[tuple[str, Lesson | Step, tuple[str, ...]]] = [("", lesson, ("title", "summary"))]
+    sections += [
         (f"step {number}: ", step, ("title", "text", "task", "why")) for number, step in enumerate(lesson.steps, 1)
     ]
-    for at, part, names in places:
+    for prefix, section, names in sections:
         for name in names:
-            if (text := getattr(part, name)).startswith(WRITE_ME):
-                yield f"{at}its {name} is not written yet ({text})"
+            if (text := getattr(section, name)).startswith(TODO_MARKER):
+                yield f"{prefix}its {name} is not written yet ({text})"

@@ -1,6 +1,7 @@
-"""The file format of a lesson, read strictly: every error is one line with file, line and mend.
+"""The schema of lesson files, and a loader that validates them.
 
-What each field means stands in ``lessons/README.md``, with a whole lesson.
+Each error is one line that gives the file, the line number, and the fix. The lesson authoring guide describes every
+field.
 """
 
 from __future__ import annotations
@@ -16,40 +17,45 @@ import msgspec
 
 from totemviz.corosync.conf import ConfError, CorosyncConf
 from totemviz.debugger.conditions import ConditionError, compile_condition
-from totemviz.errors import UserError, use_one_of
+from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.atomic import read_small_text
-from totemviz.lessons.actions import Act
-from totemviz.lessons.event_patterns import Matcher, Pattern, PatternError
-from totemviz.lessons.placeholders import check_figures
-from totemviz.lessons.quiz import Question, check_question
-from totemviz.lessons.variants import Variant
+from totemviz.lessons.actions import LessonAction
+from totemviz.lessons.event_patterns import EventMatcher, EventPattern, LessonFieldError
+from totemviz.lessons.placeholders import find_placeholder_error
+from totemviz.lessons.quiz import Question, validate_question
+from totemviz.lessons.variants import LessonVariant
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.sim.scenario import (
     Scenario,
     ScenarioError,
-    complete,
+    resolve_scenario,
 )
-from totemviz.sim.strict_toml import TomlError, line_of, read
-from totemviz.sim.world import node_infos
+from totemviz.sim.strict_toml import TomlError, find_line_number, parse_toml
+from totemviz.sim.world import build_node_infos
 from totemviz.units import SECOND, Duration
 
-IT = "it"
-"""What the text of a near miss calls the event that showed it."""
+NEAR_MISS_EVENT_NAME = "it"
+"""The name by which the text of a near miss refers to the event that revealed it."""
 
-FIRST_SHOWN = ("ring", "nodes")
-"""Parts of the screen are the screen's business: ``tui.lesson_words`` refuses a name that it does not know."""
+DEFAULT_PANELS = ("ring", "nodes")
+"""The panels that are visible until a step sets `show`. The TUI validates panel names."""
 
 
 class LessonError(UserError):
-    """A lesson that cannot be taken: one line with file, line and mend."""
+    """A missing or invalid lesson. The message gives the file, the line, and the fix."""
 
 
-class Check(Pattern, frozen=True):
-    """What must be there: ``count`` events, a state (``goal``), or ``during`` passes without a ``no_event``.
+class TaskCheck(EventPattern, frozen=True):
+    """One requirement of a task: matching events, a cluster state, or a period without an event.
 
-    ``name`` is how texts speak of the event that met it, or that led to the state. ``task`` is the part of the step's
-    task that ends with it. Only an event after that of the check named ``after`` counts.
+    Attributes:
+        task: The text of the subtask that this check completes, if any.
+        goal: A condition that the cluster state must satisfy.
+        after: The name of a check that must be completed before events count for this check.
+        count: The number of matching events that are required.
+        no_event: A pattern that no event may match for the time `during`.
+        name: The name by which placeholders and other checks refer to the matching event.
     """
 
     event: str = ""
@@ -57,30 +63,40 @@ class Check(Pattern, frozen=True):
     goal: str = ""
     after: str = ""
     count: int = 1
-    no_event: Pattern | None = None
+    no_event: EventPattern | None = None
     during: Duration = Duration(0)
     name: str = ""
 
 
-class Near(Pattern, frozen=True, kw_only=True):
-    """A near miss: an event that shows it, and what to tell the learner.
+class NearMiss(EventPattern, frozen=True, kw_only=True):
+    """A likely mistake in a task, recognized by an event pattern.
 
-    ``spoils``: the step cannot be done any more on this course of events. ``example`` does it wrong in this very way.
-    Once the check named ``before`` is met it is none any more, nor once the state ``goal`` is over.
+    Attributes:
+        say: The feedback for the learner.
+        example: Actions that make this mistake, which are used to validate the lesson.
+        before: The name of a check. Once that check is met, the event is no longer a mistake.
+        goal: A condition that must hold for the event to count as a mistake.
+        spoils: Whether the mistake makes the task impossible on the current branch.
     """
 
     say: str
-    example: tuple[Act, ...]
+    example: tuple[LessonAction, ...]
     before: str = ""
     goal: str = ""
     spoils: bool = False
 
 
 class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """One step, in the order in which a learner meets its parts: predict, task, saw, why.
+    """One step of a lesson: a prediction, a task, an observation question, and an explanation.
 
-    ``meanwhile`` is what others do to the cluster, at the moment the task begins. ``at_once``: the task may end while a
-    ring is being formed.
+    Attributes:
+        show: The panels that the step needs. If empty, those of the previous step are used.
+        predict: The question that precedes the task.
+        meanwhile: Interventions that are applied automatically when the task begins.
+        at_once: Whether the task can be completed while a membership is forming.
+        near: The likely mistakes, with feedback.
+        saw: The observation question that follows the task.
+        why: The explanation that ends the step.
     """
 
     title: str
@@ -90,12 +106,12 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
     predict: Question | None = None
     task: str = ""
     meanwhile: tuple[AnyIntervention, ...] = ()
-    check: tuple[Check, ...] = ()
+    check: tuple[TaskCheck, ...] = ()
     goal: str = ""
     at_once: bool = False
-    near: tuple[Near, ...] = ()
+    near: tuple[NearMiss, ...] = ()
     hints: tuple[str, ...] = ()
-    solution: tuple[Act, ...] = ()
+    solution: tuple[LessonAction, ...] = ()
     saw: Question | None = None
     why: str = ""
 
@@ -115,81 +131,90 @@ class _LessonFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_
 
 
 class _VariantsFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    variants: tuple[Variant, ...]
+    variants: tuple[LessonVariant, ...]
 
 
 class Lesson(_LessonFile, frozen=True, kw_only=True):
-    """A lesson ready to be taken. ``name`` is its file's name without the ending; ``start`` a virtual time.
+    """A validated lesson with its cluster configuration.
 
-    ``place`` is its number in the course, 0 for one outside of it; ``way`` the question that one may begin there with.
+    Attributes:
+        start: The virtual time at which the lesson begins.
+        place: The position of the lesson in the course, or 0 if it isn't part of the course.
+        way: The question that offers this lesson to newcomers as a starting point, if any.
+        variants: All variants of the lesson.
+        variant: The selected variant, or None if the lesson has no variants.
     """
 
     path: Path
     conf: CorosyncConf
-    variants: tuple[Variant, ...] = msgspec.field(default=(), name="drawn_from")
-    variant: Variant | None = None
+    variants: tuple[LessonVariant, ...] = msgspec.field(default=(), name="drawn_from")
+    variant: LessonVariant | None = None
 
-    def drawn(self, number: int) -> Lesson:
-        """The lesson for who has taken it ``number`` times: the next variant if it has several, other order of answers.
+    def for_attempt(self, attempt: int) -> Lesson:
+        """Return the lesson with the variant and order of choices for an attempt, counted from 0.
 
-        The same number gives the same lesson.
+        The result is deterministic.
         """
-        lesson = self.of_variant(self.variants[number % len(self.variants)]) if self.variants else self
-        return lesson.shuffled(number)
+        lesson = self.for_variant(self.variants[attempt % len(self.variants)]) if self.variants else self
+        return lesson.with_shuffled_choices(attempt)
 
-    def shuffled(self, number: int) -> Lesson:
-        """The same with its answers in the order of that number. Right answers are spread evenly over the letters."""
-        chance = Random(f"{self.name}/{number}")
-        place = chance.randrange(6)
+    def with_shuffled_choices(self, seed: int) -> Lesson:
+        """Return a copy with shuffled choices. Correct answers are spread evenly over the letters."""
+        rng = Random(f"{self.name}/{seed}")
+        correct_index = rng.randrange(6)
 
-        def shuffled(question: Question | None) -> Question | None:
-            nonlocal place
-            place += chance.choice((1, 2))
-            return question and question.shuffled(chance, place)
+        def shuffle_question(question: Question | None) -> Question | None:
+            nonlocal correct_index
+            correct_index += rng.choice((1, 2))
+            return question and question.with_shuffled_choices(rng, correct_index)
 
         steps = tuple(
-            msgspec.structs.replace(step, predict=shuffled(step.predict), saw=shuffled(step.saw)) for step in self.steps
+            msgspec.structs.replace(step, predict=shuffle_question(step.predict), saw=shuffle_question(step.saw))
+            for step in self.steps
         )
         return msgspec.structs.replace(self, steps=steps)
 
-    def of_variant(self, variant: Variant, order: Sequence[int] = (1, 2, 3)) -> Lesson:
-        """One variant of a lesson that has several, with its nodes in another order (``Variant.moved``)."""
-        known = {other.name: other for other in self.variants}
-        here, beside = variant.moved(order), [known[name].moved(order) for name in variant.beside]
+    def for_variant(self, variant: LessonVariant, order: Sequence[int] = (1, 2, 3)) -> Lesson:
+        """Return the lesson for one variant, with node N of the variant mapped to `order[N - 1]`."""
+        by_name = {other.name: other for other in self.variants}
+        remapped, distractors = (
+            variant.remap_nodes(order),
+            [by_name[name].remap_nodes(order) for name in variant.beside],
+        )
         steps = tuple(
             msgspec.structs.replace(
                 step,
-                predict=step.predict and step.predict.of_variant(here, beside),
-                saw=step.saw and step.saw.of_variant(here, beside),
+                predict=step.predict and step.predict.for_variant(remapped, distractors),
+                saw=step.saw and step.saw.for_variant(remapped, distractors),
             )
             for step in self.steps
         )
-        cluster = msgspec.structs.replace(self.scenario.cluster, nodes=here.node_count)
-        ha = msgspec.structs.replace(self.scenario.ha, nodes=tuple(range(1, here.node_count + 1)))
-        deeds = _of_story(here.interventions)
-        scenario = msgspec.structs.replace(self.scenario, cluster=cluster, ha=ha, interventions=deeds)
-        scenario, conf = complete(scenario, str(self.path))
+        cluster = msgspec.structs.replace(self.scenario.cluster, nodes=remapped.node_count)
+        ha = msgspec.structs.replace(self.scenario.ha, nodes=tuple(range(1, remapped.node_count + 1)))
+        interventions = _mark_scripted(remapped.interventions)
+        scenario = msgspec.structs.replace(self.scenario, cluster=cluster, ha=ha, interventions=interventions)
+        scenario, conf = resolve_scenario(scenario, str(self.path))
         return msgspec.structs.replace(
-            self, steps=steps, scenario=scenario, conf=conf, variant=here, start=here.start or self.start
+            self, steps=steps, scenario=scenario, conf=conf, variant=remapped, start=remapped.start or self.start
         )
 
     @property
     def name(self) -> str:
-        """What it is called in commands."""
+        """The lesson's file name without the extension, as used on the command line."""
         return self.path.stem
 
-    def shown(self, index: int) -> tuple[str, ...]:
-        """What a step needs on the screen: what it says itself, else what the step before needed."""
-        return next((step.show for step in self.steps[index::-1] if step.show), FIRST_SHOWN)
+    def get_visible_panels(self, index: int) -> tuple[str, ...]:
+        """Return the panels for the step at `index`, inherited from earlier steps if it lists none."""
+        return next((step.show for step in self.steps[index::-1] if step.show), DEFAULT_PANELS)
 
 
-def _of_story(deeds: tuple[AnyIntervention, ...]) -> tuple[AnyIntervention, ...]:
-    """The same as deeds of other people, which no learner can take back."""
-    return tuple(msgspec.structs.replace(deed, story=True) for deed in deeds)
+def _mark_scripted(interventions: tuple[AnyIntervention, ...]) -> tuple[AnyIntervention, ...]:
+    """Return copies of the interventions that are marked as scripted, so that they can't be undone."""
+    return tuple(msgspec.structs.replace(intervention, story=True) for intervention in interventions)
 
 
 def load_lesson(path: Path) -> Lesson:
-    """Read a lesson file. Raises LessonError: one line with file, line and mend."""
+    """Read and validate a lesson file. Raise `LessonError` if it is unreadable or invalid."""
     try:
         text = read_small_text(path)
     except UserError as error:
@@ -199,156 +224,184 @@ def load_lesson(path: Path) -> Lesson:
     return parse_lesson(text, path)
 
 
-def _mend(what: str) -> str:
-    return "; the fields are explained in lessons/README.md" if "unknown field" in what else ""
+def _get_error_hint(message: str) -> str:
+    return "; the fields are explained in lessons/README.md" if "unknown field" in message else ""
 
 
 def parse_lesson(text: str, path: Path) -> Lesson:
-    """Read a lesson's TOML; ``path`` is for messages, and for the files it names. Raises LessonError."""
+    """Parse and validate the TOML of a lesson. Raise `LessonError` if it is invalid.
+
+    `path` is used in error messages, and to locate the variants file.
+    """
     try:
-        file = read(text, _LessonFile, _mend)
+        file = parse_toml(text, _LessonFile, _get_error_hint)
     except TomlError as error:
         raise LessonError(f"{path}:{error}") from None
-    scenario, conf = _scenario(file, text, path)
-    variants = _variants(path.parent / file.variants_file) if file.variants_file else ()
-    about: dict[str, Any] = {name: getattr(file, name) for name in file.__struct_fields__} | {
-        "scenario": msgspec.structs.replace(scenario, interventions=_of_story(scenario.interventions)),
-        "steps": tuple(msgspec.structs.replace(step, meanwhile=_of_story(step.meanwhile)) for step in file.steps),
+    scenario, conf = _resolve_lesson_scenario(file, text, path)
+    variants = _load_variants(path.parent / file.variants_file) if file.variants_file else ()
+    fields: dict[str, Any] = {name: getattr(file, name) for name in file.__struct_fields__} | {
+        "scenario": msgspec.structs.replace(scenario, interventions=_mark_scripted(scenario.interventions)),
+        "steps": tuple(msgspec.structs.replace(step, meanwhile=_mark_scripted(step.meanwhile)) for step in file.steps),
         "answer": " ".join(file.answer.split()),
     }
-    lesson = Lesson(**about, path=path, conf=conf, variants=variants)
+    lesson = Lesson(**fields, path=path, conf=conf, variants=variants)
     try:
-        _check_steps((lesson.of_variant(variants[0]) if variants else lesson).steps, conf)
-    except PatternError as error:
-        raise LessonError(f"{path}:{line_of(text, list(error.place))}: {error}") from None
-    return lesson.drawn(0)
+        _validate_steps((lesson.for_variant(variants[0]) if variants else lesson).steps, conf)
+    except LessonFieldError as error:
+        raise LessonError(f"{path}:{find_line_number(text, list(error.key_path))}: {error}") from None
+    return lesson.for_attempt(0)
 
 
-def _scenario(file: _LessonFile, text: str, path: Path) -> tuple[Scenario, CorosyncConf]:
-    """A lesson's scenario, and its corosync.conf."""
-    as_scenario = re.sub(r"(?m)^(\s*\[+\s*)scenario\.", r"\1", text)  # so errors name the line
+def _resolve_lesson_scenario(file: _LessonFile, text: str, path: Path) -> tuple[Scenario, CorosyncConf]:
+    """Validate the scenario of a lesson, and return it with its corosync configuration."""
+    # Strip the table prefix, so that errors get the right line number.
+    as_scenario = re.sub(r"(?m)^(\s*\[+\s*)scenario\.", r"\1", text)
     try:
-        return complete(file.scenario, str(path), as_scenario)
+        return resolve_scenario(file.scenario, str(path), as_scenario)
     except (ScenarioError, ConfError) as error:
         raise LessonError(str(error)) from None
 
 
 @contextmanager
-def _at(*place: object) -> Iterator[None]:
-    """What is wrong in it is wrong at this place."""
+def _error_location(*keys: object) -> Iterator[None]:
+    """Prepend `keys` to the key path of any `LessonFieldError` that the block raises."""
     try:
         yield
-    except PatternError as error:
-        raise PatternError((*map(str, place), *error.place), str(error)) from None
+    except LessonFieldError as error:
+        raise LessonFieldError((*map(str, keys), *error.key_path), str(error)) from None
 
 
-def _check_steps(steps: tuple[Step, ...], conf: CorosyncConf) -> None:
-    """Raises PatternError with a place from the top of the file."""
+def _validate_steps(steps: tuple[Step, ...], conf: CorosyncConf) -> None:
+    """Raise `LessonFieldError`, with a key path from the top of the file, if a step is invalid."""
     if not steps:
-        raise PatternError(("steps",), "a lesson needs at least one [[steps]]")
-    known: dict[str, str] = {}
+        raise LessonFieldError(("steps",), "a lesson needs at least one [[steps]]")
+    event_kinds: dict[str, str] = {}
     for index, step in enumerate(steps):
-        with _at("steps", index):
+        with _error_location("steps", index):
             if not step.task and step.predict is None:
-                raise PatternError((), f"step {index + 1} asks for nothing; give it a task or a [steps.predict]")
-            _check_task(step, conf)
+                raise LessonFieldError((), f"step {index + 1} asks for nothing; give it a task or a [steps.predict]")
+            _validate_task(step, conf)
             for name, question in (("predict", step.predict), ("saw", step.saw)):
-                with _at(name):
-                    check_question(question, name == "saw") if question is not None else None
-            _check_texts(step, known)
+                with _error_location(name):
+                    validate_question(question, name == "saw") if question is not None else None
+            _validate_placeholders(step, event_kinds)
 
 
-def _variants(path: Path) -> tuple[Variant, ...]:
-    """The variants of a lesson. Raises LessonError; whether their deeds can be done is seen when one is drawn."""
+def _load_variants(path: Path) -> tuple[LessonVariant, ...]:
+    """Load a variants file. Raise `LessonError` if it is invalid.
+
+    The interventions of a variant are validated later, when the variant is selected.
+    """
     text = read_small_text(path)
     try:
-        variants = read(text, _VariantsFile, _mend).variants
+        variants = parse_toml(text, _VariantsFile, _get_error_hint).variants
     except TomlError as error:
         raise LessonError(f"{path}:{error}") from None
     names = [variant.name for variant in variants]
     try:
         for number, variant in enumerate(variants):
-            for place, end in enumerate(variant.end):
-                with _at("variants", number, "end", place):
-                    Matcher(end)
+            for end_index, end in enumerate(variant.end):
+                with _error_location("variants", number, "end", end_index):
+                    EventMatcher(end)
             if unknown := next((name for name in variant.beside if name not in names), ""):
-                with _at("variants", number):
-                    raise PatternError(("beside",), f"there is no variant {unknown!r}; {use_one_of(names, unknown)}")
-    except PatternError as error:
-        raise LessonError(f"{path}:{line_of(text, list(error.place))}: {error}") from None
+                with _error_location("variants", number):
+                    raise LessonFieldError(
+                        ("beside",), f"there is no variant {unknown!r}; {suggest_names(names, unknown)}"
+                    )
+    except LessonFieldError as error:
+        raise LessonError(f"{path}:{find_line_number(text, list(error.key_path))}: {error}") from None
     return variants
 
 
-def _check_task(step: Step, conf: CorosyncConf) -> None:
+def _validate_task(step: Step, conf: CorosyncConf) -> None:
     if not step.task:
         for field in ("check", "goal", "near", "saw", "solution"):
             if getattr(step, field):
-                raise PatternError((field,), f"{field} belongs to a task; say what to do in task = …")
+                raise LessonFieldError((field,), f"{field} belongs to a task; say what to do in task = …")
     elif not step.check and not step.goal:
-        raise PatternError(("task",), "nothing would tell when this task is done; add a check or a goal")
-    events: list[str] = []
+        raise LessonFieldError(("task",), "nothing would tell when this task is done; add a check or a goal")
+    check_names: list[str] = []
 
     def check_goal(goal: str) -> None:
         try:
             if goal:
-                compile_condition(goal, node_infos(conf))
+                compile_condition(goal, build_node_infos(conf))
         except ConditionError as error:
-            raise PatternError(("goal",), str(error)) from None
+            raise LessonFieldError(("goal",), str(error)) from None
 
     def check_named(field: str, name: str) -> None:
-        if name and name not in events:
-            raise PatternError((field,), f"no event check is named {name!r} (there: {', '.join(events) or 'none'})")
+        if name and name not in check_names:
+            raise LessonFieldError(
+                (field,), f"no event check is named {name!r} (there: {', '.join(check_names) or 'none'})"
+            )
 
-    for number, wanted in enumerate(step.check):
-        with _at("check", number):
-            _check_check(wanted)
-            check_goal(wanted.goal)
-            check_named("after", wanted.after)
-        events += [wanted.name] if wanted.name and wanted.event and not wanted.goal else []
-    for number, near in enumerate(step.near):
-        with _at("near", number):
-            Matcher(near)
-            check_goal(near.goal)
-            check_named("before", near.before)
-            if not near.example:
-                raise PatternError((), "nothing shows this near miss; give an example of it")
+    for number, check in enumerate(step.check):
+        with _error_location("check", number):
+            _validate_check(check)
+            check_goal(check.goal)
+            check_named("after", check.after)
+        check_names += [check.name] if check.name and check.event and not check.goal else []
+    for number, near_miss in enumerate(step.near):
+        with _error_location("near", number):
+            EventMatcher(near_miss)
+            check_goal(near_miss.goal)
+            check_named("before", near_miss.before)
+            if not near_miss.example:
+                raise LessonFieldError((), "nothing shows this near miss; give an example of it")
     check_goal(step.goal)
-    for number, deed in enumerate(step.meanwhile):
-        if problem := deed.check(conf):
-            raise PatternError(("meanwhile", str(number), problem[0]), problem[1])
+    for number, intervention in enumerate(step.meanwhile):
+        if problem := intervention.validate(conf):
+            raise LessonFieldError(("meanwhile", str(number), problem[0]), problem[1])
 
 
-def _check_texts(step: Step, known: dict[str, str]) -> None:
-    """What texts say of the run must be known by then; ``known``: names of the checks met before, and their events."""
-    own = known | {check.name: check.event for check in step.check if check.name}
+def _validate_placeholders(step: Step, event_kinds: dict[str, str]) -> None:
+    """Check that the placeholders in a step refer only to checks that are already met when shown.
+
+    `event_kinds` maps the named checks of earlier steps to their event kinds. This function adds the checks of `step`
+    to it.
+    """
+    kinds_after_task = event_kinds | {check.name: check.event for check in step.check if check.name}
     texts: list[tuple[tuple[object, ...], str, dict[str, str]]] = [
-        *(((field,), getattr(step, field), known) for field in ("title", "text", "task")),
-        *((("check", i, "task"), check.task, known) for i, check in enumerate(step.check)),
-        *((("hints",), hint, known) for hint in step.hints),
-        *((("near", i, "say"), near.say, known | {IT: near.event}) for i, near in enumerate(step.near)),
-        (("why",), step.why, own),
+        *(((field,), getattr(step, field), event_kinds) for field in ("title", "text", "task")),
+        *((("check", i, "task"), check.task, event_kinds) for i, check in enumerate(step.check)),
+        *((("hints",), hint, event_kinds) for hint in step.hints),
+        *(
+            (("near", i, "say"), near_miss.say, event_kinds | {NEAR_MISS_EVENT_NAME: near_miss.event})
+            for i, near_miss in enumerate(step.near)
+        ),
+        (("why",), step.why, kinds_after_task),
     ]
-    for part, question, asked in (("predict", step.predict, known), ("saw", step.saw, own)):
+    for phase, question, available in (("predict", step.predict, event_kinds), ("saw", step.saw, kinds_after_task)):
         if question is not None:
-            texts += [((part, "question"), question.question, asked), ((part, "because"), question.because, own)]
-            texts += [((part, "span"), f"{{span:{question.span}}}", own)] if question.span else []
+            texts += [
+                ((phase, "question"), question.question, available),
+                ((phase, "because"), question.because, kinds_after_task),
+            ]
+            texts += [((phase, "span"), f"{{span:{question.span}}}", kinds_after_task)] if question.span else []
             for number, choice in enumerate(question.choices):
-                place = (part, "choices", number)
-                texts += [((*place, "text"), choice.text, asked), ((*place, "because"), choice.because, own)]
-                texts += [((*place, "event"), f"{{span:{choice.event},{choice.event}}}", own)] if choice.event else []
-    for where, text, names in texts:
-        if problem := check_figures(text, names):
-            raise PatternError(tuple(map(str, where)), problem)
-    known |= own
+                choice_path = (phase, "choices", number)
+                texts += [
+                    ((*choice_path, "text"), choice.text, available),
+                    ((*choice_path, "because"), choice.because, kinds_after_task),
+                ]
+                texts += (
+                    [((*choice_path, "event"), f"{{span:{choice.event},{choice.event}}}", kinds_after_task)]
+                    if choice.event
+                    else []
+                )
+    for key_path, text, names in texts:
+        if problem := find_placeholder_error(text, names):
+            raise LessonFieldError(tuple(map(str, key_path)), problem)
+    event_kinds |= kinds_after_task
 
 
-def _check_check(wanted: Check) -> None:
-    if bool(wanted.event or wanted.goal) == (wanted.during > 0):
-        raise PatternError((), "a check needs an event, a goal, or no_event with during")
-    if (wanted.during > 0) != (wanted.no_event is not None):
-        raise PatternError(("during",), "no_event and during belong together: what must not happen, and how long")
-    if wanted.event:
-        Matcher(wanted)
-    if wanted.no_event is not None:
-        with _at("no_event"):
-            Matcher(wanted.no_event)
+def _validate_check(check: TaskCheck) -> None:
+    if bool(check.event or check.goal) == (check.during > 0):
+        raise LessonFieldError((), "a check needs an event, a goal, or no_event with during")
+    if (check.during > 0) != (check.no_event is not None):
+        raise LessonFieldError(("during",), "no_event and during belong together: what must not happen, and how long")
+    if check.event:
+        EventMatcher(check)
+    if check.no_event is not None:
+        with _error_location("no_event"):
+            EventMatcher(check.no_event)

@@ -1,95 +1,111 @@
-"""A learner who follows the data of a lesson: does a task for somebody who is stuck.
-
-``solving`` does the present task as its ``solution`` says and then lets time run until it is done.
-"""
+"""Automatic completion of lesson tasks and questions, for stuck learners and for validation."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from totemviz.lessons.actions import Act, StepBack, StepOn, Undo, WhatIf, act_once
-from totemviz.lessons.runner import LessonRun, Part
-from totemviz.session.jobs import Instalments, finish
+from totemviz.lessons.actions import (
+    LessonAction,
+    StepBackAction,
+    StepForwardAction,
+    UndoAction,
+    WhatIfAction,
+    perform_action,
+)
+from totemviz.lessons.runner import LessonRun, Phase
+from totemviz.session.jobs import Job, run_job
 from totemviz.session.session import Simulation
 from totemviz.sim.interventions import Intervention
 from totemviz.units import MS, SECOND
 
-PATIENCE_NS = 600 * SECOND
-"""How long to wait for a task to be done by itself; a watchdog takes a minute, a reboot another one."""
+TASK_TIMEOUT_NS = 600 * SECOND
+"""Maximum virtual time to wait for a task. Fencing takes a minute, and a reboot takes another."""
 
-SLICE_NS = 50 * MS
+POLL_INTERVAL_NS = 50 * MS
 
 
-def solving(run: LessonRun) -> Instalments[None]:
-    """Do the present task as its solution says. Raises ValueError if the cluster refuses what the solution does."""
+def solve_task_job(run: LessonRun) -> Job[None]:
+    """Return a job that performs the current task's solution and waits for the task to complete.
+
+    The job raises `ValueError` if an action of the solution isn't possible.
+    """
     step, index = run.step, run.index
-    if step is None or run.part is not Part.TASK:
+    if step is None or run.phase is not Phase.TASK:
         return
-    yield from acting(run, step.solution)
-    yield from waiting(run, index)
+    yield from perform_actions_job(run, step.solution)
+    yield from wait_for_task_job(run, index)
 
 
-def waiting(
-    run: LessonRun, index: int, patience_ns: int = PATIENCE_NS, enough: Callable[[], bool] = lambda: False
-) -> Instalments[None]:
-    """Let time run until the task of this step is done, or it is ``enough``."""
+def wait_for_task_job(
+    run: LessonRun, index: int, timeout_ns: int = TASK_TIMEOUT_NS, should_stop: Callable[[], bool] = lambda: False
+) -> Job[None]:
+    """Return a job that runs the simulation until the task of step `index` is complete.
+
+    The job also ends after `timeout_ns` of virtual time, or when `should_stop` returns True.
+    """
     waited_ns = 0
-    while run.index == index and run.part is Part.TASK and waited_ns < patience_ns and not enough():
-        run.session.advance(SLICE_NS)
+    while run.index == index and run.phase is Phase.TASK and waited_ns < timeout_ns and not should_stop():
+        run.session.advance(POLL_INTERVAL_NS)
         run.update()
-        waited_ns += SLICE_NS
-        yield waited_ns / patience_ns
+        waited_ns += POLL_INTERVAL_NS
+        yield waited_ns / timeout_ns
 
 
-def acting(run: LessonRun, acts: Sequence[Act]) -> Instalments[None]:
-    """Do these things one after the other, as long as the present task is not done."""
+def perform_actions_job(run: LessonRun, actions: Sequence[LessonAction]) -> Job[None]:
+    """Return a job that performs the actions in order, and stops early if the task is completed."""
     index = run.index
-    for act in acts:
-        for _ in range(act.times if isinstance(act, StepOn | StepBack) else 1):
-            if run.index != index or run.part is not Part.TASK:
+    for action in actions:
+        for _ in range(action.times if isinstance(action, StepForwardAction | StepBackAction) else 1):
+            if run.index != index or run.phase is not Phase.TASK:
                 return
             session = run.session
             assert isinstance(session, Simulation)
-            if isinstance(act, Undo | Intervention):
-                run.come_to_present()
-            act_once(session, act)
-            if isinstance(act, WhatIf):
+            if isinstance(action, UndoAction | Intervention):
+                run.seek_for_intervention()
+            perform_action(session, action)
+            if isinstance(action, WhatIfAction):
                 run.attach(session)
             run.update()
             yield 0.0
 
 
-def take(run: LessonRun, *, right: bool = True) -> None:
-    """Do the present part of the lesson: answer, do the task, or read on."""
-    finish(taking(run, right=right))
+def complete_phase(run: LessonRun, *, correct: bool = True) -> None:
+    """Complete the current phase: answer the question, solve the task, or dismiss the explanation.
+
+    If `correct` is false, predictions are answered incorrectly.
+    """
+    run_job(complete_phase_job(run, correct=correct))
 
 
-def taking(run: LessonRun, *, right: bool = True) -> Instalments[None]:
-    """The same in instalments."""
-    if run.wants_model is not None:
-        run.switch()
+def complete_phase_job(run: LessonRun, *, correct: bool = True) -> Job[None]:
+    """Return a job that completes the current phase, like `complete_phase`, and reports progress."""
+    if run.required_host_model is not None:
+        run.switch_host_model()
     elif run.question is not None:
-        for number in replies(run, right or run.part is Part.SAW):
+        for number in choose_answers(run, correct or run.phase is Phase.OBSERVE):
             run.answer(number)
-    elif run.part is Part.WHY:
-        run.go_on()
+    elif run.phase is Phase.EXPLAIN:
+        run.next_step()
     else:
-        yield from solving(run)
+        yield from solve_task_job(run)
 
 
-def replies(run: LessonRun, right: bool) -> Sequence[int]:
-    """What to answer, one after the other, to be right or wrong (the first choice if all are right)."""
-    question, found = run.question, run.found
+def choose_answers(run: LessonRun, correct: bool) -> Sequence[int]:
+    """Return the values to pass to `LessonRun.answer`, in order, for a correct or a wrong answer.
+
+    If a wrong answer is requested and all choices are correct, the first choice is returned.
+    """
+    question, named_events = run.question, run.named_events
     assert question is not None
-    if not question.events:
-        return [next((i for i, choice in enumerate(question.choices) if choice.right is right), 0)]
-    if run.part is Part.PREDICT:  # only the run can tell: see what comes of a copy
-        ahead = run.copies()()
+    if not question.check_names:
+        return [next((i for i, choice in enumerate(question.choices) if choice.right is correct), 0)]
+    if run.phase is Phase.PREDICT:  # The answer depends on future events, so solve the task in a copy of the run.
+        ahead = run.snapshot()()
         for number in range(len(question.choices) or 1):
             ahead.answer(number)
-        finish(solving(ahead))
-        found = ahead.found
-    truth = question.right(found)
-    if isinstance(truth, tuple):
-        return truth if right else truth[::-1]
-    return [(truth or 0) if right else 2 * (truth or 0) + SECOND]
+        run_job(solve_task_job(ahead))
+        named_events = ahead.named_events
+    correct_answer = question.get_correct_answer(named_events)
+    if isinstance(correct_answer, tuple):
+        return correct_answer if correct else correct_answer[::-1]
+    return [(correct_answer or 0) if correct else 2 * (correct_answer or 0) + SECOND]

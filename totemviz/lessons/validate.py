@@ -1,8 +1,4 @@
-"""Every way through a lesson, for its author: what cannot be reached, and what leads nowhere.
-
-``check_ways`` takes the straight way, and at each task all that learners do instead: what is nearly right, any two
-deeds the other way round, steps on and back between them.
-"""
+"""Validation of a lesson by playing it, to find unreachable steps and dead ends."""
 
 from __future__ import annotations
 
@@ -12,180 +8,198 @@ from itertools import combinations, groupby
 
 import msgspec
 
-from totemviz.debugger.cursor import Step
-from totemviz.lessons.actions import Act, StepBack, StepOn, Undo, Wait
-from totemviz.lessons.runner import LessonRun, Part
-from totemviz.lessons.scaffold import unwritten
-from totemviz.lessons.schema import Lesson, Near
-from totemviz.lessons.solver import acting, replies, solving, take, waiting
-from totemviz.session.jobs import finish
+from totemviz.debugger.cursor import StepUnit
+from totemviz.lessons.actions import LessonAction, StepBackAction, StepForwardAction, UndoAction, WaitAction
+from totemviz.lessons.runner import LessonRun, Phase
+from totemviz.lessons.scaffold import find_unwritten_text
+from totemviz.lessons.schema import Lesson, NearMiss
+from totemviz.lessons.solver import (
+    choose_answers,
+    complete_phase,
+    perform_actions_job,
+    solve_task_job,
+    wait_for_task_job,
+)
+from totemviz.session.jobs import run_job
 from totemviz.session.session import Simulation
 from totemviz.sim.interventions import Intervention
 from totemviz.trace.events import WORLD, Intervened
 from totemviz.units import SECOND, Duration
 
-ROUNDS = 3
-"""How often somebody begins again who is told what was wrong, or sees what has no tick."""
+MAX_RETRIES = 3
+"""How many times the simulated learner retries a task after a wrong attempt."""
 
-IDLE = Wait(Duration(20 * SECOND))
-"""How late somebody is who looks out of the window first: what others do must wait for him."""
+IDLE_ACTION = WaitAction(Duration(20 * SECOND))
+"""The delay of a slow learner. A task must still be solvable after this delay."""
 
-DAWDLE = (StepOn(Step.HOP, 40), StepBack(Step.HOP))
+BROWSING_ACTIONS = (StepForwardAction(StepUnit.HOP, 40), StepBackAction(StepUnit.HOP))
 
 
-def check_ways(lesson: Lesson) -> Iterator[str]:
-    """Take every way through a lesson; gives a line for each thing that cannot be reached, or is not as it says.
+def validate_lesson(lesson: Lesson) -> Iterator[str]:
+    """Play every path through a lesson, and yield a message for each problem.
 
-    The straight way is the right answers and the solutions; on it, at its place, every wrong answer to what was seen,
-    every near miss with its undoing, and all that a curious learner may do instead: any two deeds the other way round,
-    and before each deed many steps on and one back. Then the way of who always predicts wrong, and is late.
+    The first pass follows the correct answers and the solutions. At each step, it also tries every wrong observation,
+    every near miss followed by undo, the solution with any two interventions swapped, and the solution with extra
+    stepping before each intervention. The second pass uses another seed, makes wrong predictions, and starts each task
+    late.
     """
-    yield from unwritten(lesson)
+    yield from find_unwritten_text(lesson)
     run = LessonRun.open(lesson)
     while run.step is not None:
-        before = run.at
-        yield from _look_at(run)
-        if run.at == before:
+        before = run.progress_key
+        yield from _validate_phase(run)
+        if run.progress_key == before:
             return
-    other = msgspec.structs.replace(lesson.scenario, seed=lesson.scenario.seed + 1)  # as when it is asked again
-    wrong = LessonRun.open(msgspec.structs.replace(lesson, scenario=other))
-    while wrong.step is not None:
-        before = wrong.at
-        if wrong.part is Part.TASK:
-            in_time = wrong.copies()
-            finish(acting(wrong, [IDLE]))
-            take(wrong)
-            if wrong.missed:  # too late, and he is told
-                wrong = in_time()
-        take(wrong, right=False)
-        if wrong.at == before:
-            yield f"{_at(wrong)}: cannot be done after wrong predictions, {IDLE.duration} late, with another seed"
+    # The lesson must not depend on its seed.
+    reseeded = msgspec.structs.replace(lesson.scenario, seed=lesson.scenario.seed + 1)
+    wrong_run = LessonRun.open(msgspec.structs.replace(lesson, scenario=reseeded))
+    while wrong_run.step is not None:
+        before = wrong_run.progress_key
+        if wrong_run.phase is Phase.TASK:
+            restore_before_delay = wrong_run.snapshot()
+            run_job(perform_actions_job(wrong_run, [IDLE_ACTION]))
+            complete_phase(wrong_run)
+            if wrong_run.near_miss_text:  # The lesson tells the learner that they were too late, which is acceptable.
+                wrong_run = restore_before_delay()
+        complete_phase(wrong_run, correct=False)
+        if wrong_run.progress_key == before:
+            yield f"{_format_step_label(wrong_run)}: cannot be done after wrong predictions, {IDLE_ACTION.duration} late, with another seed"
             return
 
 
-def _at(run: LessonRun) -> str:
+def _format_step_label(run: LessonRun) -> str:
     step = run.step
     assert step is not None
     return f"step {run.index + 1} “{step.title}”"
 
 
-def _look_at(run: LessonRun) -> Iterator[str]:
-    """Take the present part, and on the way all that can be done wrong in it."""
+def _validate_phase(run: LessonRun) -> Iterator[str]:
+    """Complete the current phase, try its possible mistakes, and yield a message for each problem."""
     step, index = run.step, run.index
     assert step is not None
-    if run.part is Part.SAW and step.saw is not None and run.wants_model is None:
+    if run.phase is Phase.OBSERVE and step.saw is not None and run.required_host_model is None:
         wrong = [[number] for number, choice in enumerate(step.saw.choices) if not choice.right]
-        for numbers in [replies(run, right=False)] if step.saw.events else wrong:
+        for numbers in [choose_answers(run, correct=False)] if step.saw.check_names else wrong:
             for number in numbers:
                 run.answer(number)
-    if run.part is not Part.TASK or run.wants_model is not None:
-        take(run)
+    if run.phase is not Phase.TASK or run.required_host_model is not None:
+        complete_phase(run)
         return
     if run.update():
-        if step.saw is None:  # a step that only asks has nothing to wait for
-            yield f"{_at(run)}: is done before the learner does anything; ask for something that is not so already"
+        if step.saw is None:  # A step with an observation question doesn't need anything to happen.
+            yield f"{_format_step_label(run)}: is done before the learner does anything; ask for something that is not so already"
         return
-    at, begin_ns, copy = _at(run), run.session.cursor_time_ns, run.copies()
-    for number, near in enumerate(step.near, start=1):
-        yield from _miss(copy(), near, number)
+    label, begin_ns, copy = _format_step_label(run), run.session.cursor_time_ns, run.snapshot()
+    for number, near_miss in enumerate(step.near, start=1):
+        yield from _validate_near_miss(copy(), near_miss, number)
     try:
-        finish(solving(run))
+        run_job(solve_task_job(run))
     except ValueError as error:
-        yield f"{at}: the solution cannot be done: {error}"
+        yield f"{label}: the solution cannot be done: {error}"
         return
-    if run.index == index and run.part is Part.TASK:
-        told = f"; it says: {run.missed}" if run.missed else ""
-        yield f"{at}: the solution does not complete the task{told}"
+    if run.index == index and run.phase is Phase.TASK:
+        feedback = f"; it says: {run.near_miss_text}" if run.near_miss_text else ""
+        yield f"{label}: the solution does not complete the task{feedback}"
         return
     for question in (step.predict, step.saw):
-        if question is not None and question.right(run.found) is None:
-            yield f"{at}: nothing tells what is right: “{question.question}” speaks of what did not happen"
-    patience_ns = 2 * (run.session.cursor_time_ns - begin_ns) + 1  # not longer: something always happens some day
-    for acts, words in _curious(step.solution):
-        if problem := _leads_on(copy(), acts, patience_ns):
-            yield f"{at}: {words}, and {problem}"
+        if question is not None and question.get_correct_answer(run.named_events) is None:
+            yield f"{label}: nothing tells what is right: “{question.question}” speaks of what did not happen"
+    # Limit the wait, because routine events could eventually complete the task by accident.
+    timeout_ns = 2 * (run.session.cursor_time_ns - begin_ns) + 1
+    for actions, description in _generate_alternatives(step.solution):
+        if problem := _find_dead_end(copy(), actions, timeout_ns):
+            yield f"{label}: {description}, and {problem}"
 
 
-def _curious(solution: Sequence[Act]) -> Iterator[tuple[list[Act], str]]:
-    """What somebody may do instead of a solution, with its words; alike deeds in a row are one."""
-    groups = [[*acts] for _, acts in groupby(solution, type)]
-    deeds = [index for index, acts in enumerate(groups) if isinstance(acts[0], Intervention)]
+def _generate_alternatives(solution: Sequence[LessonAction]) -> Iterator[tuple[list[LessonAction], str]]:
+    """Yield (actions, description) for each variation of a solution that a learner might try.
+
+    Consecutive actions of the same type are moved as one group.
+    """
+    groups = [[*actions] for _, actions in groupby(solution, type)]
+    intervention_indexes = [index for index, actions in enumerate(groups) if isinstance(actions[0], Intervention)]
     orders = []
-    for first, second in combinations(deeds, 2):
-        other = [*groups]
-        other[first], other[second] = other[second], other[first]
-        orders.append((other, f"“{_named(groups[second][0])}” before “{_named(groups[first][0])}”"))
-    for order, words in orders:
-        yield [act for group in order for act in group], words
-    if deeds:
-        dawdling = [part for act in solution for part in ((*DAWDLE, act) if isinstance(act, Intervention) else (act,))]
-        yield dawdling, "in this order, with steps on and back before each deed"
+    for first, second in combinations(intervention_indexes, 2):
+        swapped = [*groups]
+        swapped[first], swapped[second] = swapped[second], swapped[first]
+        orders.append(
+            (swapped, f"“{_describe_action(groups[second][0])}” before “{_describe_action(groups[first][0])}”")
+        )
+    for order, description in orders:
+        yield [action for group in order for action in group], description
+    if intervention_indexes:
+        with_browsing = [
+            part
+            for action in solution
+            for part in ((*BROWSING_ACTIONS, action) if isinstance(action, Intervention) else (action,))
+        ]
+        yield with_browsing, "in this order, with steps on and back before each deed"
 
 
-def _named(act: Act) -> str:
-    return act.text if isinstance(act, Intervention) else ""
+def _describe_action(action: LessonAction) -> str:
+    return action.text if isinstance(action, Intervention) else ""
 
 
-def _leads_on(run: LessonRun, acts: Sequence[Act], patience_ns: int) -> str:
-    """Do the present task in another way; returns why it cannot be done then, if it cannot.
+def _find_dead_end(run: LessonRun, actions: Sequence[LessonAction], timeout_ns: int) -> str:
+    """Try the task with other actions, and return why it then can't be completed, or "" if it can.
 
-    Who is told of a mistake does it again as the solution says, and first takes back what he did if it cannot be made
-    good. Who is told nothing does what has no tick yet.
+    The simulated learner reacts to feedback by repeating the solution, after undoing their actions if the task has
+    failed. Without feedback, the learner performs the subtasks that are still open.
     """
     assert run.step is not None
     index, solution = run.index, run.step.solution
-    _try(run, acts, patience_ns)
-    for _ in range(ROUNDS):
-        if run.index != index or run.part is not Part.TASK:
+    _try_actions(run, actions, timeout_ns)
+    for _ in range(MAX_RETRIES):
+        if run.index != index or run.phase is not Phase.TASK:
             break
-        if run.spoiled:
-            _try(run, [Undo() for act in acts if isinstance(act, Intervention)], 0)
-        _try(run, solution if run.missed else _without_ticks(run, solution), patience_ns)
+        if run.has_failed:
+            _try_actions(run, [UndoAction() for action in actions if isinstance(action, Intervention)], 0)
+        _try_actions(run, solution if run.near_miss_text else _find_remaining_actions(run, solution), timeout_ns)
     if run.index < index:
         return "the lesson falls back to the step before"
-    if run.index == index and run.part is Part.TASK:
-        return f"it never goes on; it says: {run.missed or 'nothing'}"
+    if run.index == index and run.phase is Phase.TASK:
+        return f"it never goes on; it says: {run.near_miss_text or 'nothing'}"
     return ""
 
 
-def _without_ticks(run: LessonRun, solution: Sequence[Act]) -> list[Act]:
-    """What is left to do of a solution for who looks at the ticks."""
+def _find_remaining_actions(run: LessonRun, solution: Sequence[LessonAction]) -> list[LessonAction]:
+    """Return the actions of a solution that haven't yet completed a subtask."""
     done = set()
-    for event in run.counted:
-        for cause in run.session.timeline.chain(event.id):
+    for event in run.subtask_events:
+        for cause in run.session.timeline.trace_direct_causes(event.id):
             if isinstance(cause.body, Intervened):
                 done.add((cause.node, cause.body.action))
                 break
-    return [act for act in solution if (getattr(act, "node", WORLD), act.__struct_config__.tag) not in done]
+    return [action for action in solution if (getattr(action, "node", WORLD), action.__struct_config__.tag) not in done]
 
 
-def _try(run: LessonRun, acts: Sequence[Act], patience_ns: int) -> None:
-    """Do these things, as far as they can be done, and see for a while what comes of them."""
-    index, told = run.index, run.missed
-    for act in acts:
-        with suppress(ValueError):  # what cannot be done twice is done
-            finish(acting(run, [act]))
-    finish(waiting(run, index, patience_ns, lambda: run.missed not in ("", told)))
+def _try_actions(run: LessonRun, actions: Sequence[LessonAction], timeout_ns: int) -> None:
+    """Perform the actions that are possible, and wait for the task to complete or for new feedback."""
+    index, previous_feedback = run.index, run.near_miss_text
+    for action in actions:
+        with suppress(ValueError):  # An action that can't be repeated has already taken effect.
+            run_job(perform_actions_job(run, [action]))
+    run_job(wait_for_task_job(run, index, timeout_ns, lambda: run.near_miss_text not in ("", previous_feedback)))
 
 
-def _miss(run: LessonRun, near: Near, number: int) -> Iterator[str]:
-    """Make a near miss, see that it is told and does not count, and undo it."""
+def _validate_near_miss(run: LessonRun, near_miss: NearMiss, number: int) -> Iterator[str]:
+    """Yield a message if a near miss completes the task, gives no feedback, or can't be undone."""
     session = run.session
     assert isinstance(session, Simulation)
     index = run.index
     try:
-        finish(acting(run, near.example))
-        finish(waiting(run, index, enough=lambda: bool(run.missed)))
+        run_job(perform_actions_job(run, near_miss.example))
+        run_job(wait_for_task_job(run, index, should_stop=lambda: bool(run.near_miss_text)))
     except ValueError as error:
-        yield f"{_at(run)}: the example of near miss {number} cannot be done: {error}"
+        yield f"{_format_step_label(run)}: the example of near miss {number} cannot be done: {error}"
     else:
-        if run.index != index or run.part is not Part.TASK:
+        if run.index != index or run.phase is not Phase.TASK:
             yield f"step {index + 1}: the example of near miss {number} completes the task"
-        elif not run.missed:
-            yield f"{_at(run)}: the example of near miss {number} is not told"
-    for act in near.example:
-        if isinstance(act, Intervention):
-            finish(session.undoing())
+        elif not run.near_miss_text:
+            yield f"{_format_step_label(run)}: the example of near miss {number} is not told"
+    for action in near_miss.example:
+        if isinstance(action, Intervention):
+            run_job(session.undo_job())
     run.update()
-    if run.index != index or run.missed:
-        yield f"{_at(run)}: after undoing near miss {number} it is not as before"
+    if run.index != index or run.near_miss_text:
+        yield f"{_format_step_label(run)}: after undoing near miss {number} it is not as before"

@@ -1,8 +1,8 @@
-"""A lesson that can be taken again: each time something else has happened, and nobody says what.
+"""Lesson variants, each of which hides a different incident for the learner to diagnose.
 
-A file with ``[[variants]]`` is one lesson for each of them. They share the steps; a question with ``of = "cause"`` or
-``of = "mend"`` is answered with that of the variant drawn, which is right, and those of the variants ``beside`` it.
-Which node it happens to changes, too: the nodes of a variant, its guests and its words change places (``moved``).
+All variants of a lesson share its steps. For a question with `of`, the correct choice comes from the selected variant,
+and the wrong choices come from the variants that it lists in `beside`. The affected node also varies (see
+`LessonVariant.remap_nodes`).
 """
 
 from __future__ import annotations
@@ -13,104 +13,127 @@ from typing import Any, Literal, TypeAlias
 
 import msgspec
 
-from totemviz.analysis.causal_chain import story, told
-from totemviz.analysis.causal_graph import Causes
+from totemviz.analysis.causal_chain import build_causal_chain, narrate_chain
+from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.debugger.cursor import Cursor
-from totemviz.lessons.event_patterns import Matcher, Pattern
-from totemviz.narration.event_text import deed_words, is_turning_point
-from totemviz.narration.formatting import wall_time
+from totemviz.lessons.event_patterns import EventMatcher, EventPattern
+from totemviz.narration.event_text import describe_intervention, is_milestone
+from totemviz.narration.formatting import format_wall_time
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.trace.events import Event, Intervened
 from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND, Duration
 
-Of: TypeAlias = Literal["", "cause", "mend"]
+AnswerTopic: TypeAlias = Literal["", "cause", "mend"]
 
-UP_NS = 10 * SECOND
-"""What the nodes of a riddle wrote when they started says nothing of their night."""
+STARTUP_NS = 10 * SECOND
+"""The time that the nodes take to start. Earlier log lines are irrelevant to the incident."""
 
-_LATER = re.compile(r"→ (?:\S+ \S+ later, )?")
+_DELAY_PREFIX = re.compile(r"→ (?:\S+ \S+ later, )?")
 _NODE_FIELDS = ("node", "nodes", "source", "target")
-_NAMED = re.compile(r"(?<=\bpve)[1-9]\b|(?<=\b1)[1-9](?=0\b)")
-"""The id of a node in its name, and in that of its guest: pve3, vm:130."""
+_NODE_ID_IN_NAME = re.compile(r"(?<=\bpve)[1-9]\b|(?<=\b1)[1-9](?=0\b)")
+"""Matches the node ID in a node name or guest ID, such as the 3 in `pve3` and `vm:130`."""
 
 
-class Answer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What is right in one variant; in the others ``unless`` says what speaks against it."""
+class VariantAnswer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """An answer that is correct for one variant. `unless` explains why it is wrong for the others."""
 
     text: str
     unless: str
 
 
-class Variant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, kw_only=True):
-    """What happened, hidden from the learner: its cause, what mends it and ``because`` of what.
+class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, kw_only=True):
+    """An incident that the learner must diagnose, with its cause and its fix.
 
-    The causes of the events ``end``, each the first of its kind after the one before, tell it. The first ``staged``
-    interventions only make it possible, so they are not told. ``call`` is what somebody says on the telephone,
-    ``start`` when.
+    Attributes:
+        beside: The names of the variants that supply the wrong choices.
+        call: The problem report that the learner receives.
+        cause: The answer to the question about the cause.
+        because: The reason why the fix works.
+        end: Patterns for the outcomes, in order. Their causal chains explain the incident.
+        start: The virtual time of the problem report, or 0 for the lesson's start time.
+        staged: The number of initial interventions that are only setup, and aren't explained.
     """
 
     name: str
     beside: tuple[str, ...]
     call: str
-    cause: Answer
-    mend: Answer
+    cause: VariantAnswer
+    mend: VariantAnswer
     because: str
     why: str
-    end: tuple[Pattern, ...]
+    end: tuple[EventPattern, ...]
     interventions: tuple[AnyIntervention, ...]
     start: Duration = Duration(0)
     node_count: int = 3
     staged: int = 0
 
-    def answer(self, of: Of) -> Answer:
-        return self.mend if of == "mend" else self.cause
+    def get_answer(self, topic: AnswerTopic) -> VariantAnswer:
+        return self.mend if topic == "mend" else self.cause
 
-    def deeds(self, timeline: Timeline) -> list[Event]:
-        """What was done to the cluster, without what was only staged for it."""
+    def find_intervention_events(self, timeline: Timeline) -> list[Event]:
+        """Return the intervention events in a timeline, except those that only set up the incident."""
         return [event for event in timeline if isinstance(event.body, Intervened)][self.staged :]
 
-    def told(self, text: str, timeline: Timeline) -> str:
-        """A text that all variants share, with the words of this one."""
+    def render_text(self, text: str, timeline: Timeline) -> str:
+        """Replace the `{variant:NAME}` placeholders in lesson text with the text of this variant."""
         texts = {"call": self.call, "why": self.why, "mend": self.mend.text, "because": self.because}
-        for name, words in texts.items():
-            text = text.replace(f"{{variant:{name}}}", words)
-        return text.replace("{variant:chain}", self.chain(timeline)) if "{variant:chain}" in text else text
+        for name, replacement in texts.items():
+            text = text.replace(f"{{variant:{name}}}", replacement)
+        return (
+            text.replace("{variant:chain}", self.format_causal_chain(timeline)) if "{variant:chain}" in text else text
+        )
 
-    def chain(self, timeline: Timeline) -> str:
-        """What was done until its last end, and the turning points that led to each, with times."""
-        deeds, causes, cursor, lines = self.deeds(timeline), Causes(timeline), Cursor(timeline), dict[int, str]()
-        at = deeds[0].id if deeds else len(timeline)
+    def format_causal_chain(self, timeline: Timeline) -> str:
+        """Return a timestamped bullet list of the interventions and milestones that led to the outcomes."""
+        interventions, causes, cursor, lines = (
+            self.find_intervention_events(timeline),
+            CausalGraph(timeline),
+            Cursor(timeline),
+            dict[int, str](),
+        )
+        search_from = interventions[0].id if interventions else len(timeline)
         for end in self.end:
-            ends = Matcher(end).matches
-            found = next((event.id for event in timeline[at:] if ends(event)), None)
-            if found is None:
+            matches_end = EventMatcher(end).matches
+            end_id = next((event.id for event in timeline[search_from:] if matches_end(event)), None)
+            if end_id is None:
                 break
-            cursor.move_to(found)
-            tale = [(event, _LATER.sub("", text)) for event, text in told(story(causes, found), cursor.view) if event]
-            for event, text in (*tale, *((deed, deed_words(deed, cursor.view)) for deed in deeds if deed.id < found)):
-                if event.id >= deeds[0].id and is_turning_point(event):
-                    lines[event.id] = f"- {wall_time(cursor.view, event.time_ns)[:8]} {text}"
-            at = found + 1
+            cursor.move_to(end_id)
+            chain = [
+                (event, _DELAY_PREFIX.sub("", text))
+                for event, text in narrate_chain(build_causal_chain(causes, end_id), cursor.state)
+                if event
+            ]
+            for event, text in (
+                *chain,
+                *(
+                    (intervention, describe_intervention(intervention, cursor.state))
+                    for intervention in interventions
+                    if intervention.id < end_id
+                ),
+            ):
+                if event.id >= interventions[0].id and is_milestone(event):
+                    lines[event.id] = f"- {format_wall_time(cursor.state, event.time_ns)[:8]} {text}"
+            search_from = end_id + 1
         return "\n".join(line for _, line in sorted(lines.items()))
 
-    def moved(self, order: Sequence[int]) -> Variant:
-        """The same where node 1 is the first of ``order``, node 2 the second, …"""
+    def remap_nodes(self, order: Sequence[int]) -> LessonVariant:
+        """Return a copy in which node N becomes `order[N - 1]`, including in node names and guest IDs."""
 
-        def move(value: Any, field: str = "") -> Any:
+        def remap(value: Any, field: str = "") -> Any:
             if isinstance(value, msgspec.Struct):
                 return msgspec.structs.replace(
-                    value, **{name: move(getattr(value, name), name) for name in value.__struct_fields__}
+                    value, **{name: remap(getattr(value, name), name) for name in value.__struct_fields__}
                 )
             if type(value) is tuple:
-                return tuple(move(part, field) for part in value)
+                return tuple(remap(part, field) for part in value)
             if type(value) is str:
-                return _NAMED.sub(lambda found: str(move(int(found[0]), "node")), value)
+                return _NODE_ID_IN_NAME.sub(lambda match: str(remap(int(match[0]), "node")), value)
             if field == "vmid":
-                return int(move(str(value)))
+                return int(remap(str(value)))
             if field in _NODE_FIELDS and isinstance(value, int) and 0 < value <= len(order):
                 return order[value - 1]
             return value
 
-        moved: Variant = move(self)
-        return moved
+        remapped: LessonVariant = remap(self)
+        return remapped

@@ -1,4 +1,7 @@
-"""What commands, tasks and the web interface say when they refuse something: the table is ``refusals.toml``."""
+"""Recognition of error messages from commands, tasks, and the web interface.
+
+The patterns are defined in `command_errors.toml`.
+"""
 
 from __future__ import annotations
 
@@ -6,15 +9,22 @@ import re
 import tomllib
 from pathlib import Path
 
-_ROWS: dict[str, str | list[str]] = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
-REFUSALS = {name: words if isinstance(words, str) else "|".join(words) for name, words in _ROWS.items()}
-"""The words that name it, by page; groups are the values ``{0}``, ``{1}`` of the page."""
-_ANY = re.compile("|".join(re.sub(r"(?<!\\)\((?!\?)", "(?:", words) for words in REFUSALS.values()))
+_RAW_PATTERNS: dict[str, str | list[str]] = tomllib.loads(
+    Path(__file__).with_suffix(".toml").read_text(encoding="utf-8")
+)
+COMMAND_ERROR_PATTERNS = {
+    name: words if isinstance(words, str) else "|".join(words) for name, words in _RAW_PATTERNS.items()
+}
+"""The regular expression of each error, by the name of the finding text that explains it.
+
+The groups of the expression fill the placeholders of that text.
+"""
+_ANY_ERROR = re.compile("|".join(re.sub(r"(?<!\\)\((?!\?)", "(?:", words) for words in COMMAND_ERROR_PATTERNS.values()))
 
 
-def refusal_in(line: str) -> tuple[str, tuple[str, ...]] | None:
-    """The reason that a line names, and its groups; None for most lines."""
-    if _ANY.search(line) is None:
+def match_command_error(line: str) -> tuple[str, tuple[str, ...]] | None:
+    """Return (error name, regex groups) for the first known error in a line, or None."""
+    if _ANY_ERROR.search(line) is None:
         return None
-    found = ((name, re.search(words, line)) for name, words in REFUSALS.items())
-    return next((name, match.groups("")) for name, match in found if match is not None)
+    matches = ((name, re.search(pattern, line)) for name, pattern in COMMAND_ERROR_PATTERNS.items())
+    return next((name, match.groups("")) for name, match in matches if match is not None)

@@ -1,11 +1,12 @@
-"""What every line of the daemons' logs means, and which function of the real programs prints it.
+"""Matching of log lines against the catalog of known messages.
 
-The tables are data; ``line`` says how they are written. A row is a template in which ``{}`` stands for anything, the
-place in the source (file and function of corosync 3.1.7, libqb, libknet, pve-cluster's pmxcfs, the HA manager or the
-kernel), and the meaning for somebody who runs a cluster. A test holds them against all that our machines can print.
+The catalog is stored in TOML files, whose format `patterns` describes. Each entry has a template in which `{}` matches
+any text, the upstream file and function that print it (corosync 3.1.7, libqb, libknet, pmxcfs, the HA manager, or the
+kernel), and an explanation for cluster admins. A test checks that the catalog covers every line that the simulator can
+print.
 
-They are read both ways: ``meaning_of`` explains a line that we print, ``read`` takes the values out of a line that
-somebody else's daemon printed, and ``read_start`` does so for a line whose end was cut off.
+`find_template` looks up a line from the simulator, `match_line` extracts the values from a line in a real log, and
+`match_truncated_line` does the same for a line whose end is missing.
 """
 
 from __future__ import annotations
@@ -15,70 +16,78 @@ from collections.abc import Iterable
 from functools import cache, lru_cache
 from typing import NamedTuple
 
-from totemviz.logcatalog.patterns import Line, read_files
+from totemviz.logcatalog.patterns import LogTemplate, load_catalog
 from totemviz.totem.effects import Log
 
 COROSYNC, PMXCFS = "corosync", "pmxcfs"
-OTHER_STACKS = frozenset(
+PACEMAKER_PROGRAMS = frozenset(
     (
         *("pacemakerd", "pacemaker-based", "pacemaker-controld", "pacemaker-schedulerd", "pacemaker-fenced"),
         *("pacemaker-execd", "pacemaker-attrd", "crmd", "pengine", "stonith-ng", "cib", "lrmd", "attrd", "sbd"),
     )
 )
-"""Programs that stand on corosync where Proxmox VE has pmxcfs and its HA manager; none of their lines is read."""
+"""Programs that use corosync in place of pmxcfs and the HA manager. Their lines aren't parsed."""
 
-TABLES, row = read_files()
-"""By program. Lines of a program that is not here are passed over, but for what ``_ANYBODY`` has."""
-_ANYBODY = TABLES.pop("anybody")
-TABLES |= dict.fromkeys(sorted(OTHER_STACKS), ())
-HARMLESS = frozenset(line for table in TABLES.values() for line in table if line.harmless)
-"""Nothing is wrong where one of them stands alone, though some sound like errors."""
+TEMPLATES_BY_PROGRAM, catalog = load_catalog()
+"""The templates of each known program.
+
+Lines from other programs are skipped, unless they match one of `_GENERIC_TEMPLATES`.
+"""
+_GENERIC_TEMPLATES = TEMPLATES_BY_PROGRAM.pop("anybody")
+TEMPLATES_BY_PROGRAM |= dict.fromkeys(sorted(PACEMAKER_PROGRAMS), ())
+HARMLESS_TEMPLATES = frozenset(line for table in TEMPLATES_BY_PROGRAM.values() for line in table if line.harmless)
+"""Messages that indicate no problem by themselves, even though some look like errors."""
 
 
-class Reading(NamedTuple):
-    """A line understood: its kind, and what stands at each ``{}`` of the template."""
+class LineMatch(NamedTuple):
+    """A matched log line: its template, and the text that matched each `{}` in the template."""
 
-    meaning: Line
+    template: LogTemplate
     values: tuple[str, ...]
 
 
-class _Kind(NamedTuple):
-    """``words``: the longest part of the template; a line without it needs no closer look."""
+class _Candidate(NamedTuple):
+    """A template and its longest literal part, which serves as a fast prefilter."""
 
-    words: str
-    meaning: Line
+    longest_literal: str
+    template: LogTemplate
 
 
-class _Table:
-    """The kinds of one daemon's lines, by the word that a line begins with."""
+class _TemplateIndex:
+    """The templates of one program, indexed by the first word of the line."""
 
-    def __init__(self, rows: Iterable[Line]) -> None:
-        meanings = sorted(rows, key=lambda row: len(row.replace("{}", "")), reverse=True)
-        self._kinds = [
-            (_first_word(meaning), _Kind(max(meaning.split("{}"), key=len), meaning)) for meaning in meanings
+    def __init__(self, templates: Iterable[LogTemplate]) -> None:
+        longest_first = sorted(templates, key=lambda entry: len(entry.replace("{}", "")), reverse=True)
+        self._candidates = [
+            (_get_first_word(template), _Candidate(max(template.split("{}"), key=len), template))
+            for template in longest_first
         ]
-        self._words = {first for first, _ in self._kinds}
-        self._by_word: dict[str, list[_Kind]] = {}
+        self._first_words = {first for first, _ in self._candidates}
+        self._by_word: dict[str, list[_Candidate]] = {}
 
-    def candidates(self, text: str) -> list[_Kind]:
-        """Kinds that this line may be, the most telling first: the one with the most letters of its own."""
+    def get_candidates(self, text: str) -> list[_Candidate]:
+        """Return the templates that might match a line, those with the most literal text first."""
         match = _WORD.match(text)
         word = match.group() if match is not None else ""
-        if word not in self._words:
+        if word not in self._first_words:
             word = ""
-        found = self._by_word.get(word)
-        if found is None:
-            found = [kind for first, kind in self._kinds if first in (None, word)]
-            self._by_word[word] = found
-        return found
+        candidates = self._by_word.get(word)
+        if candidates is None:
+            candidates = [candidate for first, candidate in self._candidates if first in (None, word)]
+            self._by_word[word] = candidates
+        return candidates
 
 
-_TELLING = 12
+_MIN_LITERAL_LENGTH = 12
+"""Minimum number of literal characters that a truncated line with values must match."""
 _WORD = re.compile(r"[A-Za-z]+")
 
 
-def _first_word(template: str) -> str | None:
-    """The word all lines of this kind begin with, "" if they begin with none; None if it can be any."""
+def _get_first_word(template: str) -> str | None:
+    """Return the word that starts every line of a template.
+
+    The result is an empty string if the lines don't start with a word, and None if the word varies.
+    """
     if template.startswith("{}"):
         return None
     match = _WORD.match(template)
@@ -88,118 +97,128 @@ def _first_word(template: str) -> str | None:
 
 
 @cache
-def _pattern(template: str) -> re.Pattern[str]:
+def _compile_template(template: str) -> re.Pattern[str]:
     return re.compile("(.*?)".join(re.escape(part) for part in template.split("{}")), re.DOTALL)
 
 
 @cache
-def _table_of(process: str) -> _Table:
-    """Made when the first line is asked for: the patterns take longer than the rest of the import."""
-    return _Table((*TABLES.get(process, ()), *(() if process in (COROSYNC, PMXCFS) else _ANYBODY)))
+def _get_template_index(process: str) -> _TemplateIndex:
+    """Return the template index of a program, building it on first use to keep imports fast."""
+    return _TemplateIndex(
+        (*TEMPLATES_BY_PROGRAM.get(process, ()), *(() if process in (COROSYNC, PMXCFS) else _GENERIC_TEMPLATES))
+    )
 
 
-def process_of(log: Log) -> str:
-    """The program a line is from: what others say in syslog carries their name.
+def identify_process(log: Log) -> str:
+    """Return the name of the program that wrote a log line.
 
-    Of the cluster's own two daemons corosync's subsystems are in capitals, pmxcfs' domains in small letters.
+    Corosync's subsystems are uppercase, and pmxcfs's domains are lowercase. For all other programs, the subsystem is
+    the program name.
     """
-    if log.subsystem in TABLES:
+    if log.subsystem in TEMPLATES_BY_PROGRAM:
         return log.subsystem
     return COROSYNC if log.subsystem.isupper() else PMXCFS
 
 
-def meaning_of(log: Log) -> Line | None:
-    """What this line means; None for a line that is in no table."""
-    reading = read(process_of(log), log.text.rstrip())
-    return reading.meaning if reading is not None else None
+def find_template(log: Log) -> LogTemplate | None:
+    """Return the catalog entry that explains a log line, or None if the line is unknown."""
+    match = match_line(identify_process(log), log.text.rstrip())
+    return match.template if match is not None else None
 
 
-_WITHOUT_CFS = tuple(
-    max(line.split("{}"), key=len) for line in (*row.NO_LOCK, *row.NO_QUORUM, *row.NO_CERTIFICATES, *row.NO_PMXCFS)
+_CFS_UNAVAILABLE_PHRASES = tuple(
+    max(line.split("{}"), key=len)
+    for line in (*catalog.NO_LOCK, *catalog.NO_QUORUM, *catalog.NO_CERTIFICATES, *catalog.NO_PMXCFS)
 )
 
 
-def misses_cfs(text: str) -> bool:
-    """Does any program say that it cannot reach /etc/pve, or write there?"""
-    for words in _WITHOUT_CFS:  # noqa: SIM110 - it sees every line of a journal: a generator takes twice as long
-        if words in text:
+def is_cfs_unavailable_error(text: str) -> bool:
+    """Return whether a line from any program reports that /etc/pve is unavailable or read-only."""
+    for phrase in _CFS_UNAVAILABLE_PHRASES:  # noqa: SIM110 - runs on every line, and any() is twice as slow
+        if phrase in text:
             return True
     return False
 
 
-_BAD_LEVELS = {"emerg", "alert", "crit", "critical", "err", "error"}
-_LEVELS_KNOWN = {"warn", "warning", "notice", "info", "debug", "trace", *_BAD_LEVELS}
-_BAD_WORDS = re.compile(
+_ERROR_LEVELS = {"emerg", "alert", "crit", "critical", "err", "error"}
+_KNOWN_LEVELS = {"warn", "warning", "notice", "info", "debug", "trace", *_ERROR_LEVELS}
+_ERROR_WORDS = re.compile(
     r"\b(?:errors?|fail(?:ed|ures?|s|ing)?|unable|can(?:not|'?t)|could(?: not|n't)|refus\w+|abort\w*|corrupt\w*|fatal"
     r"|panic|critical|invalid|killed|crash\w*|lost|bug|oops|lockup|stalls?|hung|exhausted|exception|unexpected(?:ly)?"
     r"|uncorrect\w+|offline|timed out|not responding)\b"
 )
-_BAD_PARTS = (
+_ERROR_SUBSTRINGS = (
     *("error", "fail", "unable", "can", "could", "refus", "abort", "corrupt", "fatal", "panic", "critical", "invalid"),
     *("killed", "crash", "lost", "bug", "oops", "lockup", "stall", "hung", "exhausted", "exception", "unexpected"),
     *("uncorrect", "offline", "timed out", "not respond"),
 )
-"""One of them is in all that the pattern finds; to look for them is ten times faster."""
+"""A prefilter for `_ERROR_WORDS`, ten times faster. Every match contains one of these strings."""
 
 
-def sounds_bad(level: str, text: str) -> bool:
-    """Is it an error? The level says so, or, as the journal leaves levels out, the words."""
-    if level in _LEVELS_KNOWN:
-        return level in _BAD_LEVELS
+def is_error_line(level: str, text: str) -> bool:
+    """Return whether a log line is an error, judged by its level or, if it has none, by its words."""
+    if level in _KNOWN_LEVELS:
+        return level in _ERROR_LEVELS
     text = text.lower()
-    for part in _BAD_PARTS:
-        if part in text:
-            return _BAD_WORDS.search(text) is not None
+    for substring in _ERROR_SUBSTRINGS:
+        if substring in text:
+            return _ERROR_WORDS.search(text) is not None
     return False
 
 
 @lru_cache(maxsize=4096)
-def read(process: str, text: str) -> Reading | None:
-    """A line of this daemon, without time, host and tag, taken apart; None if it is in no table."""
-    for words, meaning in _table_of(process).candidates(text):
-        if words in text and (match := _pattern(meaning).fullmatch(text)) is not None:
-            return Reading(_as_said_by(process, meaning, text), match.groups())
+def match_line(process: str, text: str) -> LineMatch | None:
+    """Match a daemon's message against the catalog, and return None if it is unknown.
+
+    `text` must not include the timestamp, host, or tag.
+    """
+    for literal, template in _get_template_index(process).get_candidates(text):
+        if literal in text and (match := _compile_template(template).fullmatch(text)) is not None:
+            return LineMatch(_adapt_to_process(process, template, text), match.groups())
     return None
 
 
-_OF_THE_CRM = (
+_CRM_EXPLANATIONS = (
     ("status change ", "The node's CRM has another part: the master decides for all, a slave stands by."),
     ("successfully acquired lock 'ha_manager_lock'", "This node is the HA master now: it decides where guests run."),
     ("successfully acquired lock 'ha_agent_", "The master took a silent node's lock: that node counts as fenced now."),
     ("lost lock '", "The HA master did not renew this lock. That alone resets no node: a lost lock of its LRM does."),
 )
-"""Lines that mean something else when pve-ha-crm says them: how they begin, and what they mean then."""
+"""The (prefix, explanation) of each message that has a different meaning in pve-ha-crm."""
 
 
-def _as_said_by(process: str, meaning: Line, text: str) -> Line:
-    """The HA manager's two daemons say the same words of different things."""
+def _adapt_to_process(process: str, template: LogTemplate, text: str) -> LogTemplate:
+    """Return the template, with the CRM's explanation if the CRM and LRM share the message."""
     if process == "pve-ha-crm":
-        for start, other in _OF_THE_CRM:
-            if text.startswith(start):
-                return Line(meaning, meaning.source, other)
-    return meaning
+        for prefix, explanation in _CRM_EXPLANATIONS:
+            if text.startswith(prefix):
+                return LogTemplate(template, template.source, explanation)
+    return template
 
 
 @lru_cache(maxsize=512)
-def read_start(process: str, text: str, marked: bool) -> Reading | None:
-    """A line whose end is missing; None if it could be of several kinds that mean different things.
+def match_truncated_line(process: str, text: str, has_cut_marker: bool) -> LineMatch | None:
+    """Match a message whose end is missing, and return None if it is unknown or ambiguous.
 
-    ``marked``: something shows that it was cut, so it may end anywhere, else it must end within the kind's own words.
+    If `has_cut_marker` is true, the line was visibly truncated (for example, with "...") and can end anywhere.
+    Otherwise, it must end in the literal text of the template.
     """
-    found = [
-        Reading(meaning, values)
-        for _, meaning in _table_of(process).candidates(text)
-        if not meaning.startswith("{}")
-        if (values := _values_of_start(meaning, text, marked)) is not None
+    matches = [
+        LineMatch(template, values)
+        for _, template in _get_template_index(process).get_candidates(text)
+        if not template.startswith("{}")
+        if (values := _match_template_prefix(template, text, has_cut_marker)) is not None
     ]
-    said_by_one = len({reading.meaning.source for reading in found}) == 1  # as old and new versions say it
-    return min(found, key=lambda reading: len(reading.values)) if said_by_one else None
+    # Old and new versions of a function can use different wording.
+    has_one_source = len({match.template.source for match in matches}) == 1
+    return min(matches, key=lambda match: len(match.values)) if has_one_source else None
 
 
-def _values_of_start(template: str, text: str, marked: bool) -> tuple[str, ...] | None:
-    """What stands at each ``{}`` if ``text`` is how a line of this kind begins, else None.
+def _match_template_prefix(template: str, text: str, has_cut_marker: bool) -> tuple[str, ...] | None:
+    """Return the value of each `{}` if `text` is the start of a line of this template, or None.
 
-    Enough of the kind's own words must be there: nearly anything begins like a line that begins with a value.
+    Missing values are empty strings. Enough literal text must match, because a template that is mostly placeholders
+    matches almost anything.
     """
     first, *parts = template.split("{}")
     if len(text) <= len(first):
@@ -207,19 +226,19 @@ def _values_of_start(template: str, text: str, marked: bool) -> tuple[str, ...] 
     if not text.startswith(first):
         return None
     values = []
-    own = len(first)
-    rest = text[own:]
+    literal_length = len(first)
+    rest = text[literal_length:]
     for part in parts:
-        value, found, rest = rest.partition(part) if part else (rest, "", "")
-        if part and not found:
-            found = next((part[:size] for size in range(len(part), 0, -1) if value.endswith(part[:size])), "")
-            value = value.removesuffix(found)
-            if " " in value or not (found.strip() or marked):
+        value, literal, rest = rest.partition(part) if part else (rest, "", "")
+        if part and not literal:
+            literal = next((part[:size] for size in range(len(part), 0, -1) if value.endswith(part[:size])), "")
+            value = value.removesuffix(literal)
+            if " " in value or not (literal.strip() or has_cut_marker):
                 return None
             values.append(value)
             break
         values.append(value)
-        own += len(found)
-    if own < _TELLING:
+        literal_length += len(literal)
+    if literal_length < _MIN_LITERAL_LENGTH:
         return None
     return (*values, *("" for _ in range(len(parts) - len(values))))

@@ -1,19 +1,20 @@
-"""A kind of log line: a template that knows where it is printed, what it means, and whether it can matter alone.
+"""Log message templates, and the loader for the catalog files in `messages/`.
 
-Lines stand in the text files, by the function that prints them. Those that a rule asks for stand there under a name in
-capitals, in all their wordings; the rule calls them ``row`` and that name.
+The files group the templates by the upstream function that prints them. A message that diagnosis rules use is listed
+with all its wordings under an uppercase name, and rules refer to it as an attribute of `matcher.catalog`.
 
     ["totemsrp.c: memb_leave_message_send"]
-    "sending join/leave message" = "The daemon says goodbye on its way out."
+    "sending join/leave message" = "The daemon announces that it is shutting down."
 
     [harmless."totemsrp.c: message_handler_memb_commit_token"]
-    "got commit token" = "The commit token arrived here."
+    "got commit token" = "The node received the commit token."
 
     [NO_COMMIT."totemsrp.c: timer_function_orf_token_timeout"]
-    "The consensus timeout expired." = "All agreed on the members, but no commit token came: gather again."
+    "The consensus timeout expired." = "No commit token arrived, so the node returns to GATHER."
 
-``{}`` stands for anything. Under ``harmless`` stands what says nothing bad where it is alone, if that is known. Which
-programs say it stands at the top of the file, or, in ``others.toml``, before the name: ``[kernel.NIC_SLOW."…"]``.
+`{}` matches any text. The `harmless` tables list messages that are known to indicate no problem by themselves. The
+programs that print the messages are named in the `programs` key at the top of the file. In a file without that key,
+they are the first part of each table name, as in `[kernel.NIC_SLOW."…"]`.
 """
 
 from __future__ import annotations
@@ -25,63 +26,71 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
-FILES = ("ring", "services", "votes", "older", "pmxcfs", "ha", "guests", "others")
+CATALOG_FILES = ("ring", "services", "votes", "older", "pmxcfs", "ha", "guests", "others")
 
 
-class Line(str):
-    """A template in which ``{}`` stands for anything; the row of a table, known by name where a rule reads it.
+class LogTemplate(str):
+    """The template of a log message, as a string in which `{}` matches any text.
 
-    ``source``: ``file.c: function``; ``text``: what it means, for somebody who runs a cluster. ``harmless``: nothing
-    is wrong where no other line says so, however it sounds. Who is not sure leaves it out: then the meaning says
-    what follows.
+    Attributes:
+        source: The upstream code that prints the message, as `file.c: function`.
+        text: An explanation of the message for cluster admins.
+        harmless: True if the message is known to indicate no problem by itself, even if it looks like an error.
     """
 
     source: str
     text: str
     harmless: bool
 
-    def __new__(cls, template: str, source: str, text: str, *, harmless: bool = False) -> Line:
-        """A string with three notes."""
-        line = super().__new__(cls, template)
-        line.source, line.text, line.harmless = source, text, harmless
-        return line
+    def __new__(cls, template: str, source: str, text: str, *, harmless: bool = False) -> LogTemplate:
+        """Create a template string with its metadata."""
+        instance = super().__new__(cls, template)
+        instance.source, instance.text, instance.harmless = source, text, harmless
+        return instance
 
 
-class Rows(SimpleNamespace):
-    """All wordings of what rules ask for, by name. A test finds names that no file has, and those nobody asks for."""
+class NamedTemplates(SimpleNamespace):
+    """The messages that rules refer to by name. Each attribute is a tuple of all known wordings.
+
+    A test finds names that are undefined or unused.
+    """
 
     if TYPE_CHECKING:
 
-        def __getattr__(self, name: str) -> tuple[Line, ...]: ...
+        def __getattr__(self, name: str) -> tuple[LogTemplate, ...]: ...
 
 
-def read_files() -> tuple[dict[str, tuple[Line, ...]], Rows]:
-    """The text files: all lines by program, and those that rules ask for."""
-    said: dict[str, list[Line]] = defaultdict(list)
-    asked_for: dict[str, list[Line]] = defaultdict(list)
-    for name in FILES:
-        found = tomllib.loads((Path(__file__).parent / "messages" / f"{name}.toml").read_text(encoding="utf-8"))
-        programs = found.pop("programs", "")
-        for said_by, table in {programs: found}.items() if programs else found.items():
-            rows = sorted(_rows(table), key=lambda one: not one[0])  # where two fit a line alike, that of a rule counts
-            for group, line in rows:
-                asked_for[group].append(line)
-                for program in said_by.split():
-                    said[program].append(line)
-    del asked_for[""]
-    return {program: tuple(lines) for program, lines in said.items()}, Rows(
-        **{group: tuple(lines) for group, lines in asked_for.items()}
+def load_catalog() -> tuple[dict[str, tuple[LogTemplate, ...]], NamedTemplates]:
+    """Load the catalog files, and return the templates by program and the named templates."""
+    by_program: dict[str, list[LogTemplate]] = defaultdict(list)
+    by_name: dict[str, list[LogTemplate]] = defaultdict(list)
+    for name in CATALOG_FILES:
+        document = tomllib.loads((Path(__file__).parent / "messages" / f"{name}.toml").read_text(encoding="utf-8"))
+        programs = document.pop("programs", "")
+        for program_names, table in {programs: document}.items() if programs else document.items():
+            # If two templates match equally well, the named one wins.
+            templates = sorted(_iter_templates(table), key=lambda pair: not pair[0])
+            for group, template in templates:
+                by_name[group].append(template)
+                for program in program_names.split():
+                    by_program[program].append(template)
+    del by_name[""]
+    return {program: tuple(members) for program, members in by_program.items()}, NamedTemplates(
+        **{group: tuple(members) for group, members in by_name.items()}
     )
 
 
-def _rows(table: dict[str, Any], group: str = "", *, harmless: bool = False) -> Iterator[tuple[str, Line]]:
-    """All lines, each with the name that it stands under."""
+def _iter_templates(
+    table: dict[str, Any], group: str = "", *, harmless: bool = False
+) -> Iterator[tuple[str, LogTemplate]]:
+    """Yield (name, template) for each template in a TOML table. The name is "" if it has none."""
     for key, inner in table.items():
         if key.isupper():
-            yield from _rows(inner, key)
+            yield from _iter_templates(inner, key)
         elif key == "harmless":
-            yield from _rows(inner, group, harmless=True)
+            yield from _iter_templates(inner, group, harmless=True)
         else:
             yield from (
-                (group, Line(row, key, " ".join(text.split()), harmless=harmless)) for row, text in inner.items()
+                (group, LogTemplate(template, key, " ".join(text.split()), harmless=harmless))
+                for template, text in inner.items()
             )

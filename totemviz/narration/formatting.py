@@ -1,7 +1,7 @@
-"""Small words that all views share: lengths of time, nodes, sequence numbers, errors, kinds of datagrams and troubles.
+"""Formatters for durations, node names, sequence numbers, votes, and errors.
 
-Whole sentences about events are ``trace.sentences``. Names and limits are read from the view, so a simulation and a
-recording are told alike.
+Node names and protocol limits come from the cluster state, so simulations and recordings are formatted the same way.
+For complete descriptions of events, see `totemviz.narration.event_text`.
 """
 
 from __future__ import annotations
@@ -13,23 +13,23 @@ from itertools import groupby
 from pathlib import Path
 
 from totemviz.corosync.effects import QuorumChanged
-from totemviz.pmxcfs.linux_errno import errno_name, reason
-from totemviz.state.cluster import ClusterView
+from totemviz.pmxcfs.linux_errno import errno_name, strerror
+from totemviz.state.cluster import ClusterState
 from totemviz.state.multicasts import NO_ARU
-from totemviz.state.node import NodeView
-from totemviz.totem.config import KEYS
+from totemviz.state.node import NodeSnapshot
+from totemviz.totem.config import TOTEM_KEYS
 from totemviz.trace.events import UNKNOWN
 from totemviz.units import MS, SECOND, US
 
-MISS_COUNT = KEYS["miss_count_const"].default or 5
-WINDOW_SIZE = KEYS["window_size"].default or 50
-EVERYBODY = 0
-NAMED_UP_TO = 5
-"""Of more nodes neighbours are named together."""
+DEFAULT_MISS_COUNT = TOTEM_KEYS["miss_count_const"].default or 5
+DEFAULT_WINDOW_SIZE = TOTEM_KEYS["window_size"].default or 50
+ALL_NODES = 0
+MAX_LISTED_NODES = 5
+"""Maximum number of nodes that are listed individually. Longer lists use ranges."""
 
 
-def span(time_ns: int) -> str:
-    """A length of time as people say it: ``160 µs``, ``685 ms``, ``2.1 s``, ``3.65 s``."""
+def format_duration(time_ns: int) -> str:
+    """Format a duration in a suitable unit, such as `160 µs`, `685 ms`, or `3.65 s`."""
     if round(time_ns / US) < 1000:
         return f"{time_ns / US:.0f} µs"
     if time_ns < 10 * MS:
@@ -41,150 +41,157 @@ def span(time_ns: int) -> str:
     return f"{time_ns / SECOND:.1f} s"
 
 
-def ago(time_ns: int) -> str:
-    """How long ago something was: ``62 ms ago``, ``just now``."""
-    return f"{span(time_ns)} ago" if time_ns > 0 else "just now"
+def format_time_ago(time_ns: int) -> str:
+    """Format an elapsed time as `62 ms ago`, or as `just now` if it is zero or negative."""
+    return f"{format_duration(time_ns)} ago" if time_ns > 0 else "just now"
 
 
-def wall_time(view: ClusterView, time_ns: int) -> str:
-    """What a right clock shows at a moment of a run that has a date: 03:04:05.678."""
-    return time_of_day(time_ns + (view.run.epoch_ns if view.run is not None else 0))
+def format_wall_time(state: ClusterState, time_ns: int) -> str:
+    """Format a time in the run as the time of day on an accurate clock, such as `03:04:05.678`."""
+    return format_time_of_day(time_ns + (state.run.epoch_ns if state.run is not None else 0))
 
 
-def time_of_day(at_ns: int) -> str:
-    """Of nanoseconds since 1970: 03:04:05.678."""
+def format_time_of_day(at_ns: int) -> str:
+    """Format nanoseconds since the Unix epoch as a UTC time of day, such as `03:04:05.678`."""
     return f"{datetime.fromtimestamp(at_ns // SECOND, UTC):%H:%M:%S}.{at_ns // MS % 1000:03}"
 
 
-def clock_words(ahead_ns: int) -> str:
-    """What a wall clock is like: ``is 5 min ahead``, ``is right``."""
-    return f"is {long_span(abs(ahead_ns))} {'ahead' if ahead_ns > 0 else 'behind'}" if ahead_ns else "is right"
+def format_clock_skew(ahead_ns: int) -> str:
+    """Describe the offset of a wall clock, such as `is 5 min ahead` or `is right`."""
+    return (
+        f"is {format_round_duration(abs(ahead_ns))} {'ahead' if ahead_ns > 0 else 'behind'}" if ahead_ns else "is right"
+    )
 
 
-def long_span(time_ns: int) -> str:
-    """The same of what people do, which may take hours: ``70 s``, ``5 min``, ``1 h``."""
+def format_round_duration(time_ns: int) -> str:
+    """Format a duration in the largest unit that divides it, such as `70 s`, `5 min`, or `1 h`.
+
+    A duration that isn't a whole number of seconds is formatted by `format_duration`.
+    """
     for unit, name in ((3600 * SECOND, "h"), (60 * SECOND, "min"), (SECOND, "s")):
         if time_ns and time_ns % unit == 0:
             return f"{time_ns // unit} {name}"
-    return span(time_ns)
+    return format_duration(time_ns)
 
 
-def who(view: ClusterView, nodeid: int) -> str:
-    """The letter a node goes by (else its name); ``everybody`` for target 0."""
-    if nodeid == EVERYBODY:
+def format_node(state: ClusterState, nodeid: int) -> str:
+    """Return a node's label: its letter if it has one, or else its name. Node ID 0 means all nodes."""
+    if nodeid == ALL_NODES:
         return "everybody"
-    node = view.nodes.get(nodeid)
+    node = state.nodes.get(nodeid)
     if node is None:
         return f"node {nodeid}"
     return node.info.letter or node.info.name
 
 
-def guest_name(guest: str) -> str:
-    """What people call a guest that HA calls ``vm:130``: VM 130, or a container by CT."""
+def format_guest(guest: str) -> str:
+    """Format an HA service ID for display. For example, `vm:130` becomes `VM 130`."""
     return guest.upper().replace(":", " ")
 
 
-def letters(view: ClusterView, nodeids: Collection[int]) -> list[str]:
-    """What nodes go by; of many, neighbours in one: ``A``, ``C–F``."""
-    if len(nodeids) <= NAMED_UP_TO:
-        return [who(view, nodeid) for nodeid in nodeids]
-    found: list[str] = []
-    for is_named, run in groupby(sorted(view.nodes), key=nodeids.__contains__):
-        some = [who(view, nodeid) for nodeid in run] if is_named else []
-        found += some if len(some) < 3 else [f"{some[0]}–{some[-1]}"]
-    return found
+def list_node_labels(state: ClusterState, nodeids: Collection[int]) -> list[str]:
+    """Return the labels of the given nodes. In a long list, neighbors are merged into ranges like `C–F`."""
+    if len(nodeids) <= MAX_LISTED_NODES:
+        return [format_node(state, nodeid) for nodeid in nodeids]
+    labels: list[str] = []
+    for is_named, run in groupby(sorted(state.nodes), key=nodeids.__contains__):
+        run_labels = [format_node(state, nodeid) for nodeid in run] if is_named else []
+        labels += run_labels if len(run_labels) < 3 else [f"{run_labels[0]}–{run_labels[-1]}"]
+    return labels
 
 
-def listed(words: Iterable[str], *, none: str = "nobody") -> str:
-    """``pve1, pve2 and pve3``; ``none`` if there are none."""
-    *most, last = [*words] or [none]
-    return f"{', '.join(most)} and {last}" if most else last
+def join_with_and(items: Iterable[str], *, if_empty: str = "nobody") -> str:
+    """Join items as in `pve1, pve2 and pve3`. Return `if_empty` if there are no items."""
+    *leading, last = [*items] or [if_empty]
+    return f"{', '.join(leading)} and {last}" if leading else last
 
 
-def names(view: ClusterView, nodeids: Collection[int]) -> str:
-    """``A, B and C``, or ``A and C–F``; ``nobody`` for an empty list."""
-    return listed(letters(view, nodeids))
+def format_nodes(state: ClusterState, nodeids: Collection[int]) -> str:
+    """Format node IDs as `A, B and C` or `A and C–F`. An empty collection gives `nobody`."""
+    return join_with_and(list_node_labels(state, nodeids))
 
 
-def numbers(seqs: Iterable[int]) -> str:
-    """Sequence numbers with runs joined: ``39``, ``39 and 41``, ``39–44``."""
+def format_seqs(seqs: Iterable[int]) -> str:
+    """Format sequence numbers and merge consecutive ones, as in `39`, `39 and 41`, or `39–44`."""
     runs: list[list[int]] = []
     for seq in seqs:
         if runs and seq == runs[-1][1] + 1:
             runs[-1][1] = seq
         else:
             runs.append([seq, seq])
-    return listed((str(a) if a == b else f"{a}–{b}" for a, b in runs), none="none")
+    return join_with_and((str(first) if first == last else f"{first}–{last}" for first, last in runs), if_empty="none")
 
 
-def aru_text(aru: int) -> str:
-    """The aru; ``none`` for the value the first token of a ring carries (``orf_token_send_initial``: 0xffffffff)."""
+def format_aru(aru: int) -> str:
+    """Format an aru value. The placeholder in the first token of a ring (`NO_ARU`) is shown as `none`."""
     return "none" if aru == NO_ARU else str(aru)
 
 
-def votes(said: NodeView | QuorumChanged) -> str:
-    """``2 votes, 2 needed``: by which a node has quorum, or not; empty where that is not known.
+def format_votes(status: NodeSnapshot | QuorumChanged) -> str:
+    """Format a node's votes and quorum, as in `2 votes, 2 needed`. Return "" if they are unknown.
 
-    Not how many are expected: who has just started does not count on the quorum device yet (``votequorum.c``).
+    The expected votes are left out, because a node that has just started doesn't include the QDevice in them yet
+    (`votequorum.c`).
     """
-    if said.votes == UNKNOWN:
+    if status.votes == UNKNOWN:
         return ""
-    as_counted = said.quorate == (said.votes >= said.quorum)  # else it waits for all, or won a tie
-    needed = str(said.quorum) if as_counted else "half" if said.quorate else "all"
-    return f"{plural(said.votes, 'vote')}, {needed} needed"
+    # Otherwise, `wait_for_all` or a tie breaker decided.
+    is_decided_by_count = status.quorate == (status.votes >= status.quorum)
+    needed = str(status.quorum) if is_decided_by_count else "half" if status.quorate else "all"
+    return f"{format_count(status.votes, 'vote')}, {needed} needed"
 
 
-def write_name(number: int) -> str:
-    """What a write is called: ``w3``, or ``HA 3`` if the HA manager made it of its own accord."""
+def format_write_number(number: int) -> str:
+    """Return the label of a write: `w3` for number 3, or `HA 3` for -3, which is a write made by HA."""
     return f"w{number}" if number > 0 else f"HA {-number}"
 
 
-def errno_text(result: int) -> str:
-    """``Permission denied (EACCES)`` for -13; ``ok`` for success."""
+def format_errno(result: int) -> str:
+    """Describe a system call result, such as `Permission denied (EACCES)` for -13, or `ok` for success."""
     if result >= 0:
         return "ok"
-    return f"{reason(result)} ({errno_name(result)})"
+    return f"{strerror(result)} ({errno_name(result)})"
 
 
-def miss_count(view: ClusterView) -> int:
-    """At how many token visits a hole must be seen before it is asked for (corosync's miss_count_const)."""
-    return view.run.limits.get("miss_count_const", MISS_COUNT) if view.run else MISS_COUNT
+def get_miss_count(state: ClusterState) -> int:
+    """Return `miss_count_const`: the token visits for which a node misses a message before it asks."""
+    return state.run.limits.get("miss_count_const", DEFAULT_MISS_COUNT) if state.run else DEFAULT_MISS_COUNT
 
 
-def window_size(view: ClusterView) -> int:
-    """How many messages all nodes together may send while the token goes round once (corosync's window_size)."""
-    return view.run.limits.get("window_size", WINDOW_SIZE) if view.run else WINDOW_SIZE
+def get_window_size(state: ClusterState) -> int:
+    """Return `window_size`: the maximum number of messages that all nodes can send in one rotation."""
+    return state.run.limits.get("window_size", DEFAULT_WINDOW_SIZE) if state.run else DEFAULT_WINDOW_SIZE
 
 
-def grouped(number: int) -> str:
-    """``1 204``: digits in threes."""
+def format_thousands(number: int) -> str:
+    """Format an integer with spaces as thousands separators, such as `1 204`."""
     return f"{number:,}".replace(",", " ")
 
 
-def plural(count: int, noun: str) -> str:
-    """``1 message``, ``2 messages``."""
+def format_count(count: int, noun: str) -> str:
+    """Format a count with a regular noun, such as `1 message` or `2 messages`."""
     return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
 
 
-def node_state(node: NodeView) -> str:
-    """One word for the state of a node; ``?`` where a recording does not show it."""
+def format_node_state(node: NodeSnapshot) -> str:
+    """Return a node's state in lowercase, or `?` if a recording doesn't show it."""
     return node.state.lower() if node.state else "?"
 
 
-_WORDS: dict[str, dict[str, str]] = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
-GATHER_WORDS, DATAGRAM_WORDS = _WORDS["gathering"], _WORDS["datagrams"]
-DISK_TROUBLE_WORDS, OPERATION_WORDS = _WORDS["disk_trouble"], _WORDS["operations"]
+_LABELS: dict[str, dict[str, str]] = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
+GATHER_REASONS, PACKET_LABELS = _LABELS["gathering"], _LABELS["datagrams"]
+DISK_FAULT_LABELS, OPERATION_LABELS = _LABELS["disk_trouble"], _LABELS["operations"]
 
-AGAIN = "retransmit timeout"
-"""Why a token is released that nobody has answered."""
-
-
-def folded_words(steps: int) -> str:
-    """Ordinary steps of a story that are not told one by one."""
-    return "one ordinary step" if steps == 1 else f"{grouped(steps)} ordinary steps"
+RETRANSMIT_TIMEOUT = "retransmit timeout"
+"""The `TokenReleased.reason` of a token that is sent again because there was no sign that it arrived."""
 
 
-def as_sentence(text: str, names: Collection[str] = ()) -> str:
-    """With a capital at its beginning, unless one of these names stands there, and a full stop at its end."""
+def format_collapsed_steps(steps: int) -> str:
+    """Return the label for collapsed steps of a causal chain, such as `12 ordinary steps`."""
+    return "one ordinary step" if steps == 1 else f"{format_thousands(steps)} ordinary steps"
+
+
+def format_sentence(text: str, names: Collection[str] = ()) -> str:
+    """Capitalize text and add a period. If the first word is one of `names`, its case is kept."""
     is_name = text.split(" ", 1)[0] in names
     return f"{text if is_name else text[:1].upper() + text[1:]}."

@@ -1,4 +1,4 @@
-"""The words of the field, each in a sentence or two: ``glossary.toml``."""
+"""Short definitions of cluster terms, loaded from `glossary.toml`."""
 
 from __future__ import annotations
 
@@ -6,4 +6,4 @@ import tomllib
 from pathlib import Path
 
 GLOSSARY: dict[str, str] = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
-"""What a newcomer meets first comes first."""
+"""The definition of each term, in the order in which a beginner meets the terms."""

@@ -1,103 +1,129 @@
-"""The line a learner reads first: which claims matter at the cursor (``trace.claims``), trouble before routine."""
+"""Selects the statements for the status line. Problems come before routine activity."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
 from totemviz.corosync import effects as corosync
-from totemviz.narration.event_text import KINDS
-from totemviz.narration.statements import Claim, Happened, NothingYet, guests, nodes, ring, watchdog
+from totemviz.narration.event_text import EVENT_TEXTS
+from totemviz.narration.statements import EventOccurred, RunNotStarted, Statement, guests, nodes, ring, watchdog
 from totemviz.pmxcfs.linux_errno import Errno
-from totemviz.state.cluster import ClusterView
+from totemviz.state.cluster import ClusterState
 from totemviz.trace import events as ev
 
 MERGE_DETECT = "memb_merge_detect"
 
 
-def headline(view: ClusterView, now_ns: int | None = None, *, ring_only: bool = False) -> str:
-    """What is going on and why, in words. ``now_ns`` lets a running clock be later than the last event."""
-    return in_words(claims(view, now_ns, ring_only=ring_only), view)
+def render_headline(state: ClusterState, now_ns: int | None = None, *, ring_only: bool = False) -> str:
+    """Return the text of the status line, which says what is happening and why.
 
-
-def news(found: Iterable[Claim]) -> list[Claim]:
-    """The same without where the token is, for who sees that; empty if there is nothing else to tell."""
-    return [claim for claim in found if not isinstance(claim, ring.OfToken)]
-
-
-def in_words(found: Iterable[Claim], view: ClusterView) -> str:
-    """The claims one after the other."""
-    return " ".join(claim.told(view) for claim in found)
-
-
-def claims(view: ClusterView, now_ns: int | None = None, *, ring_only: bool = False) -> list[Claim]:
-    """What matters now, trouble first.
-
-    ``ring_only``: of the ring and its messages; nothing of guests, watchdogs and disks.
+    See `select_statements` for the arguments.
     """
-    now_ns = view.time_ns if now_ns is None else max(now_ns, view.time_ns)
-    if view.run is None or view.last is None:
-        return [NothingYet()]
-    if isinstance(view.last.body, ev.NodeFenced):
-        return [*nodes.none_runs(view, now_ns)] or [watchdog.WereReset((view.last.node,))]
+    return render_statements(select_statements(state, now_ns, ring_only=ring_only), state)
+
+
+def drop_token_statements(statements: Iterable[Statement]) -> list[Statement]:
+    """Return the statements that aren't about routine token movement, for views that already show it."""
+    return [statement for statement in statements if not isinstance(statement, ring.TokenStatement)]
+
+
+def render_statements(statements: Iterable[Statement], state: ClusterState) -> str:
+    """Render statements and join them into one paragraph."""
+    return " ".join(statement.render(state) for statement in statements)
+
+
+def select_statements(state: ClusterState, now_ns: int | None = None, *, ring_only: bool = False) -> list[Statement]:
+    """Return the statements that best describe the cluster's current state, most urgent first.
+
+    Args:
+        state: The cluster state to describe.
+        now_ns: The current time, which can be later than the last event. Defaults to the time of the last event.
+        ring_only: Describe only the ring and its messages, and leave out guests, watchdogs, and disks.
+    """
+    now_ns = state.time_ns if now_ns is None else max(now_ns, state.time_ns)
+    if state.run is None or state.last_event is None:
+        return [RunNotStarted()]
+    if isinstance(state.last_event.body, ev.NodeFenced):
+        return [*nodes.report_all_nodes_down(state, now_ns)] or [watchdog.NodesFenced((state.last_event.node,))]
     if ring_only:
-        return _trouble(view, now_ns) or _latest(view, view.last, now_ns)
-    threats = [*watchdog.threats(view, now_ns)]
-    first = threats or [*nodes.loses_quorum(view, now_ns)]
-    if trouble := _trouble(view, now_ns):
-        return first + trouble
-    main, back, disk = _latest(view, view.last, now_ns), [*guests.back(view, now_ns)], [*nodes.idle_disk(view, now_ns)]
-    if back and isinstance(main[0], Happened) and isinstance(view.last.body, ev.GuestStarted):
-        main, back = back, []
-    elif disk and view.token.how == "held" and isinstance(main[0], ring.Place):
+        return _find_ring_problem(state, now_ns) or _describe_latest_activity(state, state.last_event, now_ns)
+    warnings = [*watchdog.report_fencing(state, now_ns)]
+    first = warnings or [*nodes.predict_quorum_loss(state, now_ns)]
+    if problems := _find_ring_problem(state, now_ns):
+        return first + problems
+    main, recovered, disk = (
+        _describe_latest_activity(state, state.last_event, now_ns),
+        [*guests.report_recovered_guests(state, now_ns)],
+        [*nodes.report_latent_disk_problem(state, now_ns)],
+    )
+    if recovered and isinstance(main[0], EventOccurred) and isinstance(state.last_event.body, ev.GuestStarted):
+        main, recovered = recovered, []
+    elif disk and state.token.status == "held" and isinstance(main[0], ring.TokenLocated):
         main, disk = disk, []
-    if threats:
-        return [*threats, *(claim for claim in nodes.read_only(view) if isinstance(claim, nodes.Start)), *main]
-    says_it = isinstance(main[0], nodes.InParts) or _says_who_cannot_write(view.last, main)
-    sides = [] if says_it else [*nodes.read_only(view)]
-    sides += nodes.left_behind(view, now_ns)
-    sides += nodes.gone(view, now_ns)
-    sides += nodes.lost_saves(view, now_ns)
-    sides += guests.off(view, now_ns)
-    sides += [*back, *nodes.link_down(view), *nodes.device_missed(view), *disk]
-    if sides and isinstance(main[0], ring.OfToken):
-        return first + sides + main  # where there is room for one of them, it is not the routine
-    return first + main + (sides or ([*ring.held_until(view, now_ns)] if isinstance(main[-1], ring.Place) else []))
-
-
-def _latest(view: ClusterView, last: ev.Event, now_ns: int) -> list[Claim]:
-    """The news: that there are several rings, what has happened, a new ring; else where the token is."""
-    is_answer = isinstance(last.body, ev.WriteFinished) and last.body.write > 0  # to who wrote it
-    is_somebodys = is_answer or isinstance(last.body, ev.Intervened)
-    if view.token.how != "at" and not is_somebodys and (parts := [*nodes.in_parts(view)]):
-        return parts
-    if is_told_as_it_is(last):
-        return [Happened(last)]
-    return [*ring.new_ring(view, now_ns)] or [*ring.of_token(view)]
-
-
-def _trouble(view: ClusterView, now_ns: int) -> list[Claim]:
-    """What the ring suffers from: the first of these."""
-    gathering = [nodeid for nodeid, node in view.nodes.items() if node.state == "GATHER"]
-    gathering = [nodeid for nodeid in gathering if not nodes.is_left_behind(view, nodeid)]
+    if warnings:
+        return [
+            *warnings,
+            *(
+                statement
+                for statement in nodes.report_nodes_without_quorum(state)
+                if isinstance(statement, nodes.NodesToStart)
+            ),
+            *main,
+        ]
+    mentions_quorum = isinstance(main[0], nodes.ClusterPartitioned) or _reports_quorum_loss(state.last_event, main)
+    remarks = [] if mentions_quorum else [*nodes.report_nodes_without_quorum(state)]
+    remarks += nodes.report_removed_blocked_node(state, now_ns)
+    remarks += nodes.report_offline_node(state, now_ns)
+    remarks += nodes.report_lost_writes(state, now_ns)
+    remarks += guests.report_guests_down(state, now_ns)
+    remarks += [*recovered, *nodes.report_link_down(state), *nodes.report_unreachable_qdevice(state), *disk]
+    if remarks and isinstance(main[0], ring.TokenStatement):
+        return first + remarks + main  # Put routine token movement last, in case the line is truncated.
     return (
-        [*ring.forming(view, now_ns)]
-        or [*nodes.blocked(view, now_ns)]
-        or [*ring.gathering(view, now_ns, gathering)]
-        or [*ring.lost_token(view, now_ns)]
-        or [*nodes.dead(view, now_ns)]
-        or [*nodes.none_runs(view, now_ns)]
+        first
+        + main
+        + (remarks or ([*ring.report_token_hold(state, now_ns)] if isinstance(main[-1], ring.TokenLocated) else []))
     )
 
 
-def is_told_as_it_is(event: ev.Event) -> bool:
-    """Whether the event is the news. A search for other rings that nobody hears is routine where a node is gone."""
-    return KINDS[type(event.body)].headline and getattr(event.body, "kind", "") != MERGE_DETECT
+def _describe_latest_activity(state: ClusterState, last: ev.Event, now_ns: int) -> list[Statement]:
+    """Return statements about a partition, the last event, a new ring, or else the token's position."""
+    # The user is waiting for this result.
+    is_write_result = isinstance(last.body, ev.WriteFinished) and last.body.write > 0
+    is_user_action = is_write_result or isinstance(last.body, ev.Intervened)
+    if state.token.status != "at" and not is_user_action and (partitions := [*nodes.report_partitions(state)]):
+        return partitions
+    if is_headline_event(last):
+        return [EventOccurred(last)]
+    return [*ring.report_new_ring(state, now_ns)] or [*ring.report_token(state)]
 
 
-def _says_who_cannot_write(event: ev.Event, main: list[Claim]) -> bool:
-    """Whether the news is already that a node has no quorum."""
+def _find_ring_problem(state: ClusterState, now_ns: int) -> list[Statement]:
+    """Return the statements about the ring's most important problem, or an empty list."""
+    gathering = [nodeid for nodeid, node in state.nodes.items() if node.state == "GATHER"]
+    gathering = [nodeid for nodeid in gathering if not nodes.is_blocked_and_removed(state, nodeid)]
+    return (
+        [*ring.report_forming_rings(state, now_ns)]
+        or [*nodes.report_blocked_node(state, now_ns)]
+        or [*ring.report_gathering_node(state, now_ns, gathering)]
+        or [*ring.report_lost_token(state, now_ns)]
+        or [*nodes.report_token_sent_to_down_node(state, now_ns)]
+        or [*nodes.report_all_nodes_down(state, now_ns)]
+    )
+
+
+def is_headline_event(event: ev.Event) -> bool:
+    """Return whether the status line shows the event's own description.
+
+    Merge detect packets are excluded, because they are routinely dropped while a node is down.
+    """
+    return EVENT_TEXTS[type(event.body)].is_headline and getattr(event.body, "kind", "") != MERGE_DETECT
+
+
+def _reports_quorum_loss(event: ev.Event, main: list[Statement]) -> bool:
+    """Return whether the main statement already says that a node has no quorum."""
     body = event.body
-    if not isinstance(main[0], Happened):
+    if not isinstance(main[0], EventOccurred):
         return False
     if isinstance(body, ev.WriteFinished):
         return body.result == -Errno.EACCES

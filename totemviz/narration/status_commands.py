@@ -1,7 +1,8 @@
-"""What ``pvecm status`` and ``ha-manager status`` print on a node, at any moment of a run.
+"""The output of `pvecm status` and `ha-manager status` on a simulated node.
 
-They say what the node itself knows: its corosync, and its own /etc/pve, which may be old. Sources:
-``corosync-quorumtool.c: display_quorum_data``, ``PVE/API2/HA/Status.pm``, ``Tools.pm: get_verbose_service_state``.
+The output reflects only what that node knows from its own corosync and its own /etc/pve, which can be outdated. It
+follows `corosync-quorumtool.c: display_quorum_data`, `PVE/API2/HA/Status.pm`, and
+`Tools.pm: get_verbose_service_state`.
 """
 
 from __future__ import annotations
@@ -15,97 +16,115 @@ from totemviz.corosync.conf import ConfError, parse
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.ha import formats
 from totemviz.ha.states import ServiceState
-from totemviz.ha.syscalls import CallError
-from totemviz.state.file_trees import Tree
-from totemviz.state.node import NodeView
+from totemviz.ha.syscalls import SyscallError
+from totemviz.state.file_trees import FileTree
+from totemviz.state.node import NodeSnapshot
 
-NO_PMXCFS = "ipcc_send_rec[1] failed: Connection refused"
-OLD_S, AHEAD_S = 30, -2
+PMXCFS_DOWN_ERROR = "ipcc_send_rec[1] failed: Connection refused"
+MAX_STATUS_AGE_S, MIN_STATUS_AGE_S = 30, -2
 """How old what a daemon says of itself may be, and how far in the future."""
 
-_PVECM = tomllib.loads(Path(__file__).with_name("pvecm.toml").read_text(encoding="utf-8"))
-_AT_REST = (ServiceState.STOPPED, ServiceState.FREEZE, ServiceState.ERROR, ServiceState.REQUEST_START)
+_PVECM_TEMPLATES = tomllib.loads(Path(__file__).with_name("pvecm.toml").read_text(encoding="utf-8"))
+_INACTIVE_SERVICE_STATES = (ServiceState.STOPPED, ServiceState.FREEZE, ServiceState.ERROR, ServiceState.REQUEST_START)
 
 
-def cluster_status(node: NodeView, quorum: QuorumChanged | None, tree: Tree | None, now_s: int) -> str:
-    """``pvecm status`` on a node; ``quorum`` is what its corosync said last, ``now_s`` what its clock shows."""
+def render_pvecm_status(node: NodeSnapshot, quorum: QuorumChanged | None, tree: FileTree | None, now_s: int) -> str:
+    """Return the output of `pvecm status` on a node.
+
+    Args:
+        node: The node on which the command runs.
+        quorum: The node's latest quorum notification, if it had one.
+        tree: The node's /etc/pve, or None if pmxcfs isn't running.
+        now_s: The Unix time on the node's clock.
+    """
     try:
         conf = parse(tree["corosync.conf"].data.decode(), "corosync.conf") if tree is not None else None
     except (ConfError, KeyError, UnicodeDecodeError):
         conf = None
     if conf is None:
-        return NO_PMXCFS
-    about = _PVECM["cluster"].format(conf=conf, secure="on" if conf.encrypted else "off")
+        return PMXCFS_DOWN_ERROR
+    cluster_section = _PVECM_TEMPLATES["cluster"].format(conf=conf, secure="on" if conf.encrypted else "off")
     if not node.corosync_alive or quorum is None:
-        return f"{about}\n\nCannot initialize CMAP service"
+        return f"{cluster_section}\n\nCannot initialize CMAP service"
     flags = {"2Node": conf.quorum.two_node, "Quorate": quorum.quorate, "WaitForAll": conf.quorum.wait_for_all}
-    known = _PVECM["quorum"].format(
+    quorum_section = _PVECM_TEMPLATES["quorum"].format(
         node=node,
         quorum=quorum,
-        date=_date(now_s),
+        date=_format_date(now_s),
         nodes=len(quorum.members),
         quorate="Yes" if quorum.quorate else "No",
         blocked="" if quorum.quorate else "Activity blocked",
         flags=" ".join(name for name, is_set in flags.items() if is_set),
     )
     members = [
-        f"0x{one.nodeid:08x} {one.votes:>10} {one.addresses[0]}{' (local)' if one.nodeid == node.info.nodeid else ''}"
-        for one in conf.nodes
-        if one.nodeid in quorum.members
+        f"0x{member.nodeid:08x} {member.votes:>10} {member.addresses[0]}{' (local)' if member.nodeid == node.info.nodeid else ''}"
+        for member in conf.nodes
+        if member.nodeid in quorum.members
     ]
-    return "\n".join((about, "", known, *members))
+    return "\n".join((cluster_section, "", quorum_section, *members))
 
 
-def ha_status(node: NodeView, tree: Tree | None, now_s: int) -> Iterator[str]:
-    """``ha-manager status`` on a node, out of its own /etc/pve."""
+def render_ha_manager_status(node: NodeSnapshot, tree: FileTree | None, now_s: int) -> Iterator[str]:
+    """Yield the lines that `ha-manager status` prints on a node.
+
+    `tree` is the node's /etc/pve, or None if pmxcfs isn't running. `now_s` is the Unix time on the node's clock.
+    """
     if tree is None:
-        yield NO_PMXCFS
+        yield PMXCFS_DOWN_ERROR
         return
 
-    def content(path: str) -> bytes | None:
+    def read_file(path: str) -> bytes | None:
         return tree[path].data if path in tree else None
 
     try:
-        status = formats.decoded(content(formats.MANAGER_STATUS), formats.ManagerStatus)
+        status = formats.decode_json(read_file(formats.MANAGER_STATUS_PATH), formats.ManagerStatus)
         lrms = {
-            name: formats.decoded(content(f"nodes/{name}/lrm_status"), formats.LrmStatus)
+            name: formats.decode_json(read_file(f"nodes/{name}/lrm_status"), formats.LrmStatus)
             for name in sorted(status.node_status)
         }
-    except CallError as error:
+    except SyscallError as error:
         yield str(error)
         return
     yield "quorum OK" if node.quorate else f"quorum No quorum on node '{node.info.name}'!"
     if status.master_node:
-        yield f"master {status.master_node} ({_age(now_s, status.timestamp)}, {_date(status.timestamp)})"
+        yield f"master {status.master_node} ({_describe_status_age(now_s, status.timestamp)}, {_format_date(status.timestamp)})"
     for name, lrm in lrms.items():
         if not lrm.timestamp:
             yield f"lrm {name} (unable to read lrm status)"
             continue
-        state = _age(now_s, lrm.timestamp)
+        state = _describe_status_age(now_s, lrm.timestamp)
         if lrm.mode != "active" and (state == "active" or lrm.mode == "maintenance"):
             state = f"{lrm.mode} mode"
         elif state == "active":
-            here = [service for service in status.service_status.values() if name in (service.node, service.target)]
-            idle = all(service.state in _AT_REST for service in here)
+            local_services = [
+                service for service in status.service_status.values() if name in (service.node, service.target)
+            ]
+            idle = all(service.state in _INACTIVE_SERVICE_STATES for service in local_services)
             state = "idle" if lrm.state == "wait_for_agent_lock" and idle else lrm.state
-        yield f"lrm {name} ({state}, {_date(lrm.timestamp)})"
-    wanted = formats.resources_of(content(formats.RESOURCES))
+        yield f"lrm {name} ({state}, {_format_date(lrm.timestamp)})"
+    resources = formats.parse_resources(read_file(formats.RESOURCES_PATH))
     for sid, service in sorted(status.service_status.items()):
-        yield f"service {sid} ({service.node}, {_verbose(service, wanted.get(sid))})"
+        yield f"service {sid} ({service.node}, {_get_verbose_service_state(service, resources.get(sid))})"
 
 
-def _age(now_s: int, timestamp_s: int) -> str:
+def _describe_status_age(now_s: int, timestamp_s: int) -> str:
     age_s = now_s - timestamp_s
-    return "old timestamp - dead?" if age_s > OLD_S else "detected time drift!" if age_s < AHEAD_S else "active"
+    return (
+        "old timestamp - dead?"
+        if age_s > MAX_STATUS_AGE_S
+        else "detected time drift!"
+        if age_s < MIN_STATUS_AGE_S
+        else "active"
+    )
 
 
-def _date(timestamp_s: int) -> str:
+def _format_date(timestamp_s: int) -> str:
     return time.asctime(time.gmtime(timestamp_s))
 
 
-def _verbose(service: formats.Service, wanted: formats.Resource | None) -> str:
-    """The state of a guest as people are told it."""
-    state, request = service.state, wanted.state if wanted is not None else "ignored"
+def _get_verbose_service_state(service: formats.ServiceStatus, resource: formats.HaResource | None) -> str:
+    """Return the service state that is shown to users (`Tools.pm: get_verbose_service_state`)."""
+    state, request = service.state, resource.state if resource is not None else "ignored"
     if request == "ignored" or (state is ServiceState.STOPPED and request == "disabled"):
         return request
     if request == "started" and (

@@ -37,9 +37,9 @@ from pathlib import Path
 from typing import Any
 
 from totemviz.narration import formatting
-from totemviz.state.cluster import ClusterView
+from totemviz.state.cluster import ClusterState
 from totemviz.templating import TemplateEngine
-from totemviz.totem.states import Gather
+from totemviz.totem.states import GatherReason
 from totemviz.trace.events import UNKNOWN
 from totemviz.units import MS, SECOND
 
@@ -52,7 +52,7 @@ def load_templates(name: str) -> dict[str, dict[str, Any]]:
     return tomllib.loads(Path(__file__).with_name(f"{name}.toml").read_text(encoding="utf-8"))
 
 
-def render_template(source: str, subject: object, cluster: ClusterView, **overrides: object) -> str:
+def render_template(source: str, subject: object, cluster: ClusterState, **overrides: object) -> str:
     """Render a template that describes `subject`.
 
     Args:
@@ -67,11 +67,11 @@ def render_template(source: str, subject: object, cluster: ClusterView, **overri
     return ENGINE.render(source, variables)
 
 
-def format_host(cluster: ClusterView, host_name: str) -> str:
+def format_host(cluster: ClusterState, host_name: str) -> str:
     """Return the label of the node that has the given host name, or the host name if no node has it."""
     for nodeid, node in cluster.nodes.items():
         if node.info.name == host_name:
-            return formatting.who(cluster, nodeid)
+            return formatting.format_node(cluster, nodeid)
     return host_name
 
 
@@ -79,57 +79,62 @@ def format_guests(resource_ids: Collection[str]) -> str:
     """Return the names of the guests, or their number if there are more than `MAX_NAMED_GUESTS`."""
     if len(resource_ids) > MAX_NAMED_GUESTS:
         return f"{len(resource_ids)} guests"
-    return " and ".join(map(formatting.guest_name, resource_ids))
+    return " and ".join(map(formatting.format_guest, resource_ids))
 
 
-def _format_endpoint(cluster: ClusterView, nodeid: int) -> str:
-    return formatting.who(cluster, nodeid) if nodeid else "the quorum device"
+def _format_endpoint(cluster: ClusterState, nodeid: int) -> str:
+    return formatting.format_node(cluster, nodeid) if nodeid else "the quorum device"
 
 
-def _format_gather_reason(cluster: ClusterView, log_text: str) -> str:
+def _format_gather_reason(cluster: ClusterState, log_text: str) -> str:
     """Explain why a node entered the gather state, including the length of the timeout that expired."""
     timeouts_ms = cluster.run.timeouts_ms if cluster.run else {}
     token_ms, consensus_ms = timeouts_ms.get("token", 0), timeouts_ms.get("consensus", 0)
-    if log_text == Gather.TOKEN_LOST_OPERATIONAL.text and token_ms:
-        return f"no token came for {formatting.span(token_ms * MS)}, the token timeout"
-    if log_text == Gather.CONSENSUS_TIMEOUT.text and consensus_ms:
-        return f"not everybody answered within {formatting.span(consensus_ms * MS)}"
-    return formatting.GATHER_WORDS.get(log_text, log_text)
+    if log_text == GatherReason.TOKEN_LOST_OPERATIONAL.text and token_ms:
+        return f"no token came for {formatting.format_duration(token_ms * MS)}, the token timeout"
+    if log_text == GatherReason.CONSENSUS_TIMEOUT.text and consensus_ms:
+        return f"not everybody answered within {formatting.format_duration(consensus_ms * MS)}"
+    return formatting.GATHER_REASONS.get(log_text, log_text)
 
 
 def _count(items: int | Sized) -> int:
     return items if isinstance(items, int) else len(items)
 
 
-def _bind_cluster(function: Callable[[ClusterView, Any], str]) -> Callable[[Mapping[str, Any], Any], str]:
+def _bind_cluster(function: Callable[[ClusterState, Any], str]) -> Callable[[Mapping[str, Any], Any], str]:
     """Turn a function of the cluster state and a value into a context filter."""
     return lambda variables, value: function(variables["cluster"], value)
 
 
 ENGINE = TemplateEngine(
     filters={
-        "ago": formatting.ago,
-        "aru": formatting.aru_text,
-        "clock_skew": formatting.clock_words,
-        "disk_fault": lambda fault: formatting.DISK_TROUBLE_WORDS.get(fault, fault),
-        "duration": formatting.span,
-        "errno": formatting.errno_text,
-        "guest": formatting.guest_name,
+        "ago": formatting.format_time_ago,
+        "aru": formatting.format_aru,
+        "clock_skew": formatting.format_clock_skew,
+        "disk_fault": lambda fault: formatting.DISK_FAULT_LABELS.get(fault, fault),
+        "duration": formatting.format_duration,
+        "errno": formatting.format_errno,
+        "guest": formatting.format_guest,
         "guests": format_guests,
-        "packet_type": lambda kind: formatting.DATAGRAM_WORDS.get(kind, f"a datagram of kind {kind}"),
+        "packet_type": lambda kind: formatting.PACKET_LABELS.get(kind, f"a datagram of kind {kind}"),
         "percent": lambda percent: f"{percent:g} %",
         "pluralize": lambda items, singular, plural: singular if _count(items) == 1 else plural,
-        "quantity": lambda items, noun: formatting.plural(_count(items), noun),
-        "ranges": formatting.numbers,
+        "quantity": lambda items, noun: formatting.format_count(_count(items), noun),
+        "ranges": formatting.format_seqs,
         "seconds": lambda duration_ns: f"{duration_ns // SECOND} s",
-        "write_name": formatting.write_name,
+        "write_name": formatting.format_write_number,
     },
     context_filters={
         "endpoint": _bind_cluster(_format_endpoint),
         "gather_reason": _bind_cluster(_format_gather_reason),
         "host": _bind_cluster(format_host),
-        "node": _bind_cluster(formatting.who),
-        "nodes": _bind_cluster(formatting.names),
+        "node": _bind_cluster(formatting.format_node),
+        "nodes": _bind_cluster(formatting.format_nodes),
     },
-    globals={"MS": MS, "UNKNOWN": UNKNOWN, "miss_count": formatting.miss_count, "window_size": formatting.window_size},
+    globals={
+        "MS": MS,
+        "UNKNOWN": UNKNOWN,
+        "miss_count": formatting.get_miss_count,
+        "window_size": formatting.get_window_size,
+    },
 )

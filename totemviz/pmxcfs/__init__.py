@@ -1,34 +1,35 @@
-"""/etc/pve: how a Proxmox VE cluster keeps one file system on every node (pmxcfs 9.1.6).
+"""The Proxmox Cluster File System (pmxcfs 9.1.6), which replicates /etc/pve to every node.
 
-Every node holds the whole tree in memory and reads only from there (``memdb``). A client that changes something does
-not change the tree: it multicasts a message to the group ``pve_dcdb_v1`` and waits until that message comes back to
-it. Corosync delivers all messages to all nodes in one order, each node applies them as they come, and so all trees
-stay equal without any further agreement. That is state machine replication; the rest of this room is about the
-moments when it is not enough.
+Each node keeps the whole tree in memory and serves reads from there. A write doesn't change the tree directly. Instead,
+pmxcfs multicasts a message to the CPG group `pve_dcdb_v1` and waits for it to be delivered. Corosync delivers all
+messages to all nodes in the same order, so the trees stay identical. This is state machine replication. Three
+situations need more work:
 
-* A node was away. When the group changes, all members send an *index*, one digest per file; everybody picks the same
-  leader, the highest version, and who differs takes over the leader's tree as a whole (``dfsm``, ``dcdb``).
-* A part of the cluster has no quorum. Its writes are refused before they are sent, and once more at delivery. This
-  is why "the highest version wins" loses nothing: only one part can make versions.
-* The process restarts. Every change is also one transaction in SQLite (``database``). Commits go to the write-ahead
-  log and do not wait for the disk; nobody waits for another node's commit at all.
+- A node was offline. When the group changes, each member sends an *index* with one digest for each file. All members
+  choose the one with the highest version as the leader, and members that differ adopt the leader's tree.
+- A partition has no quorum. Its writes are rejected before they are sent, and again on delivery. Only one partition can
+  create new versions, so choosing the highest version loses no data.
+- The process restarts. Each change is also stored as one SQLite transaction. Commits go to the write-ahead log without
+  waiting for the disk, and no node waits for another node's commit.
 
-Where to read on:
+The main modules are:
 
-    index     entries, digests, and the bytes two nodes compare       messages    the bytes on the wire
-    memdb     the file operations and their errno                     threads     code that waits, as generators
-    guests, locks    two rules that look across the tree              connection  one CPG handle and its retries
-    database  config.db                                               dfsm, modes    the state machine over a group
-    dcdb, status, clusterlog    what the two groups replicate         services    connecting to corosync, and again
-    corosync_conf    its way to /etc/corosync
-    application    what the dfsm needs from the data                  process, effects, errors, ascii    shared by all
-    machine   ``Pmxcfs``: all of it
+- `daemon`: the `Pmxcfs` class, which connects all the parts.
+- `memdb`, `index`, `vmlist`, `locks`: the tree in memory, its digests, the guest list, and the lock timeouts.
+- `database`: the SQLite database, config.db.
+- `dfsm`, `dfsm_callbacks`, `modes`: the distributed state machine that runs over a CPG group.
+- `dcdb`, `status`, `clusterlog`: the data that the two groups replicate.
+- `services`, `cpg_client`: the connections to corosync.
+- `corosync_conf`: copying corosync.conf to /etc/corosync.
+- `coroutines`: the threads of pmxcfs, simulated with generators.
+- `wire`: the message formats.
 
-``Pmxcfs`` knows no clock and no socket. It is told what happens and returns what it does, in order; the world around
-it answers every CPG call with ``cpg_result`` and lets a ``DiskIo`` take its time before it carries on with the list.
-Known faults of the original are kept where they show, and marked "a quirk"; ``process.Quirks`` can turn some off.
+`Pmxcfs` uses no clock or socket. Each input method returns an ordered list of effects. The caller answers each CPG call
+with `cpg_result`, and waits for each `DiskIo` to complete before it continues with the list.
 
-Not modelled: the files that are made when somebody looks (``.members``, ``.rrd`` …), permissions, the local mode
-(``pmxcfs -l``), the bytes of the local IPC socket, and the kernel's own checks and caches in front of FUSE. CPG group
-names are passed without the NUL that pmxcfs counts as part of them.
+Known bugs of pmxcfs are reproduced and marked as quirks. Some can be turned off in `context.PmxcfsQuirks`.
+
+These features aren't simulated: the content of virtual files such as `.members` and `.rrd`, permissions, local mode
+(`pmxcfs -l`), the wire format of the IPC socket, and the kernel's checks and caches in front of FUSE. CPG group names
+are passed without their trailing NUL.
 """

@@ -1,8 +1,8 @@
-"""The cluster log: a ring of 131072 bytes that every node keeps, and sends whole when it synchronises (``logger.c``).
+"""The cluster log, a 128 KiB ring buffer that each node keeps and sends during a sync (`logger.c`).
 
-The ring is kept as the bytes it is. A new entry goes behind the newest one and points back to it; at the end of the
-ring the next one starts over and overwrites the oldest. Sorted it is only when it is sent, merged only when all states
-of an exchange are there, so until then two nodes may hold the same entries in different places.
+The buffer is stored as raw bytes. Each new entry follows the newest one and points back to it. At the end of the
+buffer, writing wraps around and overwrites the oldest entries. The log is sorted only when it is sent, and merged only
+when the states of all members have arrived. Until then, two nodes can hold the same entries in a different order.
 """
 
 from __future__ import annotations
@@ -15,31 +15,35 @@ from functools import cmp_to_key
 
 import msgspec
 
-from totemviz.corosync.wire import padded
-from totemviz.pmxcfs.index import signed
+from totemviz.corosync.wire import align_to_8
+from totemviz.pmxcfs.index import to_signed
 
 RING_BYTES = 131_072
 ENTRY_BYTES_MAX = 4096
 _NAME_BYTES_MAX = 255
 
-_RING_HEADER = struct.Struct("<II")  # size, position of the newest entry
-_LINKS = struct.Struct("<II")  # prev, next
-_ENTRY = struct.Struct("<IIIIQQIBBBBI")  # prev, next, uid, time, digests, pid, priority, four lengths
+_RING_HEADER = struct.Struct("<II")  # Buffer size and offset of the newest entry.
+_LINKS = struct.Struct("<II")  # Offsets of the previous and next entry.
+# Fields: prev, next, uid, time, two digests, pid, priority, and four lengths.
+_ENTRY = struct.Struct("<IIIIQQIBBBBI")
 _MERGE_BYTES_MAX = RING_BYTES - _RING_HEADER.size - ENTRY_BYTES_MAX
-_UNUSED_BYTES = 4  # the size of an entry counts four bytes more than it uses
+_UNUSED_BYTES = 4  # The size of an entry includes four bytes that aren't used.
 
 _FNV_OFFSET = 0xCBF29CE484222325
 _FNV_PRIME = 0x100000001B3
 
 
-class MalformedRingError(ValueError):
-    """The bytes are no cluster log entry, or no ring of them; the text is pmxcfs' log line."""
+class MalformedLogError(ValueError):
+    """An invalid cluster log or log entry. The message is the line that pmxcfs logs."""
 
 
-class LogEntry(msgspec.Struct, frozen=True):
-    """One line of the cluster log; ``ident`` is the user, ``uid`` counts the lines of the process that wrote it.
+class ClusterLogEntry(msgspec.Struct, frozen=True):
+    """An entry in the cluster log.
 
-    ``message`` is in the log's ASCII form already: its author put it through ``to_ascii``, once.
+    Attributes:
+        ident: The name of the user.
+        uid: A counter of the entries that the originating process has written.
+        message: The text, already escaped with `to_ascii`.
     """
 
     node: str
@@ -53,46 +57,53 @@ class LogEntry(msgspec.Struct, frozen=True):
 
 
 def fnv_1a(data: bytes) -> int:
-    """The 64-bit FNV-1a hash."""
+    """Return the 64-bit FNV-1a hash of `data`."""
     value = _FNV_OFFSET
     for byte in data:
         value = ((value ^ byte) * _FNV_PRIME) % 2**64
     return value
 
 
-def encode_entry(entry: LogEntry) -> bytes:
-    """One entry as it is multicast, its positions 0. (Upstream leaves the last four bytes uninitialised.)"""
-    node, ident, tag = (_terminated(text) for text in (entry.node, entry.ident, entry.tag))
-    room = ENTRY_BYTES_MAX - _ENTRY.size - _UNUSED_BYTES - len(node) - len(ident) - len(tag)
-    message = entry.message.encode("ascii", "replace")[: room - 1] + b"\0"
+def encode_entry(entry: ClusterLogEntry) -> bytes:
+    """Encode a log entry for multicast, with its previous and next offsets set to 0.
+
+    The last four bytes are zero. pmxcfs leaves them uninitialized.
+    """
+    node, ident, tag = (_encode_c_string(text) for text in (entry.node, entry.ident, entry.tag))
+    capacity = ENTRY_BYTES_MAX - _ENTRY.size - _UNUSED_BYTES - len(node) - len(ident) - len(tag)
+    message = entry.message.encode("ascii", "replace")[: capacity - 1] + b"\0"
     texts = node, ident, tag, message
     numbers = entry.uid, entry.time_s, fnv_1a(node), fnv_1a(ident), entry.pid, entry.priority
     return _ENTRY.pack(0, 0, *numbers, *map(len, texts)) + b"".join(texts) + bytes(_UNUSED_BYTES)
 
 
-def decode_entry(data: bytes) -> LogEntry:
-    """Read one entry, as multicast (``status.c: kvstore_parse_log_message``). Raises MalformedRingError."""
+def decode_entry(data: bytes) -> ClusterLogEntry:
+    """Decode a multicast log entry (`status.c: kvstore_parse_log_message`).
+
+    Raises:
+        MalformedLogError: The size is wrong, or a string isn't terminated.
+    """
     minimum = _ENTRY.size + _UNUSED_BYTES
     if len(data) < minimum:
-        raise MalformedRingError(f"received short log message ({len(data)} < {minimum})")
+        raise MalformedLogError(f"received short log message ({len(data)} < {minimum})")
     _, _, uid, time_s, _, _, pid, priority, *lengths = _ENTRY.unpack_from(data)
     size = minimum + sum(lengths)
     if len(data) != size:
-        raise MalformedRingError(f"received log message with wrong size ({len(data)} != {size})")
+        raise MalformedLogError(f"received log message with wrong size ({len(data)} != {size})")
     texts = []
     position = _ENTRY.size
     for length in lengths:
         text = data[position : position + length]
         if not text.endswith(b"\0"):
-            raise MalformedRingError("unterminated string in log message")
+            raise MalformedLogError("unterminated string in log message")
         texts.append(text.partition(b"\0")[0].decode("ascii", "replace"))
         position += length
     node, ident, tag, message = texts
-    return LogEntry(node, ident, tag, pid, time_s, priority, uid, message)
+    return ClusterLogEntry(node, ident, tag, pid, time_s, priority, uid, message)
 
 
-class _Stored:
-    """An entry in a ring: its bytes and its sort key."""
+class _StoredEntry:
+    """The raw bytes of an entry in the ring buffer, with the fields that it is sorted by."""
 
     def __init__(self, ring: bytes | bytearray, position: int) -> None:
         _, _, uid, time_s, node_digest, _, _, _, *lengths = _ENTRY.unpack_from(ring, position)
@@ -101,85 +112,97 @@ class _Stored:
         self.data = bytes(ring[position : position + min(size, ENTRY_BYTES_MAX)])
 
 
-def _compare(one: _Stored, other: _Stored) -> int:
-    """By time, node and number (``logger.c: clog_entry_sort_fn``); differences are cut to 32 bits, as there."""
-    for mine, others in ((one.time_s, other.time_s), (one.node_digest, other.node_digest), (one.uid, other.uid)):
-        if mine != others:
-            return signed(mine - others, 32)
+def _compare_entries(left: _StoredEntry, right: _StoredEntry) -> int:
+    """Compare two entries by time, node digest, and UID (`logger.c: clog_entry_sort_fn`).
+
+    As in pmxcfs, the differences are truncated to 32 bits.
+    """
+    for left_value, right_value in (
+        (left.time_s, right.time_s),
+        (left.node_digest, right.node_digest),
+        (left.uid, right.uid),
+    ):
+        if left_value != right_value:
+            return to_signed(left_value - right_value, 32)
     return 0
 
 
-_KEY = cmp_to_key(_compare)
+_SORT_KEY = cmp_to_key(_compare_entries)
 
 
-def _put_in_order(entries: list[_Stored], entry: _Stored) -> bool:
-    """As GLib's tree does it for the log: each once; False if it is there already."""
-    place = bisect_left(entries, _KEY(entry), key=_KEY)
-    is_there = place < len(entries) and _compare(entries[place], entry) == 0
-    if not is_there:
-        entries.insert(place, entry)
-    return not is_there
+def _insert_sorted(entries: list[_StoredEntry], entry: _StoredEntry) -> bool:
+    """Insert `entry` into the sorted list, and return False if an equal entry is already there."""
+    index = bisect_left(entries, _SORT_KEY(entry), key=_SORT_KEY)
+    is_duplicate = index < len(entries) and _compare_entries(entries[index], entry) == 0
+    if not is_duplicate:
+        entries.insert(index, entry)
+    return not is_duplicate
 
 
 class ClusterLog:
-    """The cluster log of one node."""
+    """One node's copy of the cluster log."""
 
     def __init__(self) -> None:
         self._ring = _new_ring()
-        self._newest: dict[int, tuple[int, int]] = {}  # by node digest: time and uid
+        # The (time, UID) of each node's newest entry, by node digest.
+        self._newest: dict[int, tuple[int, int]] = {}
 
     @property
-    def entries(self) -> list[LogEntry]:
-        """The entries, oldest first, in the order of the ring."""
+    def entries(self) -> list[ClusterLogEntry]:
+        """The entries in the order in which they were stored, oldest first."""
         return decode_ring(bytes(self._ring))
 
     def insert(self, data: bytes) -> bool:
-        """Add an entry's bytes; False if its node has already said something as new, so that this is a duplicate."""
-        stored = _Stored(data, 0)
-        if not _is_news(self._newest, stored):
+        """Append an encoded entry, or return False if it isn't newer than the last entry from its node."""
+        stored = _StoredEntry(data, 0)
+        if not _record_if_newer(self._newest, stored):
             return False
         _append(self._ring, stored.data)
         return True
 
     def merge(self, rings: Sequence[bytes | None], local: int) -> None:
-        """Become the union of the logs of all members, the newest that fit (``logger.c: clusterlog_merge``).
+        """Replace the log with the newest entries from the logs of all members that fit.
 
-        ``rings``: by member, None where a member's was unusable; ``local`` is the place of this node's own.
+        Source: `logger.c: clusterlog_merge`.
+
+        Args:
+            rings: The ring buffer of each member, or None if a member's buffer is invalid.
+            local: The index of this node in `rings`.
         """
         sources = [self._ring if number == local else ring for number, ring in enumerate(rings)]
-        merged: list[_Stored] = []
+        merged: list[_StoredEntry] = []
         self._newest = {}
         used = 0
-        for stored in heapq.merge(*map(_stored, filter(None, sources)), key=lambda stored: -stored.time_s):
+        for stored in heapq.merge(*map(_iter_entries, filter(None, sources)), key=lambda stored: -stored.time_s):
             if used >= _MERGE_BYTES_MAX or not stored.time_s:
                 break
-            if _put_in_order(merged, stored):
-                _is_news(self._newest, stored)
-                used += padded(len(stored.data))
+            if _insert_sorted(merged, stored):
+                _record_if_newer(self._newest, stored)
+                used += align_to_8(len(stored.data))
         self._ring = _new_ring(merged)
 
-    def ring(self) -> bytes:
-        """The ring's bytes to send; the ring is sorted first (``logger.c: clusterlog_get_state``)."""
-        entries: list[_Stored] = []
-        for stored in _stored(self._ring):
-            _put_in_order(entries, stored)
+    def get_state(self) -> bytes:
+        """Sort the log and return the ring buffer to send (`logger.c: clusterlog_get_state`)."""
+        entries: list[_StoredEntry] = []
+        for stored in _iter_entries(self._ring):
+            _insert_sorted(entries, stored)
         self._ring = _new_ring(entries)
         return bytes(self._ring)
 
 
 def check_ring(ring: bytes) -> None:
-    """Raises MalformedRingError if a member's state is no ring."""
+    """Raise `MalformedLogError` if the size of `ring` doesn't match its header."""
     if len(ring) <= _RING_HEADER.size or _RING_HEADER.unpack_from(ring)[0] != len(ring):
-        raise MalformedRingError(f"received log with wrong size {len(ring)}")
+        raise MalformedLogError(f"received log with wrong size {len(ring)}")
 
 
-def decode_ring(ring: bytes) -> list[LogEntry]:
-    """The entries of a ring, oldest first. Raises MalformedRingError."""
+def decode_ring(ring: bytes) -> list[ClusterLogEntry]:
+    """Return the entries of a ring buffer, oldest first, or raise `MalformedLogError`."""
     check_ring(ring)
-    return [decode_entry(stored.data) for stored in _stored(ring)][::-1]
+    return [decode_entry(stored.data) for stored in _iter_entries(ring)][::-1]
 
 
-def _new_ring(entries: Iterable[_Stored] = ()) -> bytearray:
+def _new_ring(entries: Iterable[_StoredEntry] = ()) -> bytearray:
     ring = bytearray(RING_BYTES)
     _RING_HEADER.pack_into(ring, 0, RING_BYTES, 0)
     for stored in entries:
@@ -187,15 +210,15 @@ def _new_ring(entries: Iterable[_Stored] = ()) -> bytearray:
     return ring
 
 
-def _stored(ring: bytes | bytearray) -> Iterator[_Stored]:
-    """The entries of a ring, newest first."""
-    return (_Stored(ring, position) for position in _walk(ring))
+def _iter_entries(ring: bytes | bytearray) -> Iterator[_StoredEntry]:
+    """Yield the entries of a ring buffer, newest first."""
+    return (_StoredEntry(ring, position) for position in _iter_positions(ring))
 
 
-def _walk(ring: bytes | bytearray) -> Iterator[int]:
-    """Positions of the entries from the newest back, to where they are overwritten.
+def _iter_positions(ring: bytes | bytearray) -> Iterator[int]:
+    """Yield the offsets of the entries, from the newest to the oldest that hasn't been overwritten.
 
-    The original trusts the positions; here the walk also ends where one lies outside the ring.
+    pmxcfs trusts the offsets. This function also stops at an offset that is outside the buffer.
     """
     newest = _RING_HEADER.unpack_from(ring)[1]
     position, steps = newest, 0
@@ -211,26 +234,29 @@ def _walk(ring: bytes | bytearray) -> Iterator[int]:
 
 
 def _append(ring: bytearray, data: bytes) -> None:
-    """Put an entry behind the newest one, or at the start if the ring ends (``logger.c: clog_alloc_entry``)."""
-    room = padded(len(data))
+    """Store an entry after the newest one, wrapping around if needed (`logger.c: clog_alloc_entry`)."""
+    padded_size = align_to_8(len(data))
     newest = _RING_HEADER.unpack_from(ring)[1]
     position = _LINKS.unpack_from(ring, newest)[1] if newest else _RING_HEADER.size
-    if newest and position + room >= len(ring):
+    if newest and position + padded_size >= len(ring):
         position = _RING_HEADER.size
     ring[position : position + len(data)] = data
-    _LINKS.pack_into(ring, position, newest, position + room)
+    _LINKS.pack_into(ring, position, newest, position + padded_size)
     _RING_HEADER.pack_into(ring, 0, len(ring), position)
 
 
-def _is_news(newest: dict[int, tuple[int, int]], entry: _Stored) -> bool:
-    """Whether the node has not said anything as new before; if so it has now (``logger.c: dedup_lookup``)."""
-    said = entry.time_s, entry.uid
+def _record_if_newer(newest: dict[int, tuple[int, int]], entry: _StoredEntry) -> bool:
+    """Record `entry` in `newest` and return True if it is newer than the last entry from its node.
+
+    Source: `logger.c: dedup_lookup`.
+    """
+    stamp = entry.time_s, entry.uid
     known = newest.get(entry.node_digest)
-    if known is not None and said <= known:
+    if known is not None and stamp <= known:
         return False
-    newest[entry.node_digest] = said
+    newest[entry.node_digest] = stamp
     return True
 
 
-def _terminated(text: str) -> bytes:
+def _encode_c_string(text: str) -> bytes:
     return text.encode()[: _NAME_BYTES_MAX - 1] + b"\0"

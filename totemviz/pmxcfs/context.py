@@ -1,4 +1,4 @@
-"""What all parts of one pmxcfs process share: who it is, its clock, and the list its effects go to."""
+"""The context that all parts of a pmxcfs process share: its identity, clock, and output list."""
 
 from __future__ import annotations
 
@@ -9,38 +9,37 @@ import msgspec
 
 from totemviz.pmxcfs.effects import Output, PmxcfsExited
 from totemviz.pmxcfs.log_escape import to_ascii
-from totemviz.totem.effects import Level, Log
+from totemviz.totem.effects import Log, LogLevel
 from totemviz.units import SECOND
 
 EPOCH_S = 1_700_000_000
 
 
-def true_time(now_ns: int) -> int:
-    """What a wall clock shows that was never set wrong, in seconds since 1970."""
+def default_wall_clock(now_ns: int) -> int:
+    """Convert simulated time to the Unix time in seconds that a correctly set clock shows."""
     return EPOCH_S + now_ns // SECOND
 
 
-class Quirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """Known faults of pmxcfs; all on is the real program.
+class PmxcfsQuirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """Switches for known bugs in pmxcfs. With all switches on, the simulation matches the real program.
 
-    ``synced_applies_unsynced_messages``: between "received all states" and the end of the updates, a synced member
-    applies messages of outdated members at once, while these apply them only after the updates. Concurrent writes on
-    both sides then come out in different orders, and the trees differ until the hourly verification. Off: synced
-    members, too, keep such messages until the updates are complete.
-
-    ``truncate_makes_size_without_data``: making an empty file longer sets its size and nothing else; after a
-    restart it is empty again and the index another one. A leader that must send such a file in an update dies with
-    SIGSEGV, and so does the next leader. (Reading it crashes the real daemon, too; nothing here reads.) Off: the file
-    gets zero bytes.
-
-    ``rename_forgets_target_early``: renaming a directory with content onto an empty one fails and loses the empty
-    one from memory, until a restart brings it back. If something new has its name by then, the database holds the name
-    twice and pmxcfs does not start any more. Off: a rename that fails changes nothing.
-
-    ``rejoin_on_kept_handle``: after leaving the group the first join is tried on the old handle, which corosync refuses
-    with CS_ERR_EXIST: 6 s more outside. Off: a new handle.
-
-    ``writers_hang_in_error_mode``: in a state machine that stopped for good a writer waits for ever. Off: EIO.
+    Attributes:
+        synced_applies_unsynced_messages: Between "received all states" and the end of the updates, synced members apply
+            messages from outdated members immediately, but outdated members apply them only after the updates.
+            Concurrent writes can then be applied in different orders, and the trees differ until the hourly
+            verification. If this is off, synced members also queue these messages.
+        truncate_makes_size_without_data: Extending an empty file sets its size without storing data. After a restart,
+            the file is empty again and the index differs. A leader that must send such a file crashes with SIGSEGV, and
+            so does the next leader. Reading the file also crashes the real daemon, but that isn't simulated. If this is
+            off, the file is filled with zeros.
+        rename_forgets_target_early: Renaming a non-empty directory onto an empty one fails, but removes the empty
+            directory from memory until the next restart. If its name is reused before then, the database contains the
+            name twice and pmxcfs can't start. If this is off, a failed rename changes nothing.
+        rejoin_on_kept_handle: After leaving the group, pmxcfs first tries to rejoin with the old handle. Corosync
+            rejects that with CS_ERR_EXIST, which delays the rejoin by 6 seconds. If this is off, pmxcfs uses a new
+            handle.
+        writers_hang_in_error_mode: If the state machine has stopped permanently, writers block forever. If this is off,
+            they get EIO.
     """
 
     synced_applies_unsynced_messages: bool = True
@@ -51,25 +50,25 @@ class Quirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
 
 
 class ProcessId(msgspec.Struct, frozen=True, order=True, gc=False):
-    """A member of a group as pmxcfs knows it: a restarted process is a new member, even on the same node."""
+    """The node ID and PID that identify a group member. A restarted process is a new member."""
 
     nodeid: int
     pid: int
 
     def __str__(self) -> str:
-        """As the log prints it."""
+        """Format the ID as `nodeid/pid`, as in the log."""
         return f"{self.nodeid}/{self.pid}"
 
 
-class ProcessCrash(Exception):  # noqa: N818 - an ordinary fate
-    """The kernel has ended the process in the middle of what it was doing; carries the signal."""
+class ProcessCrash(Exception):  # noqa: N818 - a simulated event, not an error
+    """An exception that unwinds a simulated process after a fatal signal. Its argument is the signal."""
 
 
-class Process:
-    """Identity, clock and outputs of one process life."""
+class ProcessContext:
+    """The identity, clock, and pending outputs of one pmxcfs process."""
 
     def __init__(
-        self, identity: ProcessId, node_name: str, address: str, wall_clock: Callable[[int], int], quirks: Quirks
+        self, identity: ProcessId, node_name: str, address: str, wall_clock: Callable[[int], int], quirks: PmxcfsQuirks
     ) -> None:
         self.identity = identity
         self.node_name = node_name
@@ -78,38 +77,39 @@ class Process:
         self.now_ns = 0
         self.quorate = False
         self.corosync_running = False
-        self.corosync_votes = True
+        self.has_quorum_provider = True
         self.out: list[Output] = []
         self._crashed = False
         self._wall_clock = wall_clock
 
     @property
     def wall_s(self) -> int:
-        """The clock of this node in seconds, as it is stamped on messages."""
+        """The node's wall clock as Unix time in seconds, which is used to timestamp messages."""
         return self._wall_clock(self.now_ns)
 
     def emit(self, output: Output) -> None:
-        """Hand an effect or observation to the world, after all earlier ones."""
+        """Append an effect or observation to the pending outputs."""
         self.out.append(output)
 
     def emit_all(self, outputs: Iterable[Output]) -> None:
         self.out.extend(outputs)
 
     def notice(self, domain: str, text: str) -> None:
-        self.out.append(Log(Level.NOTICE, domain, to_ascii(text, quote=False)))
+        self.out.append(Log(LogLevel.NOTICE, domain, to_ascii(text, quote=False)))
 
     def critical(self, domain: str, text: str) -> None:
-        self.out.append(Log(Level.CRITICAL, domain, to_ascii(text, quote=False)))
+        self.out.append(Log(LogLevel.CRITICAL, domain, to_ascii(text, quote=False)))
 
     def crash(self, signal: str) -> NoReturn:
-        """A fault that the real program does not survive: nothing of this process comes after. Raises ProcessCrash."""
+        """Simulate a fatal signal by emitting `PmxcfsExited` and raising `ProcessCrash`."""
         self.emit(PmxcfsExited(signal))
         self._crashed = True
         raise ProcessCrash(signal)
 
-    def take(self) -> list[Output]:
-        taken, self.out = self.out, []
+    def drain_outputs(self) -> list[Output]:
+        """Return and clear the pending outputs, dropping any that were emitted after a crash."""
+        outputs, self.out = self.out, []
         if self._crashed:
-            last = next((i for i, output in enumerate(taken, 1) if isinstance(output, PmxcfsExited)), 0)
-            return taken[:last]
-        return taken
+            last = next((i for i, output in enumerate(outputs, 1) if isinstance(output, PmxcfsExited)), 0)
+            return outputs[:last]
+        return outputs

@@ -1,14 +1,14 @@
-"""How a changed corosync.conf gets from /etc/pve to corosync (``dcdb.c: dcdb_sync_corosync_conf``).
+"""Copying of corosync.conf from /etc/pve to /etc/corosync (`dcdb.c: dcdb_sync_corosync_conf`).
 
-Corosync does not read /etc/pve. Each node copies the file to /etc/corosync when it changes, unless its own copy is
-newer; the node on which it was changed waits a second and then tells all corosyncs to read it again.
+Corosync doesn't read /etc/pve. When the file changes, each node copies it to /etc/corosync, unless the local copy is
+newer. The node that made the change waits for one second and then makes corosync reload the file on all nodes.
 """
 
 from __future__ import annotations
 
 import re
 
-from totemviz.pmxcfs.context import Process
+from totemviz.pmxcfs.context import ProcessContext
 from totemviz.pmxcfs.coroutines import Blocking, Sleep
 from totemviz.pmxcfs.effects import CorosyncConfWritten, CorosyncReload
 from totemviz.pmxcfs.memdb import Memdb
@@ -22,31 +22,40 @@ _VERSION = re.compile(rb"config_version\s*:\s*(\d+)")
 
 
 class HostConf:
-    """The file /etc/corosync/corosync.conf of one host; it outlives the process. None: there is none."""
+    """The file /etc/corosync/corosync.conf on one host, which persists across pmxcfs restarts.
+
+    `content` is None if the file doesn't exist.
+    """
 
     def __init__(self, content: bytes | None = None) -> None:
         self.content = content
 
 
-def config_version(content: bytes) -> int:
-    """The first ``config_version`` in the text, 0 if there is none (``cfs-utils.c: cluster_config_version``)."""
+def parse_config_version(content: bytes) -> int:
+    """Return the first `config_version` in `content`, or 0 (`cfs-utils.c: cluster_config_version`)."""
     match = _VERSION.search(content)
     return int(match[1]) if match else 0
 
 
-def copy_to_host(process: Process, memdb: Memdb, host: HostConf) -> bool:
-    """Bring the host's file up to date (``dcdb_sync_corosync_conf``); whether corosync has an old one to replace."""
+def copy_to_host(process: ProcessContext, memdb: Memdb, host: HostConf) -> bool:
+    """Copy corosync.conf from the tree to the host if it differs and isn't older.
+
+    Source: `dcdb_sync_corosync_conf`.
+
+    Returns:
+        True if an existing configuration was replaced, so that corosync needs a reload.
+    """
     content = memdb.read(COROSYNC_CONF)
     if not content:
         return False
-    version = config_version(content)
+    version = parse_config_version(content)
     if not version:
         process.critical(DOMAIN, "unable to parse cluster config_version")
         return False
     old = host.content
     if content == old:
         return False
-    old_version = config_version(old) if old else 0
+    old_version = parse_config_version(old) if old else 0
     if version < old_version:
         process.critical(DOMAIN, "local corosync.conf is newer")
         return False
@@ -56,8 +65,11 @@ def copy_to_host(process: Process, memdb: Memdb, host: HostConf) -> bool:
     return old_version != 0
 
 
-def propagate(process: Process, memdb: Memdb, host: HostConf, *, notify: bool) -> Blocking[None]:
-    """The same (``dcdb_sync_corosync_conf``); with ``notify`` all corosyncs read it. The thread sleeps meanwhile."""
+def sync_corosync_conf(process: ProcessContext, memdb: Memdb, host: HostConf, *, notify: bool) -> Blocking[None]:
+    """Copy corosync.conf to the host and, if `notify` is true, make corosync reload it.
+
+    The calling thread sleeps for one second before the reload (`dcdb_sync_corosync_conf`).
+    """
     if copy_to_host(process, memdb, host) and notify:
         yield Sleep(SECOND)
         process.emit(CorosyncReload())

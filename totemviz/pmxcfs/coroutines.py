@@ -1,12 +1,12 @@
-"""The threads of pmxcfs, without threads.
+"""The threads of pmxcfs, simulated with generators.
 
-Real pmxcfs has code that *waits in the middle*: for libcpg, or for 100 ms because corosync is busy. Here such code is
-a generator. It yields what it waits for, a CPG call or a ``Sleep``, and is resumed with the answer. So a handler
-reads from top to bottom like the original, ``yield from`` marks every place where it can block, and what queues up
-behind a blocked thread is exactly what queues up in reality.
+Code in pmxcfs can block, either in a libcpg call or in a 100 ms sleep while corosync is busy. Here, such code is a
+generator that yields a `CpgCall` or a `Sleep` and is resumed with the result. A handler therefore reads from top to
+bottom like the C code, and `yield from` marks each point at which it can block. Work queues up behind a blocked thread
+as it does on a real node.
 
-    cfs_loop   one event after the other: CPG events, quorum, service starts
-    writer     one for each state machine: whoever holds its sync_mutex; later writers wait behind
+The `cfs_loop` thread handles CPG events, quorum changes, and service starts, one at a time. Each state machine also has
+a writer thread, which represents the holder of its `sync_mutex`.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from typing import TypeAlias, TypeVar
 import msgspec
 
 from totemviz.corosync.effects import CpgError
-from totemviz.pmxcfs.context import Process, ProcessCrash
+from totemviz.pmxcfs.context import ProcessContext, ProcessCrash
 from totemviz.pmxcfs.effects import CpgCall
 from totemviz.totem.effects import SetTimer
 
@@ -26,81 +26,82 @@ T = TypeVar("T")
 
 
 class Sleep(msgspec.Struct, frozen=True):
-    """Wait this long; everything behind this thread waits too."""
+    """A request to block the current thread, and all tasks that are queued on it, for `delay_ns`."""
 
     delay_ns: int
 
 
 Blocking: TypeAlias = Generator["CpgCall | Sleep", CpgError, T]
-Job: TypeAlias = Callable[[], Blocking[None] | None]
-"""What never waits needs no generator."""
+"""A generator that can block on CPG calls and sleeps, and that finally returns a `T`."""
+CoroutineTask: TypeAlias = Callable[[], Blocking[None] | None]
+"""A function to run on a simulated thread. It returns a generator if it can block, or else None."""
 
 
-class Thread:
-    """Runs jobs one after the other. A job that waits keeps the thread; the jobs behind it stay in the queue."""
+class CoroutineThread:
+    """A queue of tasks that run one at a time. A blocked task delays all tasks after it."""
 
-    def __init__(self, name: str, process: Process, answers: Answers) -> None:
+    def __init__(self, name: str, process: ProcessContext, pending_calls: PendingCpgCalls) -> None:
         self.timer = f"{name} sleep"
         self._process = process
-        self._answers = answers
-        self._urgent: deque[Job] = deque()
-        self._jobs: deque[Job] = deque()
+        self._pending_calls = pending_calls
+        self._urgent: deque[CoroutineTask] = deque()
+        self._tasks: deque[CoroutineTask] = deque()
         self._running: Blocking[None] | None = None
 
-    def submit(self, job: Job, *, urgent: bool = False) -> None:
-        """Run a job now if the thread is free, else later: all urgent ones before all others, each in their order."""
-        (self._urgent if urgent else self._jobs).append(job)
+    def submit(self, task: CoroutineTask, *, urgent: bool = False) -> None:
+        """Run `task` now if the thread is idle, or else queue it. Urgent tasks run before other tasks."""
+        (self._urgent if urgent else self._tasks).append(task)
         if self._running is None:
             self._run_queued()
 
-    def resume(self, answer: CpgError = CpgError.OK) -> None:
-        """Go on after a call or a sleep, then with the queue."""
-        self._step(answer)
+    def resume(self, result: CpgError = CpgError.OK) -> None:
+        """Resume the blocked task with `result`, and then run the queued tasks if it finishes."""
+        self._step(result)
         if self._running is None:
             self._run_queued()
 
     def _run_queued(self) -> None:
-        while self._running is None and (queue := self._urgent or self._jobs):
+        while self._running is None and (queue := self._urgent or self._tasks):
             self._running = queue.popleft()()
             if self._running is not None:
                 self._step(None)
 
-    def _step(self, answer: CpgError | None) -> None:
-        """Run to the next wait or to the end of the job."""
+    def _step(self, result: CpgError | None) -> None:
+        """Run the current task until it blocks or finishes."""
         running = self._running
         assert running is not None, "a thread that does not wait was resumed"
         try:
-            request = next(running) if answer is None else running.send(answer)
+            request = next(running) if result is None else running.send(result)
         except StopIteration:
             self._running = None
             return
         except ProcessCrash:
-            return  # the job stays where it is, and no other follows
+            return  # Leave the task marked as running, so that no other task starts.
         if isinstance(request, Sleep):
             self._process.emit(SetTimer(self.timer, request.delay_ns))
         else:
-            self._answers.expect(request.client, self)
+            self._pending_calls.add(request.client, self)
             self._process.emit(request)
 
 
-class Answers:
-    """Which threads wait for libcpg, in the order of their calls: answers come back in that order."""
+class PendingCpgCalls:
+    """The threads that are blocked in libcpg calls. Each connection's results arrive in call order."""
 
     def __init__(self) -> None:
-        self._waiting: dict[int, deque[Thread]] = {}
+        self._waiting: dict[int, deque[CoroutineThread]] = {}
 
-    def expect(self, client: int, thread: Thread) -> None:
-        """Note that ``thread`` made a call on this connection."""
+    def add(self, client: int, thread: CoroutineThread) -> None:
+        """Record that `thread` is waiting for the result of a call on connection `client`."""
         self._waiting.setdefault(client, deque()).append(thread)
 
-    def give(self, client: int, error: CpgError) -> None:
-        """Resume the thread whose call was answered. An answer nobody waits for is dropped."""
+    def complete(self, client: int, error: CpgError) -> None:
+        """Resume the thread that made the oldest call on connection `client`, if there is one."""
         waiting = self._waiting.get(client)
         if waiting:
             waiting.popleft().resume(error)
 
     def fail_all(self) -> None:
-        """Corosync is gone: calls it had not answered fail."""
+        """Fail all pending calls with LIBRARY, because corosync has exited."""
         for client in sorted(self._waiting):
             for _ in range(len(self._waiting[client])):
-                self.give(client, CpgError.LIBRARY)
+                self.complete(client, CpgError.LIBRARY)

@@ -1,26 +1,29 @@
-"""One libcpg connection: calls that are tried again while corosync is busy (``dfsm_send_message_full``)."""
+"""A libcpg connection that retries its calls while corosync is busy (`dfsm_send_message_full`)."""
 
 from __future__ import annotations
 
 from totemviz.corosync.effects import CpgError
-from totemviz.pmxcfs.context import Process
+from totemviz.pmxcfs.context import ProcessContext
 from totemviz.pmxcfs.coroutines import Blocking, Sleep
 from totemviz.pmxcfs.effects import CpgCall
 
 RETRY_NS = 100_000_000
 SEND_RETRIES_MAX = 100
-_RETRIES_PER_LINE = 10
+_RETRIES_PER_LOG_MESSAGE = 10
 
 
-def error_name(error: CpgError) -> str:
-    """As pmxcfs prints it: ``CS_ERR_TRY_AGAIN``."""
+def format_cpg_error(error: CpgError) -> str:
+    """Return the name that pmxcfs logs for a result code, such as `CS_ERR_TRY_AGAIN`."""
     return "CS_OK" if error is CpgError.OK else f"CS_ERR_{error.name}"
 
 
-class Connection:
-    """The CPG handle of one state machine. ``client`` 0 is dcdb, 1 is status; ``domain`` is its log domain."""
+class CpgHandle:
+    """The CPG connection of one state machine.
 
-    def __init__(self, process: Process, client: int, group: str, domain: str) -> None:
+    `client` is 0 for dcdb and 1 for status. `domain` is the log domain.
+    """
+
+    def __init__(self, process: ProcessContext, client: int, group: str, domain: str) -> None:
         self.client = client
         self.group = group
         self.open = False
@@ -28,50 +31,53 @@ class Connection:
         self._process = process
         self._domain = domain
 
-    def initialise(self) -> bool:
-        """Have an open handle; one that was kept after a leave is used again (see ``join``)."""
+    def initialize(self) -> bool:
+        """Open the handle unless it is already open, and return False if corosync isn't running."""
         if not self.open:
             if not self._process.corosync_running:
-                name = error_name(CpgError.LIBRARY)
+                name = format_cpg_error(CpgError.LIBRARY)
                 self._critical(f"cpg_initialize failed: {name} (failed to connect to corosync)")
                 return False
             self.open = True
         return True
 
     def join(self) -> Blocking[bool]:
-        """Join the group; a failure closes the handle.
+        """Join the group, and return whether that succeeded. A failure closes the handle.
 
-        The first join on a handle that has already left once fails with EXIST: corosync forgets to reset the
-        connection's state. The next attempt, some 6 s later, opens a new handle (a quirk).
+        On a handle that has already left the group, the join fails with EXIST, because corosync doesn't reset the
+        connection's state. The next attempt, about 6 seconds later, opens a new handle.
         """
         error, _ = yield from self._call("join", "cpg_join")
         if error is not CpgError.OK:
-            self._critical(f"cpg_join failed: {error_name(error)}")
+            self._critical(f"cpg_join failed: {format_cpg_error(error)}")
             self.close()
             return False
         self.joined = True
         return True
 
     def leave(self) -> Blocking[CpgError]:
-        """Leave the group, and keep the handle; the answer of the library."""
+        """Leave the group without closing the handle, and return the result of `cpg_leave`."""
         self.joined = False
         error, _ = yield from self._call("leave", "cpg_leave")
         if error is not CpgError.OK:
-            self._critical(f"cpg_leave failed: {error_name(error)}")
+            self._critical(f"cpg_leave failed: {format_cpg_error(error)}")
         return error
 
     def mcast(self, payload: bytes) -> Blocking[CpgError]:
-        """Multicast to the group; 100 times TRY_AGAIN is about ten seconds and then a failure."""
+        """Multicast `payload` to the group, and return the result.
+
+        On TRY_AGAIN, the call is tried up to 100 times, which takes about 10 seconds.
+        """
         error, retries = yield from self._call("mcast", "cpg_send_message", payload, SEND_RETRIES_MAX)
         if retries:
             self._process.notice(self._domain, f"cpg_send_message retried {retries} times")
         if error not in (CpgError.OK, CpgError.TRY_AGAIN):
-            self._critical(f"cpg_send_message failed: {error_name(error)}")
+            self._critical(f"cpg_send_message failed: {format_cpg_error(error)}")
         return error
 
-    def lost(self) -> None:
-        """Corosync died: the connection is broken."""
-        name = error_name(CpgError.LIBRARY)
+    def handle_corosync_exit(self) -> None:
+        """Log the errors of a broken connection, and mark the handle as closed."""
+        name = format_cpg_error(CpgError.LIBRARY)
         self._critical(f"cpg_dispatch failed: {name}")
         if self.joined:
             self._critical(f"cpg_leave failed: {name}")
@@ -85,10 +91,14 @@ class Connection:
             self._process.emit(CpgCall("finalize", self.client, self.group))
 
     def _call(
-        self, what: str, name: str, payload: bytes = b"", retries_max: int | None = None
+        self, operation: str, function_name: str, payload: bytes = b"", retries_max: int | None = None
     ) -> Blocking[tuple[CpgError, int]]:
-        """One library call, again every 100 ms while the answer is TRY_AGAIN: the last answer, and the retries."""
-        call, retries = CpgCall(what, self.client, self.group, payload), 0
+        """Make a libcpg call, retrying every 100 ms while the result is TRY_AGAIN.
+
+        Returns:
+            A tuple (last result, number of retries).
+        """
+        call, retries = CpgCall(operation, self.client, self.group, payload), 0
         while True:
             if not self.open:
                 return CpgError.BAD_HANDLE, retries
@@ -97,8 +107,8 @@ class Connection:
                 return error, retries
             yield Sleep(RETRY_NS)
             retries += 1
-            if retries % _RETRIES_PER_LINE == 0:
-                self._process.notice(self._domain, f"{name} retry {retries}")
+            if retries % _RETRIES_PER_LOG_MESSAGE == 0:
+                self._process.notice(self._domain, f"{function_name} retry {retries}")
             if retries == retries_max:
                 return error, retries
 

@@ -1,8 +1,8 @@
-"""config.db: the copy of the tree in a real SQLite database (``database.c``).
+"""The SQLite database config.db, which stores a persistent copy of the tree (`database.c`).
 
-It is read at start and inside a synchronisation, and written at every change: one transaction each. Commits append
-to the write-ahead log; with ``synchronous=NORMAL``, as pmxcfs runs it, they do not wait for the disk. ``FULL`` syncs
-the log at every commit, which is how popular articles describe pmxcfs.
+The database is read at startup and during a sync. Each change is written as one transaction. pmxcfs runs with
+`synchronous=NORMAL`, so commits append to the write-ahead log without waiting for the disk. With `FULL`, which is how
+popular articles describe pmxcfs, every commit syncs the log.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ import msgspec
 from totemviz.pmxcfs.effects import DiskIo
 from totemviz.pmxcfs.index import (
     ROOT_INODE,
-    Entry,
     EntryType,
-    Index,
+    TreeEntry,
+    TreeIndex,
     decode_index,
+    decode_name,
     encode_index,
-    name_bytes,
-    name_text,
+    encode_name,
     new_root,
-    signed,
+    to_signed,
 )
 from totemviz.pmxcfs.memdb import Change
 
@@ -47,7 +47,7 @@ CREATE TABLE IF NOT EXISTS tree (
     data    BLOB
 )
 """
-# As sqlite3_column_int64, _text and _blob read a column, whatever somebody put into it; names are bytes to pmxcfs.
+# The casts convert any stored value as sqlite3_column_int64, _text, and _blob do. pmxcfs treats names as bytes.
 _SELECT = "SELECT {}, CAST(name AS BLOB), CAST(data AS BLOB) FROM tree".format(
     ", ".join(
         f"IFNULL(CAST({column} AS INTEGER), 0)" for column in ("inode", "parent", "version", "writer", "mtime", "type")
@@ -63,18 +63,20 @@ _Row = tuple[int, int, int, int, int, int, bytes, bytes | None]
 
 
 class DatabaseError(Exception):
-    """config.db cannot be used: SQLite failed, or the rows make no tree. The text is pmxcfs' log line."""
+    """An SQLite failure or invalid content in config.db. The message is the line that pmxcfs logs."""
 
 
-class LoadError(DatabaseError):
-    """The rows of a config.db make no tree; pmxcfs adds "DB load failed"."""
+class TreeLoadError(DatabaseError):
+    """The rows of config.db don't form a valid tree. pmxcfs then also logs "DB load failed"."""
 
 
 class Database:
-    """One open config.db.
+    """The config.db of one pmxcfs process.
 
-    ``connect`` opens the connection (the world's virtual disk stands behind it), ``drain_io`` gives what SQLite asked
-    of the disk since the last call, ``synchronous`` is the pragma: NORMAL is pmxcfs.
+    Args:
+        connect: Opens the SQLite connection, usually on a simulated disk.
+        drain_io: Returns the disk operations that SQLite has issued since the last call.
+        synchronous: The value of `PRAGMA synchronous`. pmxcfs uses NORMAL.
     """
 
     def __init__(
@@ -88,16 +90,22 @@ class Database:
         self.synchronous = synchronous
         self._connection: apsw.Connection | None = None
 
-    def open(self, wall_s: int) -> tuple[dict[int, Entry], bool]:
-        """Open and load: the tree by inode, and whether the database is a fresh one. Raises DatabaseError.
+    def open(self, wall_s: int) -> tuple[dict[int, TreeEntry], bool]:
+        """Open the database and load the tree.
 
-        A fresh database gets its version row with the current time, while the tree's mtime in memory stays 0: the
-        index changes across the first restart (a quirk).
+        A new database gets a version row with the time `wall_s`, but the root's mtime in memory stays 0. As in pmxcfs,
+        the index therefore changes at the first restart.
+
+        Returns:
+            A tuple (entries by inode, whether the database is new).
+
+        Raises:
+            DatabaseError: The database can't be opened or loaded.
         """
         try:
             self._connection = connection = self._connect()
             connection.set_busy_timeout(_BUSY_TIMEOUT_MS)
-            # A file system without shared memory can do WAL only under an exclusive lock, set before the mode.
+            # Without shared memory, WAL mode needs exclusive locking, which must be set first.
             connection.execute("PRAGMA locking_mode=EXCLUSIVE").fetchall()
             mode = connection.execute("PRAGMA journal_mode=WAL").fetchall()
             if mode != [("wal",)]:
@@ -115,8 +123,12 @@ class Database:
         return entries, True
 
     def write(self, change: Change) -> None:
-        """One change as one transaction (``database.c: bdb_backend_write``). Raises DatabaseError, rolled back."""
-        cursor = self._opened().cursor()
+        """Write one change as one transaction (`database.c: bdb_backend_write`).
+
+        Raises:
+            DatabaseError: SQLite failed. The transaction is rolled back.
+        """
+        cursor = self._require_connection().cursor()
         step = "begin transaction"
         try:
             cursor.execute("BEGIN")
@@ -125,7 +137,7 @@ class Database:
                 cursor.execute(_DELETE, (change.deleted_inode,))
             step = "sqlite3_step"
             if change.entry is not None:
-                cursor.execute(_REPLACE, _changed_row(change.entry))
+                cursor.execute(_REPLACE, _changed_entry_to_row(change.entry))
             cursor.execute(_REPLACE, _version_row(change.root))
             step = "commit transaction"
             cursor.execute("COMMIT")
@@ -133,25 +145,32 @@ class Database:
             self._rollback()
             raise DatabaseError(f"{step} failed: {error}") from error
 
-    def commit_update(self, master: bytes, own: Index, updates: Iterable[Entry]) -> dict[int, Entry]:
-        """Become the leader's tree (``database.c: bdb_backend_commit_update``): the new tree by inode.
+    def commit_update(self, master: bytes, own: TreeIndex, updates: Iterable[TreeEntry]) -> dict[int, TreeEntry]:
+        """Apply the leader's updates in one transaction, and return the new entries by inode.
 
-        ``master`` is the leader's index, ``own`` this node's as it was sent, ``updates`` the received entries in order
-        of arrival. The whole tree is read back inside the transaction and must give the master's index byte for byte.
-        Raises DatabaseError, with the database as before.
+        The tree is read back before the commit, and its index must match the leader's exactly
+        (`database.c: bdb_backend_commit_update`).
+
+        Args:
+            master: The leader's encoded index.
+            own: The index that this node sent.
+            updates: The received entries, in order of arrival.
+
+        Raises:
+            DatabaseError: SQLite failed, or the indexes differ. The database is unchanged.
         """
-        # Deletions are never sent: what the master does not list is gone.
-        kept = decode_index(master).digests.keys()
-        connection = self._opened()
+        # Deletions aren't sent. Any inode that is missing from the leader's index was deleted.
+        leader_inodes = decode_index(master).digests.keys()
+        connection = self._require_connection()
         step = "begin transaction"
         try:
             connection.execute("BEGIN")
             step = "delete_inode"
-            for inode in sorted(own.digests.keys() - kept):
+            for inode in sorted(own.digests.keys() - leader_inodes):
                 connection.execute(_DELETE, (inode,))
             step = "sqlite3_step"
             for entry in updates:
-                connection.execute(_REPLACE, _row(entry))
+                connection.execute(_REPLACE, _entry_to_row(entry))
             entries = self._load()
             if encode_index(entries) != master:
                 raise DatabaseError("new index does not match master index - internal error")
@@ -165,84 +184,96 @@ class Database:
             raise
         return entries
 
-    def rows(self) -> Iterator[Entry]:
-        """All rows as they stand, also those that make no tree. Raises apsw.Error where SQLite can read no further."""
+    def iter_rows(self) -> Iterator[TreeEntry]:
+        """Open the database and yield each valid row, without checking that the rows form a tree.
+
+        Raises:
+            apsw.Error: SQLite can't read any further.
+        """
         self._connection = self._connect()
         for row in self._connection.execute(_SELECT):
-            with suppress(LoadError):
-                yield entry_of(*row)
+            with suppress(TreeLoadError):
+                yield row_to_entry(*row)
 
     def close(self) -> None:
-        """Close the connection: SQLite checkpoints and removes the write-ahead log, if the disk lets it."""
+        """Close the connection. SQLite then checkpoints and removes the write-ahead log if it can."""
         if self._connection is not None:
-            with suppress(apsw.Error):  # the log stays, and sqlite3_close succeeds
+            # If the checkpoint fails, the log remains and sqlite3_close still succeeds.
+            with suppress(apsw.Error):
                 self._connection.close()
             self._connection = None
 
-    def _opened(self) -> apsw.Connection:
+    def _require_connection(self) -> apsw.Connection:
         if self._connection is None:
             raise DatabaseError("database is not open")
         return self._connection
 
     def _rollback(self) -> None:
         with suppress(apsw.Error):
-            self._opened().execute("ROLLBACK")
+            self._require_connection().execute("ROLLBACK")
 
-    def _load(self) -> dict[int, Entry]:
-        """All rows as a checked tree; a missing version row gives a root of version 0 (``bdb_backend_load_index``)."""
-        loading = _Loading()
-        for row in self._opened().execute(_SELECT):
-            loading.add(entry_of(*row))
-        return loading.finished()
+    def _load(self) -> dict[int, TreeEntry]:
+        """Load and validate the tree, and return its entries by inode (`bdb_backend_load_index`).
+
+        If the version row is missing, the root has version 0.
+        """
+        builder = _TreeBuilder()
+        for row in self._require_connection().execute(_SELECT):
+            builder.add(row_to_entry(*row))
+        return builder.finish()
 
 
-class _Loading:
-    """The tree while its rows come in, by rising inode (``database.c: bdb_backend_load_index``).
+class _TreeBuilder:
+    """A builder that validates rows as they arrive in inode order (`bdb_backend_load_index`).
 
-    A directory may come after its content, so a missing one is owed until the end. Nobody checks for directories
-    that are each other's parent, for versions above the root's, or for a file in the place of an owed directory.
+    A directory can arrive after its content, so missing parents are reported only at the end. Like pmxcfs, the builder
+    doesn't detect directory cycles, versions that are higher than the root's, or a parent that later turns out to be a
+    file.
     """
 
     def __init__(self) -> None:
         self._entries = {ROOT_INODE: new_root(version=0)}
-        self._children: dict[int, dict[str, Entry]] = {ROOT_INODE: {}}
+        self._children: dict[int, dict[str, TreeEntry]] = {ROOT_INODE: {}}
 
-    def add(self, entry: Entry) -> None:
-        """One more row. Raises LoadError."""
+    def add(self, entry: TreeEntry) -> None:
+        """Add an entry, or raise `TreeLoadError` if its parent is a file or its name is a duplicate."""
         if entry.inode == ROOT_INODE:
             self._entries[ROOT_INODE] = entry
             return
         parent = self._entries.get(entry.parent)
         if parent is not None and not parent.is_directory:
-            where = f"(inode = {entry.inode:016X}, parent = {entry.parent:016X}, name = '{entry.name}')"
-            raise LoadError(f"parent is not a directory {where}")
+            details = f"(inode = {entry.inode:016X}, parent = {entry.parent:016X}, name = '{entry.name}')"
+            raise TreeLoadError(f"parent is not a directory {details}")
         names = self._children.setdefault(entry.parent, {})
         if entry.is_directory and entry.parent == entry.inode:
-            names = {}  # its own parent: it ends up in no directory at all
+            names = {}  # A directory that is its own parent isn't listed in any directory.
         other = names.setdefault(entry.name, entry)
         if other is not entry:
-            raise LoadError(
-                f"found entry with duplicate name '{entry.name}' - A:{_described(other)} vs. B:{_described(entry)}"
+            raise TreeLoadError(
+                f"found entry with duplicate name '{entry.name}' - A:{_format_entry(other)} vs. B:{_format_entry(entry)}"
             )
         self._entries[entry.inode] = entry
 
-    def finished(self) -> dict[int, Entry]:
-        """The tree by inode. Raises LoadError."""
+    def finish(self) -> dict[int, TreeEntry]:
+        """Return the entries by inode, or raise `TreeLoadError` if a parent directory is missing."""
         missing = self._children.keys() - self._entries.keys()
         if missing:
-            raise LoadError(f"missing directory inode (inode = {min(missing):016X})")
+            raise TreeLoadError(f"missing directory inode (inode = {min(missing):016X})")
         return self._entries
 
 
-def _described(entry: Entry) -> str:
+def _format_entry(entry: TreeEntry) -> str:
     return (
         f"(inode = 0x{entry.inode:016X}, parent = 0x{entry.parent:016X}, "
-        f"v./mtime = 0x{entry.version:X}/0x{signed(entry.mtime, 32)})"
+        f"v./mtime = 0x{entry.version:X}/0x{to_signed(entry.mtime, 32)})"
     )
 
 
-def _row(entry: Entry) -> _Row:
-    """The row of an entry. A received root keeps its type 4 here, until the next change writes 8."""
+def _entry_to_row(entry: TreeEntry) -> _Row:
+    """Convert an entry to a database row.
+
+    A root that was received from the leader keeps type 4 (directory) until the next change writes type 8.
+    """
     name = VERSION_NAME if entry.inode == ROOT_INODE else entry.name
     return (
         entry.inode,
@@ -251,21 +282,22 @@ def _row(entry: Entry) -> _Row:
         entry.writer,
         entry.mtime,
         entry.type,
-        name_bytes(name),
+        encode_name(name),
         entry.data or None,
     )
 
 
-def _changed_row(entry: Entry) -> _Row:
-    """The row after a change of this node's own: a folder that was moved or touched has an empty blob, and no NULL.
+def _changed_entry_to_row(entry: TreeEntry) -> _Row:
+    """Convert an entry to the row that a regular change writes.
 
-    It is the address of its table of names that SQLite is given, with length 0 (``database.c: backend_write_inode``).
+    A directory that was renamed or touched gets an empty blob instead of NULL, because
+    `database.c: backend_write_inode` passes SQLite a non-null pointer with length 0.
     """
-    row = _row(entry)
+    row = _entry_to_row(entry)
     return (*row[:-1], b"") if entry.is_directory and entry.version != entry.inode else row
 
 
-def _version_row(root: Entry) -> _Row:
+def _version_row(root: TreeEntry) -> _Row:
     return (
         ROOT_INODE,
         ROOT_INODE,
@@ -278,7 +310,7 @@ def _version_row(root: Entry) -> _Row:
     )
 
 
-def entry_of(
+def row_to_entry(
     inode: int,
     parent: int,
     version: int,
@@ -287,19 +319,23 @@ def entry_of(
     type_: int,
     raw_name: bytes | None,
     data: bytes | None,
-) -> Entry:
-    """One row as an entry, with the checks that need no other row."""
+) -> TreeEntry:
+    """Convert the columns of a database row to a tree entry.
+
+    Raises:
+        TreeLoadError: The row has an invalid name or type, or is a directory with data.
+    """
     inode, parent, version = inode & _MASK_64, parent & _MASK_64, version & _MASK_64
     if not raw_name:
-        raise LoadError(f"inode has no name (inode = {inode:016X})")
-    name = name_text(raw_name.partition(b"\0")[0])
+        raise TreeLoadError(f"inode has no name (inode = {inode:016X})")
+    name = decode_name(raw_name.partition(b"\0")[0])
     if type_ & 0xFF not in (EntryType.DIRECTORY, EntryType.FILE):
-        raise LoadError(f"inode has unknown type (inode = {inode:016X}, type = {signed(type_, 8)})")
+        raise TreeLoadError(f"inode has unknown type (inode = {inode:016X}, type = {to_signed(type_, 8)})")
     kind = EntryType(type_ & 0xFF)
     if kind is EntryType.DIRECTORY and data:
-        raise LoadError(f"directory inode contains data (inode = {inode:016X})")
+        raise TreeLoadError(f"directory inode contains data (inode = {inode:016X})")
     if inode == ROOT_INODE:
         if name != VERSION_NAME:
-            raise LoadError(f"root inode has unexpected name '{name}'")
+            raise TreeLoadError(f"root inode has unexpected name '{name}'")
         return new_root(version, writer & _MASK_32, mtime & _MASK_32)
-    return Entry(inode, parent, version, writer & _MASK_32, mtime & _MASK_32, kind, name, data or b"")
+    return TreeEntry(inode, parent, version, writer & _MASK_32, mtime & _MASK_32, kind, name, data or b"")

@@ -1,7 +1,7 @@
-"""The replicated operations: what a delivered message does to the tree, and how trees are made equal (``dcdb.c``).
+"""The distributed configuration database: replicated file operations and tree sync (`dcdb.c`).
 
-A change lives through three moments on every node: it is applied in memory, its transaction is committed in SQLite,
-and on the node it came from its caller gets the answer. Nobody waits for anybody else's second moment.
+Each node applies a change in memory and then commits it to SQLite. The node that sent the change then replies to its
+client. No node waits for another node's commit.
 """
 
 from __future__ import annotations
@@ -9,28 +9,35 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from totemviz.corosync.effects import CpgError
-from totemviz.pmxcfs.context import Process, ProcessId
-from totemviz.pmxcfs.corosync_conf import COROSYNC_CONF, HostConf, copy_to_host, propagate
+from totemviz.pmxcfs.context import ProcessContext, ProcessId
+from totemviz.pmxcfs.corosync_conf import COROSYNC_CONF, HostConf, copy_to_host, sync_corosync_conf
 from totemviz.pmxcfs.coroutines import Blocking
-from totemviz.pmxcfs.database import Database, DatabaseError, LoadError
-from totemviz.pmxcfs.dfsm_callbacks import Application, LeaveGroupError, SendState, SeriousError, SyncInfo, SyncMember
+from totemviz.pmxcfs.database import Database, DatabaseError, TreeLoadError
+from totemviz.pmxcfs.dfsm_callbacks import (
+    DfsmCallbacks,
+    FatalDfsmError,
+    LeaveGroupError,
+    SendState,
+    SyncInfo,
+    SyncMember,
+)
 from totemviz.pmxcfs.effects import ChangeApplied, ChangeCommitted, LockExpired
 from totemviz.pmxcfs.index import (
-    Entry,
-    Index,
     MalformedIndexError,
+    TreeEntry,
+    TreeIndex,
     decode_index,
     entry_checksum,
 )
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.pmxcfs.locks import LockTimers, is_lock_path
-from totemviz.pmxcfs.memdb import Memdb, Outcome, is_lockdir
+from totemviz.pmxcfs.memdb import Memdb, OperationResult, is_lockdir
 from totemviz.pmxcfs.vmlist import DuplicateVmidError
 from totemviz.pmxcfs.wire import (
-    DcdbType,
+    DcdbMessageType,
+    DfsmMessageType,
     FuseMessage,
     MalformedMessageError,
-    MessageType,
     NormalMessage,
     UnlockMessage,
     decode_fuse,
@@ -42,36 +49,39 @@ from totemviz.pmxcfs.wire import (
 
 DOMAIN = "dcdb"
 
-_OPERATIONS: Mapping[DcdbType, Callable[[Memdb, str, FuseMessage, int, int], Outcome]] = {
-    DcdbType.WRITE: lambda memdb, path, fuse, writer, time_s: memdb.write(
+_OPERATIONS: Mapping[DcdbMessageType, Callable[[Memdb, str, FuseMessage, int, int], OperationResult]] = {
+    DcdbMessageType.WRITE: lambda memdb, path, fuse, writer, time_s: memdb.write(
         path, fuse.data, writer, time_s, offset=fuse.offset, truncate=fuse.truncate
     ),
-    DcdbType.CREATE: lambda memdb, path, fuse, writer, time_s: memdb.create(path, writer, time_s),
-    DcdbType.RENAME: lambda memdb, path, fuse, writer, time_s: memdb.rename(path, fuse.to, writer, time_s),
-    DcdbType.MKDIR: lambda memdb, path, fuse, writer, time_s: memdb.mkdir(path, writer, time_s),
-    DcdbType.DELETE: lambda memdb, path, fuse, writer, time_s: memdb.delete(path, writer, time_s),
-    DcdbType.MTIME: lambda memdb, path, fuse, writer, time_s: memdb.mtime(path, writer, fuse.offset),
+    DcdbMessageType.CREATE: lambda memdb, path, fuse, writer, time_s: memdb.create(path, writer, time_s),
+    DcdbMessageType.RENAME: lambda memdb, path, fuse, writer, time_s: memdb.rename(path, fuse.to, writer, time_s),
+    DcdbMessageType.MKDIR: lambda memdb, path, fuse, writer, time_s: memdb.mkdir(path, writer, time_s),
+    DcdbMessageType.DELETE: lambda memdb, path, fuse, writer, time_s: memdb.delete(path, writer, time_s),
+    DcdbMessageType.MTIME: lambda memdb, path, fuse, writer, time_s: memdb.set_mtime(path, writer, fuse.offset),
 }
-"""What each file operation does to the tree: (tree, path, message, writer, its clock in seconds) → outcome."""
+"""The function that applies each file operation.
 
-Post = Callable[[DcdbType, bytes], None]
+The arguments are the tree, the path, the message, the writer's node ID, and the writer's Unix time in seconds.
+"""
+
+PostDcdbMessage = Callable[[DcdbMessageType, bytes], None]
 
 
-class Dcdb(Application):
-    """The application behind the dcdb state machine: memdb, its database and its lock timers.
+class Dcdb(DfsmCallbacks):
+    """The data of the dcdb state machine: the tree in memory, its database, and its lock timers.
 
-    ``post`` multicasts a message without waiting for it; ``is_lowest`` tells whether this node evaluates locks;
-    ``host_conf`` is /etc/corosync/corosync.conf.
+    `post` multicasts a message without waiting for its delivery. `is_lowest` returns whether this node has the lowest
+    ID, and therefore expires locks. `host_conf` is the host's /etc/corosync/corosync.conf.
     """
 
-    verified = True
+    supports_verification = True
 
     def __init__(
         self,
-        process: Process,
+        process: ProcessContext,
         memdb: Memdb,
         database: Database,
-        post: Post,
+        post: PostDcdbMessage,
         is_lowest: Callable[[], bool],
         host_conf: HostConf,
     ) -> None:
@@ -83,54 +93,61 @@ class Dcdb(Application):
         self._post = post
         self._is_lowest = is_lowest
         self._host_conf = host_conf
-        self._master = b""
-        self._own: Index | None = None
-        self._updates: list[Entry] = []
+        self._leader_index = b""
+        self._own_index: TreeIndex | None = None
+        self._updates: list[TreeEntry] = []
 
-    # ------------------------------------------------------------------------------------------------------ delivery
+    # Message delivery
 
     def deliver(self, sender: ProcessId, message: NormalMessage) -> Blocking[int]:
-        """Apply one operation (``dcdb.c: dcdb_deliver``): the same on every member, the writer's node included."""
+        """Apply a delivered operation, on the sender's node as on all others (`dcdb.c: dcdb_deliver`)."""
         result = None
         try:
-            result = yield from self._carry_out(sender, message)
-        except (LeaveGroupError, MalformedMessageError) as trouble:
-            # A node whose database failed stops for good, whatever the message was.
+            result = yield from self._execute(sender, message)
+        except (LeaveGroupError, MalformedMessageError) as error:
+            # After a database failure, the node stops permanently, regardless of the message.
             if not self.memdb.errors:
                 raise
-            self._process.critical(DOMAIN, str(trouble))
+            self._process.critical(DOMAIN, str(error))
         if self.memdb.errors:
-            raise SeriousError(result)
+            raise FatalDfsmError(result)
         assert result is not None
         return result
 
-    def _carry_out(self, sender: ProcessId, message: NormalMessage) -> Blocking[int]:
+    def _execute(self, sender: ProcessId, message: NormalMessage) -> Blocking[int]:
         try:
-            operation = DcdbType(message.subtype)
+            operation = DcdbMessageType(message.subtype)
         except ValueError:
             raise LeaveGroupError(f"received unknown message type (msg_type == {message.subtype})") from None
         if not self._process.quorate:
             raise LeaveGroupError("received write while not quorate - trigger resync")
-        if operation is DcdbType.UNLOCK_REQUEST:
-            self._unlock_requested(decode_unlock(message.payload))
+        if operation is DcdbMessageType.UNLOCK_REQUEST:
+            self._handle_unlock_request(decode_unlock(message.payload))
             return 0
-        if operation is DcdbType.UNLOCK:
+        if operation is DcdbMessageType.UNLOCK:
             unlock = decode_unlock(message.payload)
             outcome = self._unlock(unlock, sender.nodeid, message.time_s)
-            return self._stored(sender, message, operation, unlock.path, outcome)
+            return self._report_and_store(sender, message, operation, unlock.path, outcome)
         fuse = decode_fuse(message.payload)
-        outcome = self.operate(operation, fuse, sender.nodeid, message.time_s)
-        result = self._stored(sender, message, operation, fuse.path, outcome)
-        written = {DcdbType.WRITE: fuse.path, DcdbType.CREATE: fuse.path, DcdbType.RENAME: fuse.to}.get(operation)
+        outcome = self.apply_operation(operation, fuse, sender.nodeid, message.time_s)
+        result = self._report_and_store(sender, message, operation, fuse.path, outcome)
+        written = {
+            DcdbMessageType.WRITE: fuse.path,
+            DcdbMessageType.CREATE: fuse.path,
+            DcdbMessageType.RENAME: fuse.to,
+        }.get(operation)
         if result >= 0 and written == COROSYNC_CONF:
             notify = sender == self._process.identity
-            yield from propagate(self._process, self.memdb, self._host_conf, notify=notify)
+            yield from sync_corosync_conf(self._process, self.memdb, self._host_conf, notify=notify)
         return result
 
-    def _stored(
-        self, sender: ProcessId, message: NormalMessage, operation: DcdbType, path: str, outcome: Outcome
+    def _report_and_store(
+        self, sender: ProcessId, message: NormalMessage, operation: DcdbMessageType, path: str, outcome: OperationResult
     ) -> int:
-        """First memory, then the database; memory is not taken back if that fails (``dcdb_deliver``)."""
+        """Emit `ChangeApplied`, write the change to the database, and return the client's result.
+
+        If the write fails, the change in memory isn't undone (`dcdb_deliver`).
+        """
         change = outcome.change
         self._process.emit(
             ChangeApplied(
@@ -147,19 +164,27 @@ class Dcdb(Application):
         )
         return self.store(outcome)
 
-    def operate(self, operation: DcdbType, fuse: FuseMessage, writer: int, time_s: int) -> Outcome:
-        """One file operation on the tree in memory; ``time_s`` is the sender's clock."""
+    def apply_operation(
+        self, operation: DcdbMessageType, fuse: FuseMessage, writer: int, time_s: int
+    ) -> OperationResult:
+        """Apply a file operation to the tree in memory, and update the lock timers.
+
+        `writer` is the sender's node ID, and `time_s` is the sender's Unix time.
+        """
         memdb, path = self.memdb, fuse.path
         outcome = _OPERATIONS[operation](memdb, path, fuse, writer, time_s)
         if outcome.result == 0 and is_lock_path(path):
-            if operation is DcdbType.DELETE:
+            if operation is DcdbMessageType.DELETE:
                 self.locks.forget(path)
-            elif operation in (DcdbType.MKDIR, DcdbType.MTIME):
+            elif operation in (DcdbMessageType.MKDIR, DcdbMessageType.MTIME):
                 self.locks.register(memdb, path, self._process.wall_s)
         return outcome
 
-    def store(self, outcome: Outcome) -> int:
-        """Bring a change to the database (``database.c: bdb_backend_write``); if that fails EIO, now and ever after."""
+    def store(self, outcome: OperationResult) -> int:
+        """Write an operation's change to the database, and return the client's result.
+
+        If the write fails, this and all later operations fail with EIO (`database.c: bdb_backend_write`).
+        """
         if outcome.change is None:
             return outcome.result
         try:
@@ -173,54 +198,57 @@ class Dcdb(Application):
         self._process.emit(ChangeCommitted(outcome.change.root.version))
         return outcome.result
 
-    # --------------------------------------------------------------------------------------------------------- locks
+    # Locks
 
-    def _locked(self, unlock: UnlockMessage) -> bool:
-        """Whether the lock still is in the state that the message speaks of."""
+    def _is_lock_unchanged(self, unlock: UnlockMessage) -> bool:
+        """Return whether the lock still exists and has the checksum in `unlock`."""
         entry = self.memdb.lookup(unlock.path)
         if entry is None or not entry.is_directory or not is_lockdir(unlock.path):
             return False
         return entry_checksum(entry) == unlock.checksum
 
-    def keeps_lock(self, path: str) -> bool:
-        """Whether a request for the lock's end would find it known and young."""
+    def is_lock_fresh(self, path: str) -> bool:
+        """Return whether the lock at `path` is tracked in its current state and hasn't timed out."""
         entry = self.memdb.lookup(path)
-        return entry is not None and self.locks.keeps(path, entry_checksum(entry), self._process.wall_s)
+        return entry is not None and self.locks.is_fresh(path, entry_checksum(entry), self._process.wall_s)
 
-    def _expired(self, unlock: UnlockMessage) -> bool:
-        expired, other_state_known = self.locks.expired(unlock.path, unlock.checksum, self._process.wall_s)
-        if other_state_known:
+    def _check_lock_expired(self, unlock: UnlockMessage) -> bool:
+        expired, checksum_changed = self.locks.check_expired(unlock.path, unlock.checksum, self._process.wall_s)
+        if checksum_changed:
             self._process.critical("main", "wrong lock csum - reset timeout")
         return expired
 
-    def _unlock_requested(self, unlock: UnlockMessage) -> None:
-        """Somebody waits for a lock: the lowest node decides by its own clock whether it has expired."""
-        if not self._locked(unlock) or not self._is_lowest():
+    def _handle_unlock_request(self, unlock: UnlockMessage) -> None:
+        """Multicast UNLOCK if this is the lowest node and the lock has expired by this node's clock."""
+        if not self._is_lock_unchanged(unlock) or not self._is_lowest():
             return
-        if not self._expired(unlock):
+        if not self._check_lock_expired(unlock):
             return
         self._process.emit(LockExpired(unlock.path, self.locks.age_s(unlock.path, self._process.wall_s)))
         if self._process.quorate:
-            self._post(DcdbType.UNLOCK, encode_unlock(unlock))
+            self._post(DcdbMessageType.UNLOCK, encode_unlock(unlock))
 
-    def _unlock(self, unlock: UnlockMessage, writer: int, time_s: int) -> Outcome:
-        """Remove an expired lock, unless it was renewed in between."""
-        if not self._locked(unlock):
-            return Outcome(0)
+    def _unlock(self, unlock: UnlockMessage, writer: int, time_s: int) -> OperationResult:
+        """Remove an expired lock, unless it was renewed after the unlock request."""
+        if not self._is_lock_unchanged(unlock):
+            return OperationResult(0)
         outcome = self.memdb.delete(unlock.path, writer, time_s)
         if outcome.change is not None:
             self.locks.forget(unlock.path)
         return outcome
 
-    # ----------------------------------------------------------------------------------------------- synchronisation
+    # Synchronization
 
-    def state(self) -> bytes:
+    def get_state(self) -> bytes:
         return self.memdb.index()
 
     def process_states(self, sync: SyncInfo, send: SendState) -> Blocking[None]:
-        """Choose the leader and the members that need no update (``dcdb.c: dcdb_process_state_update``)."""
+        """Choose the leader, and mark the members that have the leader's index as synced.
+
+        If this node is the leader, it also sends the updates (`dcdb.c: dcdb_process_state_update`).
+        """
         try:
-            indices = [decode_index(_state(member)) for member in sync.members]
+            indices = [decode_index(_require_state(member)) for member in sync.members]
         except MalformedIndexError as error:
             raise LeaveGroupError(str(error)) from error
         leader, master_index = select_leader(sync.members, indices)
@@ -231,11 +259,13 @@ class Dcdb(Application):
         self._notice(f"synced members: {', '.join(str(member.identity) for member in [leader, *others])}")
         if leader is sync.local:
             yield from self._send_updates(master_index, indices, send)
-        self._master = _state(leader)
-        self._own = next(index for member, index in zip(sync.members, indices, strict=True) if member is sync.local)
+        self._leader_index = _require_state(leader)
+        self._own_index = next(
+            index for member, index in zip(sync.members, indices, strict=True) if member is sync.local
+        )
 
-    def _send_updates(self, master: Index, indices: list[Index], send: SendState) -> Blocking[None]:
-        """The leader sends each entry that anybody misses or has otherwise, to all, in inode order."""
+    def _send_updates(self, master: TreeIndex, indices: list[TreeIndex], send: SendState) -> Blocking[None]:
+        """Multicast, in inode order, each of the leader's entries that is missing or differs on any member."""
         outdated = [
             inode
             for inode, digest in sorted(master.digests.items())
@@ -245,34 +275,34 @@ class Dcdb(Application):
         self._notice("start sending inode updates")
         for entry in updates:
             if entry.hole:
-                self._process.crash("SIGSEGV")  # libcpg is given a length and no address (a quirk)
-            error = yield from send(MessageType.UPDATE, encode_update(entry))
+                self._process.crash("SIGSEGV")  # pmxcfs passes libcpg a length with a null pointer.
+            error = yield from send(DfsmMessageType.UPDATE, encode_update(entry))
             if error is not CpgError.OK:
                 self._process.critical(DOMAIN, f"sending update inode failed {entry.inode:016X}")
         self._notice(f"sent all ({len(updates)}) updates")
-        error = yield from send(MessageType.UPDATE_COMPLETE, b"")
+        error = yield from send(DfsmMessageType.UPDATE_COMPLETE, b"")
         if error is not CpgError.OK:
             raise LeaveGroupError("failed to send UPDATE_COMPLETE message")
 
     def process_update(self, payload: bytes) -> None:
-        """Keep one received entry for the commit."""
+        """Store an entry from the leader until `commit` is called."""
         self._updates.append(decode_update(payload))
 
     def commit(self) -> None:
-        """Become the leader's tree in one transaction; not a matter of quorum (``dcdb_commit``)."""
+        """Adopt the leader's tree in one transaction, even without quorum (`dcdb_commit`)."""
         updates, self._updates = self._updates, []
         self._notice(f"update complete - trying to commit (got {len(updates)} inode updates)")
-        assert self._own is not None, "a commit follows the states"
+        assert self._own_index is not None, "a commit follows the states"
         try:
-            entries = self._database.commit_update(self._master, self._own, updates)
+            entries = self._database.commit_update(self._leader_index, self._own_index, updates)
             self._emit_io()
             self.memdb.replace_tree(entries)
         except (DatabaseError, DuplicateVmidError) as error:
             self._emit_io()
-            # The flag stays, but this node only leaves: it comes back, may even synchronise, and stops for good at
-            # the first ordinary message (a quirk).
+            # As in pmxcfs, the error flag stays set, but the node only leaves the group. It rejoins, might even
+            # synchronize, and then stops permanently at the first regular message.
             self.memdb.errors = True
-            log_failure(self._process, error)
+            log_database_failure(self._process, error)
             if isinstance(error, DuplicateVmidError):
                 self._process.critical("database", "memdb_recreate_vmlist failed")
             raise LeaveGroupError from error
@@ -293,25 +323,26 @@ class Dcdb(Application):
         self._process.notice(DOMAIN, text)
 
 
-def log_failure(process: Process, error: DatabaseError | DuplicateVmidError) -> None:
-    """What is said of a tree that cannot be loaded, or was not stored."""
+def log_database_failure(process: ProcessContext, error: DatabaseError | DuplicateVmidError) -> None:
+    """Log the messages that pmxcfs writes when it can't load or store the tree."""
     if isinstance(error, DatabaseError):
         process.critical("database", str(error))
     else:
-        for text in error.texts:
+        for text in error.messages:
             process.critical("status", text)
-    if isinstance(error, LoadError):
+    if isinstance(error, TreeLoadError):
         process.critical("database", "DB load failed")
 
 
-def _state(member: SyncMember) -> bytes:
+def _require_state(member: SyncMember) -> bytes:
     assert member.state is not None, "states are processed when all are there"
     return member.state
 
 
-def select_leader(members: list[SyncMember], indices: list[Index]) -> tuple[SyncMember, Index]:
-    """The highest version, then the latest mtime, then the lowest (node id, pid); numbers of nodes do not count.
+def select_leader(members: list[SyncMember], indices: list[TreeIndex]) -> tuple[SyncMember, TreeIndex]:
+    """Return the leader and its index (`dcdb.c: dcdb_select_leader`).
 
-    ``members`` are sorted and ``indices`` are theirs, in the same order (``dcdb.c: dcdb_select_leader``).
+    The highest version wins, then the latest mtime, and then the lowest node ID and PID. The number of nodes that share
+    a version doesn't matter. `members` must be sorted, and `indices` must be in the same order.
     """
     return max(zip(members, indices, strict=True), key=lambda pair: (pair[1].version, pair[1].mtime))

@@ -1,14 +1,17 @@
-"""The distributed finite state machine: replicated data over a totally ordered group (``dfsm.c``).
+"""The distributed finite state machine (DFSM), which replicates data over a CPG group (`dfsm.c`).
 
-    START ──> START_SYNC ──> SYNCED            all members collect everybody's state, choose the same leader
+    START ──> START_SYNC ──> SYNCED
                    │            ▲
-                   └──> UPDATE ─┘              an outdated member waits for the leader's entries
+                   └──> UPDATE ─┘
 
-While SYNCED, a message is applied when it is delivered. Any change of the group with two or more members left starts
-a new exchange, told from older ones by its *epoch*; until it is over, messages wait in queues and so do their
-writers. Whatever goes wrong ends in LEAVE: leave the group, join again, synchronise. Modes from 128 ignore all input.
+In START_SYNC, the members exchange their states and choose the same leader. An outdated member then waits in UPDATE for
+the leader's entries. In SYNCED, messages are applied as they are delivered.
 
-Every way into LEAVE is a ``LeaveGroupError`` raised where the trouble is seen.
+Each membership change that leaves at least two members starts a new state exchange, which is identified by an *epoch*.
+Until the exchange ends, messages are queued and their writers block.
+
+Code that detects a problem raises `LeaveGroupError`. The state machine then enters LEAVE, leaves the group, rejoins,
+and synchronizes again. In the error modes (128 and above), it ignores all input.
 """
 
 from __future__ import annotations
@@ -19,18 +22,18 @@ from collections import deque
 import msgspec
 
 from totemviz.corosync.effects import CpgConfchg, CpgDelivered, CpgError
-from totemviz.pmxcfs.context import Process, ProcessId
+from totemviz.pmxcfs.context import ProcessContext, ProcessId
 from totemviz.pmxcfs.coroutines import Blocking
-from totemviz.pmxcfs.cpg_client import Connection, error_name
-from totemviz.pmxcfs.dfsm_callbacks import Application, LeaveGroupError, SeriousError, SyncInfo
+from totemviz.pmxcfs.cpg_client import CpgHandle, format_cpg_error
+from totemviz.pmxcfs.dfsm_callbacks import DfsmCallbacks, FatalDfsmError, LeaveGroupError, SyncInfo
 from totemviz.pmxcfs.effects import ChangeQueued, DfsmModeChanged, FuseReply
 from totemviz.pmxcfs.linux_errno import Errno
-from totemviz.pmxcfs.modes import Mode
+from totemviz.pmxcfs.modes import DfsmMode
 from totemviz.pmxcfs.wire import (
     NO_EPOCH,
+    DfsmMessageType,
     Epoch,
     MalformedMessageError,
-    MessageType,
     NormalMessage,
     StateMessage,
     decode_message,
@@ -39,12 +42,12 @@ from totemviz.pmxcfs.wire import (
     encode_message,
     encode_verify,
     encode_verify_request,
-    protocol_version,
+    read_protocol_version,
 )
 
 
-class Call(msgspec.Struct, frozen=True, gc=False):
-    """A system call that waits for its message."""
+class PendingFuseCall(msgspec.Struct, frozen=True, gc=False):
+    """A FUSE request that is waiting for its message to be delivered."""
 
     call_id: int
     operation: str
@@ -52,34 +55,39 @@ class Call(msgspec.Struct, frozen=True, gc=False):
 
 
 class QueuedMessage(msgspec.Struct, frozen=True, gc=False):
-    """A NORMAL message that cannot be applied yet."""
+    """A delivered NORMAL message and its sender, which can be queued until it can be applied."""
 
     sender: ProcessId
     message: NormalMessage
 
 
 class Dfsm:
-    """One state machine of one process; ``domain`` is its log domain and its name: dcdb or status."""
+    """One process's instance of a distributed state machine. `domain` is "dcdb" or "status"."""
 
     def __init__(
-        self, process: Process, connection: Connection, domain: str, protocol_version: int, application: Application
+        self,
+        process: ProcessContext,
+        connection: CpgHandle,
+        domain: str,
+        protocol_version: int,
+        callbacks: DfsmCallbacks,
     ) -> None:
-        self.mode = Mode.START
+        self.mode = DfsmMode.START
         self.sync: SyncInfo | None = None
         self.domain = domain
         self.connection = connection
         self._process = process
         self._identity = process.identity
         self._protocol_version = protocol_version
-        self._application = application
+        self._callbacks = callbacks
         self._we_are_member = False
         self._lowest_nodeid = 0
         self._epoch = NO_EPOCH
         self._epoch_counter = 0
-        self._message_queue: list[QueuedMessage] = []  # by message count
-        self._sync_queue: deque[QueuedMessage] = deque()  # in order of arrival
+        self._message_queue: list[QueuedMessage] = []  # Sorted by message count.
+        self._sync_queue: deque[QueuedMessage] = deque()  # In order of arrival.
         self._count = 0
-        self._waiting: dict[int, Call] = {}  # by message count, rising
+        self._waiting: dict[int, PendingFuseCall] = {}  # By message count, in ascending order.
         self._checksum_counter = 0
         self._checksum_id = 0
         self._checksum_epoch = NO_EPOCH
@@ -87,79 +95,82 @@ class Dfsm:
 
     @property
     def is_lowest(self) -> bool:
-        """Whether this node has the lowest node id in the group."""
+        """Whether this node has the lowest node ID in the group."""
         return self._lowest_nodeid == self._identity.nodeid
 
     @property
     def members(self) -> tuple[ProcessId, ...]:
         return () if self.sync is None else tuple(member.identity for member in self.sync.members)
 
-    # --------------------------------------------------------------------------------------------------- the service
+    # Connection lifecycle
 
-    def initialise(self) -> Blocking[bool]:
-        """Join the group, for the first time or again; whoever still waits gets EBUSY (``dfsm_initialize``)."""
-        if self.mode in (Mode.ERROR, Mode.VERSION_ERROR):
+    def initialize(self) -> Blocking[bool]:
+        """Join or rejoin the group, and return whether that succeeded (`dfsm_initialize`).
+
+        Pending calls fail with EBUSY.
+        """
+        if self.mode in (DfsmMode.ERROR, DfsmMode.VERSION_ERROR):
             return False
         self._message_queue.clear()
         self.abort_calls()
         self._we_are_member = False
-        self._set_mode(Mode.START)
+        self._set_mode(DfsmMode.START)
         if not self._process.quirks.rejoin_on_kept_handle:
             self.connection.close()
-        if not self.connection.initialise():
+        if not self.connection.initialize():
             return False
         return (yield from self.connection.join())
 
     def dispatch(self, event: CpgConfchg | CpgDelivered) -> Blocking[bool]:
-        """One event from CPG; False when the group has been left and the connection can be started again."""
+        """Handle a CPG event, and return False if the group was left and the service must restart."""
         try:
             if isinstance(event, CpgConfchg):
-                yield from self._configuration_change(event)
+                yield from self._handle_confchg(event)
             else:
-                yield from self._delivered(event)
-        except (LeaveGroupError, MalformedMessageError) as trouble:
-            if str(trouble):
-                self._critical(str(trouble))
-            self._release(Mode.LEAVE)
-        except SeriousError:
-            self._release(Mode.ERROR)
+                yield from self._handle_delivery(event)
+        except (LeaveGroupError, MalformedMessageError) as error:
+            if str(error):
+                self._critical(str(error))
+            self._enter_error_mode(DfsmMode.LEAVE)
+        except FatalDfsmError:
+            self._enter_error_mode(DfsmMode.ERROR)
         if self.mode.is_error:
             if self.connection.joined:
                 if (yield from self.connection.leave()) is not CpgError.OK:
-                    yield from self.finalise()
+                    yield from self.finalize()
                     return False
             elif not self._we_are_member:
                 return False
         return True
 
-    def finalise(self) -> Blocking[None]:
-        """Wake everybody who waits, leave the group, close the handle (``dfsm_finalize``)."""
+    def finalize(self) -> Blocking[None]:
+        """Fail the pending calls, leave the group, and close the handle (`dfsm_finalize`)."""
         self.abort_calls()
         if self.connection.joined:
             yield from self.connection.leave()
         self.connection.close()
         self._we_are_member = False
 
-    def lost(self) -> None:
-        """Corosync died (``dfsm_finalize``)."""
+    def handle_corosync_exit(self) -> None:
+        """Fail the pending calls and mark the connection as broken (`dfsm_finalize`)."""
         self.abort_calls()
-        self.connection.lost()
+        self.connection.handle_corosync_exit()
 
     def abort_calls(self) -> None:
-        """Wake everybody who waits for a message: they get EBUSY (``dfsm_send_sync_message_abort``)."""
+        """Fail all pending calls with EBUSY (`dfsm_send_sync_message_abort`)."""
         for call in self._waiting.values():
             self._process.emit(FuseReply(call.call_id, -Errno.EBUSY))
         self._waiting.clear()
 
-    # ------------------------------------------------------------------------------------------------------- sending
+    # Sending
 
-    def send(self, subtype: int, payload: bytes, call: Call | None = None) -> Blocking[None]:
-        """Multicast an application message; ``call`` is answered when it comes back (``dfsm_send_message_sync``).
+    def send(self, subtype: int, payload: bytes, call: PendingFuseCall | None = None) -> Blocking[None]:
+        """Multicast a NORMAL message, and reply to `call` when it is delivered (`dfsm_send_message_sync`).
 
-        Runs in the machine's writer thread, so counts go out in rising order. A failure to send is EBUSY for the
-        caller, whatever the reason; and of a machine that stopped for good he gets none at all (quirks).
+        This must run on the writer thread, so that message counts are sent in ascending order. As in pmxcfs, any send
+        failure is reported as EBUSY, and a state machine that has stopped permanently never replies.
         """
-        stopped = self.mode in (Mode.ERROR, Mode.VERSION_ERROR)
+        stopped = self.mode in (DfsmMode.ERROR, DfsmMode.VERSION_ERROR)
         if stopped and call is not None and not self._process.quirks.writers_hang_in_error_mode:
             self._process.emit(FuseReply(call.call_id, -Errno.EIO))
             return
@@ -171,25 +182,28 @@ class Dfsm:
         message = NormalMessage(subtype, self._protocol_version, self._process.wall_s, count, payload)
         error = yield from self.connection.mcast(encode_message(message))
         if error is not CpgError.OK:
-            self._critical(f"cpg_send_message failed: {error_name(error)}")
+            self._critical(f"cpg_send_message failed: {format_cpg_error(error)}")
             if self._waiting.pop(count, None) is not None and call is not None:
                 self._process.emit(FuseReply(call.call_id, -Errno.EBUSY))
 
-    def _send_state(self, type_: MessageType, payload: bytes = b"") -> Blocking[CpgError]:
-        """Multicast a message of the state machine in the current epoch; blocks the event loop."""
+    def _send_state(self, type_: DfsmMessageType, payload: bytes = b"") -> Blocking[CpgError]:
+        """Multicast a state message in the current epoch. This blocks the event loop."""
         message = StateMessage(type_, self._protocol_version, self._process.wall_s, self._epoch, payload)
         return (yield from self.connection.mcast(encode_message(message)))
 
     def _record_result(self, count: int, result: int) -> None:
-        """Our message ``count`` is through (``dfsm_record_local_result``); who was passed over gets EBUSY."""
+        """Reply to the call for this node's message number `count` (`dfsm_record_local_result`).
+
+        Earlier calls that are still pending fail with EBUSY.
+        """
         for waiting in [number for number in self._waiting if number <= count]:
             call = self._waiting.pop(waiting)
             self._process.emit(FuseReply(call.call_id, result if waiting == count else -Errno.EBUSY))
 
-    # ----------------------------------------------------------------------------------------- configuration changes
+    # Membership changes
 
-    def _configuration_change(self, event: CpgConfchg) -> Blocking[None]:
-        """The group has new members: start over (``dfsm_cpg_confchg_callback``)."""
+    def _handle_confchg(self, event: CpgConfchg) -> Blocking[None]:
+        """Start a new epoch and state exchange after a membership change (`dfsm_cpg_confchg_callback`)."""
         self._we_are_member = False
         self._epoch_counter += 1
         self._epoch = Epoch(self._epoch_counter, self._process.wall_s, self._identity.nodeid, self._identity.pid)
@@ -197,58 +211,61 @@ class Dfsm:
         self._sync_queue.clear()
         if self.mode.is_error:
             return
-        # Only the member list counts: a process may be in joined and left at once, and they differ between nodes.
+        # Use only the member list. The joined and left lists differ between nodes, and a process can be in both.
         members = [ProcessId(member.nodeid, member.pid) for member in event.members]
         self._we_are_member = self._identity in members
         self._lowest_nodeid = min((member.nodeid for member in members), default=0)
-        if self._we_are_member or self.mode is not Mode.START:
+        if self._we_are_member or self.mode is not DfsmMode.START:
             self._notice(f"members: {', '.join(map(str, members))}")
-        self._application.cleanup()
+        self._callbacks.cleanup()
         self.sync = SyncInfo(members, self._identity)
         if not self._we_are_member:
-            if self.mode is Mode.START:
+            if self.mode is DfsmMode.START:
                 return
             self._notice(f"we ({self._identity}) left the process group")
             raise LeaveGroupError
         if len(members) > 1:
             yield from self._start_sync(joined=bool(event.joined))
         else:
-            self._set_mode(Mode.SYNCED)
+            self._set_mode(DfsmMode.SYNCED)
             self.sync.local.synced = True
             yield from self._deliver_queue()
-        self._application.configuration(members)
+        self._callbacks.handle_confchg(members)
 
     def _start_sync(self, *, joined: bool) -> Blocking[None]:
         if joined and self._message_queue:
             yield from self._resend_queue()
-        self._set_mode(Mode.START_SYNC)
+        self._set_mode(DfsmMode.START_SYNC)
         if self.is_lowest:
-            error = yield from self._send_state(MessageType.SYNC_START)
+            error = yield from self._send_state(DfsmMessageType.SYNC_START)
             if error is not CpgError.OK:
                 raise LeaveGroupError("failed to send SYNC_START message")
 
     def _resend_queue(self) -> Blocking[None]:
-        """Newcomers never saw what is queued: everybody sends its own part again, unchanged (``dfsm_resend_queue``)."""
+        """Clear the message queue, and resend this node's messages from it so that new members get them.
+
+        Source: `dfsm_resend_queue`.
+        """
         queued, self._message_queue = self._message_queue, []
-        self._notice(f"queue not emtpy - resening {len(queued)} messages")  # sic
+        self._notice(f"queue not emtpy - resening {len(queued)} messages")  # The typos are in pmxcfs.
         for entry in queued:
             if entry.sender == self._identity:
                 error = yield from self.connection.mcast(encode_message(entry.message))
                 if error is not CpgError.OK:
                     raise LeaveGroupError("dfsm_resend_queue failed")
 
-    # ------------------------------------------------------------------------------------------------------ delivery
+    # Message delivery
 
-    def _delivered(self, event: CpgDelivered) -> Blocking[None]:
-        """A message in its place in the total order (``dfsm_cpg_deliver_callback``)."""
+    def _handle_delivery(self, event: CpgDelivered) -> Blocking[None]:
+        """Decode and handle a message that CPG has delivered (`dfsm_cpg_deliver_callback`)."""
         if self.mode.is_error:
             return
         if self.sync is None:
             raise LeaveGroupError("no dfsm_sync_info - internal error")
-        version = protocol_version(event.payload)
+        version = read_protocol_version(event.payload)
         if version > self._protocol_version:
             self._critical(f"received message with protocol version {version}")
-            self._release(Mode.VERSION_ERROR)
+            self._enter_error_mode(DfsmMode.VERSION_ERROR)
             return
         if version < self._protocol_version:
             self._notice(f"ignore message with wrong protocol version {version}")
@@ -258,84 +275,87 @@ class Dfsm:
         if isinstance(message, NormalMessage):
             yield from self._on_normal(self.sync, QueuedMessage(sender, message))
             return
-        if message.type != MessageType.SYNC_START and message.epoch != self._epoch:
-            return  # of an exchange that no longer matters
-        if self.mode is Mode.START:
+        if message.type != DfsmMessageType.SYNC_START and message.epoch != self._epoch:
+            return  # The message belongs to an obsolete state exchange.
+        if self.mode is DfsmMode.START:
             raise LeaveGroupError("internal error - unknown mode 0")
         yield from self._on_state_message(self.sync, sender, message)
 
     def _on_normal(self, sync: SyncInfo, queued: QueuedMessage) -> Blocking[None]:
         member = sync.member(queued.sender)
-        if self.mode is Mode.SYNCED:
+        if self.mode is DfsmMode.SYNCED:
             held_back = member is not None and not member.synced
             if self._process.quirks.synced_applies_unsynced_messages or not held_back:
                 yield from self._apply(queued)
                 return
         if member is None:
             raise LeaveGroupError("dfsm_node_info_lookup failed")
-        if self.mode is Mode.UPDATE and member.synced:
+        if self.mode is DfsmMode.UPDATE and member.synced:
             self._sync_queue.append(queued)
         else:
             insort_right(self._message_queue, queued, key=lambda entry: entry.message.count)
 
     def _apply(self, queued: QueuedMessage) -> Blocking[None]:
-        """Let the application apply a message; if it is ours, its caller gets the result."""
+        """Pass a message to the `deliver` callback, and reply to the client if this process sent it."""
         own = queued.sender == self._identity
         try:
-            result = yield from self._application.deliver(queued.sender, queued.message)
-        except (LeaveGroupError, MalformedMessageError, SeriousError) as trouble:
+            result = yield from self._callbacks.deliver(queued.sender, queued.message)
+        except (LeaveGroupError, MalformedMessageError, FatalDfsmError) as error:
             if own:
-                # The original sets no result here, so the -1 it began with reaches the caller (a quirk).
-                known = trouble.result if isinstance(trouble, SeriousError) else None
-                self._record_result(queued.message.count, -Errno.EPERM if known is None else known)
+                # pmxcfs sets no result here, so the client gets the initial value of -1, which is EPERM.
+                recorded_result = error.result if isinstance(error, FatalDfsmError) else None
+                self._record_result(queued.message.count, -Errno.EPERM if recorded_result is None else recorded_result)
             raise
         if own:
             self._record_result(queued.message.count, result)
 
-    # ------------------------------------------------------------------------------------------------ state exchange
+    # State exchange
 
     def _on_state_message(self, sync: SyncInfo, sender: ProcessId, message: StateMessage) -> Blocking[None]:
-        """What a message of the exchange means in each mode."""
+        """Dispatch a state message according to its type and the current mode."""
         match message.type, self.mode:
-            case MessageType.SYNC_START, Mode.START_SYNC:
-                yield from self._answer(sync, sender, message)
-            case MessageType.STATE, Mode.START_SYNC:
-                yield from self._collect(sync, sender, message)
-            case MessageType.UPDATE, Mode.UPDATE:
-                self._application.process_update(message.payload)
-            case MessageType.UPDATE_COMPLETE, Mode.UPDATE:
-                self._application.commit()
+            case DfsmMessageType.SYNC_START, DfsmMode.START_SYNC:
+                yield from self._handle_sync_start(sync, sender, message)
+            case DfsmMessageType.STATE, DfsmMode.START_SYNC:
+                yield from self._handle_state(sync, sender, message)
+            case DfsmMessageType.UPDATE, DfsmMode.UPDATE:
+                self._callbacks.process_update(message.payload)
+            case DfsmMessageType.UPDATE_COMPLETE, DfsmMode.UPDATE:
+                self._callbacks.commit()
                 sync.mark_all_synced()
-                self._set_mode(Mode.SYNCED)
+                self._set_mode(DfsmMode.SYNCED)
                 yield from self._deliver_sync_queue()
                 yield from self._deliver_queue()
-            case MessageType.UPDATE_COMPLETE, Mode.SYNCED:
+            case DfsmMessageType.UPDATE_COMPLETE, DfsmMode.SYNCED:
                 sync.mark_all_synced()
                 yield from self._deliver_queue()
-            case MessageType.VERIFY_REQUEST, Mode.SYNCED:
-                yield from self._take_checksum(sender, message)
-            case MessageType.VERIFY, Mode.SYNCED:
+            case DfsmMessageType.VERIFY_REQUEST, DfsmMode.SYNCED:
+                yield from self._handle_verify_request(sender, message)
+            case DfsmMessageType.VERIFY, DfsmMode.SYNCED:
                 self._compare_checksum(message)
-            case (MessageType.VERIFY_REQUEST | MessageType.VERIFY, _) | (_, Mode.SYNCED):
+            case (DfsmMessageType.VERIFY_REQUEST | DfsmMessageType.VERIFY, _) | (_, DfsmMode.SYNCED):
                 pass
             case _:
                 length = len(message.payload)
                 raise LeaveGroupError(f"received unknown state message type (type = {message.type}, {length} bytes)")
 
-    def _answer(self, sync: SyncInfo, sender: ProcessId, message: StateMessage) -> Blocking[None]:
-        """SYNC_START: from here on this exchange is the one that counts."""
+    def _handle_sync_start(self, sync: SyncInfo, sender: ProcessId, message: StateMessage) -> Blocking[None]:
+        """Adopt the epoch of a SYNC_START message, and send this node's state."""
         if sender.nodeid != self._lowest_nodeid:
-            # Said but not done: the request is followed all the same (a quirk).
+            # pmxcfs logs that it ignores the request, but then processes it anyway.
             self._critical(f"ignore sync request from wrong member {sender}")
         self._notice(f"received sync request (epoch {message.epoch})")
         self._epoch = message.epoch
         sync.release_states()
-        error = yield from self._send_state(MessageType.STATE, self._application.state())
+        error = yield from self._send_state(DfsmMessageType.STATE, self._callbacks.get_state())
         if error is not CpgError.OK:
             raise LeaveGroupError
 
-    def _collect(self, sync: SyncInfo, sender: ProcessId, message: StateMessage) -> Blocking[None]:
-        """STATE: when the last one is here, everybody decides alone, and all decide the same."""
+    def _handle_state(self, sync: SyncInfo, sender: ProcessId, message: StateMessage) -> Blocking[None]:
+        """Store a member's state, and process all states when the last one has arrived.
+
+        Each member decides independently, and all reach the same result.
+        """
         member = sync.member(sender)
         if member is None:
             raise LeaveGroupError(f"received state for non-member {sender}")
@@ -345,13 +365,16 @@ class Dfsm:
         if not sync.complete:
             return
         self._notice("received all states")
-        yield from self._application.process_states(sync, self._send_state)
-        self._set_mode(Mode.SYNCED if sync.local.synced else Mode.UPDATE)
+        yield from self._callbacks.process_states(sync, self._send_state)
+        self._set_mode(DfsmMode.SYNCED if sync.local.synced else DfsmMode.UPDATE)
         sync.release_states()
         yield from self._deliver_queue()
 
     def _deliver_queue(self) -> Blocking[None]:
-        """Messages that waited, by count: those of synced members first, the others after the updates."""
+        """Process the queued messages in order of their count.
+
+        Messages from outdated members stay queued until the updates are complete.
+        """
         sync = self.sync
         assert sync is not None
         queued, self._message_queue = self._message_queue, []
@@ -363,50 +386,58 @@ class Dfsm:
                 self._notice(f"remove message from non-member {entry.sender}")
             elif not member.synced:
                 self._message_queue.append(entry)
-            elif self.mode is Mode.UPDATE:
+            elif self.mode is DfsmMode.UPDATE:
                 self._sync_queue.append(entry)
             else:
                 yield from self._apply(entry)
 
     def _deliver_sync_queue(self) -> Blocking[None]:
-        """What synced members applied at once while this node was being updated."""
+        """Apply the messages that the synced members applied while this node was being updated."""
         if self._sync_queue:
             self._notice(f"dfsm_deliver_sync_queue: queue length {len(self._sync_queue)}")
         while self._sync_queue:
             yield from self._apply(self._sync_queue.popleft())
 
-    # -------------------------------------------------------------------------------------------------- verification
+    # Verification
 
     def verify(self) -> Blocking[None]:
-        """The hourly timer: the lowest node asks everybody for a checksum (``dfsm_verify_request``)."""
-        if self.mode is not Mode.SYNCED or not self.is_lowest:
+        """Start the hourly checksum comparison if this is the lowest node (`dfsm_verify_request`)."""
+        if self.mode is not DfsmMode.SYNCED or not self.is_lowest:
             return
         if self._checksum_counter != self._checksum_id:
             self._process.notice("main", f"delay verify request {self._checksum_counter + 1:016X}")
             return
         self._checksum_counter += 1
-        error = yield from self._send_state(MessageType.VERIFY_REQUEST, encode_verify_request(self._checksum_counter))
+        error = yield from self._send_state(
+            DfsmMessageType.VERIFY_REQUEST, encode_verify_request(self._checksum_counter)
+        )
         if error is not CpgError.OK:
             self._critical("failed to send VERIFY_REQUEST message")
 
-    def _take_checksum(self, sender: ProcessId, message: StateMessage) -> Blocking[None]:
-        """VERIFY_REQUEST: this is the same point of the total order on every member, whatever is being written."""
-        if not self._application.verified:
+    def _handle_verify_request(self, sender: ProcessId, message: StateMessage) -> Blocking[None]:
+        """Compute and save the checksum, and multicast it if this process requested the verification.
+
+        All members do this at the same point in the total order, so concurrent writes don't affect the result.
+        """
+        if not self._callbacks.supports_verification:
             return
         try:
             checksum_id = decode_verify_request(message.payload)
-        except MalformedMessageError as trouble:
-            raise LeaveGroupError(f"{trouble} form node {sender}") from trouble  # sic
-        self._checksum = self._application.checksum()
+        except MalformedMessageError as decode_error:
+            raise LeaveGroupError(f"{decode_error} form node {sender}") from decode_error  # The typo is in pmxcfs.
+        self._checksum = self._callbacks.checksum()
         self._checksum_id, self._checksum_epoch = checksum_id, self._epoch
         if sender == self._identity:
-            error = yield from self._send_state(MessageType.VERIFY, encode_verify(checksum_id, self._checksum))
+            error = yield from self._send_state(DfsmMessageType.VERIFY, encode_verify(checksum_id, self._checksum))
             if error is not CpgError.OK:
                 raise LeaveGroupError
 
     def _compare_checksum(self, message: StateMessage) -> None:
-        """VERIFY: the lowest node is the reference, right or wrong."""
-        if not self._application.verified:
+        """Compare the saved checksum with the lowest node's, and leave the group if they differ.
+
+        The lowest node is always the reference, even if its data is wrong.
+        """
+        if not self._callbacks.supports_verification:
             return
         checksum_id, checksum = decode_verify(message.payload)
         if (message.epoch, checksum_id) != (self._checksum_epoch, self._checksum_id):
@@ -417,10 +448,10 @@ class Dfsm:
             received, own = (int.from_bytes(value[:8], "little") for value in (checksum, self._checksum))
             raise LeaveGroupError(f"wrong checksum {received:016X} != {own:016X} - restarting")
 
-    # --------------------------------------------------------------------------------------------------------- modes
+    # Modes
 
-    def _set_mode(self, mode: Mode) -> None:
-        """Change the mode (``dfsm_set_mode``); an error mode gives way only to a worse one, or to a new start."""
+    def _set_mode(self, mode: DfsmMode) -> None:
+        """Change and log the mode (`dfsm_set_mode`). An error mode can't replace a more severe one."""
         if mode is self.mode or (mode.is_error and self.mode > mode):
             return
         self.mode = mode
@@ -429,11 +460,11 @@ class Dfsm:
             self._critical(mode.text)
         else:
             self._notice(mode.text)
-        if mode is Mode.SYNCED:
-            self._application.synced()
+        if mode is DfsmMode.SYNCED:
+            self._callbacks.handle_synced()
 
-    def _release(self, mode: Mode) -> None:
-        """Give up the exchange and enter an error mode."""
+    def _enter_error_mode(self, mode: DfsmMode) -> None:
+        """Discard the collected states and enter the error mode `mode`."""
         if self.sync is not None:
             self.sync.release_states()
         self._set_mode(mode)

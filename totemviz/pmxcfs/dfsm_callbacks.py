@@ -1,4 +1,4 @@
-"""What a dfsm needs from the data it replicates, and what it tells it in return (``dfsm.h: dfsm_callbacks_t``)."""
+"""The interface between a state machine and the data it replicates (`dfsm.h: dfsm_callbacks_t`)."""
 
 from __future__ import annotations
 
@@ -10,20 +10,23 @@ import msgspec
 from totemviz.corosync.effects import CpgError
 from totemviz.pmxcfs.context import ProcessId
 from totemviz.pmxcfs.coroutines import Blocking
-from totemviz.pmxcfs.wire import MessageType, NormalMessage
+from totemviz.pmxcfs.wire import DfsmMessageType, NormalMessage
 
-SendState: TypeAlias = Callable[[MessageType, bytes], Blocking[CpgError]]
-"""Multicast a message of the state machine in the current epoch."""
+SendState: TypeAlias = Callable[[DfsmMessageType, bytes], Blocking[CpgError]]
+"""A function that multicasts a state message in the current epoch."""
 
 
 class LeaveGroupError(Exception):
-    """Something happened after which this node must leave the group, rejoin and synchronise; text for the log."""
+    """An error after which the node must leave the group, rejoin, and synchronize.
+
+    The message is logged unless it is empty.
+    """
 
 
-class SeriousError(Exception):
-    """A local failure that no synchronisation can cure: leave the group for good.
+class FatalDfsmError(Exception):
+    """A local failure that a sync can't repair, after which the node leaves the group permanently.
 
-    ``result`` is what the caller of the message gets, if the message was carried out all the same.
+    `result` is the result for the client, or None if the operation wasn't carried out.
     """
 
     def __init__(self, result: int | None = None) -> None:
@@ -32,7 +35,7 @@ class SeriousError(Exception):
 
 
 class SyncMember(msgspec.Struct):
-    """One member in a state exchange: the state it sent, and whether it needs no update."""
+    """A member in a state exchange, with the state that it sent and whether it is up to date."""
 
     identity: ProcessId
     state: bytes | None = None
@@ -40,7 +43,7 @@ class SyncMember(msgspec.Struct):
 
 
 class SyncInfo:
-    """The members of the present configuration, sorted by node id and pid, and how far their exchange has come."""
+    """The progress of a state exchange. `members` is sorted by node ID and PID."""
 
     def __init__(self, members: Iterable[ProcessId], local: ProcessId) -> None:
         self.members = [SyncMember(identity) for identity in sorted(members)]
@@ -52,6 +55,7 @@ class SyncInfo:
 
     @property
     def complete(self) -> bool:
+        """Whether the states of all members have arrived."""
         return all(member.state is not None for member in self.members)
 
     def release_states(self) -> None:
@@ -59,48 +63,59 @@ class SyncInfo:
             member.state = None
 
     def mark_all_synced(self) -> None:
-        """Nobody needs an update any more."""
+        """Mark every member as up to date."""
         for member in self.members:
             member.synced = True
 
 
-class Application:
-    """The data behind one state machine."""
+class DfsmCallbacks:
+    """Base class of the data that a distributed state machine replicates."""
 
-    verified = False
-    """Do its members compare checksums?"""
+    supports_verification = False
+    """Whether the members compare checksums of this data."""
 
-    def state(self) -> bytes:
-        """The state of this node, for the exchange."""
+    def get_state(self) -> bytes:
+        """Return this node's state, encoded for the state exchange."""
         raise NotImplementedError
 
     def process_states(self, sync: SyncInfo, send: SendState) -> Blocking[None]:
-        """All states are there: mark the synced members; the leader sends its updates. May raise LeaveGroupError."""
-        raise NotImplementedError
+        """Mark the members that are up to date and, on the leader, send the updates.
 
-    def process_update(self, payload: bytes) -> None:
-        """One update from the leader. Raises MalformedMessageError."""
-        raise LeaveGroupError("dfsm_process_update: received unexpected update message")
-
-    def commit(self) -> None:
-        """All updates are there: take them over. Raises LeaveGroupError if that fails."""
-
-    def cleanup(self) -> None:
-        """The exchange was broken off."""
-
-    def deliver(self, sender: ProcessId, message: NormalMessage) -> Blocking[int]:
-        """Apply one message in its place in the order; the result for its caller, if it is ours.
-
-        Raises LeaveGroupError or MalformedMessageError, and the caller gets EPERM, or SeriousError.
+        This is called when the states of all members have arrived. It can raise `LeaveGroupError`.
         """
         raise NotImplementedError
 
-    def configuration(self, members: list[ProcessId]) -> None:
-        """The group has new members."""
+    def process_update(self, payload: bytes) -> None:
+        """Handle one update from the leader.
 
-    def synced(self) -> None:
-        """The state machine reached SYNCED from another mode."""
+        Raises:
+            MalformedMessageError: The payload is invalid.
+            LeaveGroupError: This state machine doesn't use updates.
+        """
+        raise LeaveGroupError("dfsm_process_update: received unexpected update message")
+
+    def commit(self) -> None:
+        """Apply the received updates, or raise `LeaveGroupError` if that fails."""
+
+    def cleanup(self) -> None:
+        """Discard any data from the previous state exchange."""
+
+    def deliver(self, sender: ProcessId, message: NormalMessage) -> Blocking[int]:
+        """Apply an ordered message, and return the result for the client that sent it.
+
+        Raises:
+            LeaveGroupError: The node must synchronize again. The client gets EPERM.
+            MalformedMessageError: The message is invalid. The client gets EPERM.
+            FatalDfsmError: The node must leave the group permanently.
+        """
+        raise NotImplementedError
+
+    def handle_confchg(self, members: list[ProcessId]) -> None:
+        """Handle a change in the group's membership."""
+
+    def handle_synced(self) -> None:
+        """Handle the transition of the state machine to SYNCED."""
 
     def checksum(self) -> bytes:
-        """32 bytes over the whole data, for the hourly verification."""
+        """Return a 32-byte checksum of all data, for the hourly verification."""
         return bytes(32)

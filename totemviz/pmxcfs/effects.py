@@ -1,4 +1,7 @@
-"""What pmxcfs asks of its world, and what it lets the world see. Timers and log lines are the ring room's structs."""
+"""The effects and observations that pmxcfs returns.
+
+Timers and log messages use the structs in `totemviz.totem.effects`.
+"""
 
 from __future__ import annotations
 
@@ -6,15 +9,16 @@ from typing import TypeAlias
 
 import msgspec
 
-from totemviz.pmxcfs.index import Entry
+from totemviz.pmxcfs.index import TreeEntry
 from totemviz.totem.effects import CancelTimer, Observation, SetTimer
 
 
 class CpgCall(msgspec.Struct, frozen=True, gc=False):
-    """A call of libcpg for the group of one of this process' two connections: ``client`` 0 is dcdb, 1 status.
+    """An effect that calls libcpg on the dcdb connection (`client` 0) or the status connection (1).
 
-    ``call``: join, leave and mcast are answered with ``Pmxcfs.cpg_result`` (OK, or TRY_AGAIN as libcpg would). After
-    finalize nothing of the connection may reach the process; the next join comes over a new one of the same number.
+    `call` is "join", "leave", "mcast", or "finalize". The host answers the first three with `Pmxcfs.cpg_result`. After
+    "finalize", it must not pass on any more events from that connection. The next join uses a new connection with the
+    same number.
     """
 
     call: str
@@ -24,16 +28,17 @@ class CpgCall(msgspec.Struct, frozen=True, gc=False):
 
 
 class FuseReply(Observation, frozen=True, gc=False, tag="fuse_reply"):
-    """The system call ``call_id`` returns ``result``: a count, 0, or a negative errno."""
+    """The FUSE request `call_id` completed. `result` is a byte count, 0, or a negative errno."""
 
     call_id: int
     result: int
 
 
 class DiskIo(Observation, frozen=True, gc=False, tag="disk_io"):
-    """One operation SQLite issued, in order. ``op``: write, truncate, sync, delete; offset and length in bytes.
+    """A disk operation that SQLite issued. The effects after it wait until it completes.
 
-    The world decides what it costs: the effects that follow happen only after it.
+    `op` is "write", "truncate", "sync", or "delete". `offset` and `length` are in bytes. The host decides how long the
+    operation takes.
     """
 
     op: str
@@ -43,7 +48,10 @@ class DiskIo(Observation, frozen=True, gc=False, tag="disk_io"):
 
 
 class FuseCalled(Observation, frozen=True, gc=False, tag="fuse_called"):
-    """A client's system call reached pmxcfs. ``operation``: create, write, mkdir, rename, delete, mtime."""
+    """A client's FUSE request reached pmxcfs.
+
+    `operation` is "create", "write", "mkdir", "rename", "delete", or "mtime".
+    """
 
     call_id: int
     operation: str
@@ -53,7 +61,7 @@ class FuseCalled(Observation, frozen=True, gc=False, tag="fuse_called"):
 
 
 class ChangeQueued(Observation, frozen=True, gc=False, tag="change_queued"):
-    """A change was handed to CPG as this process' dcdb message number ``count``, for system call ``call_id``."""
+    """The FUSE request `call_id` was passed to CPG as this process's dcdb message number `count`."""
 
     call_id: int
     count: int
@@ -62,11 +70,15 @@ class ChangeQueued(Observation, frozen=True, gc=False, tag="change_queued"):
 
 
 class ChangeApplied(Observation, frozen=True, gc=False, tag="change_applied"):
-    """A delivered change was applied to the tree in memory (before its transaction reaches the disk).
+    """A delivered change was applied to the tree in memory, but hasn't been committed yet.
 
-    (``nodeid``, ``pid``, ``count``) is the message's identity; ``result`` 0 or more on success, else negative errno;
-    ``version`` the tree's version afterwards.
-    ``entry`` is the file or directory as it is now, ``gone`` the inode that is no more (0: none).
+    `nodeid`, `pid`, and `count` together identify the message.
+
+    Attributes:
+        result: 0 or a byte count on success, or else a negative errno.
+        version: The version of the tree after the change.
+        entry: The file or directory after the change, or None if no entry was written.
+        gone: The inode that was deleted, or 0 if there is none.
     """
 
     nodeid: int
@@ -76,39 +88,45 @@ class ChangeApplied(Observation, frozen=True, gc=False, tag="change_applied"):
     path: str
     result: int
     version: int
-    entry: Entry | None = None
+    entry: TreeEntry | None = None
     gone: int = 0
 
 
 class ChangeCommitted(Observation, frozen=True, gc=False, tag="change_committed"):
-    """SQLite's COMMIT for tree version ``version`` returned. ``rows``: the whole tree, if it took the leader's."""
+    """SQLite committed version `version` of the tree.
+
+    After an update from the leader, `rows` holds the whole tree. Otherwise, it is empty.
+    """
 
     version: int
-    rows: tuple[Entry, ...] = ()
+    rows: tuple[TreeEntry, ...] = ()
 
 
 class TreeLoaded(Observation, frozen=True, gc=False, tag="tree_loaded"):
-    """A starting pmxcfs read its tree from config.db.
+    """The tree was loaded from config.db when pmxcfs started.
 
-    ``version`` is the tree's, ``entries`` counts the root too, ``rows`` are all of them.
+    Attributes:
+        version: The version of the tree.
+        entries: The number of entries, including the root.
+        rows: All entries.
     """
 
     version: int
     entries: int
-    rows: tuple[Entry, ...] = ()
+    rows: tuple[TreeEntry, ...] = ()
 
 
 class DfsmModeChanged(Observation, frozen=True, gc=False, tag="dfsm_mode_changed"):
-    """A state machine over CPG changed its mode (``dfsm.c: dfsm_set_mode``). ``machine``: dcdb or status."""
+    """The dcdb or status state machine changed its mode (`dfsm.c: dfsm_set_mode`)."""
 
     machine: str
     mode: str
 
 
 class LockExpired(Observation, frozen=True, gc=False, tag="lock_expired"):
-    """The lowest node judged a cluster-wide lock that another one waits for: too old, by its own clock.
+    """The lowest node found that a requested cluster lock has expired by its own clock.
 
-    ``age_s`` seconds since it was taken or renewed.
+    `age_s` is the time since the lock was acquired or last renewed.
     """
 
     path: str
@@ -116,17 +134,17 @@ class LockExpired(Observation, frozen=True, gc=False, tag="lock_expired"):
 
 
 class CorosyncConfWritten(Observation, frozen=True, gc=False, tag="corosync_conf_written"):
-    """Pmxcfs copied its corosync.conf to /etc/corosync; ``version`` is its config_version."""
+    """The corosync.conf with config version `version` was copied from /etc/pve to /etc/corosync."""
 
     version: int
 
 
 class CorosyncReload(Observation, frozen=True, gc=False, tag="corosync_reload"):
-    """Pmxcfs ran ``corosync-cfgtool -R``: every corosync of the cluster is to read its corosync.conf again."""
+    """An effect that runs `corosync-cfgtool -R`, so that all nodes reload corosync.conf."""
 
 
 class PmxcfsExited(Observation, frozen=True, gc=False, omit_defaults=True, tag="pmxcfs_exited"):
-    """Pmxcfs ended: it has left its groups and closed its database, or ``signal`` names what it died of."""
+    """The pmxcfs process exited. `signal` names the signal that killed it, or is "" for a normal exit."""
 
     signal: str = ""
 

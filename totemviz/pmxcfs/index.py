@@ -1,10 +1,10 @@
-"""Entries of the tree, their digests, and the index that two nodes compare (``memdb.c``).
+"""Tree entries, their digests, and the index that nodes compare during a sync (`memdb.c`).
 
-Every entry is an immutable value: a change makes a new entry with the same inode. So a snapshot of the tree is a
-shallow copy of one dictionary, and an entry that was handed out can never change behind the reader's back.
+Entries are immutable, and a change creates a new entry with the same inode. A shallow copy of the entry dictionary is
+therefore a snapshot of the tree.
 
-All integers in digests and in the index are little-endian. A field keeps its exact width and nothing separates one
-from the next, so equal trees give equal bytes on every node.
+Integers in digests and in the index are little-endian, with fixed widths and no padding, so equal trees produce equal
+bytes on every node.
 """
 
 from __future__ import annotations
@@ -19,29 +19,33 @@ import msgspec
 ROOT_INODE = 0
 
 _INODE = struct.Struct("<Q")
-_FIELDS = struct.Struct("<QIIIBQ")  # version, writer, mtime, size, type, parent
-_INDEX_HEADER = struct.Struct("<QQIIII")  # version, last inode, writer, mtime, size in entries, bytes
+_FIELDS = struct.Struct("<QIIIBQ")  # Fields: version, writer, mtime, size, type, and parent.
+# Fields: version, last inode, writer, mtime, entry count, and size in bytes.
+_INDEX_HEADER = struct.Struct("<QQIIII")
 _INDEX_ENTRY = struct.Struct("<Q32s")
 
 
-def name_bytes(name: str) -> bytes:
-    """The bytes of a file name. A name is any bytes but NUL and ``/``; what is no UTF-8 in it survives as it is."""
+def encode_name(name: str) -> bytes:
+    """Encode a file name as UTF-8, restoring any invalid bytes that `decode_name` preserved.
+
+    A name can contain any bytes except NUL and `/`.
+    """
     return name.encode(errors="surrogateescape")
 
 
-def name_text(name: bytes) -> str:
-    """The inverse of ``name_bytes``."""
+def decode_name(name: bytes) -> str:
+    """Decode a file name as UTF-8, preserving invalid bytes as surrogate escapes."""
     return name.decode(errors="surrogateescape")
 
 
-def signed(value: int, bits: int) -> int:
-    """The number that C sees in the lowest ``bits`` of ``value``."""
+def to_signed(value: int, bits: int) -> int:
+    """Interpret the lowest `bits` bits of `value` as a two's complement integer."""
     half = 1 << bits - 1
     return (value + half) % (2 * half) - half
 
 
 class EntryType(IntEnum):
-    """What an entry is, in the numbers of ``readdir``: nothing else exists in /etc/pve."""
+    """The type of a tree entry, with the values that `readdir` uses. /etc/pve stores no other types."""
 
     DIRECTORY = 4
     FILE = 8
@@ -50,12 +54,19 @@ class EntryType(IntEnum):
 _DIRECTORY = EntryType.DIRECTORY
 
 
-class Entry(msgspec.Struct, frozen=True, gc=False):
-    """One file or directory. ``mtime`` is in seconds; ``version`` is the tree's version at its last change.
+class TreeEntry(msgspec.Struct, frozen=True, gc=False):
+    """A file or directory in /etc/pve.
 
-    ``inode`` is the tree's version at its creation and never changes, not even by a rename. The root has inode 0, no
-    name, and carries the version, writer and mtime of the last change to the whole tree. ``hole``: the size of an
-    empty file that was made longer: it has bytes in no digest, no database and no message (a quirk).
+    The root has inode 0 and an empty name. Its version, writer, and mtime are those of the last change to the tree.
+
+    Attributes:
+        inode: The version of the tree when the entry was created. It never changes, even in a rename.
+        parent: The inode of the parent directory.
+        version: The version of the tree when the entry was last changed.
+        writer: The ID of the node that made the last change.
+        mtime: The modification time, as Unix time in seconds.
+        hole: The size to which an empty file was extended. Because of a bug in pmxcfs, these bytes aren't in any
+            digest, database, or message.
     """
 
     inode: int
@@ -70,45 +81,45 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def size(self) -> int:
-        """Length in bytes; 0 for directories."""
+        """The size in bytes, which is 0 for a directory."""
         return len(self.data) + self.hole
 
     @property
     def is_directory(self) -> bool:
-        """Whether other entries may live under this one."""
+        """Whether the entry is a directory."""
         return self.type is _DIRECTORY
 
 
-def new_root(version: int = 1, writer: int = 0, mtime: int = 0) -> Entry:
-    """The root of a tree; by default that of a fresh database."""
-    return Entry(ROOT_INODE, ROOT_INODE, version, writer, mtime, _DIRECTORY, "")
+def new_root(version: int = 1, writer: int = 0, mtime: int = 0) -> TreeEntry:
+    """Create a root entry. The defaults are those of a new database."""
+    return TreeEntry(ROOT_INODE, ROOT_INODE, version, writer, mtime, _DIRECTORY, "")
 
 
-def _digest_input(entry: Entry) -> bytes:
+def _digest_input(entry: TreeEntry) -> bytes:
     fields = _FIELDS.pack(entry.version, entry.writer, entry.mtime, entry.size, entry.type, entry.parent)
-    return fields + name_bytes(entry.name) + entry.data
+    return fields + encode_name(entry.name) + entry.data
 
 
-def index_digest(entry: Entry) -> bytes:
-    """The 32 bytes that stand for an entry in the index; the inode itself is not in it (``memdb_encode_index``)."""
+def index_digest(entry: TreeEntry) -> bytes:
+    """Return the SHA-256 digest of an entry for the index, without its inode (`memdb_encode_index`)."""
     return hashlib.sha256(_digest_input(entry)).digest()
 
 
-def entry_checksum(entry: Entry) -> bytes:
-    """The 32 bytes by which nodes recognise one state of a lock directory (``memdb_tree_entry_csum``)."""
+def entry_checksum(entry: TreeEntry) -> bytes:
+    """Return the SHA-256 checksum that identifies the state of a lock (`memdb_tree_entry_csum`)."""
     return hashlib.sha256(_INODE.pack(entry.inode) + _digest_input(entry)).digest()
 
 
-def tree_checksum(entries: Mapping[int, Entry]) -> bytes:
-    """The 32 bytes of the hourly verification, over all entries by rising inode (``memdb_compute_checksum``)."""
+def tree_checksum(entries: Mapping[int, TreeEntry]) -> bytes:
+    """Return the SHA-256 checksum of all entries in inode order (`memdb_compute_checksum`)."""
     checksum = hashlib.sha256()
     for inode in sorted(entries):
         checksum.update(_INODE.pack(inode) + _digest_input(entries[inode]))
     return checksum.digest()
 
 
-class Index(msgspec.Struct, frozen=True):
-    """A decoded index: what one node says about its whole tree. ``digests`` maps inode to index digest."""
+class TreeIndex(msgspec.Struct, frozen=True):
+    """A decoded index, which summarizes one node's tree. `digests` maps each inode to its digest."""
 
     version: int
     last_inode: int
@@ -118,13 +129,13 @@ class Index(msgspec.Struct, frozen=True):
 
 
 class MalformedIndexError(ValueError):
-    """The bytes are no index."""
+    """An invalid index. The message is the line that pmxcfs logs."""
 
 
-def encode_index(entries: Mapping[int, Entry]) -> bytes:
-    """The index of a tree, as nodes exchange it: 32 bytes, then 40 for each entry by rising inode.
+def encode_index(entries: Mapping[int, TreeEntry]) -> bytes:
+    """Encode the index of a tree: a 32-byte header, and 40 bytes for each entry in inode order.
 
-    Two databases are in sync if and only if these bytes are equal.
+    Two nodes are considered in sync if and only if their encoded indexes are equal.
     """
     root = entries[ROOT_INODE]
     inodes = sorted(entries)
@@ -133,12 +144,12 @@ def encode_index(entries: Mapping[int, Entry]) -> bytes:
     return header + b"".join(_INDEX_ENTRY.pack(inode, index_digest(entries[inode])) for inode in inodes)
 
 
-def decode_index(data: bytes) -> Index:
-    """Read an index. Raises MalformedIndexError with the text that pmxcfs logs."""
+def decode_index(data: bytes) -> TreeIndex:
+    """Decode an index, or raise `MalformedIndexError` if its size is wrong."""
     if len(data) < _INDEX_HEADER.size:
         raise MalformedIndexError("received short memdb index (len < sizeof(memdb_index_t))")
     version, last_inode, writer, mtime, size, length = _INDEX_HEADER.unpack_from(data)
     if length != len(data) or length != _INDEX_HEADER.size + _INDEX_ENTRY.size * size:
         raise MalformedIndexError("received mailformed memdb index (len != idx->bytes)")
     digests = dict(_INDEX_ENTRY.iter_unpack(data[_INDEX_HEADER.size :]))
-    return Index(version, last_inode, writer, mtime, digests)
+    return TreeIndex(version, last_inode, writer, mtime, digests)

@@ -1,15 +1,15 @@
-"""The errno values that pmxcfs hands out, as Linux numbers them.
+"""The Linux error numbers that pmxcfs returns.
 
-The standard library's ``errno`` follows the machine it runs on; a simulated node is always a Linux machine.
+The standard `errno` module uses the numbers of the host, but a simulated node always runs Linux.
 """
 
 from __future__ import annotations
 
-from totemviz.totem.states import Worded
+from totemviz.totem.states import DescribedIntEnum
 
 
-class Errno(Worded):
-    """Linux error numbers, and what glibc calls them; results of file operations carry them negated."""
+class Errno(DescribedIntEnum):
+    """A Linux error number and its glibc message. File operations return these values negated."""
 
     EPERM = 1, "Operation not permitted"
     ENOENT = 2, "No such file or directory"
@@ -30,8 +30,8 @@ class Errno(Worded):
 _BY_NUMBER = {int(error): error for error in Errno}
 
 
-def reason(result: int) -> str:
-    """A negative errno in glibc's words, as programs on a node put it into their messages."""
+def strerror(result: int) -> str:
+    """Return the glibc message for a negative errno result, such as "Permission denied" for -13."""
     error = _BY_NUMBER.get(-result)
     return error.text if error else f"Unknown error {-result}"
 

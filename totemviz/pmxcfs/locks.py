@@ -1,7 +1,8 @@
-"""Timers of the cluster-wide locks, the directories below ``priv/lock`` (``memdb.c: memdb_lock_expired``).
+"""Timeouts of the cluster locks, the directories in `priv/lock` (`memdb.c: memdb_lock_expired`).
 
-Taking a lock is an mkdir, so the total order decides who wins. What is kept here is local and not replicated: when
-this node first saw a lock in its present state. Only the node with the lowest id acts on it.
+A lock is acquired with mkdir, so the total order decides which node gets it. The timers are local and aren't
+replicated. Each records when this node first saw the lock in its current state. Only the node with the lowest ID acts
+on a timeout.
 """
 
 from __future__ import annotations
@@ -15,20 +16,20 @@ LOCK_TIMEOUT_S = 120
 
 
 class LockTimer(msgspec.Struct, frozen=True):
-    """Since when (local seconds) this node knows the lock in the state with this checksum."""
+    """The checksum of a lock, and the local Unix time at which this node first saw that checksum."""
 
     since_s: int
     checksum: bytes
 
 
 class LockTimers:
-    """The lock table of one node, by path."""
+    """One node's timers for the cluster locks, by path."""
 
     def __init__(self) -> None:
         self._timers: dict[str, LockTimer] = {}
 
     def register(self, memdb: Memdb, path: str, now_s: int) -> None:
-        """A lock was taken or renewed: its time starts now."""
+        """Start the timer of a lock that was acquired or renewed at `now_s`."""
         entry = memdb.lookup(path)
         if entry is not None and entry.is_directory:
             self._timers[path] = LockTimer(now_s, entry_checksum(entry))
@@ -37,10 +38,10 @@ class LockTimers:
         self._timers.pop(path, None)
 
     def rebuild(self, memdb: Memdb, now_s: int) -> None:
-        """Start all timers anew from the tree.
+        """Restart the timers of all locks in the tree.
 
-        The original means to keep the old times but looks them up in the wrong table, so every lock gets its full
-        time again after each synchronisation (a quirk).
+        pmxcfs is meant to keep the old times, but looks them up in the wrong table. As a result, every lock gets its
+        full timeout again after each update from a leader.
         """
         directory = memdb.lookup(LOCK_DIRECTORY)
         if directory is not None and directory.is_directory:
@@ -49,19 +50,22 @@ class LockTimers:
                 self.register(memdb, f"{LOCK_DIRECTORY}/{name}", now_s)
 
     def age_s(self, path: str, now_s: int) -> int:
-        """For how long the lock has been in the state that is known, 0 if nothing is known of it."""
+        """Return the seconds since the lock's timer was started, or 0 if it has no timer."""
         timer = self._timers.get(path)
         return 0 if timer is None else now_s - timer.since_s
 
-    def keeps(self, path: str, checksum: bytes, now_s: int) -> bool:
-        """Whether ``expired`` would find the lock in the state that is known, and no older than the timeout."""
+    def is_fresh(self, path: str, checksum: bytes, now_s: int) -> bool:
+        """Return whether the lock has a timer for `checksum` that hasn't exceeded the timeout."""
         timer = self._timers.get(path)
         return timer is not None and timer.checksum == checksum and now_s - timer.since_s <= LOCK_TIMEOUT_S
 
-    def expired(self, path: str, checksum: bytes, now_s: int) -> tuple[bool, bool]:
-        """Whether the lock in this state is older than the timeout, and whether another state was known before.
+    def check_expired(self, path: str, checksum: bytes, now_s: int) -> tuple[bool, bool]:
+        """Check whether a lock has had `checksum` for more than 120 seconds (`memdb_lock_expired`).
 
-        Exactly 120 s is not expired yet (``memdb.c: memdb_lock_expired``).
+        If the lock has no timer for this checksum, a new timer is started.
+
+        Returns:
+            A tuple (whether the lock has expired, whether a timer for a different checksum was replaced).
         """
         timer = self._timers.get(path)
         if timer is not None and timer.checksum == checksum:
@@ -71,5 +75,5 @@ class LockTimers:
 
 
 def is_lock_path(path: str) -> bool:
-    """Whether ``path`` lies directly in the lock directory."""
+    """Return whether `path` is a direct child of the lock directory."""
     return path.startswith(LOCK_DIRECTORY + "/") and "/" not in path[len(LOCK_DIRECTORY) + 1 :]

@@ -1,4 +1,4 @@
-"""Text as pmxcfs writes it to any log: ASCII alone (``cfs-utils.c: utf8_to_ascii``)."""
+"""Escaping of log text to ASCII, as pmxcfs does it (`cfs-utils.c: utf8_to_ascii`)."""
 
 from __future__ import annotations
 
@@ -8,9 +8,11 @@ _BMP_END = 0x10000
 
 
 def to_ascii(text: str, *, quote: bool) -> str:
-    r"""Control characters as ``#010``, others as ``\u00e9``, nothing beyond the BMP; with ``quote`` ``"`` as ``\"``.
+    """Escape `text` so that it contains only printable ASCII characters.
 
-    In a text that is no UTF-8 every byte beyond ASCII is a question mark, also of the characters that are.
+    Control characters become `#` and three decimal digits, such as `#010`. Other non-ASCII characters become JSON-style
+    Unicode escapes, and characters outside the Basic Multilingual Plane are dropped. If `quote` is true, double quotes
+    are escaped with a backslash. If the text isn't valid UTF-8, every non-ASCII byte becomes a question mark.
     """
     if text.isascii() and text.isprintable() and not (quote and '"' in text):
         return text
@@ -19,10 +21,10 @@ def to_ascii(text: str, *, quote: bool) -> str:
     except UnicodeEncodeError:
         raw = text.encode(errors="surrogateescape")
         text = "".join(chr(byte) if byte < _DELETE else "?" for byte in raw)
-    return "".join(_ascii(character, quote=quote) for character in text)
+    return "".join(_escape_character(character, quote=quote) for character in text)
 
 
-def _ascii(character: str, *, quote: bool) -> str:
+def _escape_character(character: str, *, quote: bool) -> str:
     code = ord(character)
     if character == '"' and quote:
         return '\\"'

@@ -1,11 +1,11 @@
-"""The tree in memory: every file operation of /etc/pve with its checks, in the order pmxcfs makes them (``memdb.c``).
+"""The in-memory tree of /etc/pve and its file operations (`memdb.c`).
 
-All reads are served from here; SQLite only keeps a copy. An operation is a pure function of the tree, the message,
-its sender and the sender's clock. That is the whole trick of replication: the same messages in the same order give
-the same tree, so nodes never need to compare notes while all goes well.
+All reads are served from memory, and SQLite only keeps a copy. The result of an operation depends only on the tree, the
+message, its sender, and the sender's clock. The same messages in the same order therefore produce the same tree on
+every node.
 
-An operation changes memory and returns an ``Outcome``: the errno or count for the caller, and, if something
-changed, the ``Change`` that still has to reach the database.
+An operation runs its checks in the same order as pmxcfs, updates the tree, and returns an `OperationResult`. That holds
+the result for the client and the `Change` that must be written to the database.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from typing import Any, ParamSpec
 import msgspec
 from msgspec.structs import replace
 
-from totemviz.pmxcfs.context import Quirks
+from totemviz.pmxcfs.context import PmxcfsQuirks
 from totemviz.pmxcfs.index import (
     ROOT_INODE,
-    Entry,
     EntryType,
+    TreeEntry,
     encode_index,
     new_root,
     tree_checksum,
@@ -38,81 +38,94 @@ Arguments = ParamSpec("Arguments")
 
 
 class Change(msgspec.Struct, frozen=True, gc=False):
-    """What one operation changed, for one transaction: a row to delete, a row to replace, and always the root's."""
+    """The database changes of one operation, which are written in one transaction.
 
-    root: Entry
-    entry: Entry | None = None
+    Attributes:
+        root: The new root, which is always written.
+        entry: The entry to insert or replace, if any.
+        deleted_inode: The inode to delete, if any.
+    """
+
+    root: TreeEntry
+    entry: TreeEntry | None = None
     deleted_inode: int | None = None
 
 
-class Outcome(msgspec.Struct, frozen=True, gc=False):
-    """The result of an operation: a count, 0 or a negative errno; ``change`` is set if the tree changed."""
+class OperationResult(msgspec.Struct, frozen=True, gc=False):
+    """The result of a file operation.
+
+    Attributes:
+        result: A byte count, 0, or a negative errno.
+        change: The change to write to the database, or None if the operation failed or did nothing.
+    """
 
     result: int
     change: Change | None = None
 
 
-class _Refused(Exception):  # noqa: N818 - not an error of ours: an ordinary answer
-    """A check failed; carries the errno."""
+class _ErrnoError(Exception):
+    """A failed check in a file operation, with the errno to return."""
 
     def __init__(self, errno: Errno) -> None:
         super().__init__(errno.name)
         self.errno = errno
 
 
-def _answered(operation: Callable[Arguments, Outcome]) -> Callable[Arguments, Outcome]:
-    """An operation whose checks may refuse it: then nothing has changed, but for the quirk of ``rename``."""
+def _returns_errno(operation: Callable[Arguments, OperationResult]) -> Callable[Arguments, OperationResult]:
+    """Wrap a file operation so that it returns a negative errno instead of raising `_ErrnoError`."""
 
     @wraps(operation)
-    def answered(*arguments: Arguments.args, **named: Arguments.kwargs) -> Outcome:
+    def wrapper(*args: Arguments.args, **kwargs: Arguments.kwargs) -> OperationResult:
         try:
-            return operation(*arguments, **named)
-        except _Refused as refusal:
-            return Outcome(-refusal.errno)
+            return operation(*args, **kwargs)
+        except _ErrnoError as error:
+            return OperationResult(-error.errno)
 
-    return answered
+    return wrapper
 
 
 def split_path(path: str) -> tuple[str, str]:
-    """Directory and last name of a path, trailing slashes ignored: ``dir/f`` is ``("dir", "f")`` (``split_path``)."""
+    """Split a path into (directory, name), ignoring trailing slashes (`memdb.c: split_path`)."""
     directory, _, name = path.rstrip("/").rpartition("/")
     return directory.rstrip("/"), name
 
 
 def is_lockdir(path: str) -> bool:
-    """Whether ``path`` lies below the lock directory, at any depth (``cfs-utils.c: path_is_lockdir``)."""
+    """Return whether `path` is inside the lock directory, at any depth (`cfs-utils.c: path_is_lockdir`)."""
     prefix, _, rest = path.lstrip("/").partition(LOCK_DIRECTORY + "/")
     return not prefix and rest != ""
 
 
 class Memdb:
-    """The tree of one node. ``entries`` maps inode to entry, the root included; nobody else may write to it.
+    """The in-memory tree of one node.
 
-    ``errors`` absorbs: once the database failed, every later operation is refused with EIO.
+    Attributes:
+        entries: All entries by inode, including the root. Callers must not modify this dictionary.
+        errors: Whether a database write has failed. Once this is set, every operation fails with EIO.
     """
 
-    def __init__(self, entries: dict[int, Entry] | None = None, quirks: Quirks | None = None) -> None:
+    def __init__(self, entries: dict[int, TreeEntry] | None = None, quirks: PmxcfsQuirks | None = None) -> None:
         self.guests = GuestList()
-        self._quirks = quirks or Quirks()
+        self._quirks = quirks or PmxcfsQuirks()
         self.errors = False
-        self.entries: dict[int, Entry] = {}
+        self.entries: dict[int, TreeEntry] = {}
         self._children: dict[int, dict[str, int]] = {}
         self.replace_tree(entries if entries is not None else {ROOT_INODE: new_root()})
 
-    # ------------------------------------------------------------------------------------------------------- reading
+    # Reading
 
     @property
-    def root(self) -> Entry:
-        """The root entry; its version is the version of the database."""
+    def root(self) -> TreeEntry:
+        """The root entry, whose version is the version of the whole tree."""
         return self.entries[ROOT_INODE]
 
     @property
     def version(self) -> int:
-        """The version of the tree: it rises by one with every successful operation."""
+        """The version of the tree, which each successful operation increases by one."""
         return self.root.version
 
-    def lookup(self, path: str) -> Entry | None:
-        """The entry at ``path``, or None. ``""``, ``"/"`` and ``"."`` are the root; no other name is special."""
+    def lookup(self, path: str) -> TreeEntry | None:
+        """Return the entry at `path`, or None. The paths "", "/", and "." refer to the root."""
         entry = self.root
         if path == ".":
             return entry
@@ -124,18 +137,18 @@ class Memdb:
         return entry
 
     def read(self, path: str) -> bytes | None:
-        """The bytes of a file, or None where pmxcfs answers ENOENT: nothing there, or a directory."""
+        """Return the content of a file, or None if `path` doesn't exist or is a directory."""
         entry = self.lookup(path)
         return None if entry is None or entry.is_directory else entry.data
 
     def children(self, inode: int) -> tuple[str, ...]:
-        """The names in a directory, sorted; none for a file."""
+        """Return the sorted names in the directory `inode`. For a file, the result is empty."""
         return tuple(sorted(self._children.get(inode, ())))
 
-    def walk(self) -> Iterator[tuple[str, Entry]]:
-        """All entries below the root with their paths, each directory before its content, names sorted.
+    def walk(self) -> Iterator[tuple[str, TreeEntry]]:
+        """Yield (path, entry) for each entry below the root, depth first and sorted by name.
 
-        Not what lies deeper than a path can say, which no client can reach either.
+        The content of directories with a path of `PATH_MAX` or more is skipped, because clients can't reach it.
         """
         pending = [("", ROOT_INODE)]
         while pending:
@@ -147,228 +160,239 @@ class Memdb:
             pending.extend((prefix + name, names[name]) for name in sorted(names, reverse=True))
 
     def index(self) -> bytes:
+        """Return the encoded index of the tree."""
         return encode_index(self.entries)
 
     def checksum(self) -> bytes:
-        """The checksum of this tree for the hourly verification."""
+        """Return the checksum of the tree, for the hourly verification."""
         return tree_checksum(self.entries)
 
-    # ---------------------------------------------------------------------------------------------------- operations
+    # File operations
 
-    @_answered
-    def mkdir(self, path: str, writer: int, mtime: int) -> Outcome:
-        """Make a directory (``memdb.c: memdb_mkdir``)."""
-        parent, name = self._target(path)
+    @_returns_errno
+    def mkdir(self, path: str, writer: int, mtime: int) -> OperationResult:
+        """Create a directory (`memdb.c: memdb_mkdir`)."""
+        parent, name = self._check_target(path)
         if self._child(parent, name) is not None:
-            raise _Refused(Errno.EEXIST)
-        return Outcome(0, self._add(parent, name, EntryType.DIRECTORY, writer, mtime))
+            raise _ErrnoError(Errno.EEXIST)
+        return OperationResult(0, self._add_entry(parent, name, EntryType.DIRECTORY, writer, mtime))
 
-    @_answered
-    def create(self, path: str, writer: int, mtime: int) -> Outcome:
-        """Make an empty file (``memdb.c: memdb_create``)."""
+    @_returns_errno
+    def create(self, path: str, writer: int, mtime: int) -> OperationResult:
+        """Create an empty file (`memdb.c: memdb_create`)."""
         guest = parse_guest_path(path)
-        parent, name = self._target(path)
+        parent, name = self._check_target(path)
         self._check_vmid(guest)
         existing = self._child(parent, name)
         if existing is not None:
-            raise _Refused(Errno.ENOTDIR if existing.is_directory else Errno.EEXIST)
-        change = self._add(parent, name, EntryType.FILE, writer, mtime)
+            raise _ErrnoError(Errno.ENOTDIR if existing.is_directory else Errno.EEXIST)
+        change = self._add_entry(parent, name, EntryType.FILE, writer, mtime)
         if guest is not None:
             self.guests.register(guest)
-        return Outcome(0, change)
+        return OperationResult(0, change)
 
-    @_answered
+    @_returns_errno
     def write(
         self, path: str, data: bytes, writer: int, mtime: int, *, offset: int = 0, truncate: bool = False
-    ) -> Outcome:
-        """Write ``data`` at ``offset``; with ``truncate`` the file ends there. Result: the number of bytes.
+    ) -> OperationResult:
+        """Write `data` at `offset`, and end the file there if `truncate` is true (`memdb.c: memdb_write`).
 
-        Source: ``memdb.c: memdb_write``. A growing truncate of an empty file sets a size without any data (a quirk).
+        On success, the result is the number of bytes written. As in pmxcfs, extending an empty file with a truncate
+        sets its size without storing data.
         """
         guest = parse_guest_path(path)
-        parent, name = self._target(path, end=offset + len(data))
+        parent, name = self._check_target(path, end=offset + len(data))
         self._check_vmid(guest)
         existing = self._child(parent, name)
         if existing is None:
-            raise _Refused(Errno.ENOENT)
+            raise _ErrnoError(Errno.ENOENT)
         if existing.is_directory:
-            raise _Refused(Errno.ENOTDIR)
+            raise _ErrnoError(Errno.ENOTDIR)
         end = offset + len(data)
         content, hole = b"", offset
         if existing.data or data or not self._quirks.truncate_makes_size_without_data:
             tail = b"" if truncate else existing.data[end:]
             content, hole = existing.data[:offset].ljust(offset, b"\0") + data + tail, 0
-        change = self._stamp(existing, writer, mtime, data=content, hole=hole)
+        change = self._update_entry(existing, writer, mtime, data=content, hole=hole)
         if guest is not None:
             self.guests.register(guest)
-        return Outcome(len(data), change)
+        return OperationResult(len(data), change)
 
-    @_answered
-    def mtime(self, path: str, writer: int, mtime: int) -> Outcome:
-        """Set the modification time; on a lock directory this is its renewal (``memdb.c: memdb_mtime``).
+    @_returns_errno
+    def set_mtime(self, path: str, writer: int, mtime: int) -> OperationResult:
+        """Set the modification time, which also renews a lock directory (`memdb.c: memdb_mtime`).
 
-        The given time also becomes the root's mtime, so it can decide the choice of a leader (a quirk).
+        As in pmxcfs, the time also becomes the root's mtime, so it can affect the choice of the leader.
         """
-        parent, name = self._target(path)
+        parent, name = self._check_target(path)
         entry = self._child(parent, name)
         if entry is None:
-            raise _Refused(Errno.ENOENT)
-        # A lock belongs to the node that took it, and its time may only rise.
+            raise _ErrnoError(Errno.ENOENT)
+        # Only the node that holds a lock can renew it, and the time can't decrease.
         is_lock = entry.is_directory and split_path(path)[0] == LOCK_DIRECTORY
         if is_lock and (mtime < entry.mtime or writer != entry.writer):
-            raise _Refused(Errno.EACCES)
-        change = self._stamp(entry, writer, mtime)
-        return Outcome(0, change)
+            raise _ErrnoError(Errno.EACCES)
+        change = self._update_entry(entry, writer, mtime)
+        return OperationResult(0, change)
 
-    @_answered
-    def rename(self, path: str, to: str, writer: int, mtime: int) -> Outcome:
-        """Move a file or an empty directory, replacing what is at ``to`` (``memdb.c: memdb_rename``).
+    @_returns_errno
+    def rename(self, path: str, to: str, writer: int, mtime: int) -> OperationResult:
+        """Rename a file or an empty directory, replacing any entry at `to` (`memdb.c: memdb_rename`).
 
-        An existing target is removed from memory before the source is found to be a directory with content: the
-        answer is ENOTEMPTY, the target is gone until the next start, the version is as before (a quirk).
+        As in pmxcfs, an existing target is removed from memory before the source is checked. If the source is a
+        non-empty directory, the result is ENOTEMPTY and the version is unchanged, but the target is missing until the
+        next restart.
         """
         old_guest, new_guest = parse_guest_path(path), parse_guest_path(to)
-        entry = self._existing(path)
+        entry = self._find_existing(path)
         if not entry.is_directory and not _is_migration(old_guest, new_guest):
             self._check_vmid(new_guest)
         if entry.is_directory and is_lockdir(path):
-            raise _Refused(Errno.EACCES)
-        parent, name, replaced = self._rename_target(to)
+            raise _ErrnoError(Errno.EACCES)
+        parent, name, replaced = self._find_rename_target(to)
         if parent.inode == entry.inode:
-            raise _Refused(Errno.EINVAL)  # a directory into itself: the kernel never lets this through
+            raise _ErrnoError(Errno.EINVAL)  # The kernel never passes on a request to move a directory into itself.
         if replaced is not None and replaced.inode != entry.inode and self._quirks.rename_forgets_target_early:
-            self._forget(replaced)
+            self._remove_entry(replaced)
         self._check_empty(entry)
         replaced_inode = None
         if replaced is not None and replaced.inode != entry.inode:
             replaced_inode = replaced.inode
             if replaced_inode in self.entries:
-                self._forget(replaced)
-        change = self._stamp(entry, writer, mtime, parent=parent.inode, name=name)
+                self._remove_entry(replaced)
+        change = self._update_entry(entry, writer, mtime, parent=parent.inode, name=name)
         if not entry.is_directory:
             if old_guest is not None:
                 self.guests.drop(old_guest.vmid)
             if new_guest is not None:
                 self.guests.register(new_guest)
-        return Outcome(0, replace(change, deleted_inode=replaced_inode))
+        return OperationResult(0, replace(change, deleted_inode=replaced_inode))
 
-    @_answered
-    def delete(self, path: str, writer: int, mtime: int) -> Outcome:
-        """Remove a file or an empty directory (``memdb.c: memdb_delete``, for unlink and rmdir alike).
+    @_returns_errno
+    def delete(self, path: str, writer: int, mtime: int) -> OperationResult:
+        """Remove a file or an empty directory, for both unlink and rmdir (`memdb.c: memdb_delete`).
 
-        No trace remains but the higher version of the tree: deletions travel as missing inodes.
+        No tombstone is kept. During a sync, a deletion shows up as an inode that is missing from the index.
         """
-        entry = self._existing(path)
+        entry = self._find_existing(path)
         self._check_empty(entry)
-        self._forget(entry)
-        root = self._bump(writer, mtime)
+        self._remove_entry(entry)
+        root = self._bump_version(writer, mtime)
         guest = parse_guest_path(path)
-        if guest is not None:  # by the path alone, a directory of such a name included
+        if guest is not None:  # Only the path is checked, so this also applies to a directory with such a name.
             self.guests.drop(guest.vmid)
-        return Outcome(0, Change(root, deleted_inode=entry.inode))
+        return OperationResult(0, Change(root, deleted_inode=entry.inode))
 
-    def replace_tree(self, entries: dict[int, Entry]) -> None:
-        """Take over a whole tree, loaded or received. Raises DuplicateVmidError; the tree is in place all the same."""
+    def replace_tree(self, entries: dict[int, TreeEntry]) -> None:
+        """Replace the whole tree with `entries`, and rebuild the guest list.
+
+        Raises:
+            DuplicateVmidError: The guest list is invalid. The tree is replaced anyway.
+        """
         self.entries = entries
         self._children = {inode: {} for inode, entry in entries.items() if entry.is_directory}
         for inode, entry in entries.items():
-            if inode != ROOT_INODE and entry.parent in self._children:  # else lost, as database.c loads it
+            # As in database.c, an entry whose parent isn't a directory is unreachable.
+            if inode != ROOT_INODE and entry.parent in self._children:
                 self._children[entry.parent][entry.name] = inode
         nodes = self.lookup("nodes")
         if nodes is not None and nodes.is_directory:
             self.guests.rebuild([path for path, entry in self.walk() if not entry.is_directory])
 
-    # -------------------------------------------------------------------------------------------------------- checks
+    # Checks
 
     def _check_errors(self) -> None:
         if self.errors:
-            raise _Refused(Errno.EIO)
+            raise _ErrnoError(Errno.EIO)
 
-    def _target(self, path: str, *, end: int = 0) -> tuple[Entry, str]:
-        """Directory and name for mkdir, create, write and mtime: their common checks, in pmxcfs' order."""
+    def _check_target(self, path: str, *, end: int = 0) -> tuple[TreeEntry, str]:
+        """Run the checks that mkdir, create, write, and mtime share, and return (parent, name).
+
+        `end` is the offset at which a write ends.
+        """
         self._check_errors()
         if end > FILE_SIZE_MAX_BYTES:
-            raise _Refused(Errno.EFBIG)
-        parent, name = self._folder(path)
+            raise _ErrnoError(Errno.EFBIG)
+        parent, name = self._find_parent(path)
         if name in ("", ".", ".."):
-            raise _Refused(Errno.EACCES)
+            raise _ErrnoError(Errno.EACCES)
         return parent, name
 
-    def _folder(self, path: str) -> tuple[Entry, str]:
-        """The directory of a path, and the last name."""
+    def _find_parent(self, path: str) -> tuple[TreeEntry, str]:
+        """Return (parent directory, name) for `path`, or fail with ENOENT or ENOTDIR."""
         directory, name = split_path(path)
         parent = self.lookup(directory)
         if parent is None:
-            raise _Refused(Errno.ENOENT)
+            raise _ErrnoError(Errno.ENOENT)
         if not parent.is_directory:
-            raise _Refused(Errno.ENOTDIR)
+            raise _ErrnoError(Errno.ENOTDIR)
         return parent, name
 
-    def _existing(self, path: str) -> Entry:
-        """The entry that rename and delete take away."""
+    def _find_existing(self, path: str) -> TreeEntry:
+        """Return the entry to rename or delete, or fail if it is missing or is the root."""
         self._check_errors()
         entry = self.lookup(path)
         if entry is None:
-            raise _Refused(Errno.ENOENT)
+            raise _ErrnoError(Errno.ENOENT)
         if entry.inode == ROOT_INODE:
-            raise _Refused(Errno.EACCES)
+            raise _ErrnoError(Errno.EACCES)
         return entry
 
-    def _rename_target(self, to: str) -> tuple[Entry, str, Entry | None]:
-        """Directory and name that a rename moves to, and the entry it replaces."""
+    def _find_rename_target(self, to: str) -> tuple[TreeEntry, str, TreeEntry | None]:
+        """Return (parent directory, name, replaced entry or None) for the target of a rename."""
         replaced = self.lookup(to)
         if replaced is not None:
             if replaced.inode == ROOT_INODE:
-                raise _Refused(Errno.EACCES)
+                raise _ErrnoError(Errno.EACCES)
             self._check_empty(replaced)
             return self.entries[replaced.parent], replaced.name, replaced
-        return (*self._folder(to), None)
+        return (*self._find_parent(to), None)
 
-    def _check_empty(self, entry: Entry) -> None:
+    def _check_empty(self, entry: TreeEntry) -> None:
         if self._children.get(entry.inode):
-            raise _Refused(Errno.ENOTEMPTY)
+            raise _ErrnoError(Errno.ENOTEMPTY)
 
     def _check_vmid(self, guest: GuestPath | None) -> None:
         if guest is not None and self.guests.exists_elsewhere(guest):
-            raise _Refused(Errno.EEXIST)
+            raise _ErrnoError(Errno.EEXIST)
 
-    def _child(self, parent: Entry, name: str) -> Entry | None:
+    def _child(self, parent: TreeEntry, name: str) -> TreeEntry | None:
         inode = self._children[parent.inode].get(name)
         return None if inode is None else self.entries[inode]
 
-    # ------------------------------------------------------------------------------------------------------- changes
+    # Updates
 
-    def _bump(self, writer: int, mtime: int) -> Entry:
-        """Count one more change to the tree; its new root."""
+    def _bump_version(self, writer: int, mtime: int) -> TreeEntry:
+        """Increment the version of the tree, and return the new root."""
         root = self.entries[ROOT_INODE] = new_root(self.version + 1, writer, mtime)
         return root
 
-    def _add(self, parent: Entry, name: str, type_: EntryType, writer: int, mtime: int) -> Change:
-        """A new entry: the tree's new version is its inode for ever."""
-        root = self._bump(writer, mtime)
+    def _add_entry(self, parent: TreeEntry, name: str, type_: EntryType, writer: int, mtime: int) -> Change:
+        """Create an entry whose inode is the new version of the tree."""
+        root = self._bump_version(writer, mtime)
         version = root.version
-        entry = Entry(version, parent.inode, version, writer, mtime, type_, name)
+        entry = TreeEntry(version, parent.inode, version, writer, mtime, type_, name)
         self.entries[entry.inode] = entry
         self._children[parent.inode][name] = entry.inode
         if entry.is_directory:
             self._children[entry.inode] = {}
         return Change(root, entry)
 
-    def _stamp(self, entry: Entry, writer: int, mtime: int, **changes: Any) -> Change:
-        """Put a changed copy in the place of ``entry``, stamped with the tree's new version."""
-        root = self._bump(writer, mtime)
+    def _update_entry(self, entry: TreeEntry, writer: int, mtime: int, **changes: Any) -> Change:
+        """Replace `entry` with a copy that has `changes` applied and the new version of the tree."""
+        root = self._bump_version(writer, mtime)
         changed = replace(entry, version=root.version, writer=writer, mtime=mtime, **changes)
         del self._children[entry.parent][entry.name]
         self._children[changed.parent][changed.name] = changed.inode
         self.entries[changed.inode] = changed
         return Change(root, changed)
 
-    def _forget(self, entry: Entry) -> None:
+    def _remove_entry(self, entry: TreeEntry) -> None:
         del self.entries[entry.inode]
         del self._children[entry.parent][entry.name]
         self._children.pop(entry.inode, None)
 
 
 def _is_migration(old: GuestPath | None, new: GuestPath | None) -> bool:
-    """A guest that moves to another node or becomes another type keeps its VMID."""
+    """Return whether a rename keeps a guest's VMID, and so changes only its node or type."""
     return old is not None and new is not None and old.vmid == new.vmid

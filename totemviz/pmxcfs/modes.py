@@ -1,15 +1,15 @@
-"""The modes of a state machine (``dfsm.h: dfsm_mode_t``)."""
+"""The modes of the distributed state machine (`dfsm.h: dfsm_mode_t`)."""
 
 from __future__ import annotations
 
-from totemviz.totem.states import Worded
+from totemviz.totem.states import DescribedIntEnum
 
 
-class Mode(Worded):
-    """The modes of the state machine, as it logs them; from 128 on they are error modes."""
+class DfsmMode(DescribedIntEnum):
+    """A mode of the distributed state machine and its log message. Values from 128 are error modes."""
 
     START = 0, "start cluster connection"
-    START_SYNC = 1, "starting data syncronisation"  # sic
+    START_SYNC = 1, "starting data syncronisation"  # The typo is in pmxcfs.
     SYNCED = 2, "all data is up to date"
     UPDATE = 3, "waiting for updates from leader"
     LEAVE = 253, "leaving CPG group"
@@ -18,5 +18,5 @@ class Mode(Worded):
 
     @property
     def is_error(self) -> bool:
-        """Whether the machine ignores the group and must leave it."""
+        """Whether this is an error mode, in which the state machine ignores input and leaves the group."""
         return self >= 128

@@ -1,163 +1,168 @@
-"""The four services of the event loop: when they connect to corosync, and what happens when it goes (``loop.c``)."""
+"""The four event loop services that connect and reconnect pmxcfs to corosync (`loop.c`)."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 
 from totemviz.corosync.effects import CpgConfchg, CpgDelivered, CpgError
-from totemviz.pmxcfs.context import Process
+from totemviz.pmxcfs.context import ProcessContext
 from totemviz.pmxcfs.coroutines import Blocking
-from totemviz.pmxcfs.cpg_client import error_name
+from totemviz.pmxcfs.cpg_client import format_cpg_error
 from totemviz.pmxcfs.dfsm import Dfsm
-from totemviz.pmxcfs.modes import Mode
+from totemviz.pmxcfs.modes import DfsmMode
 from totemviz.totem.effects import SetTimer
 from totemviz.units import SECOND
 
 SERVICE_TIMER = "service start"
 FIRST_START_NS = 10_000_000
 TICK_NS = SECOND
-PAUSE_S = 5
-"""Between two attempts, by the wall clock (``loop.c: service_start_job``)."""
+RETRY_DELAY_S = 5
+"""Wall-clock time that must pass between two connection attempts (`loop.c: service_start_job`)."""
 
-Initialise = Callable[[], Blocking[bool]]
+ServiceInitializer = Callable[[], Blocking[bool]]
 
 
-class Service:
-    """One connection to corosync and how its start attempts fare."""
+class LoopService:
+    """One connection from pmxcfs to corosync, and the state of its connection attempts."""
 
-    def __init__(self, name: str, initialise: Initialise, dfsm: Dfsm | None = None) -> None:
+    def __init__(self, name: str, initialize: ServiceInitializer, dfsm: Dfsm | None = None) -> None:
         self.name = name
-        self.initialise = initialise
+        self.initialize = initialize
         self.dfsm = dfsm
-        self.initialised = False
+        self.initialized = False
         self.errors = 0
         self.attempted_s: int | None = None
 
     @property
-    def given_up(self) -> bool:
-        """Whether no attempt can succeed any more, and the log has said so."""
-        return self.dfsm is not None and self.dfsm.mode in (Mode.VERSION_ERROR, Mode.ERROR) and self.errors > 0
+    def has_failed_permanently(self) -> bool:
+        """Whether the state machine is in a permanent error mode and a failed attempt has been logged."""
+        return self.dfsm is not None and self.dfsm.mode in (DfsmMode.VERSION_ERROR, DfsmMode.ERROR) and self.errors > 0
 
-    def left_s(self, wall_s: int) -> int:
-        """Seconds until it may try again: more than 5 s after the last attempt, unless the clock is set meanwhile."""
-        return 0 if self.attempted_s is None else self.attempted_s + PAUSE_S + 1 - wall_s
+    def seconds_until_retry(self, wall_s: int) -> int:
+        """Return the seconds from Unix time `wall_s` until the next attempt. If 0 or less, it is due."""
+        return 0 if self.attempted_s is None else self.attempted_s + RETRY_DELAY_S + 1 - wall_s
 
-    def disconnected(self) -> None:
-        """The connection is over; the next attempt counts as the first."""
-        self.initialised = False
+    def mark_disconnected(self) -> None:
+        """Mark the service as disconnected, and reset its error count."""
+        self.initialized = False
         self.errors = 0
 
 
-class Services:
-    """quorum, confdb, dcdb and status, started in this order.
+class ServiceManager:
+    """The manager that starts the quorum, confdb, dcdb, and status services, in that order.
 
-    The timer ticks every second in the original. Here it is set only for the ticks at which somebody tries to start.
-    The ticks are monotonic, the 5 s between two attempts are the wall clock's: set it back while corosync is away, and
-    pmxcfs does not connect again before the clock has caught up.
+    In pmxcfs, the start timer fires every second. Here, it is set only for ticks at which an attempt is due. The ticks
+    use the monotonic clock, but the 5-second delay between attempts uses the wall clock. If the clock is set back while
+    corosync is down, pmxcfs doesn't reconnect until the clock has caught up.
     """
 
     def __init__(
-        self, process: Process, dcdb: Dfsm, status: Dfsm, read_cluster: Callable[[], None], first_ns: int
+        self, process: ProcessContext, dcdb: Dfsm, status: Dfsm, read_cluster: Callable[[], None], first_ns: int
     ) -> None:
         self._process = process
         self._read_cluster = read_cluster
-        self.quorum = Service("quorum", self._initialise_quorum)
-        self.confdb = Service("confdb", self._initialise_confdb)
-        self.dcdb = Service("dcdb", dcdb.initialise, dcdb)
-        self.status = Service("status", status.initialise, status)
+        self.quorum = LoopService("quorum", self._initialize_quorum)
+        self.confdb = LoopService("confdb", self._initialize_confdb)
+        self.dcdb = LoopService("dcdb", dcdb.initialize, dcdb)
+        self.status = LoopService("status", status.initialize, status)
         self._in_order = (self.quorum, self.confdb, self.dcdb, self.status)
         self._by_client = {dcdb.connection.client: self.dcdb, status.connection.client: self.status}
         self._first_ns = first_ns
         self._armed_ns: int | None = None
         self._starting = False
 
-    def arm(self) -> None:
-        """Have the service timer run while a service waits for its next attempt."""
-        waiting = [service for service in self._in_order if not service.initialised and not service.given_up]
+    def schedule_start(self) -> None:
+        """Set the start timer if any service is waiting for its next connection attempt."""
+        waiting = [
+            service for service in self._in_order if not service.initialized and not service.has_failed_permanently
+        ]
         if not waiting or self._starting:
             return
         now_ns = self._process.now_ns
-        left_s = min(service.left_s(self._process.wall_s) for service in waiting)
+        left_s = min(service.seconds_until_retry(self._process.wall_s) for service in waiting)
         ticks = (now_ns - self._first_ns) // TICK_NS + 1 + max(left_s - 1, 0)
         due_ns = max(self._first_ns, self._first_ns + ticks * TICK_NS)
         if self._armed_ns is None or due_ns < self._armed_ns:
             self._armed_ns = due_ns
             self._process.emit(SetTimer(SERVICE_TIMER, max(due_ns - now_ns, 0)))
 
-    def clock_set(self) -> None:
-        """The wall clock was set: what is armed is armed anew."""
+    def handle_clock_change(self) -> None:
+        """Reschedule the start timer after the wall clock was set."""
         if self._armed_ns is not None:
             self._armed_ns = None
-            self.arm()
+            self.schedule_start()
 
-    def timer_expired(self) -> None:
-        """The attempt that was waited for is about to be made."""
+    def handle_timer(self) -> None:
+        """Record that the start timer has expired and that `start` is about to run."""
         self._armed_ns = None
         self._starting = True
 
     def start(self) -> Blocking[bool]:
-        """Try to start what is not connected; whether quorum is connected now and was not before."""
-        quorum_was_connected = self.quorum.initialised
+        """Try to connect each service that is due, and return whether the quorum service just connected."""
+        quorum_was_connected = self.quorum.initialized
         now_s = self._process.wall_s
         for service in self._in_order:
-            if service.initialised or service.left_s(now_s) > 0:
+            if service.initialized or service.seconds_until_retry(now_s) > 0:
                 continue
             service.attempted_s = now_s
-            service.initialised = yield from service.initialise()
-            if service.initialised:
+            service.initialized = yield from service.initialize()
+            if service.initialized:
                 service.errors = 0
                 continue
             if service.errors == 0:
                 self._process.critical(service.name, "can't initialize service")
             service.errors += 1
         self._starting = False
-        return self.quorum.initialised and not quorum_was_connected
+        return self.quorum.initialized and not quorum_was_connected
 
     def dispatch(self, event: CpgConfchg | CpgDelivered) -> Blocking[None]:
-        """Hand an event of CPG to its state machine; what comes over a connection that was given up is lost."""
+        """Pass a CPG event to its state machine, or drop it if that service is disconnected."""
         service = self._by_client[event.client]
         assert service.dfsm is not None
-        if service.initialised and not (yield from service.dfsm.dispatch(event)):
-            service.disconnected()
+        if service.initialized and not (yield from service.dfsm.dispatch(event)):
+            service.mark_disconnected()
 
-    def finalise(self) -> Blocking[None]:
-        """The event loop ended: leave both groups (``loop.c: cfs_loop_worker_thread``)."""
+    def finalize(self) -> Blocking[None]:
+        """Leave both groups when the event loop ends (`loop.c: cfs_loop_worker_thread`)."""
         for service in self._in_order:
             if service.dfsm is not None:
-                yield from service.dfsm.finalise()
-            service.initialised = False
+                yield from service.dfsm.finalize()
+            service.initialized = False
 
-    def lost(self, quorum_lost: Callable[[], None]) -> None:
-        """Corosync died. (The order among the services depends on polling; this is one that was seen.)"""
+    def handle_corosync_exit(self, quorum_lost: Callable[[], None]) -> None:
+        """Disconnect all services, and call `quorum_lost` if the quorum service was connected.
+
+        On a real node, the order of the services depends on polling. The order used here was observed on one.
+        """
         for service in (self.confdb, self.status, self.quorum, self.dcdb):
             if service.dfsm is not None:
-                if service.initialised:
-                    service.dfsm.lost()
+                if service.initialized:
+                    service.dfsm.handle_corosync_exit()
                 service.dfsm.connection.open = False
-            elif service.initialised and service is self.confdb:
+            elif service.initialized and service is self.confdb:
                 self._process.critical("confdb", f"cmap_dispatch failed: {int(CpgError.LIBRARY)}")
-            elif service.initialised:
-                self._process.critical("quorum", f"quorum_dispatch failed: {error_name(CpgError.LIBRARY)}")
+            elif service.initialized:
+                self._process.critical("quorum", f"quorum_dispatch failed: {format_cpg_error(CpgError.LIBRARY)}")
                 quorum_lost()
-            service.disconnected()
+            service.mark_disconnected()
 
-    def _initialise_quorum(self) -> Blocking[bool]:
+    def _initialize_quorum(self) -> Blocking[bool]:
         yield from ()
-        if not self._corosync_answers("quorum", "quorum_initialize"):
+        if not self._check_corosync_running("quorum", "quorum_initialize"):
             return False
-        if not self._process.corosync_votes:
+        if not self._process.has_quorum_provider:
             self._process.critical("quorum", "quorum_initialize returned wrong quorum_type: 0")
-        return self._process.corosync_votes
+        return self._process.has_quorum_provider
 
-    def _initialise_confdb(self) -> Blocking[bool]:
+    def _initialize_confdb(self) -> Blocking[bool]:
         yield from ()
-        if not self._corosync_answers("confdb", "cmap_initialize"):
+        if not self._check_corosync_running("confdb", "cmap_initialize"):
             return False
         self._read_cluster()
         return True
 
-    def _corosync_answers(self, domain: str, call: str) -> bool:
+    def _check_corosync_running(self, domain: str, call: str) -> bool:
         if not self._process.corosync_running:
-            name = error_name(CpgError.LIBRARY)
+            name = format_cpg_error(CpgError.LIBRARY)
             self._process.critical(domain, f"{call} failed: {name} (failed to connect to corosync)")
         return self._process.corosync_running

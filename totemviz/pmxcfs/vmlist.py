@@ -1,4 +1,4 @@
-"""The guest list: which VM and container configurations exist, so that no VMID exists twice."""
+"""The list of VM and container configurations, which keeps VMIDs unique across the cluster."""
 
 from __future__ import annotations
 
@@ -10,71 +10,72 @@ import msgspec
 _GUEST_PATH = re.compile(
     r"nodes/(?P<node>[A-Za-z0-9](?:[A-Za-z0-9-]*[A-Za-z0-9])?)/(?P<kind>qemu-server|openvz|lxc)/(?P<vmid>[1-9][0-9]*)\.conf"
 )
-_GUEST_FOLDER = re.compile(r"nodes/[A-Za-z0-9](?:[A-Za-z0-9-]*[A-Za-z0-9])?/(?:qemu-server|openvz|lxc)")
-_TYPE_OF_KIND = {"qemu-server": "qemu", "openvz": "openvz", "lxc": "lxc"}
+_GUEST_DIRECTORY = re.compile(r"nodes/[A-Za-z0-9](?:[A-Za-z0-9-]*[A-Za-z0-9])?/(?:qemu-server|openvz|lxc)")
+_TYPE_BY_DIRECTORY = {"qemu-server": "qemu", "openvz": "openvz", "lxc": "lxc"}
 _VMID_MAX = 2**32 - 1
 
-FOLDER_OF_TYPE = {type_: folder for folder, type_ in _TYPE_OF_KIND.items()}
-"""Where the configurations of each type of guest are, below a node's folder."""
+DIRECTORY_BY_GUEST_TYPE = {type_: folder for folder, type_ in _TYPE_BY_DIRECTORY.items()}
+"""The subdirectory of `nodes/NODE` that holds the configurations of each type of guest."""
 
 
 class GuestPath(msgspec.Struct, frozen=True):
-    """What the path of a guest configuration says: the VMID, its type (qemu, openvz, lxc) and the node's name."""
+    """The parts of a guest configuration path: VMID, type (qemu, openvz, or lxc), and node name."""
 
     vmid: int
     type: str
     node: str
 
 
-class Guest(msgspec.Struct, frozen=True):
-    """One guest: where its configuration is."""
+class GuestLocation(msgspec.Struct, frozen=True):
+    """The type of a guest and the node that holds its configuration."""
 
     type: str
     node: str
 
 
 class DuplicateVmidError(ValueError):
-    """The guest list of a tree cannot be made: two configurations with one VMID, or a file in a folder's place.
+    """An invalid guest list: a VMID is used twice, or a guest directory is a file.
 
-    The text is pmxcfs' log line; ``more`` are further reasons of the same kind.
+    The message is the line that pmxcfs logs. `additional_errors` holds any further errors in the same tree.
     """
 
-    more: Sequence[DuplicateVmidError] = ()
+    additional_errors: Sequence[DuplicateVmidError] = ()
 
     @property
-    def texts(self) -> list[str]:
-        return [str(error) for error in (self, *self.more)]
+    def messages(self) -> list[str]:
+        return [str(error) for error in (self, *self.additional_errors)]
 
 
 def parse_guest_path(path: str) -> GuestPath | None:
-    """The guest whose configuration lives at ``path``, or None if it is another kind of file."""
+    """Parse the path of a guest configuration, or return None if `path` is some other file."""
     match = _GUEST_PATH.fullmatch(path)
     if match is None or int(match["vmid"]) > _VMID_MAX:
         return None
-    return GuestPath(int(match["vmid"]), _TYPE_OF_KIND[match["kind"]], match["node"])
+    return GuestPath(int(match["vmid"]), _TYPE_BY_DIRECTORY[match["kind"]], match["node"])
 
 
 class GuestList:
-    """The guests of the cluster by VMID."""
+    """The guests in the cluster, by VMID."""
 
     def __init__(self) -> None:
-        self.guests: dict[int, Guest] = {}
+        self.guests: dict[int, GuestLocation] = {}
 
     def exists_elsewhere(self, guest: GuestPath) -> bool:
-        """Whether this VMID belongs to a guest of another type or on another node."""
+        """Return whether the guest's VMID is already used on another node or by another type of guest."""
         known = self.guests.get(guest.vmid)
         return known is not None and (known.type, known.node) != (guest.type, guest.node)
 
     def register(self, guest: GuestPath) -> None:
-        self.guests[guest.vmid] = Guest(guest.type, guest.node)
+        self.guests[guest.vmid] = GuestLocation(guest.type, guest.node)
 
     def drop(self, vmid: int) -> None:
         self.guests.pop(vmid, None)
 
     def rebuild(self, paths: list[str]) -> None:
-        """Start anew from the paths of all files (``memdb.c: memdb_recreate_vmlist``).
+        """Rebuild the list from the paths of all files (`memdb.c: memdb_recreate_vmlist`).
 
-        Raises DuplicateVmidError, with the list complete all the same.
+        Raises:
+            DuplicateVmidError: The paths conflict. The list is rebuilt anyway.
         """
         self.guests = {}
         duplicates = []
@@ -83,9 +84,9 @@ class GuestList:
                 duplicates.append(guest.vmid)
             else:
                 self.register(guest)
-        misplaced = [path for path in paths if _GUEST_FOLDER.fullmatch(path)]
+        misplaced = [path for path in paths if _GUEST_DIRECTORY.fullmatch(path)]
         errors = [DuplicateVmidError(f"detected duplicate VMID {vmid}") for vmid in duplicates]
         errors += [DuplicateVmidError("vmlist_add_dir: assertion 'subdir->type == DT_DIR' failed") for _ in misplaced]
         if errors:
-            errors[0].more = errors[1:]
+            errors[0].additional_errors = errors[1:]
             raise errors[0]

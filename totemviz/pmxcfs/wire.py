@@ -1,7 +1,7 @@
-"""The messages of pmxcfs on the wire: dfsm headers (``dfsm.c``), dcdb payloads (``dcdb.c``).
+"""The wire format of pmxcfs messages: DFSM headers (`dfsm.c`) and dcdb payloads (`dcdb.c`).
 
-Everything is little-endian with exact field widths; strings carry their terminating NUL in their length. Decoding
-raises MalformedMessageError with the text that pmxcfs logs before it leaves the group.
+Integers are little-endian and have fixed widths. String lengths include the terminating NUL. For invalid input, the
+decoding functions raise `MalformedMessageError` with the text that pmxcfs logs before it leaves the group.
 """
 
 from __future__ import annotations
@@ -12,16 +12,17 @@ from typing import TypeAlias
 
 import msgspec
 
-from totemviz.pmxcfs.index import Entry, EntryType, name_bytes, name_text
+from totemviz.pmxcfs.index import EntryType, TreeEntry, decode_name, encode_name
 
 DCDB_GROUP, DCDB_PROTOCOL_VERSION = "pve_dcdb_v1", 1
 STATUS_GROUP, STATUS_PROTOCOL_VERSION = "pve_kvstore_v1", 0
 
-_BASE = struct.Struct("<HHIII")  # type, subtype, protocol version, time, reserved
+_BASE = struct.Struct("<HHIII")  # Fields: type, subtype, protocol version, time, and reserved.
 _COUNT = struct.Struct("<Q")
-_EPOCH = struct.Struct("<IIII")  # counter, time, node id, pid
-_FUSE = struct.Struct("<IIIII")  # size, offset, path length, to length, flags
-_UPDATE = struct.Struct("<QQQIIIIB")  # parent, inode, version, writer, mtime, size, name length, type
+_EPOCH = struct.Struct("<IIII")  # Fields: counter, time, node ID, and PID.
+_FUSE = struct.Struct("<IIIII")  # Fields: size, offset, path length, target path length, and flags.
+# Fields: parent, inode, version, writer, mtime, size, name length, and type.
+_UPDATE = struct.Struct("<QQQIIIIB")
 _VERIFY = struct.Struct("<Q32s")
 
 _FLAG_TRUNCATE = 1
@@ -30,8 +31,8 @@ _NORMAL_BYTES = _BASE.size + _COUNT.size
 _STATE_BYTES = _BASE.size + _EPOCH.size
 
 
-class MessageType(IntEnum):
-    """The type in the base header: NORMAL messages belong to the application, the others to the state machine."""
+class DfsmMessageType(IntEnum):
+    """The type of a DFSM message. NORMAL carries application data, and the others control the DFSM."""
 
     NORMAL = 0
     SYNC_START = 1
@@ -42,11 +43,11 @@ class MessageType(IntEnum):
     VERIFY = 6
 
 
-_NORMAL = MessageType.NORMAL
+_NORMAL = DfsmMessageType.NORMAL
 
 
-class DcdbType(IntEnum):
-    """The subtype of a NORMAL message in the dcdb group: one replicated operation."""
+class DcdbMessageType(IntEnum):
+    """The subtype of a NORMAL message in the dcdb group, which identifies a replicated operation."""
 
     WRITE = 1
     MKDIR = 2
@@ -58,7 +59,7 @@ class DcdbType(IntEnum):
     UNLOCK = 8
 
 
-class StatusType(IntEnum):
+class StatusMessageType(IntEnum):
     """The subtype of a NORMAL message in the status group."""
 
     UPDATE = 1
@@ -66,11 +67,11 @@ class StatusType(IntEnum):
 
 
 class MalformedMessageError(ValueError):
-    """The bytes are no message of this kind; the text is pmxcfs' log line."""
+    """An invalid pmxcfs message. The exception's text is the line that pmxcfs logs."""
 
 
 class Epoch(msgspec.Struct, frozen=True, gc=False):
-    """One attempt to synchronise, named by the member that started it. Equal only if all 16 bytes are."""
+    """The ID of one state exchange, chosen by the member that started it."""
 
     counter: int
     time_s: int
@@ -78,7 +79,7 @@ class Epoch(msgspec.Struct, frozen=True, gc=False):
     pid: int
 
     def __str__(self) -> str:
-        """As the log prints it."""
+        """Format the epoch as `nodeid/pid/counter`, as in the log."""
         return f"{self.nodeid}/{self.pid}/{self.counter:08X}"
 
 
@@ -86,7 +87,10 @@ NO_EPOCH = Epoch(0, 0, 0, 0)
 
 
 class NormalMessage(msgspec.Struct, frozen=True, gc=False):
-    """An application's message. ``count`` is per sending process and state machine, from 1; ``time_s`` its clock."""
+    """A DFSM message that carries application data.
+
+    `count` numbers the messages of each process and state machine, from 1. `time_s` is the sender's Unix time.
+    """
 
     subtype: int
     protocol_version: int
@@ -96,7 +100,7 @@ class NormalMessage(msgspec.Struct, frozen=True, gc=False):
 
 
 class StateMessage(msgspec.Struct, frozen=True, gc=False):
-    """A message of the state machine itself, valid in one epoch only. ``type`` may be an unknown number."""
+    """A DFSM control message, which is valid in only one epoch. `type` can be an unknown value."""
 
     type: int
     protocol_version: int
@@ -105,30 +109,30 @@ class StateMessage(msgspec.Struct, frozen=True, gc=False):
     payload: bytes
 
 
-Message: TypeAlias = NormalMessage | StateMessage
+DfsmMessage: TypeAlias = NormalMessage | StateMessage
 
 
-def encode_message(message: Message) -> bytes:
-    """A message as it is multicast: header and payload."""
+def encode_message(message: DfsmMessage) -> bytes:
+    """Encode a DFSM message, including its header."""
     if isinstance(message, NormalMessage):
-        base = _BASE.pack(MessageType.NORMAL, message.subtype, message.protocol_version, message.time_s, 0)
+        base = _BASE.pack(DfsmMessageType.NORMAL, message.subtype, message.protocol_version, message.time_s, 0)
         return base + _COUNT.pack(message.count) + message.payload
     base = _BASE.pack(message.type, 0, message.protocol_version, message.time_s, 0)
     epoch = message.epoch
     return base + _EPOCH.pack(epoch.counter, epoch.time_s, epoch.nodeid, epoch.pid) + message.payload
 
 
-def protocol_version(data: bytes) -> int:
-    """The protocol version in the base header: to be looked at before the rest is read."""
+def read_protocol_version(data: bytes) -> int:
+    """Return the protocol version of an encoded message. Check it before calling `decode_message`."""
     if len(data) < _BASE.size:
         raise MalformedMessageError(f"received short message ({len(data)} bytes)")
     version: int = _BASE.unpack_from(data)[2]
     return version
 
 
-def decode_message(data: bytes) -> Message:
-    """Read the header of a message of our own protocol version."""
-    version = protocol_version(data)
+def decode_message(data: bytes) -> DfsmMessage:
+    """Decode the header of a DFSM message with a supported protocol version. The payload stays raw."""
+    version = read_protocol_version(data)
     type_, subtype, _, time_s, _ = _BASE.unpack_from(data)
     if type_ == _NORMAL:
         if len(data) < _NORMAL_BYTES:
@@ -144,11 +148,14 @@ def decode_message(data: bytes) -> Message:
     return StateMessage(type_, version, time_s, epoch, data[_STATE_BYTES:])
 
 
-# ------------------------------------------------------------------------------------------------------ dcdb payloads
+# dcdb payloads
 
 
 class FuseMessage(msgspec.Struct, frozen=True, gc=False):
-    """One file operation. ``offset``: bytes; for a truncate the new size, for MTIME the new time in seconds."""
+    """The arguments of a replicated file operation.
+
+    `offset` is the position of a write in bytes, the new size for a truncate, or the new Unix time for MTIME.
+    """
 
     path: str
     to: str = ""
@@ -158,22 +165,22 @@ class FuseMessage(msgspec.Struct, frozen=True, gc=False):
 
 
 class UnlockMessage(msgspec.Struct, frozen=True, gc=False):
-    """Names one state of a lock directory, for UNLOCK_REQUEST and UNLOCK."""
+    """The path and checksum of a lock directory, for UNLOCK_REQUEST and UNLOCK."""
 
     path: str
     checksum: bytes
 
 
 def encode_fuse(message: FuseMessage) -> bytes:
-    """The payload of the operations 1 to 6."""
-    path = _terminated(message.path)
-    to = _terminated(message.to) if message.to else b""
+    """Encode the payload of a file operation (WRITE, MKDIR, DELETE, RENAME, CREATE, or MTIME)."""
+    path = _encode_c_string(message.path)
+    to = _encode_c_string(message.to) if message.to else b""
     flags = _FLAG_TRUNCATE if message.truncate else 0
     return _FUSE.pack(len(message.data), message.offset, len(path), len(to), flags) + path + to + message.data
 
 
 def decode_fuse(payload: bytes) -> FuseMessage:
-    """Read the payload of the operations 1 to 6 (``dcdb.c: dcdb_parse_fuse_message``)."""
+    """Decode the payload of a file operation (`dcdb.c: dcdb_parse_fuse_message`)."""
     if len(payload) < _FUSE.size:
         raise MalformedMessageError(f"received short fuse message ({len(payload)} < {_FUSE.size})")
     size, offset, path_length, to_length, flags = _FUSE.unpack_from(payload)
@@ -181,33 +188,33 @@ def decode_fuse(payload: bytes) -> FuseMessage:
     to_end = path_end + to_length
     if len(payload) != to_end + size:
         raise MalformedMessageError("received mailformed fuse message")
-    path = _string(payload[_FUSE.size : path_end], "fuse message - 'path' not terminated")
-    to = _string(payload[path_end:to_end], "fuse message - 'to' not terminated") if to_length else ""
+    path = _decode_c_string(payload[_FUSE.size : path_end], "fuse message - 'path' not terminated")
+    to = _decode_c_string(payload[path_end:to_end], "fuse message - 'to' not terminated") if to_length else ""
     return FuseMessage(path, to, payload[to_end:], offset, bool(flags))
 
 
 def encode_unlock(message: UnlockMessage) -> bytes:
-    """The payload of UNLOCK_REQUEST and UNLOCK."""
-    return message.checksum + _terminated(message.path)
+    """Encode the payload of an UNLOCK_REQUEST or UNLOCK message."""
+    return message.checksum + _encode_c_string(message.path)
 
 
 def decode_unlock(payload: bytes) -> UnlockMessage:
-    """Read the payload of UNLOCK_REQUEST and UNLOCK (``dcdb.c: dcdb_parse_unlock_request``)."""
+    """Decode the payload of an UNLOCK_REQUEST or UNLOCK message (`dcdb.c: dcdb_parse_unlock_request`)."""
     if len(payload) <= _CHECKSUM_BYTES:
         raise MalformedMessageError(f"received short unlock message ({len(payload)} < {_CHECKSUM_BYTES + 1})")
-    path = _string(payload[_CHECKSUM_BYTES:], "unlock message - 'path' not terminated")
+    path = _decode_c_string(payload[_CHECKSUM_BYTES:], "unlock message - 'path' not terminated")
     return UnlockMessage(path, payload[:_CHECKSUM_BYTES])
 
 
-def encode_update(entry: Entry) -> bytes:
-    """The payload of an UPDATE: a whole entry, the root included (``dcdb_send_update_inode``)."""
-    name = _terminated(entry.name)
+def encode_update(entry: TreeEntry) -> bytes:
+    """Encode a tree entry, which can be the root, as an UPDATE payload (`dcdb_send_update_inode`)."""
+    name = _encode_c_string(entry.name)
     fields = (entry.parent, entry.inode, entry.version, entry.writer, entry.mtime, entry.size, len(name), entry.type)
     return _UPDATE.pack(*fields) + name + entry.data
 
 
-def decode_update(payload: bytes) -> Entry:
-    """Read the payload of an UPDATE (``dcdb.c: dcdb_parse_update_inode``)."""
+def decode_update(payload: bytes) -> TreeEntry:
+    """Decode the tree entry in an UPDATE payload (`dcdb.c: dcdb_parse_update_inode`)."""
     if len(payload) < _UPDATE.size:
         raise MalformedMessageError("received short message (msg_len < 40)")
     parent, inode, version, writer, mtime, size, name_length, type_ = _UPDATE.unpack_from(payload)
@@ -216,20 +223,24 @@ def decode_update(payload: bytes) -> Entry:
         raise MalformedMessageError(f"received mailformed message (unknown inode type {type_})")
     if len(payload) != name_end + size:
         raise MalformedMessageError("received mailformed message (msg_len != (size + namelen))")
-    name = _string(payload[_UPDATE.size : name_end], "message (name[namelen-1] != 0)")
-    return Entry(inode, parent, version, writer, mtime, EntryType(type_), name, payload[name_end:])
+    name = _decode_c_string(payload[_UPDATE.size : name_end], "message (name[namelen-1] != 0)")
+    return TreeEntry(inode, parent, version, writer, mtime, EntryType(type_), name, payload[name_end:])
 
 
-# ---------------------------------------------------------------------------------------------------- verify payloads
+# Verification payloads
 
 
 def encode_verify_request(checksum_id: int) -> bytes:
-    """The payload of VERIFY_REQUEST."""
+    """Encode the payload of a VERIFY_REQUEST message."""
     return _COUNT.pack(checksum_id)
 
 
 def decode_verify_request(payload: bytes) -> int:
-    """The checksum id of a VERIFY_REQUEST. The text of the error lacks its end, the sender."""
+    """Return the checksum ID in a VERIFY_REQUEST payload.
+
+    Raises:
+        MalformedMessageError: The length is wrong. The caller must append the sender to the message.
+    """
     if len(payload) != _COUNT.size:
         raise MalformedMessageError(f"cpg received verify request with wrong length ({len(payload)} bytes)")
     checksum_id: int = _COUNT.unpack(payload)[0]
@@ -237,24 +248,24 @@ def decode_verify_request(payload: bytes) -> int:
 
 
 def encode_verify(checksum_id: int, checksum: bytes) -> bytes:
-    """The payload of VERIFY."""
+    """Encode the payload of a VERIFY message."""
     return _VERIFY.pack(checksum_id, checksum)
 
 
 def decode_verify(payload: bytes) -> tuple[int, bytes]:
-    """The checksum id and the 32-byte checksum of a VERIFY."""
+    """Decode a VERIFY payload into (checksum ID, 32-byte checksum)."""
     if len(payload) != _VERIFY.size:
         raise MalformedMessageError(f"cpg received verify message with wrong length ({len(payload)} bytes)")
     checksum_id, checksum = _VERIFY.unpack(payload)
     return checksum_id, checksum
 
 
-def _terminated(text: str) -> bytes:
-    return name_bytes(text) + b"\0"
+def _encode_c_string(text: str) -> bytes:
+    return encode_name(text) + b"\0"
 
 
-def _string(data: bytes, trouble: str) -> str:
-    """A NUL-terminated string; like in C it ends at its first NUL. Names are bytes: see ``index.name_bytes``."""
+def _decode_c_string(data: bytes, error_detail: str) -> str:
+    """Decode a string up to its first NUL, or raise `MalformedMessageError` if it doesn't end in NUL."""
     if not data.endswith(b"\0"):
-        raise MalformedMessageError(f"received mailformed {trouble}")
-    return name_text(data[: data.index(b"\0")])
+        raise MalformedMessageError(f"received mailformed {error_detail}")
+    return decode_name(data[: data.index(b"\0")])

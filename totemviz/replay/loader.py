@@ -1,13 +1,17 @@
-"""The recorded world: captures of a real cluster become the same timeline that a simulation writes.
+"""Loading of packet captures from a real cluster into a timeline.
 
-Reading is in two steps. (1) Datagrams are taken as they come, in order of time over all files; what is kept of them is
-their messages, and what they tell about who is who (``traffic``). The node that is in every frame of a file made that
-file. (2) In the same order they become events (``teller``). Of a finished capture the first step is done before the
-second begins; of one that goes on (``Recorder``) it is a moment ahead.
+Loading has two passes:
 
-Seen: datagrams. Inferred, and marked so: everything a machine would have announced itself. Never invented: a number
-the capture does not show is UNKNOWN, a reason it does not show is named as such. Several files are brought to one clock
-(``clocks``).
+1. `Traffic` reads the datagrams of all files in time order. It stores their messages and collects the evidence that
+   maps addresses to nodes.
+2. `EventBuilder` converts the messages into events, in the same order.
+
+For a finished capture, the first pass completes before the second begins. For a live capture, the first pass stays
+slightly ahead.
+
+Only datagrams are observed. All events that a state machine would have emitted are marked as inferred. A number that
+the capture doesn't show is `UNKNOWN`, and a reason that it doesn't show is reported as unknown. The clocks of several
+captures are synchronized by `clock_sync`.
 """
 
 from __future__ import annotations
@@ -19,16 +23,16 @@ from pathlib import Path
 import msgspec
 
 from totemviz.corosync.conf import CorosyncConf
-from totemviz.export.summary import Membership, memberships
-from totemviz.fileio.streams import STDIN, Source
-from totemviz.narration.formatting import plural
-from totemviz.replay.capture.clock_sync import set_right
-from totemviz.replay.capture.crypto import Keys
-from totemviz.replay.capture.pcap import Capture, CaptureError, Datagram, in_order
-from totemviz.replay.inference.event_builder import Teller
+from totemviz.export.summary import Membership, collect_memberships
+from totemviz.fileio.streams import STDIN, InputSource
+from totemviz.narration.formatting import format_count
+from totemviz.replay.capture.clock_sync import synchronize_clocks
+from totemviz.replay.capture.crypto import Keyring
+from totemviz.replay.capture.pcap import Capture, CapturedDatagram, CaptureError, merge_captures
+from totemviz.replay.inference.event_builder import EventBuilder
 from totemviz.replay.inference.flows import Traffic
-from totemviz.replay.inference.node_identity import Cluster
-from totemviz.replay.inference.pending_events import Drafts
+from totemviz.replay.inference.node_identity import NodeIdentities
+from totemviz.replay.inference.pending_events import PendingEvents
 from totemviz.totem import wire
 from totemviz.totem.config import TotemConfig, Transport
 from totemviz.trace.events import (
@@ -38,18 +42,21 @@ from totemviz.trace.events import (
     NodeInfo,
     RunStarted,
 )
-from totemviz.trace.timeline import PackedTimeline, Timeline
+from totemviz.trace.timeline import CompressedTimeline, Timeline
 from totemviz.units import MS
 
-_READ_AT_ONCE = 1024
+_BATCH_SIZE = 1024
 
 
-class Summary(msgspec.Struct, frozen=True):
-    """Figures of a recording.
+class CaptureSummary(msgspec.Struct, frozen=True):
+    """Statistics of a loaded capture.
 
-    ``frames``: UDP datagrams on the cluster's ports; ``decoded``: those understood; ``undecoded``: the first of the
-    others, each with its place and the reason; ``messages``: those of totemsrp by type, every unicast copy counted;
-    ``cut``: of how many datagrams only the beginning is there.
+    Attributes:
+        frames: The number of UDP datagrams on the cluster's ports.
+        decoded: The number of those datagrams that were decoded.
+        messages: The number of totemsrp messages by type, counting every unicast copy.
+        undecoded: The location and reason of the first decoding failures.
+        cut: The number of datagrams that were truncated by the snapshot length.
     """
 
     frames: int
@@ -63,107 +70,120 @@ class Summary(msgspec.Struct, frozen=True):
 
 
 class Recording(msgspec.Struct, frozen=True):
-    """One recorded history of a cluster. ``news``: its first event, and those that the daemons would log."""
+    """A capture that has been converted to a timeline.
+
+    `notable_events` holds the first event and the events that the daemons would have logged.
+    """
 
     timeline: Timeline
-    summary: Summary
-    news: list[Event]
+    summary: CaptureSummary
+    notable_events: list[Event]
 
 
 def load_recording(
-    paths: Sequence[Path | str | Source], keys: Keys | None = None, conf: CorosyncConf | None = None
+    paths: Sequence[Path | str | InputSource], keys: Keyring | None = None, conf: CorosyncConf | None = None
 ) -> Recording:
-    """Read captures of one cluster, made on one or several of its nodes, into one timeline.
+    """Load the captures from one or more nodes of a cluster into one timeline.
 
-    ``keys`` open encrypted traffic. ``conf`` has the nodes' names and the timeouts; without it these are the defaults
-    for the number of nodes seen (RunStarted is then inferred).
-    Raises CaptureError, with one line, if a file is no capture or nothing of a cluster is in it.
+    Args:
+        paths: The capture files.
+        keys: The keys for decrypting knet traffic.
+        conf: The source of node names and timeouts. Without it, the defaults for the observed number of nodes are used,
+            and `RunStarted` is marked as inferred.
+
+    Raises:
+        CaptureError: A file isn't a capture, or the files contain no cluster traffic.
     """
     if not paths:
         raise CaptureError("no capture given; name one or more files written by tcpdump -w")
-    recorder = Recorder(paths, keys, conf)
-    recorder.set_clocks()
-    while recorder.read():
+    loader = CaptureLoader(paths, keys, conf)
+    loader.synchronize_clocks()
+    while loader.read_batch():
         pass
-    return recorder.end()
+    return loader.finish()
 
 
-class Recorder:
-    """Makes a recording of datagrams as they come; ``timeline`` grows whenever it is asked to ``tell``.
+class CaptureLoader:
+    """An incremental converter from captured datagrams to a timeline.
 
-    ``told_ns``: up to there the timeline is whole.
+    Attributes:
+        timeline: The events so far. It grows with each call to `build_events`.
+        complete_until_ns: The time in the run up to which the timeline is complete.
     """
 
     def __init__(
-        self, files: Sequence[Path | str | Source], keys: Keys | None = None, conf: CorosyncConf | None = None
+        self, files: Sequence[Path | str | InputSource], keys: Keyring | None = None, conf: CorosyncConf | None = None
     ) -> None:
-        self.timeline = PackedTimeline()
-        self.told_ns = 0
+        self.timeline = CompressedTimeline()
+        self.complete_until_ns = 0
         self._captures = [Capture(file) for file in files]
         self._traffic = Traffic(keys)
         self._conf = conf
-        self._teller: Teller | None = None
-        self._clocks: list[str] = []
-        self._coming = self.datagrams()
+        self._builder: EventBuilder | None = None
+        self._clock_warnings: list[str] = []
+        self._unread_datagrams = self.iter_datagrams()
 
-    def set_clocks(self) -> None:
-        """Bring files of several nodes to one clock: they are read once more for it."""
-        self._clocks = [*set_right(self._captures)]
+    def synchronize_clocks(self) -> None:
+        """Synchronize the clocks of captures from several nodes. This reads the files an extra time."""
+        self._clock_warnings = [*synchronize_clocks(self._captures)]
 
-    def datagrams(self) -> Iterator[tuple[int, Datagram]]:
-        """The datagrams of all files as they come, in order of time, with the number of the place."""
-        return in_order(self._captures)
+    def iter_datagrams(self) -> Iterator[tuple[int, CapturedDatagram]]:
+        """Iterate over (capture point number, datagram) for all files, in time order."""
+        return merge_captures(self._captures)
 
-    def read(self) -> bool:
-        """Take some of the datagrams that come; False if there is none left."""
-        for place, datagram in (some := [*islice(self._coming, _READ_AT_ONCE)]):
-            self.take(place, datagram)
-        return len(some) == _READ_AT_ONCE
+    def read_batch(self) -> bool:
+        """Read the next batch of datagrams, and return False if the input is exhausted."""
+        for capture_point, datagram in (batch := [*islice(self._unread_datagrams, _BATCH_SIZE)]):
+            self.add_datagram(capture_point, datagram)
+        return len(batch) == _BATCH_SIZE
 
-    def so_far(self) -> Recording:
-        """What it would be if nothing more came."""
-        twin = Recorder((), None, self._conf)
-        twin._captures, twin._clocks, twin._traffic = self._captures, self._clocks, self._traffic.copied()
-        return twin.end()
+    def build_partial_recording(self) -> Recording:
+        """Build a recording from the datagrams that were read so far, without affecting this loader."""
+        copy = CaptureLoader((), None, self._conf)
+        copy._captures, copy._clock_warnings, copy._traffic = self._captures, self._clock_warnings, self._traffic.copy()
+        return copy.finish()
 
     @property
     def has_messages(self) -> bool:
-        """Whether anything of a cluster has come."""
-        return bool(self._traffic.kinds)
+        """Whether any totemsrp message has been read."""
+        return bool(self._traffic.type_counts)
 
     @property
-    def token_ns(self) -> int:
-        """When the token went on last, also if nothing of that is told yet; 0: never."""
-        return self._traffic.token_ns
+    def last_token_ns(self) -> int:
+        """The Unix time of the last token hop, even if it has no event yet, or 0 if there was none."""
+        return self._traffic.last_token_ns
 
-    def heard_ns(self) -> dict[int, int]:
-        """When each node sent something last, were it only an answer to a ping."""
-        found: dict[int, int] = {}
+    def get_last_heard_ns(self) -> dict[int, int]:
+        """Return the Unix time of each node's last packet, including knet pings and pongs, by node ID."""
+        last_heard_ns: dict[int, int] = {}
         for flow in self._traffic.flows:
             node = self._traffic.facts.node_at(flow.source_ip, flow.heard_ns)
-            found[node] = max(flow.heard_ns, found.get(node, 0))
-        return found
+            last_heard_ns[node] = max(flow.heard_ns, last_heard_ns.get(node, 0))
+        return last_heard_ns
 
-    def take(self, place: int, datagram: Datagram) -> None:
-        """The next datagram."""
-        self._traffic.take(place, datagram)
+    def add_datagram(self, capture_point: int, datagram: CapturedDatagram) -> None:
+        """Add the next datagram, which was seen at the given capture point."""
+        self._traffic.add_datagram(capture_point, datagram)
 
-    def tell(self, until_ns: int | None = None) -> None:
-        """Make events of all messages, or of those up to a moment, with what is known by now; these are forgotten."""
+    def build_events(self, until_ns: int | None = None) -> None:
+        """Convert the buffered messages to events, and discard the messages.
+
+        `until_ns` is the Unix time of the last message to convert. None converts all messages.
+        """
         traffic = self._traffic
-        cluster = Cluster(traffic, self._captures)
-        traffic.facts.gaps = any(capture.cut for capture in self._captures)
-        if self._teller is None:
-            self._teller = self._begin(cluster)
-        self._teller.learn(cluster)
-        self.told_ns = self._teller.run(traffic, until_ns)
+        cluster = NodeIdentities(traffic, self._captures)
+        traffic.facts.has_gaps = any(capture.truncated for capture in self._captures)
+        if self._builder is None:
+            self._builder = self._start_timeline(cluster)
+        self._builder.update_identities(cluster)
+        self.complete_until_ns = self._builder.process(traffic, until_ns)
 
-    def _begin(self, cluster: Cluster) -> Teller:
-        """The first event, and who tells the others."""
-        ports = self._traffic.chosen.values()
+    def _start_timeline(self, cluster: NodeIdentities) -> EventBuilder:
+        """Queue the `RunStarted` event, and return the builder for all later events."""
+        ports = self._traffic.cluster_ports.values()
         transport = Transport.KNET if any(port.link != UNKNOWN for port in ports) else Transport.UDPU
-        most = max(len(cluster.present(time_ns)) for time_ns in cluster.moments)
-        config = TotemConfig.derive(max(most, cluster.pinged()), transport=transport)
+        max_node_count = max(len(cluster.get_nodes_at(time_ns)) for time_ns in cluster.change_times_ns)
+        config = TotemConfig.derive(max(max_node_count, cluster.count_knet_hosts()), transport=transport)
         effective = dict((self._conf.totem if self._conf is not None else config).timeouts_ms)
         names = {node.nodeid: node.name for node in self._conf.nodes} if self._conf is not None else {}
         epoch_ns = min(port.first_ns for port in ports)
@@ -175,39 +195,43 @@ class Recorder:
             transport=str(config.transport),
             epoch_ns=epoch_ns,
         )
-        drafts = Drafts(self.timeline, epoch_ns)
-        drafts.add(epoch_ns, WORLD, started, inferred=self._conf is None)
+        pending = PendingEvents(self.timeline, epoch_ns)
+        pending.add(epoch_ns, WORLD, started, inferred=self._conf is None)
         hold_ns = effective.get("hold", config.hold_ms) * MS
-        again_ms = effective.get("token_retransmit", config.timeouts_ms["token_retransmit"])
-        return Teller(cluster.nodes, drafts, effective.get("token", config.token_ms), hold_ns, again_ms)
+        retransmit_ms = effective.get("token_retransmit", config.timeouts_ms["token_retransmit"])
+        return EventBuilder(cluster.nodes, pending, effective.get("token", config.token_ms), hold_ns, retransmit_ms)
 
-    def end(self) -> Recording:
-        """No more datagrams follow. Raises CaptureError if there was no message of a cluster among them."""
-        self._traffic.check(self._captures)
-        self.tell()
-        assert self._teller is not None
-        news = self._teller.drafts.news
-        return Recording(self.timeline, self._summary(memberships(news)), news)
+    def finish(self) -> Recording:
+        """Convert the remaining messages and return the finished recording.
 
-    def _summary(self, rings: tuple[Membership, ...]) -> Summary:
-        """The figures, and what is missing."""
-        ports, kinds = self._traffic.chosen, self._traffic.kinds
-        warnings, cut = [*self._clocks], 0
+        Raises:
+            CaptureError: The input contained no cluster traffic.
+        """
+        self._traffic.check_has_messages(self._captures)
+        self.build_events()
+        assert self._builder is not None
+        notable_events = self._builder.pending.notable_events
+        return Recording(self.timeline, self._summarize(collect_memberships(notable_events)), notable_events)
+
+    def _summarize(self, rings: tuple[Membership, ...]) -> CaptureSummary:
+        """Compute the statistics of the capture, with warnings about missing data."""
+        ports, kinds = self._traffic.cluster_ports, self._traffic.type_counts
+        warnings, cut = [*self._clock_warnings], 0
         for capture in self._captures:
             warnings += capture.warnings
-            if here := sum(capture.cut[port] for port in ports):
-                cut += here
+            if truncated := sum(capture.truncated[port] for port in ports):
+                cut += truncated
                 warnings.append(
-                    f"{capture.file}: {here} of {capture.frames} frames are cut at {capture.cut_at} bytes: what they"
+                    f"{capture.file}: {truncated} of {capture.frames} frames are cut at {capture.snapshot_length} bytes: what they"
                     " said is unknown, and nothing is concluded from their absence; capture with tcpdump -s 0"
                 )
         failed = sum(port.failed for port in ports.values())
         undecoded = [problem for port in ports.values() for problem in port.undecoded]
         if failed:
-            warnings.append(f"{plural(failed, 'datagram')} not understood, the first: {undecoded[0]}")
+            warnings.append(f"{format_count(failed, 'datagram')} not understood, the first: {undecoded[0]}")
         frames = sum(port.frames for port in ports.values())
         begin_ns, end_ns = min(port.first_ns for port in ports.values()), max(port.last_ns for port in ports.values())
-        return Summary(
+        return CaptureSummary(
             frames=frames,
             decoded=frames - failed,
             messages={name: kinds[number] for number, name in enumerate(wire.TYPE_NAMES)},

@@ -1,11 +1,10 @@
-"""What leads through a timeline, whichever world it is from.
+"""Sessions, which let the user navigate a simulated or recorded timeline.
 
-The cockpit and the lessons talk to a ``session.Session`` only: a timeline, a cursor in it, stops on its way, and
-(in a ``Simulation``) a world that makes it longer and can be changed. Changing the past is running it again on a
-branch (``branches``); what takes long is done in ``instalments``, so that it can be shown and given up. ``sharing``
-makes a file or a string of all that, ``keeping`` does so while one works (``folders``: where). A ring that is captured
-now is a session, too (``live``), and so is the beginning of a big capture whose rest is still read (``reading``): their
-timelines grow by themselves.
+The TUI and the lessons work only with `session.Session`, which holds a timeline, a cursor, and breakpoints.
+`session.Simulation` adds a simulated cluster that extends the timeline and accepts interventions. An intervention in
+the past creates a branch (`branches`). `live` and `partial_capture` provide sessions whose timelines grow as packets
+are read.
 
-The two worlds do not know each other; here they meet: ``opening`` makes a session of whatever files an admin has.
+`inputs` opens a session from the user's files. `serialize` and `autosave` save sessions. Long operations are
+cancellable `jobs` that report their progress.
 """

@@ -1,7 +1,8 @@
-"""What was done is kept while it is done: a file per sitting, the last few can be gone on with.
+"""Automatic saving of simulations, so that the user can resume a recent session.
 
-A sitting writes its own file only, so two cockpits do not take each other's, and what one went on with stays as it was.
-Only its place moves, if nothing was done but to run on or to look.
+Each session writes its own file, so instances of the app don't overwrite each other, and resuming a session leaves the
+original file intact. If the user only moved the cursor in a resumed session, the position in the original file is
+updated instead.
 """
 
 from __future__ import annotations
@@ -17,148 +18,163 @@ import msgspec
 
 from totemviz.errors import UserError
 from totemviz.fileio.atomic import read_small_text
-from totemviz.session.paths import kept_sessions, sessions_folder, write_whole
-from totemviz.session.serialize import saved_session
+from totemviz.session.paths import get_autosave_dir, list_autosave_paths, write_private_file
+from totemviz.session.serialize import serialize_session
 from totemviz.session.session import Simulation
-from totemviz.sim.scenario import SavedSession, Scenario, cluster_conf, dump_scenario, parse_scenario
-from totemviz.sim.world import node_infos
+from totemviz.sim.scenario import SavedSession, Scenario, build_cluster_conf, dump_scenario, parse_scenario
+from totemviz.sim.world import build_node_infos
 from totemviz.trace.events import NodeInfo
 from totemviz.units import Duration
 
-KEPT_MAX = 20
-PATIENCE_S = 10.0
-"""So long the end waits for a disk that is writing."""
+MAX_AUTOSAVES = 20
+EXIT_WAIT_S = 10.0
+"""Maximum time to wait at exit for a write that is in progress."""
 
-SHARE_OF_TIME = 20
-"""Writing down takes at most one part in so many of the time."""
+SAVE_INTERVAL_FACTOR = 20
+"""Minimum time between two saves, as a multiple of the time that serialization took."""
 
 
-class Sitting(NamedTuple):
-    """A kept session: when it was left (seconds since 1970), how far it had run, what was done, the last first.
+class Autosave(NamedTuple):
+    """A summary of an autosaved session.
 
-    ``work``: all of it but where somebody stood.
+    Attributes:
+        saved_at_s: The modification time of the file, as a Unix timestamp.
+        until_ns: The latest virtual time that any branch reached.
+        interventions: The descriptions of the interventions, latest first.
+        branch_count: The number of branches.
+        content: The session without cursor positions, for comparison with other sessions.
     """
 
     path: Path
-    left_s: float
+    saved_at_s: float
     title: str
     until_ns: int
-    done: tuple[str, ...]
-    branches: int
+    interventions: tuple[str, ...]
+    branch_count: int
     nodes: tuple[NodeInfo, ...]
-    work: Scenario
+    content: Scenario
 
 
-def sittings() -> list[Sitting]:
-    """The sessions that can be gone on with, the newest first. What cannot be read is left out."""
-    found = []
-    for path in kept_sessions():
+def list_autosaves() -> list[Autosave]:
+    """Return the autosaved sessions, newest first. Unreadable files are skipped."""
+    autosaves = []
+    for path in list_autosave_paths():
         with suppress(OSError, UserError):
-            found.append(_sitting(path, parse_scenario(read_small_text(path), str(path))))
-    return found
+            autosaves.append(_summarize_autosave(path, parse_scenario(read_small_text(path), str(path))))
+    return autosaves
 
 
-def _sitting(path: Path, scenario: Scenario) -> Sitting:
+def _summarize_autosave(path: Path, scenario: Scenario) -> Autosave:
     branches = scenario.session.branches if scenario.session is not None else ()
     done = {(action.at, action.text): None for branch in branches for action in branch.interventions}
     done |= {(action.at, action.text): None for action in scenario.interventions}
     until_ns = max((int(branch.until) for branch in branches), default=0)
-    words = tuple(text for _, text in sorted(done, key=lambda one: int(one[0])))[::-1]
-    nodes = node_infos(cluster_conf(scenario))
-    work = _placeless(scenario)
-    return Sitting(path, path.stat().st_mtime, scenario.title, until_ns, words, len(branches), nodes, work)
+    descriptions = tuple(text for _, text in sorted(done, key=lambda entry: int(entry[0])))[::-1]
+    nodes = build_node_infos(build_cluster_conf(scenario))
+    content = _strip_positions(scenario)
+    return Autosave(path, path.stat().st_mtime, scenario.title, until_ns, descriptions, len(branches), nodes, content)
 
 
-class Keeper:
-    """Keeps one session as often as there is something new."""
+class Autosaver:
+    """Writer that saves one simulation whenever it has changed.
+
+    Attributes:
+        error: The reason why the last save failed, or "" if it succeeded.
+    """
 
     def __init__(self, session: Simulation) -> None:
-        new = sessions_folder() / f"{time.strftime('%Y%m%d-%H%M%S')}-{os.urandom(4).hex()}.toml"
-        self.path = session.kept_in = session.kept_in or new
-        self.problem = ""
+        new = get_autosave_dir() / f"{time.strftime('%Y%m%d-%H%M%S')}-{os.urandom(4).hex()}.toml"
+        self.path = session.autosave_path = session.autosave_path or new
+        self.error = ""
         self.session = session
-        self._first = self._work = _work_in(session)
-        self._place = _place_of(session)
-        self._due_s = 0.0
-        self._writing = threading.Lock()
+        self._initial_fingerprint = self._saved_fingerprint = _make_fingerprint(session)
+        self._saved_position = _get_position(session)
+        self._next_save_s = 0.0
+        self._write_lock = threading.Lock()
 
     @property
-    def kept(self) -> bool:
-        """Whether this sitting has a file."""
+    def has_file(self) -> bool:
+        """Whether the autosave file of this session exists."""
         return self.path.exists()
 
     @property
-    def has_work(self) -> bool:
-        """Whether something was done in this sitting."""
-        return _work_in(self.session) != self._first
+    def has_changes(self) -> bool:
+        """Whether the branches, interventions, or breakpoints have changed since the session was opened."""
+        return _make_fingerprint(self.session) != self._initial_fingerprint
 
     @property
-    def unkept(self) -> bool:
-        """Whether something was done that could not be kept."""
-        return bool(self.problem) and self.has_work
+    def has_unsaved_changes(self) -> bool:
+        """Whether the session has changes and the last attempt to save them failed."""
+        return bool(self.error) and self.has_changes
 
-    def keep(self, *, at_end: bool = False) -> None:
-        """Keep the session if something was done since it was kept; at the end, also where it was left.
+    def save(self, *, at_exit: bool = False) -> None:
+        """Save the session if it has changed since the last save.
 
-        While it goes on, the file is written in a thread of its own, and not too often. What goes wrong is in
-        ``problem``, and tried again.
+        Normally, saves are rate limited and run in a background thread. With `at_exit`, the save is synchronous, and a
+        new cursor position also counts as a change. A write error sets `error`, and a later call retries the write.
         """
         began_s = time.monotonic()
-        if not self._writing.acquire(timeout=PATIENCE_S if at_end else 0):
+        if not self._write_lock.acquire(timeout=EXIT_WAIT_S if at_exit else 0):
             return
-        work, place = _work_in(self.session), _place_of(self.session)
-        is_new = work != self._work or (self.kept and place[0] != self._place[0])  # another branch is on screen
-        is_new = is_new and (at_end or began_s >= self._due_s)
-        # a file that is gone had to make room for those of many newer sittings, while this one was open for days
-        is_left = at_end and (place != self._place if self.kept else work != self._first)
+        fingerprint, position = _make_fingerprint(self.session), _get_position(self.session)
+        # Switching to another branch also counts as a change.
+        has_changed = fingerprint != self._saved_fingerprint or (
+            self.has_file and position[0] != self._saved_position[0]
+        )
+        has_changed = has_changed and (at_exit or began_s >= self._next_save_s)
+        # If the session was open for days, newer autosaves might have displaced its file.
+        needs_final_save = at_exit and (
+            position != self._saved_position if self.has_file else fingerprint != self._initial_fingerprint
+        )
         path: Path | None = self.path
-        if not (is_new or is_left):
-            path = self._same_work() if at_end and place != self._place else None
+        if not (has_changed or needs_final_save):
+            path = self._find_identical_autosave() if at_exit and position != self._saved_position else None
         if path is None:
-            self._writing.release()
+            self._write_lock.release()
             return
-        text = dump_scenario(saved_session(self.session))
-        self._due_s = began_s + SHARE_OF_TIME * (time.monotonic() - began_s)
-        self._work, self._place = work, place
-        if at_end:
+        text = dump_scenario(serialize_session(self.session))
+        self._next_save_s = began_s + SAVE_INTERVAL_FACTOR * (time.monotonic() - began_s)
+        self._saved_fingerprint, self._saved_position = fingerprint, position
+        if at_exit:
             self._write(path, text)
         else:
             threading.Thread(target=self._write, args=(path, text), name="keeper").start()
 
-    def _same_work(self) -> Path | None:
-        """The kept session in which just the same was done."""
-        here = _placeless(saved_session(self.session))
-        return next((sitting.path for sitting in sittings() if sitting.work == here), None)
+    def _find_identical_autosave(self) -> Path | None:
+        """Return the path of an autosave that differs from this session only in position, or None."""
+        content = _strip_positions(serialize_session(self.session))
+        return next((autosave.path for autosave in list_autosaves() if autosave.content == content), None)
 
     def _write(self, path: Path, text: str) -> None:
         try:
-            write_whole(path, text)
-            for old in kept_sessions()[KEPT_MAX:]:
+            write_private_file(path, text)
+            for old in list_autosave_paths()[MAX_AUTOSAVES:]:
                 old.unlink(missing_ok=True)
-            self.problem = ""
+            self.error = ""
         except OSError as error:
-            self.problem = f"{self.path.parent}: {error.strerror or error}"
-            self._work = ()
+            self.error = f"{self.path.parent}: {error.strerror or error}"
+            self._saved_fingerprint = ()
         finally:
-            self._writing.release()
+            self._write_lock.release()
 
 
-def _work_in(session: Simulation) -> tuple[object, ...]:
-    """What tells whether something was done: on each branch, and to the stops."""
+def _make_fingerprint(session: Simulation) -> tuple[object, ...]:
+    """Return a value that changes when the user changes the branches, interventions, or breakpoints."""
     branches = tuple(
-        (branch.name, sum(not done.scripted for done in branch.world.done)) for branch in session.family.branches
+        (branch.name, sum(not applied.scripted for applied in branch.world.applied))
+        for branch in session.branch_tree.branches
     )
-    return (*branches, *session.stops)
+    return (*branches, *session.breakpoints)
 
 
-def _place_of(session: Simulation) -> tuple[object, ...]:
-    return session.family.current.name, session.cursor.position, session.cursor_time_ns
+def _get_position(session: Simulation) -> tuple[object, ...]:
+    return session.branch_tree.current.name, session.cursor.position, session.cursor_time_ns
 
 
-def _placeless(scenario: Scenario) -> Scenario:
-    """A saved session as if all had stayed at its beginning."""
-    if (kept := scenario.session) is None:
+def _strip_positions(scenario: Scenario) -> Scenario:
+    """Return a saved session with every branch reset to its beginning."""
+    if (saved := scenario.session) is None:
         return scenario
     replace = msgspec.structs.replace
-    branches = tuple(replace(branch, position=-1, until=Duration(0)) for branch in kept.branches)
-    return replace(scenario, session=SavedSession(branches=branches, stops=kept.stops))
+    branches = tuple(replace(branch, position=-1, until=Duration(0)) for branch in saved.branches)
+    return replace(scenario, session=SavedSession(branches=branches, stops=saved.stops))

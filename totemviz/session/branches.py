@@ -1,7 +1,7 @@
-"""Branches: runs that are the same up to an event and differ from there, because somebody changed the past.
+"""Branches of a simulation, which share their history up to an event and then diverge.
 
-A branch is a scenario with its interventions, and the timeline that came of it. Timelines of a family share their
-common events; the world behind a branch is made again up to there (it is deterministic).
+A branch consists of a scenario and the timeline that it produced. Branches share the event objects that they have in
+common. A new branch gets its simulation state by replaying the scenario up to the fork.
 """
 
 from __future__ import annotations
@@ -10,26 +10,29 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from totemviz.debugger.cursor import Cursor
-from totemviz.session.jobs import Instalments, making_again
+from totemviz.session.jobs import Job, replay_job
 from totemviz.trace.timeline import Timeline
 
 if TYPE_CHECKING:
     from totemviz.corosync.conf import CorosyncConf
     from totemviz.sim.scenario import Scenario
 
-NAME_MAX = 48
+MAX_BRANCH_NAME_LENGTH = 48
 
 
 class Branch:
-    """One run of a family. ``forked_at`` is the last event it shares with its parent, -1 for a run of its own.
+    """One run of a simulation, with its own timeline and cursor.
 
-    ``opened_by_deed``: somebody changed the past, and that is where it begins; without that deed it is its parent.
+    Attributes:
+        forked_at: The ID of the last event shared with the parent, or -1 if none is shared.
+        created_by_intervention: Whether the branch was created by an intervention in the past. Undoing that
+            intervention returns to the parent.
     """
 
-    opened_by_deed = False
+    created_by_intervention = False
 
     def __init__(self, name: str, conf: CorosyncConf, scenario: Scenario, parent: Branch | None = None) -> None:
-        from totemviz.sim.world import World  # noqa: PLC0415 - a world has sixty modules, and the first frame comes before it
+        from totemviz.sim.world import World  # noqa: PLC0415 - slow to import, and not needed for the first frame
 
         self.name = name
         self.conf = conf
@@ -39,42 +42,42 @@ class Branch:
         self.timeline = Timeline()
         self.cursor = Cursor(self.timeline)
         self.world = World(scenario, conf, self.timeline)
-        """The world at the end of the timeline."""
+        """The simulation state at the end of the timeline."""
 
     @classmethod
-    def forking(cls, name: str, parent: Branch, scenario: Scenario, position: int) -> Instalments[Branch]:
-        """A branch that shares the parent's events up to ``position``: the run up to there is made again.
+    def fork_job(cls, name: str, parent: Branch, scenario: Scenario, position: int) -> Job[Branch]:
+        """Return a job that creates a branch by replaying the parent up to the event ID `position`.
 
-        The parent's scenario up to there and ``scenario`` must be the same. What happened at one moment cannot be
-        parted, so the branch may hold a few more of the parent's events; its cursor stands at ``position``.
+        `scenario` must match the parent's scenario up to that event. A scheduler step can't be split, so the branch
+        might include a few more of the parent's events. The cursor is placed at `position`.
         """
         branch = cls.__new__(cls)
         branch.name, branch.conf, branch.scenario, branch.parent = name, parent.conf, scenario, parent
-        branch.world = yield from making_again(scenario, parent.conf, position + 1)
-        branch.timeline = branch.world.timeline = parent.timeline.forked(branch.world.events)
+        branch.world = yield from replay_job(scenario, parent.conf, position + 1)
+        branch.timeline = branch.world.timeline = parent.timeline.fork(branch.world.event_count)
         branch.forked_at = len(branch.timeline) - 1
-        branch.cursor = parent.cursor.forked(branch.timeline, position)
+        branch.cursor = parent.cursor.fork(branch.timeline, position)
         return branch
 
-    def recipe(self) -> Scenario:
-        """The scenario that gives this run again."""
+    def to_scenario(self) -> Scenario:
+        """Return a scenario that reproduces this branch, including the user's interventions."""
         return self.world.scenario_until(len(self.timeline))
 
 
-class Family:
-    """All branches of a session in the order they were opened, and the one that is looked at."""
+class BranchTree:
+    """The branches of a session in creation order, and the branch that is currently shown."""
 
     def __init__(self, root: Branch) -> None:
         self.branches = [root]
         self.current = root
 
     def add(self, branch: Branch) -> None:
-        """Take a branch in, under a name of its own."""
-        branch.name = self.free_name(branch.name)
+        """Add a branch, and rename it if its name is already in use."""
+        branch.name = self.make_unique_name(branch.name)
         self.branches.append(branch)
 
     def remove(self, branch: Branch) -> None:
-        """Forget a branch. Raises ValueError for the one that is looked at, and for one that has branches itself."""
+        """Remove a branch. Raise `ValueError` if it is the current branch or has children."""
         if branch is self.current:
             raise ValueError(f"“{branch.name}” is on screen; go to another branch first")
         if self.children(branch):
@@ -82,22 +85,24 @@ class Family:
         self.branches.remove(branch)
 
     def children(self, branch: Branch | None) -> list[Branch]:
-        """The branches that begin in this one; of None: those that begin nowhere."""
+        """Return the direct children of a branch, or the root branches if `branch` is None."""
         return [other for other in self.branches if other.parent is branch]
 
-    def tree(self, parent: Branch | None = None, depth: int = 0) -> Iterator[tuple[int, Branch]]:
-        """(depth, branch) of all below one, every branch below its parent, in the order they were opened."""
+    def walk(self, parent: Branch | None = None, depth: int = 0) -> Iterator[tuple[int, Branch]]:
+        """Yield (depth, branch) for all descendants of `parent`, depth first and in creation order."""
         for branch in self.children(parent):
             yield depth, branch
-            yield from self.tree(branch, depth + 1)
+            yield from self.walk(branch, depth + 1)
 
-    def free_name(self, wanted: str) -> str:
-        """The name, with a number if it is taken, cut to ``NAME_MAX`` characters."""
-        wanted = " ".join(wanted.split()) or "branch"
-        wanted = wanted if len(wanted) <= NAME_MAX else f"{wanted[: NAME_MAX - 1]}…"
+    def make_unique_name(self, requested: str) -> str:
+        """Return an unused branch name, truncating the requested name and appending a number if needed."""
+        requested = " ".join(requested.split()) or "branch"
+        requested = (
+            requested if len(requested) <= MAX_BRANCH_NAME_LENGTH else f"{requested[: MAX_BRANCH_NAME_LENGTH - 1]}…"
+        )
         taken = {branch.name for branch in self.branches}
-        name, number = wanted, 1
+        name, number = requested, 1
         while name in taken:
             number += 1
-            name = f"{wanted[: NAME_MAX - 4]} {number}"
+            name = f"{requested[: MAX_BRANCH_NAME_LENGTH - 4]} {number}"
         return name

@@ -1,7 +1,7 @@
-"""Whatever an admin has of his cluster, in any order, as one thing to look at: files, folders, archives and pipes.
+"""Classification and loading of the user's input: files, directories, archives, pipes, and text.
 
-Each is taken for what is in it (``totemviz.fileio.filetypes``), and all that follows asks for a kind, not for a file: one that
-holds several kinds at once, as a post in a forum does, is found under each of them.
+Input is classified by content, not by file name. Mixed text, such as a forum post, is split into its logs,
+configuration, and command output.
 """
 
 from __future__ import annotations
@@ -22,321 +22,388 @@ from typing import Any, NoReturn, TypeAlias
 
 from msgspec import to_builtins
 
-from totemviz.corosync.conf import ConfError, CorosyncConf, parse, parse_as_meant
-from totemviz.diagnosis.incident import Account, settle
-from totemviz.diagnosis.incident.report import report
-from totemviz.diagnosis.report import Report, as_data, as_text
+from totemviz.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently
+from totemviz.diagnosis.incident import Diagnosis, diagnose
+from totemviz.diagnosis.incident.report import build_incident_report
+from totemviz.diagnosis.report import Report, render_json, render_text
 from totemviz.errors import UserError
-from totemviz.export.summary import memberships, summarise
-from totemviz.fileio.atomic import SMALL_MAX, check_conf, is_text, named
-from totemviz.fileio.filetypes import READ, Kind, what_is
-from totemviz.fileio.streams import Source
-from totemviz.replay.capture.crypto import Keys
-from totemviz.replay.loader import Recorder, Recording, load_recording
-from totemviz.replay.logs import LogError, Logs, read_logs
-from totemviz.replay.logs.combine import evidence
-from totemviz.replay.logs.command_output import read_statuses
-from totemviz.replay.logs.from_capture import beside, seen
-from totemviz.replay.logs.mixed_text import NOT_SHOWN, SOME_NODE, take_apart
-from totemviz.replay.logs.to_timeline import first_trouble, log_timeline, with_logs
-from totemviz.session.live import Live
-from totemviz.session.partial_capture import Reading, read_to_trouble
-from totemviz.session.serialize import restore
+from totemviz.export.summary import collect_memberships, summarize_run
+from totemviz.fileio.atomic import MAX_SMALL_FILE_BYTES, check_conf_file_type, errors_with_path, is_inline_text
+from totemviz.fileio.filetypes import SUPPORTED_TYPES, FileType, detect_file_type
+from totemviz.fileio.streams import InputSource
+from totemviz.replay.capture.crypto import Keyring
+from totemviz.replay.loader import CaptureLoader, Recording, load_recording
+from totemviz.replay.logs import LogError, MergedLogs, read_logs
+from totemviz.replay.logs.combine import combine_evidence
+from totemviz.replay.logs.command_output import parse_command_outputs
+from totemviz.replay.logs.from_capture import convert_capture_to_logs, iter_token_delay_entries
+from totemviz.replay.logs.mixed_text import FILLER_MARKER, FILLER_NODE_PREFIX, split_mixed_text
+from totemviz.replay.logs.to_timeline import build_log_timeline, find_first_anomaly, merge_capture_with_logs
+from totemviz.session.live import LiveSession
+from totemviz.session.partial_capture import PartialCaptureSession, read_to_first_anomaly
+from totemviz.session.serialize import restore_session
 from totemviz.session.session import Session
-from totemviz.sim.scenario import load_scenario, new_scenario
+from totemviz.sim.scenario import load_scenario, make_default_scenario
 from totemviz.trace.events import RunStarted
 from totemviz.trace.timeline import Timeline
 from totemviz.units import US
 
-Found: TypeAlias = list[tuple[Kind, Source]]
+TypedSources: TypeAlias = list[tuple[FileType, InputSource]]
 
 A_POST = 8
 """Who writes so many words has seen something, and shows the lines that he took for important."""
-UNPACKED_MAX = 4 << 30
-"""No cluster logs so many bytes; a few can unpack to as many as one likes."""
+MAX_EXTRACTED_BYTES = 4 << 30
+"""Maximum total size of the files in an archive, to guard against decompression bombs."""
 
 
-class Opener(ExitStack):
-    """Looks into what somebody names, only once however often it is named; its copies are gone when it is closed."""
+class InputOpener(ExitStack):
+    """Context manager that opens and classifies inputs, and deletes extracted files on exit.
 
-    def __init__(self) -> None:
-        super().__init__()
-        self._found: dict[str, Found] = {}
-
-    def files(self, names: Iterable[str]) -> Files:
-        """Files of one cluster. Raises UserError, OSError."""
-        files = Files()
-        for name in dict.fromkeys(names):
-            if name not in self._found:
-                self._found[name] = self._look(name)
-            for kind, source in self._found[name]:
-                files.found[kind].append(source)
-        return files
-
-    def _look(self, name: str) -> Found:
-        if is_text(name):
-            called = f'"{shorten(name, 40, placeholder="…")}" (no file)'
-            return self._taken(Source("", called, time.time(), name.encode("utf-8", "surrogateescape")))
-        if Path(name).is_dir():
-            return self._inside(map(Source, sorted(path for path in Path(name).rglob("*") if path.is_file())), name)
-        return self._taken(Source(name))
-
-    def _taken(self, source: Source, *, is_named: bool = True) -> Found:
-        try:
-            kind = what_is(source.start)
-            if kind is Kind.ARCHIVE:
-                inside = self._inside(self._unpacked(source), source.name)
-                return [part for part in inside if part[0] is not Kind.TEXT] or inside  # nobody asks in there
-        except Exception as error:  # each library that unpacks has errors of its own
-            if isinstance(error, UserError) or getattr(error, "filename", None) is not None:
-                raise
-            raise UserError(f"{source.name}: cannot be unpacked ({error}); copy it again, or unpack it") from None
-        found: Found = _parts(source) if kind in (Kind.LOG, Kind.CONF, Kind.TEXT) else []
-        if any(part is not Kind.TEXT for part, _ in found):
-            return found
-        if kind in (Kind.TEXT, Kind.BINARY) and not is_named:
-            return []
-        if kind not in (*READ, Kind.TEXT):
-            raise UserError(kind.of(source.name))
-        return [(Kind.LOG if kind is Kind.TEXT else kind, source), *found]  # whoever names a text knows why
-
-    def _inside(self, sources: Iterable[Source], name: str) -> Found:
-        """The files in a folder or an archive, less those that nothing here reads, and notes beside logs."""
-        found: Found = []
-        notes: Found = []
-        problem: Exception = UserError(f"{name}: no log, capture or corosync.conf of a cluster is in it; name another")
-        for source in sources:
-            try:
-                taken = self._taken(source, is_named=False)
-            except (UserError, OSError) as error:
-                problem = error
-            else:
-                sizes = {kind: part.size for kind, part in taken}
-                is_note = 0 < sizes.get(Kind.LOG, 0) < 2 * sizes.get(Kind.TEXT, 0)  # more words than lines of a log
-                (notes if is_note else found).extend(taken)
-        if not any(kind is Kind.LOG for kind, _ in found):
-            found += notes
-        if not found:
-            raise problem
-        return found
-
-    def _unpacked(self, archive: Source) -> Iterator[Source]:
-        """The files of an archive, copied to the disk: a tar is read once, from its beginning to its end."""
-        folder, room = self.enter_context(TemporaryDirectory(prefix="totemviz-")), UNPACKED_MAX
-        if archive.start.startswith(b"PK"):
-            packed = zipfile.ZipFile(archive.file if archive.size else BytesIO(archive.file.read(SMALL_MAX)))
-            files = ((one.filename, packed.open(one)) for one in packed.infolist() if not one.is_dir())
-        else:
-            tar = tarfile.open(fileobj=archive.file, mode="r|")  # noqa: SIM115
-            files = ((one.name, file) for one in tar if one.isreg() and (file := tar.extractfile(one)))
-        for number, (name, file) in enumerate(files):
-            copy = Path(folder, str(number))
-            with named(copy), copy.open("wb") as target:
-                while chunk := file.read(1 << 20):
-                    target.write(chunk)
-                    room -= len(chunk)
-                    if room < 0:
-                        raise UserError(f"{archive.name}: there is too much in it; give the logs of one night")
-            yield Source(copy, f"{archive.name}/{name}", archive.written_s)
-
-
-def _parts(source: Source) -> Found:
-    """What a text holds beside lines of a log; a log that is longer than any post stays what it is."""
-    start = source.head(SMALL_MAX)
-    encoding = "utf-16" if start.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8"
-    text = start.decode(encoding, "surrogateescape" if encoding == "utf-8" else "replace")
-    parts = take_apart(text.replace("\r\n", "\n").replace("\r", "\n"))  # a terminal pastes the latter
-    found = []
-    for kind, text in parts.items():
-        content = text.encode("utf-8", "surrogateescape")
-        part = Source(source.path, source.name, source.written_s, content)
-        found.append((kind, source if kind is Kind.LOG and len(start) == SMALL_MAX else part))
-    return found
-
-
-def conf_report(source: Source) -> Report:
-    """A corosync.conf explained. Raises UserError if it is something else."""
-    from totemviz.diagnosis.lint.report import report  # noqa: PLC0415 - it simulates, most files need none of it
-
-    return report(*parse_as_meant(_conf_text(source), source.name))
-
-
-def _conf_text(source: Source) -> str:
-    check_conf(source.start, source.name)
-    return _read(source, "surrogateescape")
-
-
-def _read(source: Source, errors: str = "replace") -> str:
-    with source:
-        return source.file.read(SMALL_MAX).decode("utf-8", errors)
-
-
-class Files:
-    """Files of one cluster by what is in them; each is read when it is asked for. Raises UserError, OSError.
-
-    ``warnings`` say what is missing from what was read, ``refused`` what is wrong with a corosync.conf in a post.
+    Each name is opened only once, even if it is given several times.
     """
 
     def __init__(self) -> None:
-        self.found: defaultdict[Kind, list[Source]] = defaultdict(list)
+        super().__init__()
+        self._cache: dict[str, TypedSources] = {}
+
+    def open_inputs(self, names: Iterable[str]) -> Inputs:
+        """Open the named inputs, which must all belong to one cluster.
+
+        Raises:
+            UserError: An input has an unsupported type or can't be extracted.
+            OSError: An input can't be read.
+        """
+        inputs = Inputs()
+        for name in dict.fromkeys(names):
+            if name not in self._cache:
+                self._cache[name] = self._open(name)
+            for kind, source in self._cache[name]:
+                inputs.sources[kind].append(source)
+        return inputs
+
+    def _open(self, name: str) -> TypedSources:
+        if is_inline_text(name):
+            label = f'"{shorten(name, 40, placeholder="…")}" (no file)'
+            return self._classify(InputSource("", label, time.time(), name.encode("utf-8", "surrogateescape")))
+        if Path(name).is_dir():
+            return self._classify_members(
+                map(InputSource, sorted(path for path in Path(name).rglob("*") if path.is_file())), name
+            )
+        return self._classify(InputSource(name))
+
+    def _classify(self, source: InputSource, *, is_named: bool = True) -> TypedSources:
+        try:
+            kind = detect_file_type(source.first_block)
+            if kind is FileType.ARCHIVE:
+                members = self._classify_members(self._extract(source), source.name)
+                # Ignore prose in an archive, unless it holds nothing else.
+                return [part for part in members if part[0] is not FileType.TEXT] or members
+        except Exception as error:  # Each decompression library raises its own exception types.
+            if isinstance(error, UserError) or getattr(error, "filename", None) is not None:
+                raise
+            raise UserError(f"{source.name}: cannot be unpacked ({error}); copy it again, or unpack it") from None
+        parts: TypedSources = _split_mixed_text(source) if kind in (FileType.LOG, FileType.CONF, FileType.TEXT) else []
+        if any(part is not FileType.TEXT for part, _ in parts):
+            return parts
+        if kind in (FileType.TEXT, FileType.BINARY) and not is_named:
+            return []
+        if kind not in (*SUPPORTED_TYPES, FileType.TEXT):
+            raise UserError(kind.format_mismatch(source.name))
+        # Treat a text file that the user named explicitly as a log.
+        return [(FileType.LOG if kind is FileType.TEXT else kind, source), *parts]
+
+    def _classify_members(self, sources: Iterable[InputSource], name: str) -> TypedSources:
+        """Classify the files in a directory or archive, and skip unsupported files.
+
+        Files that are mostly prose are used only if no other file is a log.
+        """
+        results: TypedSources = []
+        notes: TypedSources = []
+        last_error: Exception = UserError(
+            f"{name}: no log, capture or corosync.conf of a cluster is in it; name another"
+        )
+        for source in sources:
+            try:
+                parts = self._classify(source, is_named=False)
+            except (UserError, OSError) as error:
+                last_error = error
+            else:
+                sizes = {kind: part.size for kind, part in parts}
+                is_note = 0 < sizes.get(FileType.LOG, 0) < 2 * sizes.get(FileType.TEXT, 0)  # The file is mostly prose.
+                (notes if is_note else results).extend(parts)
+        if not any(kind is FileType.LOG for kind, _ in results):
+            results += notes
+        if not results:
+            raise last_error
+        return results
+
+    def _extract(self, archive: InputSource) -> Iterator[InputSource]:
+        """Extract an archive to temporary files, and yield them. A tar file is read in a single pass."""
+        directory, remaining_bytes = self.enter_context(TemporaryDirectory(prefix="totemviz-")), MAX_EXTRACTED_BYTES
+        if archive.first_block.startswith(b"PK"):
+            zip_file = zipfile.ZipFile(
+                archive.file if archive.size else BytesIO(archive.file.read(MAX_SMALL_FILE_BYTES))
+            )
+            files = ((member.filename, zip_file.open(member)) for member in zip_file.infolist() if not member.is_dir())
+        else:
+            tar = tarfile.open(fileobj=archive.file, mode="r|")  # noqa: SIM115
+            files = ((member.name, file) for member in tar if member.isreg() and (file := tar.extractfile(member)))
+        for number, (name, file) in enumerate(files):
+            copy = Path(directory, str(number))
+            with errors_with_path(copy), copy.open("wb") as target:
+                while chunk := file.read(1 << 20):
+                    target.write(chunk)
+                    remaining_bytes -= len(chunk)
+                    if remaining_bytes < 0:
+                        raise UserError(f"{archive.name}: there is too much in it; give the logs of one night")
+            yield InputSource(copy, f"{archive.name}/{name}", archive.mtime_s)
+
+
+def _split_mixed_text(source: InputSource) -> TypedSources:
+    """Split a text into logs, configuration, command output, and prose.
+
+    Only the start of a large file is examined, and its log part is the whole original source.
+    """
+    start = source.peek(MAX_SMALL_FILE_BYTES)
+    encoding = "utf-16" if start.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8"
+    text = start.decode(encoding, "surrogateescape" if encoding == "utf-8" else "replace")
+    # Terminals paste line breaks as carriage returns.
+    parts = split_mixed_text(text.replace("\r\n", "\n").replace("\r", "\n"))
+    sources = []
+    for kind, text in parts.items():
+        content = text.encode("utf-8", "surrogateescape")
+        part = InputSource(source.path, source.name, source.mtime_s, content)
+        sources.append((kind, source if kind is FileType.LOG and len(start) == MAX_SMALL_FILE_BYTES else part))
+    return sources
+
+
+def build_conf_report(source: InputSource) -> Report:
+    """Return the lint report for a corosync.conf. Raise `UserError` if the source is something else."""
+    from totemviz.diagnosis.lint.report import build_lint_report  # noqa: PLC0415 - imports the simulator, which most inputs don't need
+
+    return build_lint_report(*parse_leniently(_read_conf_text(source), source.name))
+
+
+def _read_conf_text(source: InputSource) -> str:
+    check_conf_file_type(source.first_block, source.name)
+    return _read_text(source, "surrogateescape")
+
+
+def _read_text(source: InputSource, errors: str = "replace") -> str:
+    with source:
+        return source.file.read(MAX_SMALL_FILE_BYTES).decode("utf-8", errors)
+
+
+class Inputs:
+    """The inputs for one cluster, grouped by file type and parsed on demand.
+
+    Properties and methods that parse an input can raise `UserError` or `OSError`.
+
+    Attributes:
+        sources: The inputs, by file type.
+        warnings: Messages about data that is missing from the inputs.
+        conf_errors: The errors in a corosync.conf that accompanies logs or is part of a post.
+    """
+
+    def __init__(self) -> None:
+        self.sources: defaultdict[FileType, list[InputSource]] = defaultdict(list)
         self.warnings: list[str] = []
-        self.refused: list[str] = []
+        self.conf_errors: list[str] = []
 
     @property
-    def kind(self) -> Kind:
-        """What there is to look at; all others tell more about it."""
-        return next(kind for kind in READ if self.found[kind])
+    def primary_type(self) -> FileType:
+        """The file type that determines what is shown. The other inputs add detail."""
+        return next(kind for kind in SUPPORTED_TYPES if self.sources[kind])
 
     @property
     def command(self) -> str:
-        """The command that reads them."""
-        return self.kind.command or self._refuse()
+        """The name of the subcommand that handles these inputs."""
+        return self.primary_type.command or self._raise_unsupported()
 
-    def _refuse(self) -> NoReturn:
-        raise UserError(self.kind.of(self.found[self.kind][0].name))
+    def _raise_unsupported(self) -> NoReturn:
+        raise UserError(self.primary_type.format_mismatch(self.sources[self.primary_type][0].name))
 
     @cached_property
     def conf(self) -> CorosyncConf | None:
-        """The cluster's corosync.conf, the newest of several."""
+        """The corosync.conf with the highest `config_version`, or None if there is none."""
         confs = []
-        for source in self.found[Kind.CONF]:
+        for source in self.sources[FileType.CONF]:
             if source.content is None:
                 try:
-                    confs.append(parse(_conf_text(source), source.name))
+                    confs.append(parse(_read_conf_text(source), source.name))
                 except ConfError as error:
-                    if not (self.found[Kind.LOG] or self.found[Kind.STATUS]):
+                    if not (self.sources[FileType.LOG] or self.sources[FileType.STATUS]):
                         raise
-                    self.refused.append(str(error))  # beside logs it may be the very thing that is wrong
+                    # An invalid file might be the cause of the incident in the logs.
+                    self.conf_errors.append(str(error))
                 continue
-            text = _read(source)
-            if SOME_NODE in text:
-                continue  # nothing can be reckoned with nodes that nobody has shown
-            try:  # in a post it may be a piece, or the very thing that is wrong
-                cluster, faults = parse_as_meant(text + "\n}" * (text.count("{") - text.count("}")), source.name)
+            text = _read_text(source)
+            if FILLER_NODE_PREFIX in text:
+                continue  # The node list is incomplete, so votes can't be calculated.
+            try:  # A pasted file might be only a fragment, or might be the cause of the incident.
+                cluster, faults = parse_leniently(text + "\n}" * (text.count("{") - text.count("}")), source.name)
             except ConfError as error:
-                self.refused += [str(error)] if NOT_SHOWN not in text else []
+                self.conf_errors += [str(error)] if FILLER_MARKER not in text else []
             else:
                 confs.append(cluster)
-                self.refused += map(str, faults)
+                self.conf_errors += map(str, faults)
         return max(confs, key=lambda conf: conf.config_version, default=None)
 
     @cached_property
-    def keys(self) -> Keys | None:
-        """What opens encrypted captures."""
-        return Keys.load([source.path for source in self.found[Kind.KEY]]) if self.found[Kind.KEY] else None
+    def keys(self) -> Keyring | None:
+        """The keys for decrypting captures, or None if no key file was given."""
+        return (
+            Keyring.load([source.path for source in self.sources[FileType.KEY]]) if self.sources[FileType.KEY] else None
+        )
 
     @cached_property
-    def account(self) -> Account:
-        """What the logs say happened, and what the cluster says of itself."""
-        if not (self.found[Kind.LOG] or self.found[Kind.STATUS] or self._is_only_seen):
-            self._refuse()
-        statuses = [one for source in self.found[Kind.STATUS] for one in read_statuses(_read(source).split("\n"))]
-        if seen_s := max((one.time_s for one in statuses), default=0):  # lines without a year are of that time
-            soon_after_s = seen_s + 30 * 86_400
-            for source in self.found[Kind.LOG]:
-                source.written_s = min(source.written_s, soon_after_s)
-        logs = seen(self.recording.news, self.recording.summary.frames) if self._is_only_seen else Logs([], [], {})
-        nothing = None
+    def diagnosis(self) -> Diagnosis:
+        """The diagnosis of the incident, based on the logs, captures, and command output."""
+        if not (self.sources[FileType.LOG] or self.sources[FileType.STATUS] or self._is_capture_only):
+            self._raise_unsupported()
+        statuses = [
+            status
+            for source in self.sources[FileType.STATUS]
+            for status in parse_command_outputs(_read_text(source).split("\n"))
+        ]
+        # Date log lines that have no year by the time of the command output.
+        if status_time_s := max((status.time_s for status in statuses), default=0):
+            soon_after_s = status_time_s + 30 * 86_400
+            for source in self.sources[FileType.LOG]:
+                source.mtime_s = min(source.mtime_s, soon_after_s)
+        logs = (
+            convert_capture_to_logs(self.recording.notable_events, self.recording.summary.frames)
+            if self._is_capture_only
+            else MergedLogs([], [], {})
+        )
+        log_error = None
         try:
-            logs = logs if self._is_only_seen else read_logs(self.found[Kind.LOG])
+            logs = logs if self._is_capture_only else read_logs(self.sources[FileType.LOG])
         except LogError as error:
-            nothing = error
-        if nothing is not None and not statuses:
-            raise nothing
-        sources = [*self.found[Kind.LOG], *self.found[Kind.STATUS], *self.found[Kind.CAPTURE]]
-        written_s = max(source.written_s for source in sources)
-        past = evidence(logs, statuses, self.conf, written_s)
-        if self.found[Kind.CAPTURE] and not self._is_only_seen and (more := [*beside(past, self.recording.news)]):
-            logs.entries = sorted((*logs.entries, *more), key=lambda entry: entry.time_ns)
-            past = evidence(logs, statuses, self.conf, written_s)
-        past.is_picked = self.words.count(" ") >= A_POST
-        account = settle(past)
-        account.faults = tuple(f"corosync does not start with this corosync.conf: {fault}." for fault in self.refused)
-        return account
+            log_error = error
+        if log_error is not None and not statuses:
+            raise log_error
+        sources = [*self.sources[FileType.LOG], *self.sources[FileType.STATUS], *self.sources[FileType.CAPTURE]]
+        written_s = max(source.mtime_s for source in sources)
+        history = combine_evidence(logs, statuses, self.conf, written_s)
+        if (
+            self.sources[FileType.CAPTURE]
+            and not self._is_capture_only
+            and (capture_entries := [*iter_token_delay_entries(history, self.recording.notable_events)])
+        ):
+            logs.entries = sorted((*logs.entries, *capture_entries), key=lambda entry: entry.time_ns)
+            history = combine_evidence(logs, statuses, self.conf, written_s)
+        history.is_excerpt = self.prose.count(" ") >= A_POST
+        diagnosis = diagnose(history)
+        diagnosis.conf_errors = tuple(
+            f"corosync does not start with this corosync.conf: {fault}." for fault in self.conf_errors
+        )
+        return diagnosis
 
     @property
-    def _is_only_seen(self) -> bool:
-        """Whether captures alone tell what happened."""
-        return bool(self.found[Kind.CAPTURE]) and not self.found[Kind.LOG]
+    def _is_capture_only(self) -> bool:
+        """Whether the inputs include a capture but no log."""
+        return bool(self.sources[FileType.CAPTURE]) and not self.sources[FileType.LOG]
 
     @property
-    def words(self) -> str:
-        """What somebody wrote around all else."""
-        return "\n".join(map(_read, self.found[Kind.TEXT]))
+    def prose(self) -> str:
+        """The text that surrounds the logs and configuration in a post."""
+        return "\n".join(map(_read_text, self.sources[FileType.TEXT]))
 
     @cached_property
     def recording(self) -> Recording:
-        """What the captures hold."""
-        return load_recording(self.found[Kind.CAPTURE], self.keys, self.conf)
+        """The decoded packet captures."""
+        return load_recording(self.sources[FileType.CAPTURE], self.keys, self.conf)
 
     @cached_property
     def timeline(self) -> Timeline:
-        """What captures, logs or a saved run hold."""
-        if self.kind is Kind.RUN:
-            return Timeline.load(self.found[Kind.RUN][0], self.warnings)
-        if self.kind is Kind.STATUS:
-            self._refuse()
-        if self.kind is not Kind.CAPTURE:
-            return log_timeline(self.account.history, self.conf.totem.timeouts_ms if self.conf is not None else None)
+        """The timeline that is built from the captures, the logs, or a saved trace."""
+        if self.primary_type is FileType.RUN:
+            return Timeline.load(self.sources[FileType.RUN][0], self.warnings)
+        if self.primary_type is FileType.STATUS:
+            self._raise_unsupported()
+        if self.primary_type is not FileType.CAPTURE:
+            return build_log_timeline(
+                self.diagnosis.history, self.conf.totem.timeouts_ms if self.conf is not None else None
+            )
         self.warnings += self.recording.summary.warnings
-        seen = self.recording.timeline
-        return with_logs(seen, self.account.history) if self.found[Kind.LOG] else seen
+        captured = self.recording.timeline
+        return merge_capture_with_logs(captured, self.diagnosis.history) if self.sources[FileType.LOG] else captured
 
-    def figures(self, within: range) -> dict[str, Any]:
-        """For programs: when the run began, its figures, and what happened; of a part of it only the rings there."""
+    def build_json_summary(self, within: range) -> dict[str, Any]:
+        """Return the start time, statistics, memberships, and findings for JSON output.
+
+        Only the memberships are limited to the event IDs in `within`.
+        """
         started = self.timeline[0].body if len(self.timeline) else None
-        began_ns = started.began_ns if isinstance(started, RunStarted) else 0
+        began_ns = started.effective_epoch_ns if isinstance(started, RunStarted) else 0
         last_ns = self.timeline[-1].time_ns if len(self.timeline) else 0
-        counted = self.recording.summary if self.found[Kind.CAPTURE] else summarise(self.timeline, last_ns, 0.0)
-        news = (event for event in self.recording.news if event.id in within) if self._is_only_seen else None
-        rings = memberships(news or self.timeline[within.start : within.stop])
-        told = as_data(report(self.account)) if self.found[Kind.CAPTURE] or self.found[Kind.LOG] else {}
+        summary = (
+            self.recording.summary if self.sources[FileType.CAPTURE] else summarize_run(self.timeline, last_ns, 0.0)
+        )
+        notable_events = (
+            (event for event in self.recording.notable_events if event.id in within) if self._is_capture_only else None
+        )
+        rings = collect_memberships(notable_events or self.timeline[within.start : within.stop])
+        report_fields = (
+            render_json(build_incident_report(self.diagnosis))
+            if self.sources[FileType.CAPTURE] or self.sources[FileType.LOG]
+            else {}
+        )
         began = {"began": datetime.fromtimestamp(began_ns // US / 1e6, UTC).isoformat()}
-        return {**began, **to_builtins(counted), "memberships": to_builtins(rings), **told}
+        return {**began, **to_builtins(summary), "memberships": to_builtins(rings), **report_fields}
 
-    def report(self) -> Report:
-        """What a corosync.conf means, or what happened and how it is now."""
-        if self.kind is Kind.CONF:
-            return conf_report(self.found[Kind.CONF][0])
+    def build_report(self) -> Report:
+        """Return the lint report for a corosync.conf, or the incident report for other inputs."""
+        if self.primary_type is FileType.CONF:
+            return build_conf_report(self.sources[FileType.CONF][0])
         try:
-            return report(self.account)
+            return build_incident_report(self.diagnosis)
         except LogError:
-            if self.found[Kind.CONF]:  # beside a file that is no log
-                return conf_report(self.found[Kind.CONF][0])
+            if self.sources[FileType.CONF]:  # The other file isn't a log, so report on the configuration.
+                return build_conf_report(self.sources[FileType.CONF][0])
             raise
 
-    def told(self, width: int) -> Iterator[str]:
-        """The same in lines."""
-        return as_text(self.report(), width)
+    def format_report(self, width: int) -> Iterator[str]:
+        """Return the report as lines of text that are wrapped to `width` columns."""
+        return render_text(self.build_report(), width)
 
-    def session(self, *, waits: bool = False) -> Session:
-        """All of it, ready to be looked at: a recording where the trouble begins, else a cluster that stands.
+    def open_session(self, *, load_fully: bool = False) -> Session:
+        """Open a session: a recording at its first anomaly, or a simulation with the cluster running.
 
-        A ring that is captured now is shown as it comes, a big capture before all is read, unless somebody ``waits``.
+        A capture from a pipe opens as a live session. A large capture opens before it is fully read, unless
+        `load_fully` is true.
         """
-        if self.kind is Kind.CONF and self.conf is not None:
-            return restore(new_scenario(self.conf), self.conf)
-        if self.kind in (Kind.SCENARIO, Kind.LESSON):  # of a lesson it says that it is none
-            return restore(*load_scenario(Path(self.found[self.kind][0].path)), self.found[self.kind][0].name)
-        if not self.found[Kind.LOG] and not all(source.size for source in self.found[Kind.CAPTURE]):
-            live = Live(Recorder(self.found[Kind.CAPTURE], self.keys, self.conf), time.monotonic)
-            if (recording := live.settle()) is None:
+        if self.primary_type is FileType.CONF and self.conf is not None:
+            return restore_session(make_default_scenario(self.conf), self.conf)
+        # For a lesson file, the loader reports that it isn't a scenario.
+        if self.primary_type in (FileType.SCENARIO, FileType.LESSON):
+            return restore_session(
+                *load_scenario(Path(self.sources[self.primary_type][0].path)), self.sources[self.primary_type][0].name
+            )
+        if not self.sources[FileType.LOG] and not all(source.size for source in self.sources[FileType.CAPTURE]):
+            live = LiveSession(CaptureLoader(self.sources[FileType.CAPTURE], self.keys, self.conf), time.monotonic)
+            if (recording := live.wait_for_start()) is None:
                 return live
             self.recording = recording
-        elif self._is_only_seen and not waits:
-            recorder = Recorder(self.found[Kind.CAPTURE], self.keys, self.conf)
-            recorder.set_clocks()
-            if (seen := read_to_trouble(recorder, self.found[Kind.CAPTURE])) is not None:
-                return Reading(seen, recorder, self.found[Kind.CAPTURE], self._opened)
-            self.recording = recorder.end()
-        return self._opened()
+        elif self._is_capture_only and not load_fully:
+            recorder = CaptureLoader(self.sources[FileType.CAPTURE], self.keys, self.conf)
+            recorder.synchronize_clocks()
+            if (partial := read_to_first_anomaly(recorder, self.sources[FileType.CAPTURE])) is not None:
+                return PartialCaptureSession(
+                    partial, recorder, self.sources[FileType.CAPTURE], self._open_recorded_session
+                )
+            self.recording = recorder.finish()
+        return self._open_recorded_session()
 
-    def _opened(self, recording: Recording | None = None) -> Session:
-        """A recording, or a saved run, where the trouble begins."""
+    def _open_recorded_session(self, recording: Recording | None = None) -> Session:
+        """Open a session on the timeline, with the cursor at the first anomaly."""
         if recording is not None:
             self.recording = recording
         session = Session(self.timeline)
-        session.cursor.move_to(first_trouble(self.recording.news if self._is_only_seen else self.timeline)[0])
-        if self.kind is not Kind.RUN:
-            session.told = self.told
+        session.cursor.move_to(
+            find_first_anomaly(self.recording.notable_events if self._is_capture_only else self.timeline)[0]
+        )
+        if self.primary_type is not FileType.RUN:
+            session.format_report = self.format_report
         return session

@@ -1,7 +1,8 @@
-"""Long work in instalments, so that whoever waits can be told how far it is, and can give it up.
+"""Long-running operations that report their progress and can be canceled.
 
-Such work is a generator: it yields the share that is done (0 to 1) and returns its result. It changes nothing anybody
-sees before the last instalment, so closing it halfway leaves everything as it was.
+A job is a generator that yields its progress, from 0.0 to 1.0, and returns its result. Nothing happens until the job is
+iterated. To cancel a job, close the generator. Unless a job documents otherwise, it makes no visible change before its
+last chunk.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Generator
 from typing import TYPE_CHECKING, TypeAlias, TypeVar
 
-from totemviz.trace.timeline import NoTimeline
+from totemviz.trace.timeline import NullTimeline
 
 if TYPE_CHECKING:
     from totemviz.corosync.conf import CorosyncConf
@@ -17,54 +18,57 @@ if TYPE_CHECKING:
     from totemviz.sim.world import World
 
 T = TypeVar("T")
-Instalments: TypeAlias = Generator[float, None, T]
+Job: TypeAlias = Generator[float, None, T]
 
-INSTALMENT_EVENTS = 1_000
-"""Some 4 ms of work."""
+EVENTS_PER_CHUNK = 1_000
+"""The number of events between two progress reports, which is about 4 ms of work."""
 
 
-def finish(work: Instalments[T]) -> T:
-    """Do all of it at once."""
+def run_job(job: Job[T]) -> T:
+    """Run a job to completion and return its result."""
     while True:
         try:
-            next(work)
-        except StopIteration as done:
-            result: T = done.value
+            next(job)
+        except StopIteration as stop:
+            result: T = stop.value
             return result
 
 
-class Pace:
-    """Says when a world has done enough for one instalment."""
+class ChunkCounter:
+    """Counter that divides the events of a simulation into chunks of `EVENTS_PER_CHUNK`."""
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self._due = world.events + INSTALMENT_EVENTS
+        self._chunk_end = world.event_count + EVENTS_PER_CHUNK
 
-    def ended(self) -> bool:
-        """Whether an instalment ends here; the next one begins with that."""
-        if self._world.events < self._due:
+    def is_chunk_complete(self) -> bool:
+        """Return whether the current chunk is complete. If it is, start counting the next chunk."""
+        if self._world.event_count < self._chunk_end:
             return False
-        self._due = self._world.events + INSTALMENT_EVENTS
+        self._chunk_end = self._world.event_count + EVENTS_PER_CHUNK
         return True
 
 
-def making_again(scenario: Scenario, conf: CorosyncConf, events: int) -> Instalments[World]:
-    """The world of a scenario when it has written at least ``events`` events; its timeline keeps none of them."""
-    from totemviz.sim.world import World  # noqa: PLC0415 - a world has sixty modules, and the first frame comes before it
+def replay_job(scenario: Scenario, conf: CorosyncConf, event_count: int) -> Job[World]:
+    """Return a job that runs a scenario for at least `event_count` events and returns its `World`.
 
-    world = World(scenario, conf, NoTimeline())
-    pace = Pace(world)
-    while world.events < events and world.step():
-        if pace.ended():
-            yield min(1.0, world.events / events)
+    The events themselves are discarded.
+    """
+    from totemviz.sim.world import World  # noqa: PLC0415 - slow to import, and not needed for the first frame
+
+    world = World(scenario, conf, NullTimeline())
+    chunks = ChunkCounter(world)
+    while world.event_count < event_count and world.step():
+        if chunks.is_chunk_complete():
+            yield min(1.0, world.event_count / event_count)
     return world
 
 
-def running(world: World, until_ns: int) -> Instalments[None]:
-    """Let everything up to ``until_ns`` happen, as ``World.run_until`` does."""
-    begin_ns, pace = world.now_ns, Pace(world)
-    while not world.storm and (next_ns := world.next_ns) is not None and next_ns <= until_ns:
+def run_world_job(world: World, until_ns: int) -> Job[None]:
+    """Return a job that advances `world` to the virtual time `until_ns`, like `World.run_until`."""
+    begin_ns, chunks = world.now_ns, ChunkCounter(world)
+    while not world.storm_message and (next_ns := world.next_ns) is not None and next_ns <= until_ns:
         world.step()
-        if pace.ended():
+        if chunks.is_chunk_complete():
             yield (world.now_ns - begin_ns) / max(1, until_ns - begin_ns)
     world.run_until(until_ns)

@@ -1,7 +1,7 @@
-"""A recording that goes on while somebody looks: what a pipe brings becomes events, and the view can follow.
+"""A session that shows a packet capture from a pipe while it is being recorded.
 
-One thread only reads, so that nobody waits for what has not come yet; all else happens when it is asked for (``grow``).
-The view follows a little behind the ring (``AHEAD_NS`` and more), for what a datagram means shows in those after it.
+A background thread only reads packets. They are decoded in the caller's thread, by `LiveSession.grow`. The display lags
+the cluster by at least `LOOKAHEAD_NS`, because the meaning of a packet can depend on later packets.
 """
 
 from __future__ import annotations
@@ -15,184 +15,194 @@ from threading import Thread
 import msgspec
 
 from totemviz.errors import UserError
-from totemviz.fileio.atomic import named
-from totemviz.narration.formatting import names, span
-from totemviz.replay.capture.pcap import Datagram
-from totemviz.replay.loader import Recorder, Recording
-from totemviz.session.jobs import INSTALMENT_EVENTS, Instalments
+from totemviz.fileio.atomic import errors_with_path
+from totemviz.narration.formatting import format_duration, format_nodes
+from totemviz.replay.capture.pcap import CapturedDatagram
+from totemviz.replay.loader import CaptureLoader, Recording
+from totemviz.session.jobs import EVENTS_PER_CHUNK, Job
 from totemviz.session.session import Session
 from totemviz.trace.events import UNKNOWN
 from totemviz.units import MS, SECOND
 
-SETTLED_NS = 3 * SECOND
-"""By then the token has been everywhere, and it shows who is who."""
+DISCOVERY_NS = 3 * SECOND
+"""How long to capture before starting, so that the token has visited and identified every node."""
 
-AHEAD_NS = 500 * MS
-"""So much of what comes after a message is known when it is told."""
+LOOKAHEAD_NS = 500 * MS
+"""How much later traffic must be available before a packet is turned into events."""
 
-LATE_NS = 750 * MS
-"""Who follows is never further behind what is told: so long an idle ring holds the token, and all is told by visits."""
-CATCHES_UP = 1.25
-"""How much faster than time the view goes until then."""
+MAX_FOLLOW_LAG_NS = 750 * MS
+"""Maximum lag of a following cursor. It covers the time for which an idle ring holds the token."""
+CATCH_UP_SPEED = 1.25
+"""The playback speed, relative to real time, at which a following cursor catches up."""
 
-OVERDUE_NS = 250 * MS
-"""A token that is longer away than an idle ring holds it, by this, is the first sign of a node that died."""
+TOKEN_OVERDUE_NS = 250 * MS
+"""How long the token can be missing, beyond the hold timeout, before a warning is shown."""
 
-NEAR_NS = 3 * SECOND
-"""Who looks at a moment so near goes on with the ring."""
+FOLLOW_THRESHOLD_NS = 3 * SECOND
+"""Maximum distance from the newest event at which playback starts to follow the capture."""
 
-SILENT_NS = 1100 * MS
-"""Whoever lives pings the others once a second, and answers them."""
+NODE_SILENCE_NS = 1100 * MS
+"""The time without packets after which a node is reported as silent. Nodes ping every second."""
 
-BEHIND_NS = 5 * SECOND
-SILENT_S = 5.0
-"""When it is said that the picture is old, or that nothing comes."""
+BACKLOG_WARNING_NS = 5 * SECOND
+"""The decoding backlog above which a warning is shown."""
+PIPE_SILENCE_S = 5.0
+"""The time without input after which a warning is shown."""
 
-WAITING_MAX = 5_000
-"""So many datagrams may wait; then the pipe has to."""
+MAX_QUEUED_PACKETS = 5_000
+"""Maximum number of undecoded packets. When the queue is full, the reader stops reading the pipe."""
 
 
-class _Reader(Thread):
-    """Reads datagrams as they come; None is the end of them."""
+class _PacketReader(Thread):
+    """Thread that reads packets into a queue, and adds None at the end of the input."""
 
-    def __init__(self, datagrams: Iterator[tuple[int, Datagram]]) -> None:
+    def __init__(self, datagrams: Iterator[tuple[int, CapturedDatagram]]) -> None:
         super().__init__(name="reader", daemon=True)
-        self.came: Queue[tuple[int, Datagram] | None] = Queue(WAITING_MAX)
+        self.queue: Queue[tuple[int, CapturedDatagram] | None] = Queue(MAX_QUEUED_PACKETS)
         self.newest_ns = 0
-        self.problem: UserError | None = None
+        self.error: UserError | None = None
         self._datagrams = datagrams
 
     def run(self) -> None:
         try:
             for item in self._datagrams:
                 self.newest_ns = item[1].time_ns
-                self.came.put(item)
+                self.queue.put(item)
         except UserError as error:
-            self.problem = error
-        self.came.put(None)
+            self.error = error
+        self.queue.put(None)
 
 
-class Live(Session):
-    """What comes through a pipe, as far as it has come."""
+class LiveSession(Session):
+    """A session whose timeline grows as captured packets arrive through a pipe."""
 
-    def __init__(self, recorder: Recorder, now_s: Callable[[], float]) -> None:
+    def __init__(self, recorder: CaptureLoader, now_s: Callable[[], float]) -> None:
         super().__init__(recorder.timeline)
         self._recorder, self._now_s = recorder, now_s
-        self._reader = _Reader(recorder.datagrams())
+        self._reader = _PacketReader(recorder.iter_datagrams())
         self._reader.start()
-        self._came_s = now_s()
-        self._last_ns = self._ahead_ns = 0
+        self._last_input_s = now_s()
+        self._last_ns = self._clock_offset_ns = 0
 
-    def settle(self) -> Recording | None:
-        """Wait until it shows who is who. If all has come by then, it is a recording like any other.
+    def wait_for_start(self) -> Recording | None:
+        """Block until enough packets have arrived to identify the nodes.
 
-        What comes faster than time passes is no ring but a file, and read to its end. Raises CaptureError if there is
-        nothing of a cluster in it.
+        Input that arrives much faster than real time is treated as a file, and is read to the end.
+
+        Returns:
+            The complete recording if the input has ended, or None if the capture is live.
+
+        Raises:
+            CaptureError: The input contains no cluster traffic.
         """
         first: tuple[float, int] | None = None
-        while (item := self._reader.came.get()) is not None:
-            self._recorder.take(*item)
+        while (item := self._reader.queue.get()) is not None:
+            self._recorder.add_datagram(*item)
             self._last_ns = item[1].time_ns
             first = first or (self._now_s(), item[1].time_ns)
-            passed_ns = (self._now_s() - first[0]) * SECOND
-            if passed_ns >= SETTLED_NS and item[1].time_ns - first[1] < 2 * passed_ns:
+            elapsed_ns = (self._now_s() - first[0]) * SECOND
+            if elapsed_ns >= DISCOVERY_NS and item[1].time_ns - first[1] < 2 * elapsed_ns:
                 if not self._recorder.has_messages:
                     break
-                self.goes_on = True
+                self.is_live = True
                 self.grow()
-                self.stand_at(self.timeline.position_at(self.now_ns), self.now_ns)
+                self.seek(self.timeline.position_at(self.now_ns), self.now_ns)
                 return None
-        if self._reader.problem is not None:
-            raise self._reader.problem
-        return self._recorder.end()
+        if self._reader.error is not None:
+            raise self._reader.error
+        return self._recorder.finish()
 
-    def _take(self, file: int, datagram: Datagram) -> None:
-        """The next datagram. If the clock there was set back, time goes on here."""
-        back_ns = self._last_ns - datagram.time_ns - self._ahead_ns
+    def _feed_packet(self, file: int, datagram: CapturedDatagram) -> None:
+        """Pass a packet to the recorder, adjusting its time if the capturing host's clock went backward."""
+        back_ns = self._last_ns - datagram.time_ns - self._clock_offset_ns
         if back_ns > SECOND:
-            self._ahead_ns += back_ns
-        time_ns = max(self._last_ns, datagram.time_ns + self._ahead_ns)
+            self._clock_offset_ns += back_ns
+        time_ns = max(self._last_ns, datagram.time_ns + self._clock_offset_ns)
         if time_ns != datagram.time_ns:
             datagram = msgspec.structs.replace(datagram, time_ns=time_ns)
-        self._recorder.take(file, datagram)
+        self._recorder.add_datagram(file, datagram)
         self._last_ns = time_ns
 
-    def grow(self, datagrams_max: int = 200) -> bool:
-        """Take in what has come, up to so many datagrams; False if nothing more waits."""
-        if not self.goes_on:
+    def grow(self, max_packets: int = 200) -> bool:
+        """Decode up to `max_packets` queued packets, and return whether more are waiting."""
+        if not self.is_live:
             return False
         last_ns = self._last_ns
         try:
-            for _ in range(datagrams_max):
-                item = self._reader.came.get_nowait()
+            for _ in range(max_packets):
+                item = self._reader.queue.get_nowait()
                 if item is None:
-                    self._recorder.end()
-                    self.goes_on = False
+                    self._recorder.finish()
+                    self.is_live = False
                     return False
-                self._take(*item)
+                self._feed_packet(*item)
         except Empty:
             pass
         if self._last_ns != last_ns or not len(self.timeline):
-            self._came_s = self._now_s()
-            self._recorder.tell(self._last_ns - AHEAD_NS)
-        return not self._reader.came.empty()
+            self._last_input_s = self._now_s()
+            self._recorder.build_events(self._last_ns - LOOKAHEAD_NS)
+        return not self._reader.queue.empty()
 
     @property
     def now_ns(self) -> int:
-        """Up to here it is known what happened."""
-        return self._recorder.told_ns
+        """The time up to which packets have been turned into events."""
+        return self._recorder.complete_until_ns
 
     @property
     def warning(self) -> str:
-        behind_ns, silent_s = self._reader.newest_ns + self._ahead_ns - self._last_ns, self._now_s() - self._came_s
-        if not self.goes_on:
+        behind_ns, silent_s = (
+            self._reader.newest_ns + self._clock_offset_ns - self._last_ns,
+            self._now_s() - self._last_input_s,
+        )
+        if not self.is_live:
             return "The pipe has ended: this is all there is."
-        if behind_ns > BEHIND_NS:
-            return (
-                f"The ring is faster than this machine reads: what you see is {span(behind_ns)} older than it could be."
-            )
-        if silent_s > SILENT_S:
+        if behind_ns > BACKLOG_WARNING_NS:
+            return f"The ring is faster than this machine reads: what you see is {format_duration(behind_ns)} older than it could be."
+        if silent_s > PIPE_SILENCE_S:
             return f"Nothing has come through the pipe for {silent_s:.0f} s: does tcpdump still run?"
-        return self._overdue()
+        return self._format_overdue_warning()
 
-    def _overdue(self) -> str:
-        """That the token does not come back, and who is silent: said at once, long before anybody is declared dead."""
-        token_ns, run = self._recorder.token_ns, self.cursor.view.run
-        now_ns = self._last_ns + int((self._now_s() - self._came_s) * SECOND)
-        if not token_ns or run is None or now_ns - token_ns < run.timeouts_ms.get("hold", 0) * MS + OVERDUE_NS:
+    def _format_overdue_warning(self) -> str:
+        """Return a warning that names the silent nodes if the token is overdue, otherwise ""."""
+        token_ns, run = self._recorder.last_token_ns, self.cursor.state.run
+        now_ns = self._last_ns + int((self._now_s() - self._last_input_s) * SECOND)
+        if not token_ns or run is None or now_ns - token_ns < run.timeouts_ms.get("hold", 0) * MS + TOKEN_OVERDUE_NS:
             return ""
-        heard_ns = self._recorder.heard_ns()
+        heard_ns = self._recorder.get_last_heard_ns()
         silent = {
             node: now_ns - ns
             for node, ns in heard_ns.items()
-            if now_ns - ns > SILENT_NS and ns < token_ns and node != UNKNOWN
+            if now_ns - ns > NODE_SILENCE_NS and ns < token_ns and node != UNKNOWN
         }
-        away = f"No token for {(now_ns - token_ns) / SECOND:.1f} s"
+        message = f"No token for {(now_ns - token_ns) / SECOND:.1f} s"
         if not silent:
-            return f"{away}."
-        return f"{away}, and nothing from {names(self.cursor.view, silent)} for {min(silent.values()) / SECOND:.1f} s."
+            return f"{message}."
+        return f"{message}, and nothing from {format_nodes(self.cursor.state, silent)} for {min(silent.values()) / SECOND:.1f} s."
 
-    def saving(self, path: Path) -> Instalments[None]:
-        """Write all that was seen up to now into a new file, packed: ``totemviz FILE`` opens it. Raises OSError."""
+    def save_job(self, path: Path) -> Job[None]:
+        """Return a job that writes the timeline to a new gzip file, which `totemviz FILE` can open.
+
+        Canceling the job deletes the file. The job raises `OSError` if the file exists or can't be written.
+        """
         try:
-            with named(path), gzip.open(path, "xb", 1) as file:
-                for number, line in enumerate(self.timeline.lines()):
+            with errors_with_path(path), gzip.open(path, "xb", 1) as file:
+                for number, line in enumerate(self.timeline.encode_jsonl()):
                     file.write(line)
-                    if not number % INSTALMENT_EVENTS:
+                    if not number % EVENTS_PER_CHUNK:
                         yield number / len(self.timeline)
         except GeneratorExit:
             path.unlink()
             raise
 
     def start_following(self) -> None:
-        is_near = self.cursor.at_end or self.now_ns - self.cursor_time_ns <= NEAR_NS
-        self.follows = self.goes_on and is_near
+        is_near = self.cursor.at_end or self.now_ns - self.cursor_time_ns <= FOLLOW_THRESHOLD_NS
+        self.is_following = self.is_live and is_near
 
     def follow(self, duration_ns: int) -> bool:
-        self.halt = None
-        soon_ns = self.cursor_time_ns + int(duration_ns * CATCHES_UP)
-        until_ns = min(self.now_ns, max(soon_ns, self.now_ns - LATE_NS))
-        if self._go(self.timeline.position_at(until_ns), until_ns, heed=True):
+        self.pause_reason = None
+        soon_ns = self.cursor_time_ns + int(duration_ns * CATCH_UP_SPEED)
+        until_ns = min(self.now_ns, max(soon_ns, self.now_ns - MAX_FOLLOW_LAG_NS))
+        if self._move_forward(self.timeline.position_at(until_ns), until_ns, check_breakpoints=True):
             return False
-        self._clock = (self.cursor.position, max(until_ns, self.cursor.view.time_ns))
-        return self.goes_on
+        self._cursor_clock = (self.cursor.position, max(until_ns, self.cursor.state.time_ns))
+        return self.is_live

@@ -1,6 +1,7 @@
-"""A big capture, opened where the trouble begins as soon as that is read; the rest is read behind the screen.
+"""A session that shows the first anomaly in a large capture while the rest is still loading.
 
-Until then it is what it would be if the files ended there; then all of it takes that place, at the same moment.
+When loading finishes, the full timeline replaces the partial timeline. If the user has moved the cursor, it stays at
+the same time.
 """
 
 from __future__ import annotations
@@ -10,84 +11,102 @@ from collections.abc import Callable, Sequence
 from threading import Thread
 
 from totemviz.errors import UserError
-from totemviz.fileio.streams import Source
-from totemviz.replay.loader import Recorder, Recording
-from totemviz.replay.logs.to_timeline import first_trouble
+from totemviz.fileio.streams import InputSource
+from totemviz.replay.loader import CaptureLoader, Recording
+from totemviz.replay.logs.to_timeline import find_first_anomaly
 from totemviz.session.session import Session
 from totemviz.units import SECOND
 
-BIG_BYTES = 16 << 20
-"""Less is read before anybody wonders."""
+LARGE_CAPTURE_BYTES = 16 << 20
+"""Minimum size for partial loading. Smaller captures load fast enough to be read in full."""
 
-LOOKS_AT = 1 / 16
-"""After this part of it somebody looks whether something broke, then after twice as much."""
+FIRST_CHECK_FRACTION = 1 / 16
+"""The fraction of the input to read before the first search for anomalies. It doubles each time."""
 
-SETTLED_NS = 20 * SECOND
-"""What broke is understood when so much is known of what came after it."""
+ANOMALY_CONTEXT_NS = 20 * SECOND
+"""How much traffic after an anomaly must be loaded before the anomaly is shown."""
 
 
-class Reading(Session):
-    """``seen``: what was found so far; ``whole`` makes a session of all, when ``recorder`` has it."""
+class PartialCaptureSession(Session):
+    """A session on the beginning of a capture, while a background thread reads the rest.
+
+    `partial` is the part that is already loaded. When `recorder` has read everything, `make_session` is called with the
+    complete recording.
+    """
 
     def __init__(
-        self, seen: Recording, recorder: Recorder, sources: Sequence[Source], whole: Callable[[Recording], Session]
+        self,
+        partial: Recording,
+        recorder: CaptureLoader,
+        sources: Sequence[InputSource],
+        make_session: Callable[[Recording], Session],
     ) -> None:
-        super().__init__(seen.timeline)
-        self._recorder, self._sources, self._make = recorder, sources, whole
-        self._whole: Session | None = None
-        self._problem, self._is_whole = "", False
-        self.cursor.move_to(first_trouble(seen.news)[0])
+        super().__init__(partial.timeline)
+        self._recorder, self._sources, self._make_session = recorder, sources, make_session
+        self._full_session: Session | None = None
+        self._error, self._is_complete = "", False
+        self.cursor.move_to(find_first_anomaly(partial.notable_events)[0])
         self._opened_at = self.cursor.position
         for source in sources:
-            source.progress = int  # the bar of the command line has gone
-        self._reader = Thread(target=self._read, name="reading", daemon=True)
+            source.progress = int  # Disable progress reports, because the command line's progress bar is gone.
+        self._reader = Thread(target=self._read_rest, name="reading", daemon=True)
 
-    def _read(self) -> None:
+    def _read_rest(self) -> None:
         try:
-            while self._recorder.read():
+            while self._recorder.read_batch():
                 pass
-            self._whole = self._make(self._recorder.end())
+            self._full_session = self._make_session(self._recorder.finish())
         except UserError as error:
-            self._problem = f"The rest cannot be read: {error}"
+            self._error = f"The rest cannot be read: {error}"
 
     @property
-    def grows(self) -> bool:
-        return not self._is_whole and not self._problem
+    def is_growing(self) -> bool:
+        return not self._is_complete and not self._error
 
     def grow(self) -> bool:
-        """Read on, once there is a first frame; put all of it in the place of its beginning, when it is read."""
+        """Start the reader on the first call, and switch to the full timeline once it is ready.
+
+        Always returns False, because the caller has nothing to process.
+        """
         if self._reader.ident is None:
             self._reader.start()
-        whole, time_ns = self._whole, self.cursor_time_ns
-        if whole is not None:
+        full_session, time_ns = self._full_session, self.cursor_time_ns
+        if full_session is not None:
             has_moved = self.cursor.position != self._opened_at
-            self.timeline, self.cursor, self.told = whole.timeline, whole.cursor, whole.told
-            self._is_whole, self._whole = True, None
+            self.timeline, self.cursor, self.format_report = (
+                full_session.timeline,
+                full_session.cursor,
+                full_session.format_report,
+            )
+            self._is_complete, self._full_session = True, None
             if has_moved:
-                self.stand_at(self.timeline.position_at(time_ns), time_ns)
+                self.seek(self.timeline.position_at(time_ns), time_ns)
         return False
 
     @property
     def warning(self) -> str:
-        if self._problem or not self.grows:
-            return self._problem
-        return f"This is only its beginning: the rest is still read ({read_part(self._sources):.0%})."
+        if self._error or not self.is_growing:
+            return self._error
+        return f"This is only its beginning: the rest is still read ({get_read_fraction(self._sources):.0%})."
 
 
-def read_part(sources: Sequence[Source]) -> float:
-    """How much of these files is read."""
-    return sum(source.told for source in sources) / sum(source.size for source in sources)
+def get_read_fraction(sources: Sequence[InputSource]) -> float:
+    """Return the fraction of the sources' total size that has been read, from 0.0 to 1.0."""
+    return sum(source.reported_bytes for source in sources) / sum(source.size for source in sources)
 
 
-def read_to_trouble(recorder: Recorder, sources: Sequence[Source]) -> Recording | None:
-    """Read until it shows that something broke: what is known by then; None if all is read."""
-    is_big, has_threads = sum(source.size for source in sources) >= BIG_BYTES, sys.platform != "emscripten"
-    looks_at = LOOKS_AT if is_big and has_threads else 1.0
-    while recorder.read():
-        if recorder.has_messages and read_part(sources) > looks_at:
-            looks_at *= 2
-            seen = recorder.so_far()
-            at, is_trouble = first_trouble(seen.news)
-            if is_trouble and seen.timeline[-1].time_ns - seen.timeline[at].time_ns > SETTLED_NS:
-                return seen
+def read_to_first_anomaly(recorder: CaptureLoader, sources: Sequence[InputSource]) -> Recording | None:
+    """Read a large capture until shortly after its first anomaly, and return the partial recording.
+
+    Returns None if the whole capture was read, because it is small or has no early anomaly.
+    """
+    is_large, has_threads = sum(source.size for source in sources) >= LARGE_CAPTURE_BYTES, sys.platform != "emscripten"
+    next_check = FIRST_CHECK_FRACTION if is_large and has_threads else 1.0
+    while recorder.read_batch():
+        if recorder.has_messages and get_read_fraction(sources) > next_check:
+            next_check *= 2
+            partial = recorder.build_partial_recording()
+            anomaly_id, has_anomaly = find_first_anomaly(partial.notable_events)
+            if has_anomaly and partial.timeline[-1].time_ns - partial.timeline[anomaly_id].time_ns > ANOMALY_CONTEXT_NS:
+                return partial
     return None

@@ -1,7 +1,4 @@
-"""Where things are kept between two sittings: what the program notes for itself, and what the user sets.
-
-Outside any run: nothing here touches a world.
-"""
+"""Locations of the user's settings and saved state."""
 
 from __future__ import annotations
 
@@ -11,43 +8,47 @@ from pathlib import Path
 
 from totemviz.fileio import atomic
 
-APPLICATION = "totemviz"
+APP_NAME = "totemviz"
 
 
-def state_folder() -> Path:
-    """What the program keeps: progress in lessons, the last runs. ``TOTEMVIZ_STATE_DIR`` moves it."""
-    if folder := os.environ.get("TOTEMVIZ_STATE_DIR"):
-        return Path(folder)
+def get_state_dir() -> Path:
+    """Return the directory for lesson progress and autosaves. `TOTEMVIZ_STATE_DIR` overrides it."""
+    if directory := os.environ.get("TOTEMVIZ_STATE_DIR"):
+        return Path(directory)
     import platformdirs  # noqa: PLC0415 - not needed in headless runs
 
-    return Path(platformdirs.user_data_dir(APPLICATION, appauthor=False))
+    return Path(platformdirs.user_data_dir(APP_NAME, appauthor=False))
 
 
-def sessions_folder() -> Path:
-    """Where sessions are kept, a file for each sitting (``session.keeping``)."""
-    return state_folder() / "sessions"
+def get_autosave_dir() -> Path:
+    """Return the directory that holds the autosaved sessions."""
+    return get_state_dir() / "sessions"
 
 
-def kept_sessions() -> list[Path]:
-    """The files of the kept sessions, the newest first."""
-    found = []
-    for path in sessions_folder().glob("[!.]*.toml"):
-        with suppress(OSError):  # another cockpit may have taken its place
-            if path.is_file():  # not a pipe, which nobody may ever write to
-                found.append((path.stat().st_mtime_ns, path))
-    return [path for _, path in sorted(found, reverse=True)]
+def list_autosave_paths() -> list[Path]:
+    """Return the paths of the autosaved sessions, newest first."""
+    files = []
+    for path in get_autosave_dir().glob("[!.]*.toml"):
+        with suppress(OSError):  # Another instance of the app might have deleted the file.
+            if path.is_file():  # Skip named pipes, because reading one could block forever.
+                files.append((path.stat().st_mtime_ns, path))
+    return [path for _, path in sorted(files, reverse=True)]
 
 
-def settings_file() -> Path:
-    """What the user sets. ``TOTEMVIZ_CONFIG`` names another file."""
+def get_settings_path() -> Path:
+    """Return the path of the settings file. `TOTEMVIZ_CONFIG` overrides it."""
     if file := os.environ.get("TOTEMVIZ_CONFIG"):
         return Path(file)
     import platformdirs  # noqa: PLC0415
 
-    return Path(platformdirs.user_config_dir(APPLICATION, appauthor=False)) / "config.toml"
+    return Path(platformdirs.user_config_dir(APP_NAME, appauthor=False)) / "config.toml"
 
 
-def write_whole(path: Path, text: str) -> None:
-    """As ``files.write_whole``, for the user's eyes only, in a folder that is made if need be. Raises OSError."""
+def write_private_file(path: Path, text: str) -> None:
+    """Atomically write a file that only the user can read, creating its directory if needed.
+
+    Raises:
+        OSError: The directory or file can't be written.
+    """
     path.parent.mkdir(parents=True, exist_ok=True)
-    atomic.write_whole(path, text, private=True)
+    atomic.write_atomic(path, text, private=True)

@@ -1,7 +1,8 @@
-"""Saving a session with all its branches, as a small TOML file or as one string that can be pasted anywhere.
+"""Saving and restoring sessions, as TOML files or as share strings.
 
-Both hold the same: the scenario, what was done on each branch at its exact place, and where everybody stood. Nothing
-of the timelines: they are made again. The string is the compressed file with a checksum, in URL-safe base64.
+Both formats hold the scenario, and the interventions and cursor position of each branch. Timelines aren't stored,
+because replaying the scenario reproduces them. A share string is the compressed TOML with a checksum, encoded as
+URL-safe base64.
 """
 
 from __future__ import annotations
@@ -14,38 +15,38 @@ import zlib
 import msgspec
 
 from totemviz.corosync.conf import CorosyncConf
-from totemviz.debugger.breakpoints import Halt
+from totemviz.debugger.breakpoints import PauseReason
 from totemviz.debugger.conditions import ConditionError
 from totemviz.session.branches import Branch
-from totemviz.session.jobs import Instalments, finish, running
+from totemviz.session.jobs import Job, run_job, run_world_job
 from totemviz.session.session import Simulation
-from totemviz.sim.limits import EVENTS_MAX, SCENARIO_BYTES_MAX
+from totemviz.sim.limits import MAX_EVENTS, MAX_SCENARIO_BYTES
 from totemviz.sim.scenario import (
     SavedBranch,
     SavedSession,
     Scenario,
     ScenarioError,
-    complete,
     dump_scenario,
+    embed_conf,
     parse_scenario,
-    self_contained,
+    resolve_scenario,
 )
 from totemviz.units import Duration
 
-PREFIX = "totemviz1."
-IN_LINK = "#run="
-"""Behind the address of a page that runs this program."""
+SHARE_STRING_PREFIX = "totemviz1."
+SHARE_URL_FRAGMENT = "#run="
+"""The text that precedes a share string in a link to the web version."""
 
 CHECKSUM_BYTES = 4
-STRING = "share string"
+SHARE_STRING_LABEL = "share string"
 
 
-def saved_session(session: Simulation) -> Scenario:
-    """The scenario of a session with its branches; ``restore`` makes the session again."""
+def serialize_session(session: Simulation) -> Scenario:
+    """Return a scenario that holds a session with all its branches. `restore_session` reverses this."""
     branches = []
-    for _, branch in session.family.tree():
-        scenario = branch.recipe()
-        root = branch is session.family.branches[0]
+    for _, branch in session.branch_tree.walk():
+        scenario = branch.to_scenario()
+        is_root = branch is session.branch_tree.branches[0]
         branches.append(
             SavedBranch(
                 name=branch.name,
@@ -53,146 +54,171 @@ def saved_session(session: Simulation) -> Scenario:
                 forked_at=branch.forked_at,
                 position=branch.cursor.position,
                 until=Duration(branch.world.now_ns),
-                host_model=None if root else scenario.host_model,
-                interventions=() if root else scenario.interventions,
+                host_model=None if is_root else scenario.host_model,
+                interventions=() if is_root else scenario.interventions,
             )
         )
-    kept = SavedSession(
-        current=session.family.current.name,
+    saved_session = SavedSession(
+        current=session.branch_tree.current.name,
         branches=tuple(branches),
-        stops=tuple(session.stops),
+        stops=tuple(session.breakpoints),
         panel=session.panel,
     )
-    scenario = self_contained(session.family.branches[0].recipe(), session.conf)
-    return msgspec.structs.replace(scenario, session=kept)
+    scenario = embed_conf(session.branch_tree.branches[0].to_scenario(), session.conf)
+    return msgspec.structs.replace(scenario, session=saved_session)
 
 
-def restore(scenario: Scenario, conf: CorosyncConf, source: str = "session") -> Simulation:
-    """A session as it was saved; a new one, warmed up, for a scenario without a saved session.
+def restore_session(scenario: Scenario, conf: CorosyncConf, source: str = "session") -> Simulation:
+    """Create a simulation from a scenario, and replay its saved session if it has one.
 
-    Raises ScenarioError if what was saved does not fit together.
+    Without a saved session, the simulation runs until the cluster is up. `source` names the input in error messages.
+
+    Raises:
+        ScenarioError: The saved session is inconsistent.
     """
-    session, work = unopened(scenario, conf, source)
-    if work is None:
+    session, job = prepare_session(scenario, conf, source)
+    if job is None:
         session.warm_up()
     else:
-        finish(work)
+        run_job(job)
     return session
 
 
-def unopened(scenario: Scenario, conf: CorosyncConf, source: str) -> tuple[Simulation, Instalments[None] | None]:
-    """A session at its very beginning, and the work that makes it what it was when it was saved, if it was."""
+def prepare_session(scenario: Scenario, conf: CorosyncConf, source: str) -> tuple[Simulation, Job[None] | None]:
+    """Return a simulation that hasn't started, and the job that restores its saved session.
+
+    The job is None if the scenario has no saved branches.
+    """
     session = Simulation(msgspec.structs.replace(scenario, session=None), conf)
-    kept = scenario.session or SavedSession()
-    if kept.branches:
-        return session, restoring(session, kept, source)
-    if kept.stops:
-        session.cursor.move_to(0)  # which names the nodes
-        _set_stops(session, kept, source)
+    saved_session = scenario.session or SavedSession()
+    if saved_session.branches:
+        return session, restore_session_job(session, saved_session, source)
+    if saved_session.stops:
+        session.cursor.move_to(0)  # The first event defines the node names that breakpoints refer to.
+        _restore_breakpoints(session, saved_session, source)
     return session, None
 
 
-def restoring(session: Simulation, kept: SavedSession, source: str) -> Instalments[None]:
-    """Make a new session of the same scenario what it was when it was saved, in instalments.
+def restore_session_job(session: Simulation, saved_session: SavedSession, source: str) -> Job[None]:
+    """Return a job that replays a saved session into a new simulation of the same scenario.
 
-    Given up halfway, it has come as far as it is; so it has if a branch would take too much memory. Raises
-    ScenarioError if what was saved does not fit together.
+    If the job is canceled or exceeds the event limit, the session keeps what was restored so far. The job raises
+    `ScenarioError` if the saved session is inconsistent.
     """
-    plain = session.scenario
-    by_name = {"main": session.family.current}
-    for number, saved in enumerate(kept.branches):
-        for share in _making(saved, plain, by_name, source):
-            yield (number + share) / len(kept.branches)
-            if sum(len(branch.timeline) - max(0, branch.forked_at) for branch in by_name.values()) > EVENTS_MAX:
-                session.come_to_end()
-                session.halt = Halt(f"{EVENTS_MAX} events of the saved run are in memory", session.world.now_ns)
+    base_scenario = session.scenario
+    by_name = {"main": session.branch_tree.current}
+    for number, saved in enumerate(saved_session.branches):
+        for progress in _restore_branch_job(saved, base_scenario, by_name, source):
+            yield (number + progress) / len(saved_session.branches)
+            if sum(len(branch.timeline) - max(0, branch.forked_at) for branch in by_name.values()) > MAX_EVENTS:
+                session.seek_to_simulated_end()
+                session.pause_reason = PauseReason(
+                    f"{MAX_EVENTS} events of the saved run are in memory", session.world.now_ns
+                )
                 return
         if saved.name != "main":
-            session.family.add(by_name[saved.name])
-    if kept.current not in by_name:
-        raise ScenarioError(f"{source}: there is no branch “{kept.current}”; set session.current to one of its names")
-    session.switch(by_name[kept.current])
-    session.panel = kept.panel
-    _set_stops(session, kept, source)
+            session.branch_tree.add(by_name[saved.name])
+    if saved_session.current not in by_name:
+        raise ScenarioError(
+            f"{source}: there is no branch “{saved_session.current}”; set session.current to one of its names"
+        )
+    session.switch_branch(by_name[saved_session.current])
+    session.panel = saved_session.panel
+    _restore_breakpoints(session, saved_session, source)
 
 
-def _set_stops(session: Simulation, kept: SavedSession, source: str) -> None:
-    """Raises ScenarioError if one means nothing."""
-    for text in kept.stops:
+def _restore_breakpoints(session: Simulation, saved_session: SavedSession, source: str) -> None:
+    """Set the saved breakpoints. Raise `ScenarioError` if a condition is invalid."""
+    for text in saved_session.stops:
         try:
-            session.stop_where(text)
+            session.add_breakpoint(text)
         except ConditionError as error:
             raise ScenarioError(f"{source}: in session.stops: {error}") from None
 
 
-def _making(saved: SavedBranch, plain: Scenario, by_name: dict[str, Branch], source: str) -> Instalments[None]:
-    """One branch, as far as it had run; it is in ``by_name`` then."""
+def _restore_branch_job(
+    saved: SavedBranch, base_scenario: Scenario, by_name: dict[str, Branch], source: str
+) -> Job[None]:
+    """Return a job that adds a saved branch to `by_name` and runs it to its saved time."""
     if saved.name != "main":
-        by_name[saved.name] = yield from _restored(saved, plain, by_name, source)
+        by_name[saved.name] = yield from _create_branch_job(saved, base_scenario, by_name, source)
     branch = by_name[saved.name]
-    yield from running(branch.world, int(saved.until))
+    yield from run_world_job(branch.world, int(saved.until))
     branch.cursor.move_to(saved.position)
 
 
-def _restored(saved: SavedBranch, plain: Scenario, by_name: dict[str, Branch], source: str) -> Instalments[Branch]:
+def _create_branch_job(
+    saved: SavedBranch, base_scenario: Scenario, by_name: dict[str, Branch], source: str
+) -> Job[Branch]:
     parent = by_name.get(saved.parent)
     if saved.name in by_name or parent is None or saved.forked_at >= len(parent.timeline):
         raise ScenarioError(f"{source}: branch “{saved.name}” does not fit to those before it; save the session again")
-    scenario = _on_branch(plain, saved)
+    scenario = _make_branch_scenario(base_scenario, saved)
     if saved.forked_at < 0:
         return Branch(saved.name, parent.conf, scenario, parent)
-    return (yield from Branch.forking(saved.name, parent, scenario, saved.forked_at))
+    return (yield from Branch.fork_job(saved.name, parent, scenario, saved.forked_at))
 
 
-def current_run(scenario: Scenario) -> Scenario:
-    """Of a saved session the run that was on screen, as a plain scenario; any other scenario as it is."""
-    plain, kept = msgspec.structs.replace(scenario, session=None), scenario.session or SavedSession()
-    shown = next((branch for branch in kept.branches if branch.name == kept.current != "main"), None)
-    return _on_branch(plain, shown) if shown is not None else plain
+def extract_current_branch(scenario: Scenario) -> Scenario:
+    """Return a scenario that reproduces only the current branch of a saved session.
+
+    A scenario without a saved session is returned unchanged.
+    """
+    base_scenario, saved_session = msgspec.structs.replace(scenario, session=None), scenario.session or SavedSession()
+    current = next(
+        (branch for branch in saved_session.branches if branch.name == saved_session.current != "main"), None
+    )
+    return _make_branch_scenario(base_scenario, current) if current is not None else base_scenario
 
 
-def _on_branch(plain: Scenario, saved: SavedBranch) -> Scenario:
-    model = saved.host_model or plain.host_model
-    return msgspec.structs.replace(plain, interventions=saved.interventions, host_model=model)
+def _make_branch_scenario(base_scenario: Scenario, saved: SavedBranch) -> Scenario:
+    model = saved.host_model or base_scenario.host_model
+    return msgspec.structs.replace(base_scenario, interventions=saved.interventions, host_model=model)
 
 
-def private_parts(scenario: Scenario) -> str:
-    """What a scenario holds that came out of somebody's files, in words; empty if there is nothing of that kind."""
+def describe_private_data(scenario: Scenario) -> str:
+    """Describe the user's own files that are embedded in a scenario, or return "" if there are none."""
     parts = {
         "the corosync.conf it runs on, with the names and addresses of its nodes": scenario.cluster.conf_text,
         "the config.db it began with: guests, users, passwords and private keys": scenario.start.database_packed,
     }
-    return "; and ".join(words for words, content in parts.items() if content)
+    return "; and ".join(description for description, content in parts.items() if content)
 
 
-def share_string(scenario: Scenario) -> str:
-    """A scenario, with or without a session, as one string."""
+def encode_share_string(scenario: Scenario) -> str:
+    """Encode a scenario, including any saved session, as a share string."""
     text = dump_scenario(scenario).encode()
-    packed = zlib.crc32(text).to_bytes(CHECKSUM_BYTES, "big") + zlib.compress(text, 9)
-    return PREFIX + base64.urlsafe_b64encode(packed).decode().rstrip("=")
+    payload = zlib.crc32(text).to_bytes(CHECKSUM_BYTES, "big") + zlib.compress(text, 9)
+    return SHARE_STRING_PREFIX + base64.urlsafe_b64encode(payload).decode().rstrip("=")
 
 
 def is_share_string(text: str) -> bool:
-    """Whether this is meant as a share string, or a link with one, rather than as the name of a file."""
-    return text.strip().startswith(PREFIX) or IN_LINK + PREFIX in text
+    """Return whether `text` is a share string or a link that contains one, rather than a file name."""
+    return text.strip().startswith(SHARE_STRING_PREFIX) or SHARE_URL_FRAGMENT + SHARE_STRING_PREFIX in text
 
 
-def is_misspelt_share_string(text: str) -> bool:
-    """Whether this looks like a share string whose beginning is damaged, or of another version."""
+def resembles_share_string(text: str) -> bool:
+    """Return whether `text` looks like a share string with a damaged prefix or another version."""
     return re.match(r"totemviz\d*[.:]", text.strip()) is not None and not text.strip().endswith(".toml")
 
 
 def load_share_string(text: str) -> tuple[Scenario, CorosyncConf]:
-    """Read a share string. Raises ScenarioError, one line, if it is damaged or does not fit."""
-    body = "".join(text.split()).rpartition(PREFIX)[2]
-    damaged = ScenarioError(f"{STRING}: it is damaged or cut short; copy it again, from {PREFIX}… to its end")
+    """Decode a share string or link, and return the scenario and its corosync configuration.
+
+    Raises:
+        ScenarioError: The string is damaged, or the scenario is invalid.
+    """
+    body = "".join(text.split()).rpartition(SHARE_STRING_PREFIX)[2]
+    damaged = ScenarioError(
+        f"{SHARE_STRING_LABEL}: it is damaged or cut short; copy it again, from {SHARE_STRING_PREFIX}… to its end"
+    )
     try:
-        packed = base64.b64decode(body + "=" * (-len(body) % 4), altchars=b"-_", validate=True)
-        unpacker = zlib.decompressobj()
-        plain = unpacker.decompress(packed[CHECKSUM_BYTES:], SCENARIO_BYTES_MAX)
+        payload = base64.b64decode(body + "=" * (-len(body) % 4), altchars=b"-_", validate=True)
+        decompressor = zlib.decompressobj()
+        content = decompressor.decompress(payload[CHECKSUM_BYTES:], MAX_SCENARIO_BYTES)
     except (binascii.Error, ValueError, zlib.error):
         raise damaged from None
-    if not unpacker.eof or zlib.crc32(plain).to_bytes(CHECKSUM_BYTES, "big") != packed[:CHECKSUM_BYTES]:
+    if not decompressor.eof or zlib.crc32(content).to_bytes(CHECKSUM_BYTES, "big") != payload[:CHECKSUM_BYTES]:
         raise damaged
-    text = plain.decode("utf-8", "replace")
-    return complete(parse_scenario(text, STRING), STRING, text)
+    text = content.decode("utf-8", "replace")
+    return resolve_scenario(parse_scenario(text, SHARE_STRING_LABEL), SHARE_STRING_LABEL, text)

@@ -1,4 +1,4 @@
-"""A corosync.conf with something changed: as a value that daemons run on, and as text, as an admin edits it."""
+"""Edits to a corosync.conf, either as text or as a parsed configuration."""
 
 from __future__ import annotations
 
@@ -8,35 +8,38 @@ from collections.abc import Callable
 import msgspec
 
 from totemviz.corosync.conf import ConfError, CorosyncConf, parse
-from totemviz.corosync.conf_parser import Entry, Section, parse_tree, write_tree
+from totemviz.corosync.conf_parser import ConfEntry, ConfSection, format_tree, parse_tree
 
-KEY = re.compile(r"(totem|quorum|quorum\.device|logging|system|nodelist)\.[a-z_]+")
-"""What ``edited`` takes: a key of a section that stands once in the file."""
+EDITABLE_KEY_PATTERN = re.compile(r"(totem|quorum|quorum\.device|logging|system|nodelist)\.[a-z_]+")
+"""Matches the keys that `edit_conf_text` accepts: those of sections that occur only once."""
 
-_VERSION = "config_version"
-
-
-def with_same_quirks(conf: CorosyncConf, changed: CorosyncConf) -> CorosyncConf:
-    """A configuration read from a file, with what the scenario says beside the file as in another one."""
-    return msgspec.structs.replace(changed, totem=changed.totem.built_as(conf.totem))
+_VERSION_KEY = "config_version"
 
 
-def where_possible(change: Callable[[CorosyncConf], CorosyncConf], conf: CorosyncConf) -> CorosyncConf:
-    """The configuration with the change, or as it is if the change makes one that corosync refuses."""
+def copy_quirks(conf: CorosyncConf, changed: CorosyncConf) -> CorosyncConf:
+    """Return `changed` with the quirks and build settings of `conf`, which a file can't express."""
+    return msgspec.structs.replace(changed, totem=changed.totem.with_build_options(conf.totem))
+
+
+def apply_if_valid(change: Callable[[CorosyncConf], CorosyncConf], conf: CorosyncConf) -> CorosyncConf:
+    """Return `change(conf)`, or `conf` itself if corosync would reject the result."""
     try:
         return change(conf)
     except ConfError:
         return conf
 
 
-def with_key(conf: CorosyncConf, key: str, value: int) -> CorosyncConf:
-    """The same cluster with another value of a key of the totem section. Raises ConfError if corosync refuses it."""
-    text = edited(write_tree(conf.tree), f"totem.{key}", str(value), bump=False)
-    return with_same_quirks(conf, parse(text, conf.path))
+def with_totem_key(conf: CorosyncConf, key: str, value: int) -> CorosyncConf:
+    """Return a copy of `conf` with a `totem` key changed. Raise `ConfError` if the value is invalid."""
+    text = edit_conf_text(format_tree(conf.tree), f"totem.{key}", str(value), bump=False)
+    return copy_quirks(conf, parse(text, conf.path))
 
 
 def with_node(conf: CorosyncConf, nodeid: int) -> CorosyncConf:
-    """The same cluster with this node, named by its id, if it is not there. Raises ConfError if there is no room."""
+    """Return `conf` with a node added to the node list, unless the node ID is already in it.
+
+    The node gets a generated name and addresses. Raises `ConfError` if the result is invalid.
+    """
     if any(node.nodeid == nodeid for node in conf.nodes):
         return conf
     ipv6 = any(":" in address for node in conf.nodes for address in node.addresses)
@@ -44,23 +47,29 @@ def with_node(conf: CorosyncConf, nodeid: int) -> CorosyncConf:
     entries |= {
         f"ring{link}_addr": f"fd77:{link}::{nodeid:x}" if ipv6 else f"10.77.{link}.{nodeid}" for link in conf.links
     }
-    node = Section("node", 0, tuple(Entry(key, value, 0) for key, value in entries.items()))
-    nodelist = next(conf.tree.named("nodelist"))
-    longer = msgspec.structs.replace(nodelist, sections=(*nodelist.sections, node))
+    node = ConfSection("node", 0, tuple(ConfEntry(key, value, 0) for key, value in entries.items()))
+    nodelist = next(conf.tree.find_sections("nodelist"))
+    extended = msgspec.structs.replace(nodelist, sections=(*nodelist.sections, node))
     others = (section for section in conf.tree.sections if section.name != "nodelist")
-    tree = msgspec.structs.replace(conf.tree, sections=(longer, *others))
-    return with_same_quirks(conf, parse(write_tree(tree), conf.path))
+    tree = msgspec.structs.replace(conf.tree, sections=(extended, *others))
+    return copy_quirks(conf, parse(format_tree(tree), conf.path))
 
 
-def edited(text: str, key: str, value: str, *, bump: bool) -> str:
-    """The text of a corosync.conf with another value of a key like ``totem.token`` (none: without the key).
+def edit_conf_text(text: str, key: str, value: str, *, bump: bool) -> str:
+    """Return the text of a corosync.conf with one key changed. The new value isn't validated.
 
-    ``bump``: with a config_version one higher, which is what makes pmxcfs and the other nodes take it for newer.
-    Raises ConfError if the text cannot be read; whether corosync likes the value is not asked.
+    Args:
+        text: The original text.
+        key: A dotted key, such as `totem.token`.
+        value: The new value, or "" to remove the key.
+        bump: Whether to increment `config_version`, which makes pmxcfs distribute the file.
+
+    Raises:
+        ConfError: The text can't be parsed.
     """
-    tree = parse_tree(text, "corosync.conf").changed(key, value)
+    tree = parse_tree(text, "corosync.conf").with_value(key, value)
     if bump:
-        entry = tree.effective("totem", _VERSION)
+        entry = tree.effective_entry("totem", _VERSION_KEY)
         version = int(entry.value) if entry is not None and entry.value.isdecimal() else 0
-        tree = tree.changed(f"totem.{_VERSION}", str(version + 1))
-    return write_tree(tree)
+        tree = tree.with_value(f"totem.{_VERSION_KEY}", str(version + 1))
+    return format_tree(tree)

@@ -1,7 +1,7 @@
-"""The guests of the cluster: which of them runs where, and how it comes to start, stop or move.
+"""Simulated VMs and containers: where they run, and how they start, stop, and migrate.
 
-A guest is what Proxmox' tools make of it: a process on a node, and a configuration below /etc/pve, which says where it
-belongs. The two may differ, and a guest may run on two nodes at once: nothing here forbids it, only HA's care does.
+As in Proxmox VE, a guest consists of a process on a node and a configuration file in /etc/pve that names its owner. The
+two can disagree, and a guest can run on two nodes at once. Only HA fencing prevents that.
 """
 
 from __future__ import annotations
@@ -11,154 +11,178 @@ from functools import partial
 from typing import Any, TypeAlias
 
 from totemviz.ha import syscalls
-from totemviz.ha.formats import RESOURCES, resources_of
+from totemviz.ha.formats import RESOURCES_PATH, parse_resources
 from totemviz.pmxcfs.daemon import Pmxcfs
 from totemviz.pmxcfs.vmlist import parse_guest_path
 from totemviz.sim.host import pve_commands
-from totemviz.sim.host.fuse_clients import FileClients
+from totemviz.sim.host.fuse_clients import FuseClients
 from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
 
 START_NS, STOP_NS, COPY_NS = 2 * SECOND, 3 * SECOND, 4 * SECOND
-"""How long the tools take with a small guest. Real ones take what they take: a guest may need minutes to stop."""
+"""The time to start, stop, and migrate a small guest. Real guests can take minutes to stop."""
 
-SEEN_NS = 1300 * MS
-"""So much later the tool that stops a guest knows that it is gone: it looks every second (as recorded)."""
+STOP_DETECTION_NS = 1300 * MS
+"""The recorded delay until the stop task, which polls every second, notices that a guest is gone."""
 
 REMOTE_COMMAND_NS = 100 * MS
-"""A command sent to another node over ssh."""
+"""The time to run a command on another node over SSH."""
 
-Then: TypeAlias = Callable[[Any, int], None]
-"""Told what became of it, and the event with which it ended."""
+GuestTaskCallback: TypeAlias = Callable[[Any, int], None]
+"""Called with the result of a task and the ID of its last event."""
 
-_KINDS = {"qemu": "vm", "lxc": "ct", "openvz": "ct"}
-_TYPES = {"vm": "qemu", "ct": "lxc"}
+_SID_PREFIX_BY_TYPE = {"qemu": "vm", "lxc": "ct", "openvz": "ct"}
+_TYPE_BY_SID_PREFIX = {"vm": "qemu", "ct": "lxc"}
 
 
-class Guests:
-    """All guests, by names like ``vm:100``. ``broken``: which cannot start on which node (0: on none)."""
+class GuestManager:
+    """The running state of all guests, which are identified by HA service IDs such as `vm:100`.
 
-    def __init__(self, clients: FileClients) -> None:
+    Attributes:
+        broken: The (guest, node ID) pairs for which a start fails. Node 0 means every node.
+    """
+
+    def __init__(self, clients: FuseClients) -> None:
         self.broken: set[tuple[str, int]] = set()
         self._clients = clients
-        self._on: dict[str, list[int]] = {}
+        self._running_on: dict[str, list[int]] = {}
 
-    def on(self, node: int, vmid: int = 0) -> list[str]:
-        """The guests that run on a node, or only the one with this number."""
-        return [guest for guest in sorted(self._on) if self.runs(guest, node) and (not vmid or guest[3:] == str(vmid))]
+    def list_running(self, node: int, vmid: int = 0) -> list[str]:
+        """Return the guests that run on a node. A nonzero `vmid` selects only that guest."""
+        return [
+            guest
+            for guest in sorted(self._running_on)
+            if self.is_running(guest, node) and (not vmid or guest[3:] == str(vmid))
+        ]
 
     @staticmethod
-    def name(guest: pve_commands.Guest) -> str:
-        """What HA calls it."""
-        return f"{_KINDS[guest.kind]}:{guest.vmid}"
+    def get_service_id(guest: pve_commands.GuestRef) -> str:
+        """Return the HA service ID of a guest, such as `vm:100`."""
+        return f"{_SID_PREFIX_BY_TYPE[guest.kind]}:{guest.vmid}"
 
-    def is_protected(self, guest: str, node: int) -> bool:
-        """Whether HA looks after it, as a tool on this node sees it."""
-        return guest in resources_of(self._clients.hosts[node].look(RESOURCES))
+    def is_ha_managed(self, guest: str, node: int) -> bool:
+        """Return whether a guest is an HA resource, according to the copy of /etc/pve on `node`."""
+        return guest in parse_resources(self._clients.hosts[node].read_file(RESOURCES_PATH))
 
-    def runs(self, guest: str, node: int) -> bool:
-        return node in self._on.get(guest, ())
+    def is_running(self, guest: str, node: int) -> bool:
+        return node in self._running_on.get(guest, ())
 
-    def known_to(self, pmxcfs: Pmxcfs) -> Mapping[str, syscalls.Guest]:
-        """The guests that have a configuration in a node's tree."""
-        known = {f"{_KINDS[guest.type]}:{vmid}": guest.node for vmid, guest in pmxcfs.memdb.guests.guests.items()}
+    def list_configured(self, pmxcfs: Pmxcfs) -> Mapping[str, syscalls.GuestStatus]:
+        """Return the guests that have a configuration file in a node's pmxcfs, by service ID."""
+        owners = {
+            f"{_SID_PREFIX_BY_TYPE[guest.type]}:{vmid}": guest.node
+            for vmid, guest in pmxcfs.memdb.guests.guests.items()
+        }
         ids = {host.info.name: nodeid for nodeid, host in self._clients.hosts.items()}
-        return {sid: syscalls.Guest(name, self.runs(sid, ids.get(name, 0))) for sid, name in known.items()}
+        return {sid: syscalls.GuestStatus(name, self.is_running(sid, ids.get(name, 0))) for sid, name in owners.items()}
 
-    def placed(self, guest: str, node: int, cause: int) -> int:
-        """Its configuration is on this node now."""
+    def record_placement(self, guest: str, node: int, cause: int) -> int:
+        """Record that a node now owns a guest's configuration, and return the event ID."""
         return self._clients.hosts[node].record(cause, ev.GuestPlaced(guest))
 
-    def placed_at(self, path: str, cause: int) -> int:
-        """The same, said by the configuration's path; unchanged if it is none of a guest."""
-        found = parse_guest_path(path)
+    def record_placement_by_path(self, path: str, cause: int) -> int:
+        """Record the owner of the guest configuration at `path`, and return the event ID.
+
+        Returns `cause` if the path isn't a guest configuration of a known node.
+        """
+        guest_path = parse_guest_path(path)
         ids = {host.info.name: nodeid for nodeid, host in self._clients.hosts.items()}
-        if found is None or found.node not in ids:
+        if guest_path is None or guest_path.node not in ids:
             return cause
-        return self.placed(f"{_KINDS[found.type]}:{found.vmid}", ids[found.node], cause)
+        return self.record_placement(
+            f"{_SID_PREFIX_BY_TYPE[guest_path.type]}:{guest_path.vmid}", ids[guest_path.node], cause
+        )
 
-    def started(self, guest: str, node: int, cause: int, source: int = 0) -> int:
-        """It runs here from now on; ``source``: it came running from there."""
-        twice = bool(self._on.get(guest)) and not source
-        self._on.setdefault(guest, []).append(node)
-        return self._clients.hosts[node].record(cause, ev.GuestStarted(guest, source, twice))
+    def mark_started(self, guest: str, node: int, cause: int, source: int = 0) -> int:
+        """Mark a guest as running on a node, and return the event ID.
 
-    def stopped(self, guest: str, node: int, why: str, cause: int) -> int:
-        """It does not run here any more; unchanged if it did not."""
-        if not self.runs(guest, node):
+        `source` is the node that the guest live-migrated from, or 0.
+        """
+        is_duplicate = bool(self._running_on.get(guest)) and not source
+        self._running_on.setdefault(guest, []).append(node)
+        return self._clients.hosts[node].record(cause, ev.GuestStarted(guest, source, is_duplicate))
+
+    def mark_stopped(self, guest: str, node: int, reason: str, cause: int) -> int:
+        """Mark a guest as stopped on a node. Return the event ID, or `cause` if it wasn't running."""
+        if not self.is_running(guest, node):
             return cause
-        self._on[guest].remove(node)
-        return self._clients.hosts[node].record(cause, ev.GuestStopped(guest, why))
+        self._running_on[guest].remove(node)
+        return self._clients.hosts[node].record(cause, ev.GuestStopped(guest, reason))
 
     def power_off(self, node: int, cause: int) -> None:
-        """The host is gone, and its guests with it."""
-        for guest in self._on:
-            self.stopped(guest, node, "host", cause)
+        """Stop all guests on a node that has lost power."""
+        for guest in self._running_on:
+            self.mark_stopped(guest, node, "host", cause)
 
-    def do(self, node: int, call: syscalls.Agent, cause: int, then: Then) -> None:
-        """Start, stop or move a guest of a node as its tools do; what came of it when their task has ended."""
+    def run_agent_action(
+        self, node: int, call: syscalls.GuestOperation, cause: int, on_done: GuestTaskCallback
+    ) -> None:
+        """Start, stop, or migrate a guest for the HA manager, and call `on_done` when the task ends."""
         host, guest = self._clients.hosts[node], call.service
-        boot = host.boots
+        boot = host.reset_count
 
-        def later(delay_ns: int, step: Callable[[], None]) -> None:
-            def unless_off() -> None:
-                if host.boots == boot:
+        def schedule(delay_ns: int, step: Callable[[], None]) -> None:
+            def run_unless_rebooted() -> None:
+                if host.reset_count == boot:
                     step()
 
-            host.scheduler.after(delay_ns, unless_off)
+            host.scheduler.after(delay_ns, run_unless_rebooted)
 
         def start() -> None:
             fails = {(guest, node), (guest, 0)} & self.broken
-            then(None, cause if fails or self.runs(guest, node) else self.started(guest, node, cause))
+            on_done(None, cause if fails or self.is_running(guest, node) else self.mark_started(guest, node, cause))
 
-        def stop(go_on: Callable[[int], None]) -> None:
-            event = self.stopped(guest, node, "stopped", cause)
-            later(SEEN_NS, partial(go_on, event))
+        def stop(on_stopped: Callable[[int], None]) -> None:
+            event = self.mark_stopped(guest, node, "stopped", cause)
+            schedule(STOP_DETECTION_NS, partial(on_stopped, event))
 
         def move(event: int = cause) -> None:
-            self.move(guest, node, call.target, event, then)
+            self.migrate(guest, node, call.target, event, on_done)
 
         if call.action == "start":
-            later(START_NS, start)
+            schedule(START_NS, start)
         elif call.action == "stop":
-            later(STOP_NS, partial(stop, partial(then, None)))
-        elif call.live or not self.runs(guest, node):
+            schedule(STOP_NS, partial(stop, partial(on_done, None)))
+        elif call.live or not self.is_running(guest, node):
             move()
         else:
-            later(STOP_NS, partial(stop, move))
+            schedule(STOP_NS, partial(stop, move))
 
-    def move(
+    def migrate(
         self,
         guest: str,
         node: int,
         target_name: str,
         cause: int,
-        then: Then = lambda _result, _event: None,
+        on_done: GuestTaskCallback = lambda _result, _event: None,
         *,
-        takes_ns: int = COPY_NS,
+        copy_ns: int = COPY_NS,
         service: bool = True,
     ) -> None:
-        """``qm migrate``: copy, hand the configuration over; a guest that runs goes on there. Answered with success.
+        """Migrate a guest as `qm migrate` does. A running guest keeps running on the target node.
 
-        ``service``: the HA manager does it, and no person.
+        `on_done` receives whether the migration succeeded. `service` is true if the HA manager requested the migration,
+        and false if the user did.
         """
         clients = self._clients
         target = next(nodeid for nodeid, host in clients.hosts.items() if host.info.name == target_name)
         kind, vmid = guest.split(":")
-        here = pve_commands.Guest(int(vmid), _TYPES[kind], clients.hosts[node].info.name)
-        there = here._replace(node_name=target_name)
+        source_guest = pve_commands.GuestRef(int(vmid), _TYPE_BY_SID_PREFIX[kind], clients.hosts[node].info.name)
+        target_guest = source_guest._replace(node_name=target_name)
 
-        def moved(result: int, event: int) -> None:
+        def finish_migration(result: int, event: int) -> None:
             if result >= 0:
-                event = self.placed(guest, target, event)
-                if self.runs(guest, node):
-                    event = self.started(guest, target, self.stopped(guest, node, "moved", event), node)
+                event = self.record_placement(guest, target, event)
+                if self.is_running(guest, node):
+                    event = self.mark_started(guest, target, self.mark_stopped(guest, node, "moved", event), node)
                 clients.hosts[node].scheduler.after(REMOTE_COMMAND_NS, unlock, event)
-            then(result >= 0, event)
+            on_done(result >= 0, event)
 
         def unlock(event: int) -> None:
-            unlocking = pve_commands.unlock_guest(clients.hosts[target].tool(), there)
-            clients.run(target, there.path, unlocking, event, service=service)
+            unlock_program = pve_commands.unlock_guest(clients.hosts[target].make_client_process(), target_guest)
+            clients.run(target, target_guest.path, unlock_program, event, service=service)
 
-        moving = pve_commands.migrate_guest(clients.hosts[node].tool(), here, target_name, takes_ns)
-        clients.run(node, here.path, moving, cause, then=moved, service=service)
+        program = pve_commands.migrate_guest(
+            clients.hosts[node].make_client_process(), source_guest, target_name, copy_ns
+        )
+        clients.run(node, source_guest.path, program, cause, on_done=finish_migration, service=service)

@@ -1,9 +1,8 @@
-"""How much a scenario may ask for: one table, and one check that walks over whatever a scenario holds.
+"""Resource limits for scenarios, which might come from untrusted sources.
 
-A scenario may come from a stranger, so nothing in it may take all memory or run without end. Text and lists end with
-the file, numbers do not: ``LIMITS`` has what they may be, by the key's name wherever it occurs; a key that is not there
-has the limit of its type. What all interventions may ask for together stands below it. What makes no sense in
-*this* cluster is not asked here.
+A scenario must not be able to exhaust memory or run forever. The file size limits text and lists. Numbers are limited
+by key name (`LIMITS_BY_KEY`), or otherwise by type (`LIMITS_BY_TYPE`). Whether a value makes sense for a given cluster
+is checked elsewhere.
 """
 
 from __future__ import annotations
@@ -13,87 +12,90 @@ from typing import Any, NamedTuple, TypeAlias
 
 import msgspec
 
-from totemviz.units import SECOND, Duration, Offset
+from totemviz.units import SECOND, Duration, SignedDuration
 
 HOUR = 3600 * SECOND
 YEAR = 366 * 24 * HOUR
 MIB = 1024 * 1024
 
-SCENARIO_BYTES_MAX = 2 * MIB
-"""The largest file or share string, unpacked."""
-DATABASE_BYTES_MAX = 64 * MIB
-"""The largest config.db to begin with."""
-NODES_MAX = 64
-EVENTS_MAX = 5_000_000
-"""So many events of a run are kept in memory, 1 to 2 GB; three idle nodes need more than a day for them."""
+MAX_SCENARIO_BYTES = 2 * MIB
+"""Maximum size of a scenario file or a decompressed share string."""
+MAX_DATABASE_BYTES = 64 * MIB
+"""Maximum size of the config.db that a scenario starts with."""
+MAX_NODES = 64
+MAX_EVENTS = 5_000_000
+"""Maximum number of events in memory (1 to 2 GB). Three idle nodes take over a day to reach it."""
 
 
-class Span(NamedTuple):
-    """From ``least`` to ``most``."""
+class Bounds(NamedTuple):
+    """An inclusive range of allowed values."""
 
-    least: float
-    most: float
+    minimum: float
+    maximum: float
 
 
-Place: TypeAlias = list[str]
-Problem: TypeAlias = tuple[Place, str]
-"""Where in the scenario, and what is wrong there, with the mend."""
+KeyPath: TypeAlias = list[str]
+LimitViolation: TypeAlias = tuple[KeyPath, str]
+"""The keys that lead to a value that is out of range, and the error message."""
 
-LIMITS: dict[str, Span] = {
-    "stop_after": Span(0, 24 * HOUR),
-    "percent": Span(0, 100),
-    "loss_percent": Span(0, 100),
-    "count": Span(1, 10_000),
-    "factor": Span(1, 1_000_000),
+LIMITS_BY_KEY: dict[str, Bounds] = {
+    "stop_after": Bounds(0, 24 * HOUR),
+    "percent": Bounds(0, 100),
+    "loss_percent": Bounds(0, 100),
+    "count": Bounds(1, 10_000),
+    "factor": Bounds(1, 1_000_000),
 }
-"""Of numbers, by the name of the key."""
+"""The allowed range of a number, by key name at any depth."""
 
-TYPES: tuple[tuple[type, Span], ...] = (
-    (Offset, Span(-10 * YEAR, 10 * YEAR)),
-    (Duration, Span(0, YEAR)),
-    (int, Span(-(2**63), 2**63 - 1)),
-    (float, Span(-1e12, 1e12)),
+LIMITS_BY_TYPE: tuple[tuple[type, Bounds], ...] = (
+    (SignedDuration, Bounds(-10 * YEAR, 10 * YEAR)),
+    (Duration, Bounds(0, YEAR)),
+    (int, Bounds(-(2**63), 2**63 - 1)),
+    (float, Bounds(-1e12, 1e12)),
 )
-"""What holds for all keys of a type that are not named above; the first type that fits counts."""
+"""The allowed range of all other numbers. The first matching type applies."""
 
-INTERVENTIONS_MAX = 20_000
-"""Of a scenario with all its saved branches."""
+MAX_INTERVENTIONS = 20_000
+"""Maximum total number of interventions in the saved branches of a scenario."""
 
-WRITTEN_MAX, WRITE_BYTES = 64 * MIB, 4096
-"""What the interventions of one branch may write together, and what a write takes besides its content, in bytes."""
-
-
-def beyond(value: Any) -> Problem | None:
-    """The first number in a struct, however deep, that is more or less than can be asked for."""
-    return next(_all_beyond(value, []), None)
+MAX_WRITTEN_BYTES, WRITE_OVERHEAD_BYTES = 64 * MIB, 4096
+"""Maximum total size of the writes on one branch, and the overhead that is counted per write."""
 
 
-def _all_beyond(value: Any, place: Place) -> Iterator[Problem]:
+def find_limit_violation(value: Any) -> LimitViolation | None:
+    """Return the first out-of-range number at any depth of a struct, as (key path, message), or None."""
+    return next(_iter_violations(value, []), None)
+
+
+def _iter_violations(value: Any, key_path: KeyPath) -> Iterator[LimitViolation]:
     if isinstance(value, msgspec.Struct):
         for field in value.__struct_fields__:
-            yield from _all_beyond(getattr(value, field), [*place, field])
+            yield from _iter_violations(getattr(value, field), [*key_path, field])
     elif isinstance(value, dict | tuple):
         for key, item in value.items() if isinstance(value, dict) else enumerate(value):
-            yield from _all_beyond(item, [*place, str(key)])
+            yield from _iter_violations(item, [*key_path, str(key)])
     elif isinstance(value, int | float) and not isinstance(value, bool):
-        name = next((part for part in reversed(place) if not part.isdecimal()), "it")
-        span = LIMITS.get(name) or next(span for kind, span in TYPES if isinstance(value, kind))
-        if not span.least <= value <= span.most:
-            least, most = map(type(value), span)
-            yield place, f"{name} is {_shown(value)}; use {_shown(least)} to {_shown(most)}"
+        name = next((part for part in reversed(key_path) if not part.isdecimal()), "it")
+        bounds = LIMITS_BY_KEY.get(name) or next(bounds for kind, bounds in LIMITS_BY_TYPE if isinstance(value, kind))
+        if not bounds.minimum <= value <= bounds.maximum:
+            minimum, maximum = map(type(value), bounds)
+            yield (
+                key_path,
+                f"{name} is {_format_number(value)}; use {_format_number(minimum)} to {_format_number(maximum)}",
+            )
 
 
-def _shown(value: float) -> str:
+def _format_number(value: float) -> str:
     if isinstance(value, Duration):
         return str(value)
     return f"{value:.15g}" if not abs(value) > 10**300 else "a number of hundreds of digits"
 
 
-def too_much_together(interventions: Iterable[Any]) -> int | None:
-    """The number of the first intervention with which all write more than can be kept in memory."""
-    weight = 0
+def find_excessive_write(interventions: Iterable[Any]) -> int | None:
+    """Return the index of the intervention at which the writes exceed `MAX_WRITTEN_BYTES`, or None."""
+    total_bytes = 0
     for index, action in enumerate(interventions):
-        weight += getattr(action, "count", 1) * (len(getattr(action, "content", "")) + WRITE_BYTES)
-        if weight > WRITTEN_MAX:
+        total_bytes += getattr(action, "count", 1) * (len(getattr(action, "content", "")) + WRITE_OVERHEAD_BYTES)
+        if total_bytes > MAX_WRITTEN_BYTES:
             return index
     return None

@@ -1,6 +1,7 @@
-"""Files that a scenario names: they lie beside it or below, and nothing else is ever opened for it.
+"""Safe reading of the files that a scenario names.
 
-A scenario may come from a stranger, in an archive with links in it. What it names becomes a part of it.
+A scenario might come from an untrusted archive that contains symbolic links. Its files are embedded in saved runs, so
+they must be inside the scenario's own directory.
 """
 
 from __future__ import annotations
@@ -9,28 +10,33 @@ import stat
 from pathlib import Path
 
 from totemviz.errors import UserError
-from totemviz.sanitize import shown
+from totemviz.sanitize import escape_controls
 
 
-class BesideError(UserError):
-    """A file that is not read for a scenario: what is wrong with it, and the mend."""
+class AttachmentError(UserError):
+    """A file that a scenario names can't be read, or isn't allowed."""
 
 
-def read_beside(folder: Path, name: str, bytes_max: int) -> bytes:
-    """The content of a file that a scenario in ``folder`` names. Raises BesideError."""
-    refused = f"cannot read {shown(name if len(name) <= 80 else f'{name[:40]}…')}: "
-    mend = "copy it beside the scenario and name it without a path"
+def read_attachment(directory: Path, name: str, max_bytes: int) -> bytes:
+    """Return the content of the file `name`, which is relative to a scenario's `directory`.
+
+    Raises:
+        AttachmentError: The file is outside the directory, isn't a regular file, is larger than `max_bytes`, or can't
+            be read.
+    """
+    prefix = f"cannot read {escape_controls(name if len(name) <= 80 else f'{name[:40]}…')}: "
+    hint = "copy it beside the scenario and name it without a path"
     try:
-        path = (folder / name).resolve()
-        if not path.is_relative_to(folder.resolve()):
-            raise BesideError(f"{refused}it lies outside the scenario's folder; {mend}")
-        found = path.stat()
-        if not stat.S_ISREG(found.st_mode) or found.st_size > bytes_max:
-            raise BesideError(f"{refused}it is no plain file of up to {bytes_max} bytes; name one")
+        path = (directory / name).resolve()
+        if not path.is_relative_to(directory.resolve()):
+            raise AttachmentError(f"{prefix}it lies outside the scenario's folder; {hint}")
+        status = path.stat()
+        if not stat.S_ISREG(status.st_mode) or status.st_size > max_bytes:
+            raise AttachmentError(f"{prefix}it is no plain file of up to {max_bytes} bytes; name one")
         return path.read_bytes()
-    except (OSError, ValueError, RuntimeError) as error:  # links go round, or the name holds a NUL
-        if isinstance(error, BesideError):
+    except (OSError, ValueError, RuntimeError) as error:  # A symbolic link loops, or the name contains a NUL.
+        if isinstance(error, AttachmentError):
             raise
-        raise BesideError(
-            f"{refused}{getattr(error, 'strerror', None) or 'no file can have this name'}; {mend}"
+        raise AttachmentError(
+            f"{prefix}{getattr(error, 'strerror', None) or 'no file can have this name'}; {hint}"
         ) from None

@@ -1,7 +1,7 @@
-"""Virtual time: one heap of (time, number). The number is the order of scheduling, so equal times have an order too.
+"""The discrete-event scheduler that drives virtual time.
 
-Timers come last among what is due at the same time: libqb's loop, in which corosync and pmxcfs run, handles a datagram
-at high and a timer at medium priority (``loop.c: qb_loop_run``).
+Actions with the same time run in the order in which they were scheduled, except that timers run last. This matches the
+libqb loop of corosync and pmxcfs, which gives packets high priority and timers medium priority (`loop.c: qb_loop_run`).
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ from heapq import heapify, heappop, heappush
 from typing import Any, NamedTuple
 
 
-class Planned(NamedTuple):
-    """An action that is going to be taken at a time; ``number`` is its place among those of the same time."""
+class ScheduledAction(NamedTuple):
+    """A pending call of `action(*args)`. `number` orders the actions that have the same time."""
 
     time_ns: int
     number: int
@@ -20,13 +20,15 @@ class Planned(NamedTuple):
     args: tuple[Any, ...]
 
 
-_AFTER_ALL_OTHERS = 1 << 62
+_TIMER_ORDER_OFFSET = 1 << 62
 
 
 class Scheduler:
-    """Runs actions in order of virtual time; ``now_ns`` moves only when an action is taken.
+    """A queue of actions that run in order of virtual time.
 
-    ``steps`` counts the actions taken.
+    Attributes:
+        now_ns: The current virtual time.
+        steps: The number of actions that have run.
     """
 
     __slots__ = ("_heap", "_number", "now_ns", "steps")
@@ -38,39 +40,39 @@ class Scheduler:
         self.steps = 0
 
     def at(self, time_ns: int, action: Callable[..., None], *args: Any) -> None:
-        """Run ``action(*args)`` at ``time_ns``, which must not lie in the past."""
+        """Schedule `action(*args)` for `time_ns`, which must not be in the past."""
         assert time_ns >= self.now_ns
         self._number += 1
         heappush(self._heap, (time_ns, self._number, action, args))
 
     def timer_at(self, time_ns: int, action: Callable[..., None], *args: Any) -> None:
-        """The same for a timer: it waits for everything else that is due at ``time_ns``."""
+        """Schedule a timer for `time_ns`. It runs after the other actions that are due at that time."""
         assert time_ns >= self.now_ns
         self._number += 1
-        heappush(self._heap, (time_ns, _AFTER_ALL_OTHERS + self._number, action, args))
+        heappush(self._heap, (time_ns, _TIMER_ORDER_OFFSET + self._number, action, args))
 
     def after(self, delay_ns: int, action: Callable[..., None], *args: Any) -> None:
-        """Run ``action(*args)`` in ``delay_ns``, which must not be negative."""
+        """Schedule `action(*args)` to run after `delay_ns`, which must not be negative."""
         assert delay_ns >= 0
         self._number += 1
         heappush(self._heap, (self.now_ns + delay_ns, self._number, action, args))
 
-    def planned(self) -> Iterator[Planned]:
-        """What is going to happen, in no particular order."""
-        return map(Planned._make, self._heap)
+    def iter_pending(self) -> Iterator[ScheduledAction]:
+        """Return an iterator over the pending actions, in no particular order."""
+        return map(ScheduledAction._make, self._heap)
 
-    def withdraw(self, planned: Planned) -> None:
-        """Let something not happen. Raises ValueError if it is not planned."""
-        self._heap.remove((planned.time_ns, planned.number, planned.action, planned.args))
+    def cancel(self, scheduled: ScheduledAction) -> None:
+        """Remove a pending action. Raise `ValueError` if it isn't pending."""
+        self._heap.remove((scheduled.time_ns, scheduled.number, scheduled.action, scheduled.args))
         heapify(self._heap)
 
     @property
     def next_ns(self) -> int | None:
-        """Time of the next action; None if nothing is left to happen."""
+        """The time of the next action, or None if no action is pending."""
         return self._heap[0][0] if self._heap else None
 
     def step(self) -> bool:
-        """Take the next action; False if there is none."""
+        """Advance the time to the next action and run it. Return False if no action is pending."""
         if not self._heap:
             return False
         self.steps += 1

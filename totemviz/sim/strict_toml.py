@@ -1,7 +1,7 @@
-"""What people write in TOML, read strictly: every error names its line.
+"""Strict loading of TOML files, with a line number in every error.
 
-Scenarios, lessons and settings are such files. They may come from strangers: what would take the parser minutes or all
-memory is refused before it sees it, and what asks for too much (``limits``) after.
+Scenarios, lessons, and settings use this loader. They might be untrusted, so input that would make the parser slow or
+exhaust memory is rejected before parsing, and numbers are checked against `limits` afterward.
 """
 
 from __future__ import annotations
@@ -14,84 +14,93 @@ from typing import Any, TypeVar
 import msgspec
 
 from totemviz.errors import UserError
-from totemviz.sim.limits import MIB, SCENARIO_BYTES_MAX, beyond
+from totemviz.sim.limits import MAX_SCENARIO_BYTES, MIB, find_limit_violation
 from totemviz.units import Duration
 
-Form = TypeVar("Form")
+T = TypeVar("T")
 
 
-SHOWN_MAX = 400
-"""Characters of an error; a value that is quoted in it may be of any length."""
+MAX_ERROR_LENGTH = 400
+"""Maximum length of an error message, which might quote an arbitrarily long value."""
 
 _LONG_KEY = re.compile(r"(?:^|[\[{,])[ \t]*(?:[\w\"'-]+[ \t]*\.[ \t]*){16}", re.MULTILINE)
-"""A key of so many parts that the parser's time, their square, counts."""
+"""Matches a dotted key with so many parts that the parser's quadratic running time matters."""
 
 
 class TomlError(UserError):
-    """What is wrong, behind the number of the line on which it stands."""
+    """An invalid TOML file. The message has the form `LINE: description`."""
 
 
-def line_of(text: str, place: list[str]) -> int:
-    """Line in the TOML where a place like ['interventions', '1', 'node'] stands; its table's, or 1, if it is absent."""
+def find_line_number(text: str, key_path: list[str]) -> int:
+    """Return the line number of a key path, such as `["interventions", "1", "node"]`, in TOML text.
+
+    If the key is missing, this returns the line of the nearest enclosing table, or 1.
+    """
     header: list[str] = []
     counts: dict[tuple[str, ...], int] = {}
     best = 1
     for number, line in enumerate(text.splitlines(), start=1):
         if match := re.match(r"\s*(\[\[?)\s*([\w.\-]+)\s*\]", line):
             header, (*above, name) = [], match[2].split(".")
-            for part in above:  # a table in a list belongs to its latest element
+            for part in above:  # A nested table belongs to the latest element of an array of tables.
                 header.append(part)
                 header += [str(counts[tuple(header)])] if tuple(header) in counts else []
             header.append(name)
             if match[1] == "[[":
                 counts[tuple(header)] = index = counts.get(tuple(header), -1) + 1
                 header.append(str(index))
-            best = number if header == place[: len(header)] else best
+            best = number if header == key_path[: len(header)] else best
         elif match := re.match(r"\s*([\w\-\"']+)\s*=", line):
             key = [*header, match[1].strip("\"'")]
-            if key == place[: len(key)]:
+            if key == key_path[: len(key)]:
                 return number
     return best
 
 
-def read(text: str, form: type[Form], mend: Callable[[str], str]) -> Form:
-    """A TOML text as a struct of this form; durations are text with a unit.
+def parse_toml(text: str, struct_type: type[T], get_hint: Callable[[str], str]) -> T:
+    """Parse TOML text into a struct. Durations are written as strings with a unit.
 
-    Raises TomlError; to what does not fit the form ``mend`` adds what may be written there instead, given what is
-    wrong.
+    `get_hint` receives the message of a schema error, and returns text to append to it.
+
+    Raises:
+        TomlError: The text is malformed, doesn't fit the schema, or exceeds a limit.
     """
-    if len(text) > SCENARIO_BYTES_MAX:
-        raise TomlError(f"1: it has more than {SCENARIO_BYTES_MAX // MIB} MiB; take something out")
-    if found := _LONG_KEY.search(text):
-        number = text.count("\n", 0, found.start()) + 1
+    if len(text) > MAX_SCENARIO_BYTES:
+        raise TomlError(f"1: it has more than {MAX_SCENARIO_BYTES // MIB} MiB; take something out")
+    if long_key := _LONG_KEY.search(text):
+        number = text.count("\n", 0, long_key.start()) + 1
         raise TomlError(f"{number}: a key of so many parts means nothing here; take it out")
     try:
         tree = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
         match = re.search(r"\(at line (\d+), column (\d+)\)", str(error))
         line = match[1] if match else str(text.count("\n") + 1)
-        what = re.sub(r"\s*\(at .*\)", "", str(error))
-        raise TomlError(f"{line}: {_shown(what)}; mend the TOML") from None
+        message = re.sub(r"\s*\(at .*\)", "", str(error))
+        raise TomlError(f"{line}: {_truncate(message)}; mend the TOML") from None
     except ValueError:
         raise TomlError("1: a number has thousands of digits; mend the TOML") from None
     except RecursionError:
         raise TomlError("1: brackets stand in each other without end; take them out") from None
     try:
-        made = msgspec.convert(tree, form, dec_hook=decode_duration)
+        result = msgspec.convert(tree, struct_type, dec_hook=decode_duration)
     except msgspec.ValidationError as error:
-        what, place = split_place(str(error))
-        raise TomlError(f"{line_of(text, place)}: {_shown(what)}{mend(what)}") from None
-    if problem := beyond(made):
-        raise TomlError(f"{line_of(text, problem[0])}: {problem[1]}")
-    return made
+        message, key_path = parse_validation_error(str(error))
+        raise TomlError(f"{find_line_number(text, key_path)}: {_truncate(message)}{get_hint(message)}") from None
+    if violation := find_limit_violation(result):
+        raise TomlError(f"{find_line_number(text, violation[0])}: {violation[1]}")
+    return result
 
 
-def _shown(what: str) -> str:
-    return what if len(what) <= SHOWN_MAX else f"{what[: SHOWN_MAX // 2]} … {what[-SHOWN_MAX // 2 :]}"
+def _truncate(message: str) -> str:
+    return (
+        message
+        if len(message) <= MAX_ERROR_LENGTH
+        else f"{message[: MAX_ERROR_LENGTH // 2]} … {message[-MAX_ERROR_LENGTH // 2 :]}"
+    )
 
 
 def decode_duration(kind: type, value: Any) -> Any:
-    """Hook for msgspec: durations are text with a unit. Raises ValueError that says so."""
+    """Decode a duration string for msgspec. Raise `ValueError` if it has no valid unit."""
     if not issubclass(kind, Duration):
         raise NotImplementedError
     if not isinstance(value, str):
@@ -99,18 +108,28 @@ def decode_duration(kind: type, value: Any) -> Any:
     return kind.parse(value)
 
 
-WANTED = {"bool": "true or false", "int": "a whole number", "float": "a number", "str": "a text", "array": "a list"}
-"""msgspec's names of types, for who does not program."""
+TYPE_DESCRIPTIONS = {
+    "bool": "true or false",
+    "int": "a whole number",
+    "float": "a number",
+    "str": "a text",
+    "array": "a list",
+}
+"""Plain-English descriptions of the type names in msgspec errors."""
 
 
-def split_place(message: str) -> tuple[str, list[str]]:
-    """Take a message of msgspec apart, and say in plain words which type was expected.
+def parse_validation_error(error_text: str) -> tuple[str, list[str]]:
+    """Split a msgspec error into a plain-English message and a key path.
 
-    '… - at `$.interventions[1].node`' gives ('…', ['interventions', '1', 'node']).
+    For example, the location `$.interventions[1].node` becomes `["interventions", "1", "node"]`.
     """
-    what, _, where = message.partition(" - at ")
-    what = re.sub(r"Expected `(\w+)`(, got `\w+`)?", lambda found: f"write {WANTED.get(found[1], found[1])}", what)
-    place = re.findall(r"[A-Za-z_][A-Za-z_0-9]*|\d+", where.strip("`").removeprefix("$"))
-    if match := re.search(r"unknown field `(.*)`", what):
-        place.append(match[1])
-    return what, place
+    message, _, location = error_text.partition(" - at ")
+    message = re.sub(
+        r"Expected `(\w+)`(, got `\w+`)?",
+        lambda expected: f"write {TYPE_DESCRIPTIONS.get(expected[1], expected[1])}",
+        message,
+    )
+    key_path = re.findall(r"[A-Za-z_][A-Za-z_0-9]*|\d+", location.strip("`").removeprefix("$"))
+    if match := re.search(r"unknown field `(.*)`", message):
+        key_path.append(match[1])
+    return message, key_path

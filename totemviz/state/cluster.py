@@ -1,9 +1,11 @@
-"""The fold: what a cluster looks like after some event. Everything a person sees is read from a ``ClusterView``.
+"""The state of the whole cluster, rebuilt by applying events in order.
 
-``ClusterView.apply`` takes events in order and knows nothing of schedulers or captures, so a simulation and a recording
-fold the same way. Numbers a recording cannot know stay ``UNKNOWN``. Use a ``Cursor`` (``totemviz.debugger.cursor``) to
-look at any moment. An event is taken by the method with the name of its kind: of the cluster; or of one node, or of the
-writes, if it concerns nobody else.
+Everything that the user sees is read from a `ClusterState`. It depends only on events, so simulations and recordings
+work the same way. Numbers that a recording doesn't show stay `UNKNOWN`. Use `totemviz.debugger.cursor.Cursor` to get
+the state at any point in a timeline.
+
+Event handlers are found by name. An event of kind `KIND` goes to the first of these methods that exists:
+`ClusterState._on_KIND`, `NodeSnapshot.on_KIND`, and `WriteTracker.on_KIND`.
 """
 
 from __future__ import annotations
@@ -16,142 +18,160 @@ import msgspec
 
 from totemviz.corosync import effects as corosync
 from totemviz.pmxcfs import effects as pmxcfs
-from totemviz.state.multicasts import Messages
-from totemviz.state.node import AT_REST, STILL_OFF, GuestView, NodeView
-from totemviz.state.token import Flight, TokenPlace, Visit
-from totemviz.state.writes import Journeys, WriteView
+from totemviz.state.multicasts import MulticastTracker
+from totemviz.state.node import STATES_THAT_KEEP_STOPPED, STOPPED_STATES, GuestSnapshot, NodeSnapshot
+from totemviz.state.token import InFlightPacket, TokenPosition, TokenVisit
+from totemviz.state.writes import WriteProgress, WriteTracker
 from totemviz.totem import effects as totem
 from totemviz.totem import wire
-from totemviz.totem.seq import lt
+from totemviz.totem.seq import seq_lt
 from totemviz.trace import events as ev
 from totemviz.units import MS
 
-OUT, GOODBYE = "out", "said goodbye"
-"""What is known of a recorded node that the others went on without: out, it may be dead or alone."""
+REMOVED, LEFT_CLEANLY = "out", "said goodbye"
+"""The `state_text` values of a recorded node that left the membership. A removed node might be down or isolated."""
 
 
-JOINS_MAX = 1000
-"""So many joins may wait for a node that does not run."""
+MAX_PENDING_JOINS = 1000
+"""Maximum number of join messages to remember. Joins pile up while their receiver is blocked."""
 
 
-class ClusterView:
-    """The cluster after the events applied so far.
+class ClusterState:
+    """The state of the cluster after the events that have been applied so far.
 
-    ``links`` holds the latest change of every link that was ever changed. Of knet's links in a recording ``host_links``
-    has the last change by (node, host, link). ``guests`` are those under high availability, by name: vm:130.
+    Attributes:
+        time_ns: The time of the last event.
+        event_id: The ID of the last event, or -1 before the first event.
+        nodes: The state of each node, by node ID.
+        token: The position of the token that moved last.
+        tokens: The position of each ring's token. A partitioned cluster has several rings.
+        visit: The most recent token visit.
+        visit_count: The number of token visits so far.
+        links: The latest change of each link that was ever changed, by (source, target).
+        host_links: The latest change of each knet link in a recording, by (node, host, link number).
+        packets_in_flight: Packets that haven't arrived yet, by (ID of the sending event, target node).
+        guests: The HA-managed guests, by service ID, such as `vm:130`.
+        last_fault_ns: The time of the latest intervention, or -1 if there was none.
     """
 
     def __init__(self) -> None:
         self.time_ns = 0
         self.event_id = -1
         self.run: ev.RunStarted | None = None
-        self.nodes: dict[int, NodeView] = {}
-        self.token = TokenPlace()
-        self.tokens: dict[totem.RingId, TokenPlace] = {}
-        self.visit: Visit | None = None
-        self.visits = 0
+        self.nodes: dict[int, NodeSnapshot] = {}
+        self.token = TokenPosition()
+        self.tokens: dict[totem.RingId, TokenPosition] = {}
+        self.visit: TokenVisit | None = None
+        self.visit_count = 0
         self.links: dict[tuple[int, int], ev.LinkChanged] = {}
-        self.device: ev.DeviceHears | None = None
-        """The quorum device, if there is one."""
+        self.qdevice: ev.QnetdConnectionsChanged | None = None
+        """The latest status of the QDevice, or None if the cluster has no QDevice."""
         self.host_links: dict[tuple[int, int, int], ev.Event] = {}
         self.best_links: dict[tuple[int, int], int] = {}
-        """By (node, host) the one that carries the traffic."""
-        self.flights: dict[tuple[int, int], Flight] = {}
+        """The number of the knet link that carries the traffic, by (node, host)."""
+        self.packets_in_flight: dict[tuple[int, int], InFlightPacket] = {}
         self.joins: dict[int, wire.Join] = {}
-        """The latest, by the events that sent them: whom a node knows, and on whom it gave up."""
-        self.commits: dict[totem.RingId, wire.CommitToken] = {}
-        """The commit token of each ring, as it was last sent: what its members had of their old rings."""
-        self.journeys = Journeys()
-        self.messages = Messages()
-        self.guests: dict[str, GuestView] = {}
-        self.last: ev.Event | None = None
-        self.silent: ev.Event | None = None
-        """Of a recording: where the token stayed, until there is a new ring."""
-        self.turn = self.struck_ns = -1
+        """The most recent join messages, by the ID of the event that sent them."""
+        self.commit_tokens: dict[totem.RingId, wire.CommitToken] = {}
+        """The most recently sent commit token of each ring. It lists what each member received in its old ring."""
+        self.write_tracker = WriteTracker()
+        self.multicasts = MulticastTracker()
+        self.guests: dict[str, GuestSnapshot] = {}
+        self.last_event: ev.Event | None = None
+        self.silence_event: ev.Event | None = None
+        """In a recording, the `NodeSilent` event that shows where the token stopped. A new membership clears it."""
+        self.milestone_event_id = self.last_fault_ns = -1
         """The latest event after which the cluster was another: a member lost, and since then a new ring, a reset, a
         guest that runs again; and when something was done last."""
 
     @property
     def cut_links(self) -> dict[tuple[int, int], ev.LinkChanged]:
-        """The links between nodes that are cut or lossy."""
+        """The links between nodes that are cut or that lose packets, by (source, target)."""
         return {pair: link for pair, link in self.links.items() if 0 not in pair and (link.cut or link.loss_percent)}
 
     @property
-    def token_now(self) -> totem.TokenReceived | totem.TokenPassed | None:
-        """The token that moved last, with what it says; None while there is none, or it was never seen."""
-        if self.visit is None or self.token.how == "none":
+    def current_token(self) -> totem.TokenReceived | totem.TokenPassed | None:
+        """The contents of the token that moved last, or None if there is no token or none was seen."""
+        if self.visit is None or self.token.status == "none":
             return None
         return self.visit.passed or self.visit.received
 
     @property
-    def writes(self) -> dict[int, WriteView]:
-        """The writes below /etc/pve so far, by number."""
-        return self.journeys.writes
+    def writes(self) -> dict[int, WriteProgress]:
+        """All writes to /etc/pve so far, by write number."""
+        return self.write_tracker.writes
 
-    def copy(self) -> ClusterView:
-        """An independent view of the same moment. Events are frozen and shared; what changes is copied."""
-        clone = ClusterView.__new__(ClusterView)
+    def copy(self) -> ClusterState:
+        """Return an independent copy of this state. Events are immutable, so both copies share them."""
+        clone = ClusterState.__new__(ClusterState)
         for name, value in vars(self).items():
-            setattr(clone, name, value.copy() if isinstance(value, dict | Journeys | Messages) else value)
+            setattr(clone, name, value.copy() if isinstance(value, dict | WriteTracker | MulticastTracker) else value)
         clone.nodes = {nodeid: copy.copy(node) for nodeid, node in self.nodes.items()}
         clone.visit = copy.copy(self.visit)
         return clone
 
     def apply(self, event: ev.Event) -> None:
+        """Update the state with the next event of the timeline."""
         self.time_ns = event.time_ns
         self.event_id = event.id
-        self.last = event
+        self.last_event = event
         handler = _HANDLERS.get(type(event.body))
         if handler is not None:
             handler(self, event, event.body)
 
-    def _node(self, event: ev.Event) -> NodeView:
+    def _get_or_add_node(self, event: ev.Event) -> NodeSnapshot:
         node = self.nodes.get(event.node)
-        if node is None:  # a recording may meet a node that its start did not name
+        if node is None:  # A recording can mention a node that its `RunStarted` event doesn't list.
             info = ev.NodeInfo(event.node, f"node{event.node}")
-            node = self.nodes[event.node] = NodeView(info, self._token_ms())
+            node = self.nodes[event.node] = NodeSnapshot(info, self._get_token_timeout_ms())
         return node
 
-    def _token_ms(self) -> int:
+    def _get_token_timeout_ms(self) -> int:
         return self.run.timeouts_ms.get("token", 0) if self.run else 0
 
-    def _put_token(self, place: TokenPlace) -> None:
-        """``token`` is the one that moved last; where the cluster is cut, each ring has one of its own (``tokens``)."""
-        self.token = place
-        node = self.nodes.get(place.node)
+    def _move_token(self, position: TokenPosition) -> None:
+        """Record the position of the token that moved last, both overall and for its ring."""
+        self.token = position
+        node = self.nodes.get(position.node)
         if node is not None and node.ring_id is not None:
-            self.tokens[node.ring_id] = place
+            self.tokens[node.ring_id] = position
 
     def has_token(self, nodeid: int) -> bool:
-        """Whether a token is at the node: processed, held, or waiting in its socket."""
+        """Return whether a token is at the node: being processed, held, or waiting in its socket."""
         node = self.nodes[nodeid]
-        own = self.tokens.get(node.ring_id) if node.ring_id is not None and node.state == "OPERATIONAL" else None
-        there = [self.token]
-        if own is not None and self.token.node in self.nodes and self.nodes[self.token.node].ring_id != node.ring_id:
-            there.append(own)
-        return any(place.node == nodeid and place.how in ("at", "held", "waiting") for place in there)
+        own_ring_position = (
+            self.tokens.get(node.ring_id) if node.ring_id is not None and node.state == "OPERATIONAL" else None
+        )
+        positions = [self.token]
+        if (
+            own_ring_position is not None
+            and self.token.node in self.nodes
+            and self.nodes[self.token.node].ring_id != node.ring_id
+        ):
+            positions.append(own_ring_position)
+        return any(position.node == nodeid and position.status in ("at", "held", "waiting") for position in positions)
 
-    def _arm_token_timer(self, node: NodeView) -> None:
+    def _arm_token_timer(self, node: NodeSnapshot) -> None:
         node.token_deadline_ns = self.time_ns + node.token_ms * MS
 
     @property
-    def simulated(self) -> bool:
-        """Whether everything that happens is told, as only a simulation can."""
+    def is_simulated(self) -> bool:
+        """Whether the events come from a simulation. Unlike a recording, a simulation shows everything."""
         return self.run is not None and self.run.world == "simulated"
 
-    def _run_started(self, event: ev.Event, body: ev.RunStarted) -> None:
+    def _on_run_started(self, event: ev.Event, body: ev.RunStarted) -> None:
         self.run = body
-        self.messages = Messages(self.simulated)
+        self.multicasts = MulticastTracker(self.is_simulated)
         for info in body.nodes:
-            self.nodes[info.nodeid] = NodeView(info, body.timeouts_ms.get("token", 0), disk=info.disk)
+            self.nodes[info.nodeid] = NodeSnapshot(info, body.timeouts_ms.get("token", 0), disk=info.disk)
 
-    def _node_added(self, event: ev.Event, body: ev.NodeAdded) -> None:
+    def _on_node_added(self, event: ev.Event, body: ev.NodeAdded) -> None:
         if self.run is not None:
             self.run = msgspec.structs.replace(self.run, nodes=(*self.run.nodes, body.info))
-        self.nodes[event.node] = NodeView(body.info, self._token_ms(), disk=body.info.disk)
+        self.nodes[event.node] = NodeSnapshot(body.info, self._get_token_timeout_ms(), disk=body.info.disk)
 
-    def _timeouts_changed(self, event: ev.Event, body: ev.TimeoutsChanged) -> None:
-        changed = [*self.nodes.values()] if event.node == ev.WORLD else [self._node(event)]
+    def _on_timeouts_changed(self, event: ev.Event, body: ev.TimeoutsChanged) -> None:
+        changed = [*self.nodes.values()] if event.node == ev.WORLD else [self._get_or_add_node(event)]
         for node in changed:
             node.token_ms = body.timeouts_ms.get("token", 0)
             node.own_timeouts_ms = body.timeouts_ms
@@ -160,341 +180,358 @@ class ClusterView:
             for node in self.nodes.values():
                 node.own_timeouts_ms = {}
 
-    def timeout_ms(self, nodeid: int, key: str) -> int:
-        """A timeout in force on a node, by corosync's key; 0 if it is not known."""
+    def get_timeout_ms(self, nodeid: int, key: str) -> int:
+        """Return the timeout that is in effect on a node, or 0 if it is unknown.
+
+        `key` is the name of the timeout in corosync.conf, such as `token` or `consensus`.
+        """
         node = self.nodes.get(nodeid)
-        own = node.own_timeouts_ms if node is not None else {}
-        return (own or (self.run.timeouts_ms if self.run is not None else {})).get(key, 0)
+        node_timeouts_ms = node.own_timeouts_ms if node is not None else {}
+        return (node_timeouts_ms or (self.run.timeouts_ms if self.run is not None else {})).get(key, 0)
 
-    # token
+    # Token and messages
 
-    def _token_received(self, event: ev.Event, body: totem.TokenReceived) -> None:
-        node = self._node(event)
-        self.visits += 1
-        self.visit = Visit(event.node, self.visits, event.time_ns, 1, body, state=node.state)
-        self._put_token(TokenPlace("at", event.node, 0, event.time_ns))
-        self.messages.token_received(event.node, body.ring_id, body.aru)
+    def _on_token_received(self, event: ev.Event, body: totem.TokenReceived) -> None:
+        node = self._get_or_add_node(event)
+        self.visit_count += 1
+        self.visit = TokenVisit(event.node, self.visit_count, event.time_ns, 1, body, state=node.state)
+        self._move_token(TokenPosition("at", event.node, 0, event.time_ns))
+        self.multicasts.record_token(event.node, body.ring_id, body.aru)
         node.seq = body.seq
         node.aru = body.my_aru
         self._arm_token_timer(node)
 
-    def _current_visit(self, event: ev.Event) -> Visit | None:
+    def _get_current_visit(self, event: ev.Event) -> TokenVisit | None:
         visit = self.visit
         return visit if visit is not None and visit.node == event.node else None
 
-    def _retransmit_checked(self, event: ev.Event, body: totem.RetransmitChecked) -> None:
+    def _on_retransmit_checked(self, event: ev.Event, body: totem.RetransmitChecked) -> None:
         if body.requested:
-            self.messages.asked(event.node, self._node(event).ring_id, body.requested)
-        if visit := self._current_visit(event):
+            self.multicasts.record_retransmit_request(event.node, self._get_or_add_node(event).ring_id, body.requested)
+        if visit := self._get_current_visit(event):
             visit.checked = body
             visit.stage = 2
 
-    def _message_ordered(self, event: ev.Event, body: totem.MessageOrdered) -> None:
-        if visit := self._current_visit(event):
+    def _on_message_ordered(self, event: ev.Event, body: totem.MessageOrdered) -> None:
+        if visit := self._get_current_visit(event):
             visit.ordered = (*visit.ordered, body.seq)
-        node = self._node(event)
-        self.journeys.message_ordered(event, body, node.ring_id)
-        if node.ring_id is not None and node.state != "RECOVERY":  # there it only carries an old one
-            yours = bool(self.journeys.carried(node.ring_id, body.seq))
-            self.messages.ordered(event, (node.ring_id, body.seq), node.members, yours)
+        node = self._get_or_add_node(event)
+        self.write_tracker.record_ordered(event, body, node.ring_id)
+        # In recovery, a new message only wraps a message of the old ring.
+        if node.ring_id is not None and node.state != "RECOVERY":
+            is_user_write = bool(self.write_tracker.find_changes_in_packet(node.ring_id, body.seq))
+            self.multicasts.add_message(event, (node.ring_id, body.seq), node.members, is_user_write)
 
-    def _packet_delivered(self, event: ev.Event, body: totem.PacketDelivered) -> None:
-        """Delivery needs no token: what came since the last visit counts too."""
-        self.messages.delivered(event.node, body.ring_id, body.seq)
-        self.journeys.delivered(event, body)
-        node = self._node(event)
+    def _on_packet_delivered(self, event: ev.Event, body: totem.PacketDelivered) -> None:
+        """Record a delivery. Messages are also delivered between token visits, so update `aru` and `seq`."""
+        self.multicasts.record_delivered(event.node, body.ring_id, body.seq)
+        self.write_tracker.record_delivered(event, body)
+        node = self._get_or_add_node(event)
         if body.ring_id != node.ring_id or node.aru < 0:
             return
-        if lt(node.aru, body.seq):
+        if seq_lt(node.aru, body.seq):
             node.aru = body.seq
-        if lt(node.seq, body.seq):
+        if seq_lt(node.seq, body.seq):
             node.seq = body.seq
 
-    def _messages_multicast(self, event: ev.Event, body: totem.MessagesMulticast) -> None:
-        self._node(event).queue = body.queued
-        if visit := self._current_visit(event):
+    def _on_messages_multicast(self, event: ev.Event, body: totem.MessagesMulticast) -> None:
+        self._get_or_add_node(event).queue = body.queued
+        if visit := self._get_current_visit(event):
             visit.multicast = body
             visit.stage = 3
 
-    def _token_passed(self, event: ev.Event, body: totem.TokenPassed) -> None:
-        node = self._node(event)
+    def _on_token_passed(self, event: ev.Event, body: totem.TokenPassed) -> None:
+        node = self._get_or_add_node(event)
         node.aru = body.my_aru
         node.seq = body.seq
-        self.messages.has_all(event.node, node.ring_id, body.my_aru)
-        if visit := self._current_visit(event):
+        self.multicasts.advance_aru(event.node, node.ring_id, body.my_aru)
+        if visit := self._get_current_visit(event):
             visit.passed = body
             visit.stage = 4
         if body.held:
-            self._put_token(TokenPlace("held", event.node, body.successor, event.time_ns))
+            self._move_token(TokenPosition("held", event.node, body.successor, event.time_ns))
 
-    def _datagram_sent(self, event: ev.Event, body: ev.DatagramSent) -> None:
-        if self.simulated:  # a recording cannot tell what is still on its way
+    def _on_datagram_sent(self, event: ev.Event, body: ev.DatagramSent) -> None:
+        if self.is_simulated:  # A recording doesn't show which packets are still in flight.
             for target in (body.target,) if body.target else self.nodes:
                 if target != event.node:
-                    flight = Flight(event.node, target, event.id, body.kind, event.time_ns)
-                    self.flights[event.id, target] = flight
+                    packet = InFlightPacket(event.node, target, event.id, body.kind, event.time_ns)
+                    self.packets_in_flight[event.id, target] = packet
         if body.kind == "mcast":
-            self.messages.sent(event, body, self._node(event).members)
+            self.multicasts.record_sent(event, body, self._get_or_add_node(event).members)
         elif body.kind in ("memb_join", "memb_commit_token"):
-            self._membership_sent(event, body)
+            self._record_membership_packet(event, body)
         elif body.kind == "orf_token" and self.token.node == event.node:
-            self._put_token(TokenPlace("flying", event.node, body.target, event.time_ns))
-        elif body.kind == "token_hold_cancel" and self.token.how == "held":
-            mates = [other for other, node in self.nodes.items() if node.ring_id == self.nodes[self.token.node].ring_id]
-            callers = {*self.token.callers, event.node} & {*mates}
-            self.token = msgspec.structs.replace(self.token, callers=tuple(sorted(callers)))
+            self._move_token(TokenPosition("flying", event.node, body.target, event.time_ns))
+        elif body.kind == "token_hold_cancel" and self.token.status == "held":
+            ring_members = [
+                other for other, node in self.nodes.items() if node.ring_id == self.nodes[self.token.node].ring_id
+            ]
+            callers = {*self.token.hold_cancelers, event.node} & {*ring_members}
+            self.token = msgspec.structs.replace(self.token, hold_cancelers=tuple(sorted(callers)))
 
-    def _datagram_received(self, event: ev.Event, body: ev.DatagramReceived) -> None:
-        self.flights.pop((body.sent, event.node), None)
+    def _on_datagram_received(self, event: ev.Event, body: ev.DatagramReceived) -> None:
+        self.packets_in_flight.pop((body.sent, event.node), None)
         if body.kind == "mcast":
-            node = self._node(event)
-            self.messages.copy_received(event, body.sent, node.ring_id, node.state)
+            node = self._get_or_add_node(event)
+            self.multicasts.record_received(event, body.sent, node.ring_id, node.state)
         elif body.kind == "memb_join" and (join := self.joins.get(body.sent)) is not None:
-            node = self._node(event)
+            node = self._get_or_add_node(event)
             if (set(join.proc), set(join.failed)) == (set(node.proc), set(node.failed)):
                 node.answered |= {body.source}
 
-    def _datagram_dropped(self, event: ev.Event, body: ev.DatagramDropped) -> None:
-        self.flights.pop((body.sent, body.target), None)
+    def _on_datagram_dropped(self, event: ev.Event, body: ev.DatagramDropped) -> None:
+        self.packets_in_flight.pop((body.sent, body.target), None)
         if body.kind == "mcast":
-            self.messages.copy_lost(body.target, body.sent)
-        if body.kind == "orf_token" and self.token.how == "flying" and self.token.target == body.target:
-            self._put_token(TokenPlace("lost", body.source, body.target, event.time_ns))
+            self.multicasts.record_lost(body.target, body.sent)
+        if body.kind == "orf_token" and self.token.status == "flying" and self.token.target == body.target:
+            self._move_token(TokenPosition("lost", body.source, body.target, event.time_ns))
 
-    def _node_silent(self, event: ev.Event, body: ev.NodeSilent) -> None:
-        self.silent = event
+    def _on_node_silent(self, event: ev.Event, body: ev.NodeSilent) -> None:
+        self.silence_event = event
         for node in self.nodes.values():
             if node.info.nodeid in body.nodes and body.breaks_ring(node.token_ms):
                 node.state, node.state_text, node.state_since_ns = "SILENT", body.how, event.time_ns
                 node.token_deadline_ns = -1
 
-    def _not_recorded(self, event: ev.Event, _body: ev.NotRecorded) -> None:
-        self._put_token(TokenPlace("none", 0, 0, event.time_ns))
+    def _on_not_recorded(self, event: ev.Event, _body: ev.CaptureGap) -> None:
+        self._move_token(TokenPosition("none", 0, 0, event.time_ns))
 
-    def _datagram_queued(self, event: ev.Event, body: ev.DatagramQueued) -> None:
-        self.flights.pop((body.sent, event.node), None)
-        node = self._node(event)
-        node.waiting += 1
+    def _on_datagram_queued(self, event: ev.Event, body: ev.DatagramQueued) -> None:
+        self.packets_in_flight.pop((body.sent, event.node), None)
+        node = self._get_or_add_node(event)
+        node.queued_packets += 1
         if body.kind == "mcast":
-            self.messages.copy_waits(event, body.sent)
-        if body.kind == "orf_token" and self.token.how == "flying" and self.token.target == event.node:
-            self._put_token(TokenPlace("waiting", event.node, 0, event.time_ns))
+            self.multicasts.record_queued(event, body.sent)
+        if body.kind == "orf_token" and self.token.status == "flying" and self.token.target == event.node:
+            self._move_token(TokenPosition("waiting", event.node, 0, event.time_ns))
 
-    # membership
+    # Membership
 
-    def _membership_sent(self, event: ev.Event, body: ev.DatagramSent) -> None:
-        """A join tells whom a node counts on, the commit token what each member has of its old ring."""
+    def _record_membership_packet(self, event: ev.Event, body: ev.DatagramSent) -> None:
+        """Decode and store a join message or a commit token.
+
+        A join lists the nodes that the sender knows. A commit token lists what each member received in its old ring.
+        """
         try:
             message = wire.decode(body.data)
         except wire.WireError:
-            return  # a timeline that somebody else wrote
+            return  # A timeline that was loaded from a file can contain invalid packets.
         if isinstance(message, wire.Join):
             self.joins[event.id] = message
-            if len(self.joins) > JOINS_MAX:
-                self.joins = dict([*self.joins.items()][JOINS_MAX // 2 :])
+            if len(self.joins) > MAX_PENDING_JOINS:
+                self.joins = dict([*self.joins.items()][MAX_PENDING_JOINS // 2 :])
         elif isinstance(message, wire.CommitToken):
             rings = {node.ring_id for node in self.nodes.values()}
-            self.commits = {ring_id: token for ring_id, token in self.commits.items() if ring_id in rings}
-            self.commits[message.ring_id] = message
+            self.commit_tokens = {ring_id: token for ring_id, token in self.commit_tokens.items() if ring_id in rings}
+            self.commit_tokens[message.ring_id] = message
             for nodeid, entry in zip(message.addr, message.entries, strict=True):
-                self.messages.has_all(nodeid, entry.ring_id, entry.aru)
+                self.multicasts.advance_aru(nodeid, entry.ring_id, entry.aru)
 
-    def _state_entered(self, event: ev.Event, body: totem.StateEntered) -> None:
-        node = self._node(event)
+    def _on_state_entered(self, event: ev.Event, body: totem.StateEntered) -> None:
+        node = self._get_or_add_node(event)
         node.state = body.state
         node.state_text = body.text
         node.state_since_ns = event.time_ns
         node.ring_id = body.ring_id
-        node.corosync_alive, node.is_hearsay = True, False
+        node.corosync_alive, node.is_inferred = True, False
         if body.state == "OPERATIONAL":
-            self.messages.installed(event.node, body.ring_id, node.aru)
-            if not self.simulated:
+            self.multicasts.install_ring(event.node, body.ring_id, node.aru)
+            if not self.is_simulated:
                 node.members = body.proc
         if body.state == "GATHER":
-            self.messages.gathers(event.node)
+            self.multicasts.discard_provisional(event.node)
             node.proc, node.failed, node.answered = body.proc, body.failed, frozenset((event.node,))
             node.token_deadline_ns = -1
-        elif self.simulated or node.seq != ev.UNKNOWN:  # of other nodes a recording shows no token
+        # A recording shows the token only on the nodes where it was captured.
+        elif self.is_simulated or node.seq != ev.UNKNOWN:
             self._arm_token_timer(node)
         if body.state != "OPERATIONAL" and self.token.node in (0, event.node):
-            self._put_token(TokenPlace("none", 0, 0, event.time_ns))
+            self._move_token(TokenPosition("none", 0, 0, event.time_ns))
 
-    def _membership_installed(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
-        node = self._node(event)
+    def _on_membership_installed(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
+        node = self._get_or_add_node(event)
         node.ring_id = body.ring_id
         node.members = body.members
         node.corosync_alive = True
-        if body.left or self.turn >= 0:
-            self.turn = event.id
-        if not self.simulated:
-            self.silent = None
-            self._tell_of_others(event, body)
+        if body.left or self.milestone_event_id >= 0:
+            self.milestone_event_id = event.id
+        if not self.is_simulated:
+            self.silence_event = None
+            self._infer_peer_states(event, body)
 
-    def _tell_of_others(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
-        """What a new ring says of nodes that a recording does not show themselves: who is in it, and who is not.
+    def _infer_peer_states(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
+        """Infer from a new membership the state of the nodes that a recording doesn't show directly.
 
-        The token of the old ring is no more, and that of a ring of one never leaves its node.
+        Also clear the old ring's token if it was at a node that left. A single-node ring gets no token deadline,
+        because its token never leaves the node.
         """
         if self.token.node in body.left or self.token.target in body.left:
-            self._put_token(TokenPlace("none", 0, 0, event.time_ns))
+            self._move_token(TokenPosition("none", 0, 0, event.time_ns))
         if len(body.members) == 1:
-            self._node(event).token_deadline_ns = -1
+            self._get_or_add_node(event).token_deadline_ns = -1
         for nodeid in (*body.members, *body.left):
             peer = self.nodes.get(nodeid)
             if peer is None or peer.ring_id == body.ring_id:
                 continue
-            if nodeid in body.members and (peer.is_hearsay or peer.state in ("", "SILENT")):
-                peer.is_hearsay = True
+            if nodeid in body.members and (peer.is_inferred or peer.state in ("", "SILENT")):
+                peer.is_inferred = True
                 peer.state, peer.state_text, peer.state_since_ns = "OPERATIONAL", "", event.time_ns
                 peer.ring_id, peer.members, peer.corosync_alive = body.ring_id, body.members, True
-                self.messages.installed(nodeid, body.ring_id, ev.UNKNOWN)
+                self.multicasts.install_ring(nodeid, body.ring_id, ev.UNKNOWN)
             elif nodeid in body.left and peer.state in ("OPERATIONAL", "SILENT"):
-                told = OUT if nodeid in body.unannounced else GOODBYE
-                peer.state, peer.state_text, peer.state_since_ns = "", told, event.time_ns
+                reason = REMOVED if nodeid in body.unannounced else LEFT_CLEANLY
+                peer.state, peer.state_text, peer.state_since_ns = "", reason, event.time_ns
                 peer.token_deadline_ns = -1
-                self.messages.gone(nodeid)
+                self.multicasts.remove_node(nodeid)
 
-    # daemons and hosts
+    # Daemons and hosts
 
-    def _process_killed(self, event: ev.Event, body: ev.ProcessKilled) -> None:
-        node = self._node(event)
+    def _on_process_killed(self, event: ev.Event, body: ev.ProcessKilled) -> None:
+        node = self._get_or_add_node(event)
         if body.process in ("corosync", "pmxcfs"):
-            node.process_resumed(event, body)
+            node.on_process_resumed(event, body)
             node.fsync_since_ns = -1
         if body.process == "pmxcfs":
-            node.pmxcfs_exited(event, body)
+            node.on_pmxcfs_exited(event, body)
         elif body.process == "corosync":
-            self._corosync_gone(event, "killed")
+            self._mark_corosync_down(event, "killed")
 
-    def _daemon_exited(self, event: ev.Event, body: corosync.DaemonExited) -> None:
-        self._corosync_gone(event, body.reason)
-        self._node(event).old_conf = body.old_conf
+    def _on_daemon_exited(self, event: ev.Event, body: corosync.DaemonExited) -> None:
+        self._mark_corosync_down(event, body.reason)
+        self._get_or_add_node(event).has_outdated_conf = body.old_conf
 
-    def _corosync_gone(self, event: ev.Event, why: str) -> None:
-        if self.token.node == event.node and self.token.how in ("at", "held", "waiting"):
-            self._put_token(TokenPlace("lost", event.node, 0, event.time_ns))  # while its ring is still known
-        self._node(event).corosync_gone(event, why)
-        self.messages.gone(event.node)
+    def _mark_corosync_down(self, event: ev.Event, reason: str) -> None:
+        if self.token.node == event.node and self.token.status in ("at", "held", "waiting"):
+            # Do this first, while the node's ring ID is still known.
+            self._move_token(TokenPosition("lost", event.node, 0, event.time_ns))
+        self._get_or_add_node(event).mark_corosync_down(event, reason)
+        self.multicasts.remove_node(event.node)
 
-    def _fsync_finished(self, event: ev.Event, body: ev.FsyncFinished) -> None:
-        node = self._node(event)
+    def _on_fsync_finished(self, event: ev.Event, body: ev.FsyncFinished) -> None:
+        node = self._get_or_add_node(event)
         node.fsync_since_ns = -1
         node.last_fsync_ns = body.took_ns
-        if body.process == "pmxcfs" and not node.only_head_written:
-            self._durable(event, node)
+        if body.process == "pmxcfs" and not node.only_wal_header_written:
+            self._mark_durable(event, node)
 
-    def _durable(self, event: ev.Event, node: NodeView) -> None:
+    def _mark_durable(self, event: ev.Event, node: NodeSnapshot) -> None:
         node.durable_version = node.version
-        self.journeys.synced(event)
+        self.write_tracker.record_synced(event)
 
-    def _disk_written_back(self, event: ev.Event, body: ev.DiskWrittenBack) -> None:
+    def _on_disk_written_back(self, event: ev.Event, body: ev.DiskWrittenBack) -> None:
         if any(name.endswith("-wal") for name in body.files):
-            self._durable(event, self._node(event))
+            self._mark_durable(event, self._get_or_add_node(event))
 
-    def _intervened(self, event: ev.Event, body: ev.Intervened) -> None:
-        self.struck_ns = event.time_ns
+    def _on_intervened(self, event: ev.Event, body: ev.Intervened) -> None:
+        self.last_fault_ns = event.time_ns
         if body.action == "break_watchdog":
             for nodeid, node in self.nodes.items():
                 node.watchdog_broken |= event.node in (0, nodeid)
         elif body.action == "power_cut":
-            node = self._node(event)
+            node = self._get_or_add_node(event)
             node.lrm_state, node.watchdog_fed_ns = "", -1
 
-    def _node_fenced(self, event: ev.Event, body: ev.NodeFenced) -> None:
-        """All that ran there is gone at once; the events that say so of each part follow in the same moment."""
-        node = self._node(event)
+    def _on_node_fenced(self, event: ev.Event, body: ev.NodeFenced) -> None:
+        """Mark all processes and guests of a fenced node as stopped.
+
+        Separate events for each process and guest follow with the same timestamp.
+        """
+        node = self._get_or_add_node(event)
         node.lrm_state, node.watchdog_fed_ns, node.loaded_until_ns = "", -1, -1
         node.fenced_ns = event.time_ns
-        self.turn = event.id
+        self.milestone_event_id = event.id
         for process in ("corosync", "pmxcfs") if node.corosync_alive else ("pmxcfs",):
-            self._process_killed(event, ev.ProcessKilled(process))
+            self._on_process_killed(event, ev.ProcessKilled(process))
         for guest in [guest.name for guest in self.guests.values() if event.node in guest.runs_on]:
-            self._guest_stopped(event, ev.GuestStopped(guest, "host"))
+            self._on_guest_stopped(event, ev.GuestStopped(guest, "host"))
 
-    # guests
+    # Guests
 
-    def _change_guest(self, name: str, **changes: Any) -> None:
-        guest = self.guests.get(name) or GuestView(name)
+    def _update_guest(self, name: str, **changes: Any) -> None:
+        guest = self.guests.get(name) or GuestSnapshot(name)
         self.guests[name] = msgspec.structs.replace(guest, **changes)
 
-    def _guest_placed(self, event: ev.Event, body: ev.GuestPlaced) -> None:
-        self._change_guest(body.guest, home=event.node)
+    def _on_guest_placed(self, event: ev.Event, body: ev.GuestPlaced) -> None:
+        self._update_guest(body.guest, home=event.node)
 
-    def _guest_started(self, event: ev.Event, body: ev.GuestStarted) -> None:
-        known = self.guests.get(body.guest) or GuestView(body.guest)
-        self._change_guest(body.guest, runs_on=(*known.runs_on, event.node), off_ns=-1)
-        if known.off_ns >= 0:
-            off_ns = event.time_ns - known.off_ns
-            was_off_ns = known.was_off_ns + off_ns
-            self._change_guest(body.guest, was_off_ns=was_off_ns, last_off_ns=off_ns, back_ns=event.time_ns)
-            self.turn = event.id
+    def _on_guest_started(self, event: ev.Event, body: ev.GuestStarted) -> None:
+        guest = self.guests.get(body.guest) or GuestSnapshot(body.guest)
+        self._update_guest(body.guest, runs_on=(*guest.runs_on, event.node), off_ns=-1)
+        if guest.down_since_ns >= 0:
+            downtime_ns = event.time_ns - guest.down_since_ns
+            total_downtime_ns = guest.total_downtime_ns + downtime_ns
+            self._update_guest(body.guest, was_off_ns=total_downtime_ns, last_off_ns=downtime_ns, back_ns=event.time_ns)
+            self.milestone_event_id = event.id
 
-    def _guest_stopped(self, event: ev.Event, body: ev.GuestStopped) -> None:
-        known = self.guests.get(body.guest) or GuestView(body.guest)
-        left = tuple(nodeid for nodeid in known.runs_on if nodeid != event.node)
-        self._change_guest(body.guest, runs_on=left, source=event.node, off_ns=-1 if left else event.time_ns)
+    def _on_guest_stopped(self, event: ev.Event, body: ev.GuestStopped) -> None:
+        guest = self.guests.get(body.guest) or GuestSnapshot(body.guest)
+        remaining_nodes = tuple(nodeid for nodeid in guest.runs_on if nodeid != event.node)
+        self._update_guest(
+            body.guest, runs_on=remaining_nodes, source=event.node, off_ns=-1 if remaining_nodes else event.time_ns
+        )
 
-    def _ha_state_changed(self, event: ev.Event, body: ev.HaStateChanged) -> None:
+    def _on_ha_state_changed(self, event: ev.Event, body: ev.HaStateChanged) -> None:
         if body.what == "service":
-            known = self.guests.get(body.name) or GuestView(body.name)
-            still_off = known.state in AT_REST and body.new in STILL_OFF
-            self._change_guest(body.name, state=known.state if still_off else body.new)
+            guest = self.guests.get(body.name) or GuestSnapshot(body.name)
+            stays_stopped = guest.state in STOPPED_STATES and body.new in STATES_THAT_KEEP_STOPPED
+            self._update_guest(body.name, state=guest.state if stays_stopped else body.new)
         elif body.what == "crm":
-            node = self._node(event)
+            node = self._get_or_add_node(event)
             node.crm_state, node.crm_since_ns = body.new, event.time_ns
 
-    def _host_link_changed(self, event: ev.Event, body: ev.HostLinkChanged) -> None:
+    def _on_host_link_changed(self, event: ev.Event, body: ev.HostLinkChanged) -> None:
         if body.change == "best":
             self.best_links[event.node, body.host] = body.link
         else:
             self.host_links[event.node, body.host, body.link] = event
 
-    def _link_changed(self, event: ev.Event, body: ev.LinkChanged) -> None:
+    def _on_link_changed(self, event: ev.Event, body: ev.LinkChanged) -> None:
         self.links[body.source, body.target] = body
 
-    def _device_hears(self, event: ev.Event, body: ev.DeviceHears) -> None:
-        self.device = body
+    def _on_device_hears(self, event: ev.Event, body: ev.QnetdConnectionsChanged) -> None:
+        self.qdevice = body
 
-    # writes
+    # Writes to /etc/pve
 
-    def _message_submitted(self, event: ev.Event, body: totem.MessageSubmitted) -> None:
-        node = self._node(event)
+    def _on_message_submitted(self, event: ev.Event, body: totem.MessageSubmitted) -> None:
+        node = self._get_or_add_node(event)
         node.queue = max(node.queue, 0) + 1
-        self.journeys.message_submitted(event, body)
+        self.write_tracker.on_message_submitted(event, body)
 
-    def _change_applied(self, event: ev.Event, body: pmxcfs.ChangeApplied) -> None:
-        self._node(event).version = body.version
-        self.journeys.applied(event, body)
+    def _on_change_applied(self, event: ev.Event, body: pmxcfs.ChangeApplied) -> None:
+        self._get_or_add_node(event).version = body.version
+        self.write_tracker.record_applied(event, body)
 
-    def _lock_expired(self, event: ev.Event, body: pmxcfs.LockExpired) -> None:
+    def _on_lock_expired(self, event: ev.Event, body: pmxcfs.LockExpired) -> None:
         for node in self.nodes.values():
             if body.path == f"priv/lock/ha_agent_{node.info.name}_lock":
-                node.ha_lock_ns = -1
+                node.ha_lock_renewed_ns = -1
 
-    def _change_committed(self, event: ev.Event, body: pmxcfs.ChangeCommitted | pmxcfs.TreeLoaded) -> None:
-        self._node(event).version = body.version
+    def _on_change_committed(self, event: ev.Event, body: pmxcfs.ChangeCommitted | pmxcfs.TreeLoaded) -> None:
+        self._get_or_add_node(event).version = body.version
         if body.rows:
-            self._node(event).locks_since_ns = event.time_ns
-            self.journeys.tree_taken(event, body.rows)
+            self._get_or_add_node(event).lock_ages_reset_ns = event.time_ns
+            self.write_tracker.record_tree_replaced(event, body.rows)
             names = {entry.name for entry in body.rows} if self.guests else set()
             for name, guest in list(self.guests.items()):
-                self._change_guest(name, is_gone=f"{guest.vmid}.conf" not in names)
+                self._update_guest(name, is_gone=f"{guest.vmid}.conf" not in names)
 
-    _tree_loaded = _change_committed
-
-
-Handler = Callable[[ClusterView, ev.Event, Any], None]
+    _on_tree_loaded = _on_change_committed
 
 
-def _handler(kind: str) -> Handler | None:
-    """Who takes a kind of event, by the name of a method; None if it changes nothing that is seen."""
-    if of_cluster := getattr(ClusterView, f"_{kind}", None):
-        return cast("Handler", of_cluster)
-    if of_node := getattr(NodeView, kind, None):
-        return lambda view, event, body: of_node(view._node(event), event, body)
-    if of_writes := getattr(Journeys, kind, None):
-        return lambda view, event, body: of_writes(view.journeys, event, body)
+EventHandler = Callable[[ClusterState, ev.Event, Any], None]
+
+
+def _find_handler(kind: str) -> EventHandler | None:
+    """Return the handler for a kind of event, or None if such events don't change the state."""
+    if cluster_handler := getattr(ClusterState, f"_on_{kind}", None):
+        return cast("EventHandler", cluster_handler)
+    if node_handler := getattr(NodeSnapshot, f"on_{kind}", None):
+        return lambda state, event, body: node_handler(state._get_or_add_node(event), event, body)
+    if write_handler := getattr(WriteTracker, f"on_{kind}", None):
+        return lambda state, event, body: write_handler(state.write_tracker, event, body)
     return None
 
 
-_HANDLERS = {body: handler for kind, body in ev.BODY_BY_KIND.items() if (handler := _handler(kind)) is not None}
+_HANDLERS = {body: handler for kind, body in ev.BODY_BY_KIND.items() if (handler := _find_handler(kind)) is not None}

@@ -1,7 +1,7 @@
-"""The tree of /etc/pve on every node at any event: loaded from disk, changed by messages, replaced by the leader's.
+"""An index of the contents of /etc/pve on each node after any event.
 
-An index beside the timeline. What a node has is told by pmxcfs' own events, entry by entry, so a run whose events do
-not hold the rows (a recording) has no tree, and none is made up.
+A node loads its tree from disk, changes it as messages arrive, and can replace it with the leader's tree. The index is
+built from the rows in pmxcfs events. Recordings don't contain these rows, so they have no trees.
 """
 
 from __future__ import annotations
@@ -10,76 +10,78 @@ from bisect import bisect_right
 from typing import NamedTuple
 
 from totemviz.pmxcfs import effects as pmxcfs
-from totemviz.pmxcfs.index import ROOT_INODE, Entry
+from totemviz.pmxcfs.index import ROOT_INODE, TreeEntry
 from totemviz.trace import events as ev
-from totemviz.trace.incremental_index import Follower
+from totemviz.trace.incremental_index import IncrementalIndex
 
-Tree = dict[str, Entry]
-"""Path below /etc/pve → entry, each directory before its content, names sorted."""
+FileTree = dict[str, TreeEntry]
+"""The entries of /etc/pve by relative path. Names are sorted, and each directory precedes its contents."""
 
 
-class _Step(NamedTuple):
+class _TreeUpdate(NamedTuple):
+    """A change to a node's tree, or a replacement of the whole tree. `removed_inode` is 0 for none."""
+
     event_id: int
-    whole: bool
-    rows: tuple[Entry, ...]
-    gone: int
+    replaces_tree: bool
+    rows: tuple[TreeEntry, ...]
+    removed_inode: int
 
 
-class Trees(Follower):
-    """What pmxcfs has in memory, by node and event."""
+class FileTreeIndex(IncrementalIndex):
+    """The files that pmxcfs has in memory, by node and event."""
 
-    def _restart(self) -> None:
-        self._steps: dict[int, list[_Step]] = {}
-        self._kept: dict[tuple[int, int], Tree] = {}
+    def _reset(self) -> None:
+        self._updates: dict[int, list[_TreeUpdate]] = {}
+        self._cache: dict[tuple[int, int], FileTree] = {}
 
-    def _take(self, event: ev.Event) -> None:
-        if step := _step(event):
-            self._steps.setdefault(event.node, []).append(step)
+    def _add_event(self, event: ev.Event) -> None:
+        if update := _extract_update(event):
+            self._updates.setdefault(event.node, []).append(update)
 
-    def at(self, node: int, event_id: int) -> Tree | None:
-        """The node's tree just after an event; None if pmxcfs does not run there or its tree is not known."""
-        steps = self._steps.get(node, [])
-        end = bisect_right(steps, event_id, key=lambda step: step.event_id)
-        begin = next((index for index in range(end - 1, -1, -1) if steps[index].whole), -1)
-        if begin < 0 or not steps[begin].rows:
+    def get_tree(self, node: int, event_id: int) -> FileTree | None:
+        """Return a node's tree just after an event, or None if it is unknown or pmxcfs isn't running."""
+        updates = self._updates.get(node, [])
+        end = bisect_right(updates, event_id, key=lambda update: update.event_id)
+        begin = next((index for index in range(end - 1, -1, -1) if updates[index].replaces_tree), -1)
+        if begin < 0 or not updates[begin].rows:
             return None
-        key = node, steps[end - 1].event_id
-        if key not in self._kept:
-            if len(self._kept) > 64:
-                self._kept.clear()
-            entries: dict[int, Entry] = {}
-            for step in steps[begin:end]:
-                entries.pop(step.gone, None)
-                entries.update((row.inode, row) for row in step.rows)
-            self._kept[key] = _by_path(entries)
-        return self._kept[key]
+        key = node, updates[end - 1].event_id
+        if key not in self._cache:
+            if len(self._cache) > 64:
+                self._cache.clear()
+            entries: dict[int, TreeEntry] = {}
+            for update in updates[begin:end]:
+                entries.pop(update.removed_inode, None)
+                entries.update((row.inode, row) for row in update.rows)
+            self._cache[key] = _index_by_path(entries)
+        return self._cache[key]
 
 
-def _step(event: ev.Event) -> _Step | None:
+def _extract_update(event: ev.Event) -> _TreeUpdate | None:
     match event.body:
         case pmxcfs.TreeLoaded(rows=rows):
-            return _Step(event.id, True, rows, 0)
+            return _TreeUpdate(event.id, True, rows, 0)
         case pmxcfs.ChangeCommitted(rows=rows) if rows:
-            return _Step(event.id, True, rows, 0)
+            return _TreeUpdate(event.id, True, rows, 0)
         case pmxcfs.ChangeApplied(entry=entry, gone=gone) if entry is not None or gone:
-            return _Step(event.id, False, () if entry is None else (entry,), gone)
+            return _TreeUpdate(event.id, False, () if entry is None else (entry,), gone)
         case ev.ProcessKilled(process="pmxcfs") | pmxcfs.PmxcfsExited():
-            return _Step(event.id, True, (), 0)
+            return _TreeUpdate(event.id, True, (), 0)
     return None
 
 
-def _by_path(entries: dict[int, Entry]) -> Tree:
-    children: dict[int, list[Entry]] = {}
+def _index_by_path(entries: dict[int, TreeEntry]) -> FileTree:
+    children: dict[int, list[TreeEntry]] = {}
     for entry in entries.values():
         if entry.inode != ROOT_INODE:
             children.setdefault(entry.parent, []).append(entry)
-    tree: Tree = {}
+    tree: FileTree = {}
     pending = [("", ROOT_INODE)]
     while pending:
         path, inode = pending.pop()
         if inode != ROOT_INODE:
             tree[path] = entries[inode]
         prefix = f"{path}/" if path else ""
-        below = sorted(children.get(inode, ()), key=lambda entry: entry.name, reverse=True)
-        pending += [(prefix + entry.name, entry.inode) for entry in below]
+        sorted_children = sorted(children.get(inode, ()), key=lambda entry: entry.name, reverse=True)
+        pending += [(prefix + entry.name, entry.inode) for entry in sorted_children]
     return tree

@@ -1,7 +1,7 @@
-"""The messages to everybody: who sent them, how far each copy is, who has them, who misses them.
+"""The delivery state of each multicast message: who sent it, who received it, and who missed it.
 
-A node *has* a message when Totem has delivered it there (``packet_delivered``): in its place of the one order, so with
-all that came before it. That is what ✓ means wherever it stands, in the ring as in the table of writes.
+A node *has* a message when Totem has delivered it there (the `packet_delivered` event). Delivery is in total order, so
+the node then also has all earlier messages. This is what ✓ means in both the ring diagram and the table of writes.
 """
 
 from __future__ import annotations
@@ -15,255 +15,314 @@ from totemviz.totem import wire
 from totemviz.totem.effects import RingId
 from totemviz.trace import events as ev
 
-Nodes = frozenset[int]
-Key = tuple[RingId, int]
-NOBODY: Nodes = frozenset()
-ROOM = 8
-"""So many more messages are known than was worth it before somebody tidies up."""
+NodeSet = frozenset[int]
+MessageKey = tuple[RingId, int]
+NO_NODES: NodeSet = frozenset()
+PRUNE_MARGIN = 8
+"""The number of extra messages that can accumulate before old messages are pruned."""
 
 NO_ARU = 0xFFFFFFFF
-"""What the first token of a ring carries in the place of an aru (``orf_token_send_initial``)."""
+"""The placeholder aru in the first token of a ring (`totemsrp.c: orf_token_send_initial`)."""
 
 
-class Message(msgspec.Struct):
-    """One message and its copies. ``source`` sent it last, ``origin`` first; ``sent`` are the events that sent it.
+class MulticastProgress(msgspec.Struct):
+    """The progress of one multicast message toward each member of the ring.
 
-    ``wanted``: who lacked it when it was last sent. ``flying``: copies on their way. ``lost``: those that did not get
-    theirs. ``received``: who got one, ``delivered``: who has it. ``asked``: who has asked for it through the token.
-    ``again_as``: its number in the new ring in which recovery sends it again. ``lent``: who has it from there, and
-    loses it if that ring does not come to be.
-    A recording tells of copies only what was captured, and never what is delivered.
+    For a recording, only captured packets are known, and `delivered` stays empty.
+
+    Attributes:
+        origin: The node that first sent the message.
+        source: The node that sent the message most recently.
+        send_event_ids: The IDs of all events that sent the message.
+        sent_ns: The time of the latest transmission.
+        hop: The ring's count of token hops at the latest transmission.
+        recipients: The nodes that lacked the message when it was last sent.
+        is_user_write: Whether the message carries a write that the user started.
+        in_flight: The nodes whose copy is still in flight.
+        lost: The nodes whose copy was lost.
+        received: The nodes that received a copy.
+        delivered: The nodes on which Totem delivered the message.
+        requested_by: The nodes that requested a retransmission through the token.
+        recovery_seq: The sequence number under which recovery resends the message in a new ring, or 0.
+        provisional: The nodes that received the message during recovery. They lose it again if the new ring fails to
+            form.
     """
 
     ring_id: RingId
     seq: int
     origin: int
     source: int
-    sent: tuple[int, ...]
+    send_event_ids: tuple[int, ...]
     sent_ns: int
     hop: int
-    wanted: Nodes
-    yours: bool = False
-    flying: Nodes = NOBODY
-    lost: Nodes = NOBODY
-    received: Nodes = NOBODY
-    delivered: Nodes = NOBODY
-    asked: Nodes = NOBODY
-    again_as: int = 0
-    lent: Nodes = NOBODY
+    recipients: NodeSet
+    is_user_write: bool = False
+    in_flight: NodeSet = NO_NODES
+    lost: NodeSet = NO_NODES
+    received: NodeSet = NO_NODES
+    delivered: NodeSet = NO_NODES
+    requested_by: NodeSet = NO_NODES
+    recovery_seq: int = 0
+    provisional: NodeSet = NO_NODES
 
 
-class Shelf(msgspec.Struct):
-    """What a node has of the order: every message of a ring up to ``aru``, as far as is known.
+class ReceiveState(msgspec.Struct):
+    """How far one node has received the messages of its ring.
 
-    While a new ring is made it is still the old one; then ``before`` is that ring, and up to where the node had it.
-    ``first``: the number of the new ring's first message of its own; those before carried what recovery sent again.
-    ``token_aru`` stood on the token when it last came.
+    Attributes:
+        ring_id: The node's ring. While a new ring is forming, this is still the old ring.
+        aru: The node is known to have every message up to this sequence number.
+        first_seq: The sequence number of the ring's first new message. Lower numbers were used by recovery.
+        previous: The ring ID and final aru of the node's previous ring, if there was one.
+        token_aru: The aru that was on the token when the node last received it.
     """
 
     ring_id: RingId
     aru: int
-    first: int
-    before: Key | None = None
+    first_seq: int
+    previous: MessageKey | None = None
     token_aru: int = 0
 
 
-class Messages:
-    """What is worth knowing of messages at a moment: those that are not everywhere yet, and the latest.
+class MulticastTracker:
+    """Tracks the most recent multicast messages and those that haven't reached every node yet.
 
-    ``safe``: up to where the members of a ring know that all of them have every message.
+    Attributes:
+        messages: The tracked messages, by (ring ID, sequence number).
+        hops: The number of times that the token was received, by ring.
+        receive_states: How far each node has received the messages, by node ID.
+        safe: For each ring, the sequence number up to which the members know that all of them have every message.
     """
 
     def __init__(self, simulated: bool = True) -> None:
         self.simulated = simulated
-        self.known: dict[Key, Message] = {}
+        self.messages: dict[MessageKey, MulticastProgress] = {}
         self.hops: dict[RingId, int] = {}
-        self.shelves: dict[int, Shelf] = {}
+        self.receive_states: dict[int, ReceiveState] = {}
         self.safe: dict[RingId, int] = {}
-        self._room = ROOM
-        self._by_event: dict[int, Message] = {}
-        self._carriers: dict[int, RingId] = {}
-        """Of what recovery sends again: the ring that is made, by the event that sent it."""
+        self._prune_threshold = PRUNE_MARGIN
+        self._by_event: dict[int, MulticastProgress] = {}
+        self._recovery_rings: dict[int, RingId] = {}
+        """The ring that is forming, by the ID of each event that resent a message during recovery."""
 
-    def copy(self) -> Messages:
-        """An independent twin of the same moment."""
-        twin = Messages(self.simulated)
-        twin.known = {key: copy.copy(message) for key, message in self.known.items()}
-        twin.hops, twin._room, twin.safe = dict(self.hops), self._room, dict(self.safe)
-        twin.shelves = {nodeid: copy.copy(shelf) for nodeid, shelf in self.shelves.items()}
-        twin._by_event = {event: twin.known[m.ring_id, m.seq] for event, m in self._by_event.items()}
-        twin._carriers = dict(self._carriers)
-        return twin
+    def copy(self) -> MulticastTracker:
+        """Return an independent copy of the tracker."""
+        clone = MulticastTracker(self.simulated)
+        clone.messages = {key: copy.copy(message) for key, message in self.messages.items()}
+        clone.hops, clone._prune_threshold, clone.safe = dict(self.hops), self._prune_threshold, dict(self.safe)
+        clone.receive_states = {
+            nodeid: copy.copy(receive_state) for nodeid, receive_state in self.receive_states.items()
+        }
+        clone._by_event = {
+            event_id: clone.messages[message.ring_id, message.seq] for event_id, message in self._by_event.items()
+        }
+        clone._recovery_rings = dict(self._recovery_rings)
+        return clone
 
-    def age(self, message: Message) -> int:
-        """How often the token has been received in its ring since it was last sent."""
+    def count_hops_since_sent(self, message: MulticastProgress) -> int:
+        """Return how many times the ring's token was received since the message was last sent."""
         return self.hops.get(message.ring_id, 0) - message.hop
 
-    def takes(self, nodeid: int, ring_id: RingId) -> bool:
-        """Whether a node still has its messages from this ring."""
-        shelf = self.shelves.get(nodeid)
-        return shelf is not None and shelf.ring_id == ring_id
+    def is_receiving_from(self, nodeid: int, ring_id: RingId) -> bool:
+        """Return whether a node currently receives its messages from the given ring."""
+        receive_state = self.receive_states.get(nodeid)
+        return receive_state is not None and receive_state.ring_id == ring_id
 
-    def aru(self, nodeid: int, ring_id: RingId | None) -> int:
-        """Up to where a node has, or had, every message of a ring; UNKNOWN if it has no part in it."""
-        shelf = self.shelves.get(nodeid)
-        if shelf is None or ring_id is None or ring_id not in (shelf.ring_id, shelf.before and shelf.before[0]):
+    def get_aru(self, nodeid: int, ring_id: RingId | None) -> int:
+        """Return the sequence number up to which a node has every message of a ring.
+
+        Returns `UNKNOWN` unless the ring is the node's current or previous ring.
+        """
+        receive_state = self.receive_states.get(nodeid)
+        if (
+            receive_state is None
+            or ring_id is None
+            or ring_id not in (receive_state.ring_id, receive_state.previous and receive_state.previous[0])
+        ):
             return ev.UNKNOWN
-        aru = shelf.aru if shelf.ring_id == ring_id or shelf.before is None else shelf.before[1]
+        aru = (
+            receive_state.aru
+            if receive_state.ring_id == ring_id or receive_state.previous is None
+            else receive_state.previous[1]
+        )
         aru = max(aru, self.safe.get(ring_id, ev.UNKNOWN))
-        while (after := self.known.get((ring_id, aru + 1))) is not None and nodeid in after.received:
+        while (next_message := self.messages.get((ring_id, aru + 1))) is not None and nodeid in next_message.received:
             aru += 1
         return aru
 
-    def installed(self, nodeid: int, ring_id: RingId, aru: int) -> None:
-        """From now on the node has its messages from this ring. Of those that are no more nobody asks for anything."""
-        old = self.shelves.get(nodeid)
+    def install_ring(self, nodeid: int, ring_id: RingId, aru: int) -> None:
+        """Record that a node now receives from a new ring, and forget rings that have no members left."""
+        old = self.receive_states.get(nodeid)
         if old is not None and old.ring_id == ring_id:
             return
-        before = (old.ring_id, old.aru) if old is not None else None
-        for message in self.known.values():
-            message.lent -= {nodeid}
-        self.shelves[nodeid] = Shelf(ring_id, aru, max(aru, 0) + 1, before)
-        self._forget_rings()
+        previous = (old.ring_id, old.aru) if old is not None else None
+        for message in self.messages.values():
+            message.provisional -= {nodeid}
+        self.receive_states[nodeid] = ReceiveState(ring_id, aru, max(aru, 0) + 1, previous)
+        self._forget_old_rings()
 
-    def gone(self, nodeid: int) -> None:
-        """Its corosync is no more, nor is what it had."""
-        self.shelves.pop(nodeid, None)
+    def remove_node(self, nodeid: int) -> None:
+        """Forget what a node has received, because its corosync has stopped."""
+        self.receive_states.pop(nodeid, None)
 
-    def token_received(self, nodeid: int, ring_id: RingId, aru: int) -> None:
-        """The token moves on, and what was sent grows older.
+    def record_token(self, nodeid: int, ring_id: RingId, aru: int) -> None:
+        """Count a token hop and advance the ring's safe sequence number.
 
-        What it said all have, twice in a row at the same node, they have (``totemsrp.c: messages_free``).
+        Messages are safe up to the lower of the aru values that one node saw in two consecutive token visits
+        (`totemsrp.c: messages_free`).
         """
         self.hops[ring_id] = self.hops.get(ring_id, 0) + 1
-        if (shelf := self.shelves.get(nodeid)) is not None:
+        if (receive_state := self.receive_states.get(nodeid)) is not None:
             aru = 0 if aru == NO_ARU else aru
-            if (safe := min(aru, shelf.token_aru)) > self.safe.get(ring_id, 0):
+            if (safe := min(aru, receive_state.token_aru)) > self.safe.get(ring_id, 0):
                 self.safe[ring_id] = safe
-            shelf.token_aru = aru
+            receive_state.token_aru = aru
 
-    def has_all(self, nodeid: int, ring_id: RingId | None, aru: int) -> None:
-        """A node has every message of a ring up to this one."""
-        shelf = self.shelves.get(nodeid)
-        if shelf is not None and shelf.ring_id == ring_id and shelf.aru < aru:
-            shelf.aru = aru
+    def advance_aru(self, nodeid: int, ring_id: RingId | None, aru: int) -> None:
+        """Record that a node has every message of a ring up to `aru`."""
+        receive_state = self.receive_states.get(nodeid)
+        if receive_state is not None and receive_state.ring_id == ring_id and receive_state.aru < aru:
+            receive_state.aru = aru
 
-    def _tidy(self) -> None:
-        """Forget what everybody has, but for the latest message of each ring, and the latest of yours."""
-        latest = {(m.ring_id, m.yours): m for m in self.known.values()}
-        least: dict[RingId, int] = {}
-        for shelf in self.shelves.values():
-            if shelf.aru >= 0:
-                least[shelf.ring_id] = min(shelf.aru, least.get(shelf.ring_id, shelf.aru))
-        for message in [*self.known.values()]:
-            is_open = bool(message.flying or message.lost or message.asked)
-            is_open |= message.seq > least.get(message.ring_id, message.seq)
-            if not is_open and message is not latest[message.ring_id, message.yours] and self.age(message) > 1:
+    def _prune(self) -> None:
+        """Forget messages that every node has, except each ring's latest user write and latest other message."""
+        latest = {(message.ring_id, message.is_user_write): message for message in self.messages.values()}
+        lowest_aru: dict[RingId, int] = {}
+        for receive_state in self.receive_states.values():
+            if receive_state.aru >= 0:
+                lowest_aru[receive_state.ring_id] = min(
+                    receive_state.aru, lowest_aru.get(receive_state.ring_id, receive_state.aru)
+                )
+        for message in [*self.messages.values()]:
+            is_pending = bool(message.in_flight or message.lost or message.requested_by)
+            is_pending |= message.seq > lowest_aru.get(message.ring_id, message.seq)
+            if (
+                not is_pending
+                and message is not latest[message.ring_id, message.is_user_write]
+                and self.count_hops_since_sent(message) > 1
+            ):
                 self._forget(message)
-        self._room = 2 * len(self.known) + ROOM
+        self._prune_threshold = 2 * len(self.messages) + PRUNE_MARGIN
 
-    def _forget(self, message: Message) -> None:
-        del self.known[message.ring_id, message.seq]
-        for event in message.sent:
-            del self._by_event[event]
-            self._carriers.pop(event, None)
+    def _forget(self, message: MulticastProgress) -> None:
+        del self.messages[message.ring_id, message.seq]
+        for event_id in message.send_event_ids:
+            del self._by_event[event_id]
+            self._recovery_rings.pop(event_id, None)
 
-    def _forget_rings(self) -> None:
-        """Of rings that are no more only what recovery sent again is still worth telling."""
-        shelves = self.shelves.values()
-        rings = {shelf.ring_id for shelf in shelves}
-        before = {shelf.before[0] for shelf in shelves if shelf.before is not None}
-        for message in [*self.known.values()]:
-            if message.ring_id not in rings and not (message.again_as and message.ring_id in before):
+    def _forget_old_rings(self) -> None:
+        """Forget the messages of rings that no longer exist, except those that recovery resent."""
+        receive_states = self.receive_states.values()
+        rings = {receive_state.ring_id for receive_state in receive_states}
+        previous_rings = {
+            receive_state.previous[0] for receive_state in receive_states if receive_state.previous is not None
+        }
+        for message in [*self.messages.values()]:
+            if message.ring_id not in rings and not (message.recovery_seq and message.ring_id in previous_rings):
                 self._forget(message)
         self.hops = {ring_id: hops for ring_id, hops in self.hops.items() if ring_id in rings}
         self.safe = {ring_id: safe for ring_id, safe in self.safe.items() if ring_id in rings}
 
-    def ordered(self, event: ev.Event, key: Key, members: Collection[int], yours: bool) -> None:
-        """A new message gets this place, and leaves. After a power cut a ring id may be used a second time."""
-        if key in self.known:
-            self._forget(self.known[key])
-        if len(self.known) >= self._room:
-            self._tidy()
-        others = frozenset(members) - {event.node}
-        message = Message(*key, event.node, event.node, (), event.time_ns, self.hops.get(key[0], 0), others, yours)
-        message.received = frozenset((event.node,))
-        message.flying = others if self.simulated else NOBODY
-        self.known[key] = message
+    def add_message(self, event: ev.Event, key: MessageKey, members: Collection[int], is_user_write: bool) -> None:
+        """Start tracking a message that was just given its sequence number.
 
-    def sent(self, event: ev.Event, body: ev.DatagramSent, members: Collection[int]) -> None:
-        """A node sends it to all members, for the first time or again; in recovery within one of a new ring."""
-        again_as, carrier = 0, None
+        An existing message with the same key is replaced, because a ring ID can be reused after a power failure.
+        """
+        if key in self.messages:
+            self._forget(self.messages[key])
+        if len(self.messages) >= self._prune_threshold:
+            self._prune()
+        others = frozenset(members) - {event.node}
+        message = MulticastProgress(
+            *key, event.node, event.node, (), event.time_ns, self.hops.get(key[0], 0), others, is_user_write
+        )
+        message.received = frozenset((event.node,))
+        message.in_flight = others if self.simulated else NO_NODES
+        self.messages[key] = message
+
+    def record_sent(self, event: ev.Event, body: ev.DatagramSent, members: Collection[int]) -> None:
+        """Record that a node multicast a message: for the first time, as a retransmission, or in recovery."""
+        recovery_seq, recovery_ring = 0, None
         try:
             packet = wire.decode(body.data)
             if isinstance(packet, wire.Mcast) and packet.encapsulated == wire.ENCAPSULATED:
-                again_as, carrier, packet = packet.seq, packet.ring_id, wire.decode(packet.payload)
+                recovery_seq, recovery_ring, packet = packet.seq, packet.ring_id, wire.decode(packet.payload)
         except wire.WireError:
-            return  # a timeline that somebody else wrote
+            return  # A timeline that was loaded from a file can contain invalid packets.
         if not isinstance(packet, wire.Mcast):
             return
         key = packet.ring_id, packet.seq
-        if key not in self.known:  # a recording does not tell of the order
-            self.ordered(event, key, members, yours=False)
-        message = self.known[key]
-        if message.sent:
+        if key not in self.messages:  # A recording has no `MessageOrdered` events.
+            self.add_message(event, key, members, is_user_write=False)
+        message = self.messages[key]
+        if message.send_event_ids:
             message.source, message.sent_ns, message.hop = event.node, event.time_ns, self.hops.get(key[0], 0)
-            lacking = (message.wanted | {message.origin}) - message.received
-            message.flying = lacking if self.simulated else NOBODY
-            message.lost = message.asked = NOBODY
-            if not message.again_as:  # in recovery all who have it send it: the first tells who lacked it
-                message.wanted, message.again_as = lacking, again_as
-        message.sent = (*message.sent, event.id)
+            lacking = (message.recipients | {message.origin}) - message.received
+            message.in_flight = lacking if self.simulated else NO_NODES
+            message.lost = message.requested_by = NO_NODES
+            # In recovery, every node that has the message resends it. Only the first transmission shows who lacked it.
+            if not message.recovery_seq:
+                message.recipients, message.recovery_seq = lacking, recovery_seq
+        message.send_event_ids = (*message.send_event_ids, event.id)
         self._by_event[event.id] = message
-        if carrier is not None:
-            self._carriers[event.id] = carrier
+        if recovery_ring is not None:
+            self._recovery_rings[event.id] = recovery_ring
 
-    def copy_received(self, event: ev.Event, sent: int, ring_id: RingId | None, state: str) -> None:
-        """A node reads its copy; in vain if it is not in that ring, or not yet: then its queues begin anew.
+    def record_received(self, event: ev.Event, send_event_id: int, ring_id: RingId | None, state: str) -> None:
+        """Record that a node read its copy of a message.
 
-        What recovery sends again it keeps only while it recovers itself (``totem.table``: own-ring mcast).
+        The copy counts as lost if the node isn't in the message's ring. A node accepts a message that recovery resent
+        only while the node is in recovery itself (see the mcast rows in `totemviz.totem`).
+
+        Args:
+            event: The event in which the node read the packet.
+            send_event_id: The ID of the event that sent the packet. If it is negative, `event.cause` is used.
+            ring_id: The ring of the receiving node.
+            state: The Totem state of the receiving node.
         """
-        message = self._by_event.get(sent if sent >= 0 else event.cause)
+        message = self._by_event.get(send_event_id if send_event_id >= 0 else event.cause)
         if message is None:
             return
-        carrier = self._carriers.get(sent)
-        keeps = ("RECOVERY",) if carrier is not None else ("OPERATIONAL", "GATHER")
-        if self.simulated and (ring_id != (carrier or message.ring_id) or state not in keeps):
-            self.copy_lost(event.node, sent)
+        recovery_ring = self._recovery_rings.get(send_event_id)
+        accepting_states = ("RECOVERY",) if recovery_ring is not None else ("OPERATIONAL", "GATHER")
+        if self.simulated and (ring_id != (recovery_ring or message.ring_id) or state not in accepting_states):
+            self.record_lost(event.node, send_event_id)
             return
-        if carrier is not None and event.node not in message.received:
-            message.lent |= {event.node}
+        if recovery_ring is not None and event.node not in message.received:
+            message.provisional |= {event.node}
         message.received |= {event.node}
-        message.flying -= {event.node}
+        message.in_flight -= {event.node}
         message.lost -= {event.node}
-        message.asked -= {event.node}
+        message.requested_by -= {event.node}
 
-    def gathers(self, nodeid: int) -> None:
-        """A node looks for members: what it had from a recovery that came to nothing is gone."""
-        for message in self.known.values():
-            if nodeid in message.lent:
-                message.lent -= {nodeid}
+    def discard_provisional(self, nodeid: int) -> None:
+        """Drop the messages that a node received in a failed recovery. Call this when it enters gather."""
+        for message in self.messages.values():
+            if nodeid in message.provisional:
+                message.provisional -= {nodeid}
                 message.received -= {nodeid}
                 message.lost |= {nodeid}
 
-    def copy_waits(self, event: ev.Event, sent: int) -> None:
-        """A copy is there, but nobody reads it."""
-        if (message := self._by_event.get(sent)) is not None:
-            message.flying -= {event.node}
+    def record_queued(self, event: ev.Event, send_event_id: int) -> None:
+        """Record that a copy arrived at a blocked node and is waiting in its socket."""
+        if (message := self._by_event.get(send_event_id)) is not None:
+            message.in_flight -= {event.node}
 
-    def copy_lost(self, target: int, sent: int) -> None:
-        message = self._by_event.get(sent)
-        if message is not None and target in message.flying:
-            message.flying -= {target}
+    def record_lost(self, target: int, send_event_id: int) -> None:
+        """Record that the copy that was in flight to `target` was lost."""
+        message = self._by_event.get(send_event_id)
+        if message is not None and target in message.in_flight:
+            message.in_flight -= {target}
             message.lost |= {target}
 
-    def asked(self, nodeid: int, ring_id: RingId | None, seqs: Collection[int]) -> None:
+    def record_retransmit_request(self, nodeid: int, ring_id: RingId | None, seqs: Collection[int]) -> None:
+        """Record that a node requested the retransmission of the given sequence numbers."""
         for seq in seqs:
-            if ring_id is not None and (message := self.known.get((ring_id, seq))) is not None:
-                message.asked |= {nodeid}
+            if ring_id is not None and (message := self.messages.get((ring_id, seq))) is not None:
+                message.requested_by |= {nodeid}
 
-    def delivered(self, nodeid: int, ring_id: RingId, seq: int) -> None:
-        """Totem hands it up in its place of the order: now the node has it."""
-        self.has_all(nodeid, ring_id, seq)
-        if (message := self.known.get((ring_id, seq))) is not None:
+    def record_delivered(self, nodeid: int, ring_id: RingId, seq: int) -> None:
+        """Record that Totem delivered a message on a node."""
+        self.advance_aru(nodeid, ring_id, seq)
+        if (message := self.messages.get((ring_id, seq))) is not None:
             message.delivered |= {nodeid}

@@ -1,6 +1,6 @@
-"""One node as it is known at some event: the part of a ``ClusterView`` (``view``) that belongs to it alone.
+"""The state of one node or one HA-managed guest at a point in a timeline.
 
-What happens on a node and concerns no other is taken here, by the method with the name of the event's kind.
+Events that concern only one node are handled here, by the method `on_KIND` for events of kind `KIND`.
 """
 
 from __future__ import annotations
@@ -15,17 +15,40 @@ from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
-EXPIRED_NS = (CLIENT_TIMEOUT_S + 1) * SECOND
-"""So long watchdog-mux lets a client be silent."""
+WATCHDOG_EXPIRY_NS = (CLIENT_TIMEOUT_S + 1) * SECOND
+"""The time without an update after which watchdog-mux considers a client expired."""
 
-AT_REST = ("stopped", "request_stop")
-"""The states of a guest that somebody wants off; whatever becomes of its node or of HA, ``STILL_OFF``, it stays so."""
+STOPPED_STATES = ("stopped", "request_stop")
+"""The HA states of a guest that was stopped on purpose."""
 
-STILL_OFF = ("fence", "recovery", "freeze", "ignored")
+STATES_THAT_KEEP_STOPPED = ("fence", "recovery", "freeze", "ignored")
+"""HA states that don't start a guest that was stopped on purpose."""
 
 
-class NodeView(msgspec.Struct):
-    """One node as known at the cursor. ``own_timeouts_ms``: where they are not those of all nodes, else empty."""
+class NodeSnapshot(msgspec.Struct):
+    """The state of one node at a point in a timeline.
+
+    Unless noted otherwise, a time of -1 means that the condition doesn't apply or hasn't happened. Numbers that a
+    recording doesn't show are `UNKNOWN`.
+
+    Attributes:
+        own_timeouts_ms: The node's timeouts if they differ from those of the cluster. Otherwise empty.
+        state: A Totem state such as `OPERATIONAL`, or `STARTUP_MESSAGES`, `DOWN`, or `SILENT`. Empty if unknown.
+        state_text: The reason why the node entered its state.
+        proc: The nodes that this node knew when it last entered gather.
+        failed: The nodes that it considered failed at that time.
+        queue: The number of messages that are waiting for the token.
+        queued_packets: The number of packets that are waiting in the socket of a blocked node.
+        disk: The name of the disk profile.
+        clock_ahead_ns: How far the node's wall clock is ahead. Negative if the clock is behind.
+        clock_ahead_at_feed_ns: The value of `clock_ahead_ns` when the watchdog was last updated.
+        loaded_by: The kind of workload that keeps the disk busy until `loaded_until_ns`.
+        only_wal_header_written: Whether the latest disk write was the header of SQLite's write-ahead log.
+        qdevice_vote: The QDevice's latest answer: `granted`, `withheld`, `silent`, or `asked` (no answer for this ring
+            yet).
+        version: The version of /etc/pve in memory.
+        durable_version: The version of /etc/pve that is safely on disk.
+    """
 
     info: ev.NodeInfo
     token_ms: int
@@ -35,202 +58,212 @@ class NodeView(msgspec.Struct):
     state: str = ""
     state_text: str = ""
     state_since_ns: int = 0
-    old_conf: bool = False
-    """Its corosync ended itself, as the others have a newer corosync.conf."""
+    has_outdated_conf: bool = False
+    """Whether corosync exited because the other nodes have a newer corosync.conf."""
     ring_id: totem.RingId | None = None
     members: tuple[int, ...] = ()
-    is_hearsay: bool = False
-    """Whether a recording has its ring from others alone."""
+    is_inferred: bool = False
+    """Whether a recording shows this node's membership only through other nodes."""
     proc: tuple[int, ...] = ()
     failed: tuple[int, ...] = ()
     answered: frozenset[int] = frozenset()
-    """When it last looked for members: whom it knew, on whom it gave up, and who has sent it exactly these lists."""
+    """The nodes that have sent a join message with exactly this node's `proc` and `failed` lists."""
     aru: int = ev.UNKNOWN
     seq: int = ev.UNKNOWN
     queue: int = ev.UNKNOWN
     token_deadline_ns: int = -1
     blocked_since_ns: int = -1
-    blocked_why: str = ""
+    blocked_reason: str = ""
     waits_for_disk: bool = False
     blocked_processes: tuple[str, ...] = ()
-    waiting: int = 0
+    queued_packets: int = 0
     disk: str = ""
     stalled_until_ns: int = -1
-    disk_trouble: str = ""
+    disk_fault: str = ""
     lrm_state: str = ""
     crm_state: str = ""
     crm_since_ns: int = 0
     watchdog_fed_ns: int = -1
     watchdog_broken: bool = False
     reset_is_certain: bool = False
-    """Nobody can feed it any more: the node is reset in ten seconds, whatever happens."""
-    ha_lock_ns: int = -1
-    """When its HA lock was last renewed; -1 while there is none, and once it was found too old."""
-    locks_since_ns: int = -1
-    """Since when its pmxcfs has counted the age of all locks: its start, or when it took another's tree."""
+    """Whether the watchdog has expired. The node will be reset in 10 seconds, and nothing can stop that."""
+    ha_lock_renewed_ns: int = -1
+    """When the node's HA lock was last renewed, or -1 if it has no lock or the lock has expired."""
+    lock_ages_reset_ns: int = -1
+    """When pmxcfs started counting the age of all locks: at startup, or when it adopted another node's tree."""
     fenced_ns: int = -1
     clock_ahead_ns: int = 0
-    fed_ahead_ns: int = 0
+    clock_ahead_at_feed_ns: int = 0
     loaded_until_ns: int = -1
     loaded_by: str = ""
     fsync_since_ns: int = -1
     last_fsync_ns: int = -1
-    fsyncs: int = 0
-    only_head_written: bool = False
+    fsync_count: int = 0
+    only_wal_header_written: bool = False
     dcdb_mode: str = ""
-    counted_in: totem.RingId | None = None
-    """The ring in which its votes were counted last."""
+    quorum_ring_id: totem.RingId | None = None
+    """The ring for which the node last calculated quorum."""
     quorate: bool | None = None
     votes: int = ev.UNKNOWN
     expected_votes: int = ev.UNKNOWN
     quorum: int = ev.UNKNOWN
-    device_vote: str = ""
-    device_votes: int = 0
-    """What it heard last from the quorum device, and how many votes it has of it: granted, withheld, silent; asked:
-    nothing yet of its ring."""
+    qdevice_vote: str = ""
+    qdevice_votes: int = 0
+    """The number of votes that the node currently gets from the QDevice."""
     version: int = ev.UNKNOWN
     durable_version: int = ev.UNKNOWN
 
     @property
     def ring_members(self) -> tuple[int, ...]:
-        """Who is in the node's ring, or will be in the one that is being made; nobody while it looks for members."""
+        """The members of the node's ring, or of the ring that is forming. Empty during gather."""
         if self.state in ("COMMIT", "RECOVERY"):
             return tuple(nodeid for nodeid in self.proc if nodeid not in self.failed)
         return self.members if self.state == "OPERATIONAL" else ()
 
     @property
-    def is_reset(self) -> bool:
-        """Whether it is down because its watchdog has reset it; then it boots by itself."""
+    def is_fenced(self) -> bool:
+        """Whether the node is down because its watchdog reset it. A fenced node reboots automatically."""
         return self.state == "DOWN" and self.fenced_ns >= self.state_since_ns
 
     @property
     def is_blocked(self) -> bool:
-        """Whether a thread of the host does nothing at the moment (a dead node is not blocked, it is dead)."""
+        """Whether a process on the node is blocked. A node that is down doesn't count as blocked."""
         return self.blocked_since_ns >= 0 and self.state != "DOWN"
 
-    def disk_hangs(self, now_ns: int) -> bool:
-        """Whether the node's disk answers nothing now."""
-        return self.disk_trouble == "stuck" or self.stalled_until_ns > now_ns
+    def is_disk_hung(self, now_ns: int) -> bool:
+        """Return whether the node's disk is unresponsive at the given time."""
+        return self.disk_fault == "stuck" or self.stalled_until_ns > now_ns
 
-    def process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:
+    def on_process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:
         if body.process == "pmxcfs":
             self.pmxcfs_alive = True
         elif body.process == "corosync":
             self.corosync_alive = True
             self.state, self.state_text, self.state_since_ns = "STARTING", "links are coming up", event.time_ns
 
-    def corosync_gone(self, event: ev.Event, why: str) -> None:
-        """It was killed, or has ended: ``why``."""
+    def mark_corosync_down(self, event: ev.Event, reason: str) -> None:
+        """Record that corosync exited or was killed, and clear the node's membership and quorum."""
         self.corosync_alive = False
-        self.state, self.state_text, self.state_since_ns = "DOWN", why, event.time_ns
+        self.state, self.state_text, self.state_since_ns = "DOWN", reason, event.time_ns
         self.token_deadline_ns = -1
         self.members = ()
-        self.ring_id = self.counted_in = self.quorate = None
-        self.device_vote, self.device_votes = "", 0
+        self.ring_id = self.quorum_ring_id = self.quorate = None
+        self.qdevice_vote, self.qdevice_votes = "", 0
 
-    def pmxcfs_exited(self, event: ev.Event, body: object) -> None:
+    def on_pmxcfs_exited(self, event: ev.Event, body: object) -> None:
         self.pmxcfs_alive = False
         self.dcdb_mode = ""
 
-    def process_blocked(self, event: ev.Event, body: ev.ProcessBlocked) -> None:
+    def on_process_blocked(self, event: ev.Event, body: ev.ProcessBlocked) -> None:
         self.blocked_since_ns = event.time_ns
-        self.blocked_why = body.why
+        self.blocked_reason = body.why
         self.waits_for_disk = bool(body.disk)
         self.blocked_processes = body.processes
 
-    def process_resumed(self, event: ev.Event, body: object) -> None:
+    def on_process_resumed(self, event: ev.Event, body: object) -> None:
         self.blocked_since_ns = -1
-        self.blocked_why, self.blocked_processes, self.waiting = "", (), 0
+        self.blocked_reason, self.blocked_processes, self.queued_packets = "", (), 0
 
-    def device_asked(self, event: ev.Event, body: corosync.DeviceAsked) -> None:
-        self.device_vote = "asked"
+    def on_device_asked(self, event: ev.Event, body: corosync.QdeviceVoteRequested) -> None:
+        self.qdevice_vote = "asked"
 
-    def device_voted(self, event: ev.Event, body: ev.DeviceVoted) -> None:
+    def on_device_voted(self, event: ev.Event, body: ev.QdeviceVoted) -> None:
         if self.votes != ev.UNKNOWN:
-            self.votes += body.votes - self.device_votes  # votequorum speaks up only if that changes the quorum
-        self.device_vote, self.device_votes = body.vote, body.votes
+            # votequorum reports the new total only if the quorum status changes.
+            self.votes += body.votes - self.qdevice_votes
+        self.qdevice_vote, self.qdevice_votes = body.vote, body.votes
 
-    def clock_set(self, event: ev.Event, body: ev.ClockSet) -> None:
+    def on_clock_set(self, event: ev.Event, body: ev.ClockSet) -> None:
         self.clock_ahead_ns = body.ahead_ns
 
-    # its disk
+    # Disk
 
-    def fsync_started(self, event: ev.Event, body: ev.FsyncStarted) -> None:
+    def on_fsync_started(self, event: ev.Event, body: ev.FsyncStarted) -> None:
         self.fsync_since_ns = event.time_ns
-        self.fsyncs += 1
+        self.fsync_count += 1
 
-    def disk_io(self, event: ev.Event, body: pmxcfs.DiskIo) -> None:
-        """SQLite syncs the head of a new journal before it writes the first change into it (sqlite3: wal.c)."""
-        self.only_head_written = body.offset == 0 and body.file.endswith("-wal")
+    def on_disk_io(self, event: ev.Event, body: pmxcfs.DiskIo) -> None:
+        """Note whether the write was only the header of a new write-ahead log.
 
-    def disk_changed(self, event: ev.Event, body: ev.DiskChanged) -> None:
+        SQLite syncs the header before it writes the first change (`wal.c`), so that sync makes no change durable.
+        """
+        self.only_wal_header_written = body.offset == 0 and body.file.endswith("-wal")
+
+    def on_disk_changed(self, event: ev.Event, body: ev.DiskChanged) -> None:
         self.disk = body.profile
         self.stalled_until_ns = event.time_ns + body.stall_ns if body.stall_ns else -1
 
-    def disk_loaded(self, event: ev.Event, body: ev.DiskLoaded) -> None:
+    def on_disk_loaded(self, event: ev.Event, body: ev.DiskLoaded) -> None:
         self.loaded_until_ns, self.loaded_by = event.time_ns + body.duration_ns, body.kind
 
-    def disk_faulted(self, event: ev.Event, body: ev.DiskFaulted) -> None:
-        self.disk_trouble = body.fault
+    def on_disk_faulted(self, event: ev.Event, body: ev.DiskFaulted) -> None:
+        self.disk_fault = body.fault
 
-    def disk_mended(self, event: ev.Event, body: ev.DiskMended) -> None:
-        self.disk_trouble, self.stalled_until_ns = "", -1
+    def on_disk_mended(self, event: ev.Event, body: ev.DiskRepaired) -> None:
+        self.disk_fault, self.stalled_until_ns = "", -1
 
-    # high availability
+    # High availability
 
-    def lrm_state_changed(self, event: ev.Event, body: ev.LrmStateChanged) -> None:
+    def on_lrm_state_changed(self, event: ev.Event, body: ev.LrmStateChanged) -> None:
         self.lrm_state = body.new
 
-    def log(self, event: ev.Event, body: totem.Log) -> None:
-        """Whoever gives back lock and watchdog in order is not reset: no event but this line tells of it."""
+    def on_log(self, event: ev.Event, body: totem.Log) -> None:
+        """Disarm the watchdog if the LRM logs that it closed it. No other event reports this."""
         if body.subsystem == "pve-ha-lrm" and body.text == WATCHDOG_CLOSED:
-            self.watchdog_fed_ns = self.ha_lock_ns = -1
+            self.watchdog_fed_ns = self.ha_lock_renewed_ns = -1
 
-    def watchdog_fed(self, event: ev.Event, body: ev.WatchdogFed) -> None:
-        self.watchdog_fed_ns = self.ha_lock_ns = event.time_ns
-        self.fed_ahead_ns = self.clock_ahead_ns
+    def on_watchdog_fed(self, event: ev.Event, body: ev.WatchdogFed) -> None:
+        self.watchdog_fed_ns = self.ha_lock_renewed_ns = event.time_ns
+        self.clock_ahead_at_feed_ns = self.clock_ahead_ns
         self.reset_is_certain = False
 
-    def watchdog_expired(self, event: ev.Event, body: ev.WatchdogExpired) -> None:
-        """From now on the countdown is the device's, also where the HA manager was killed."""
-        self.watchdog_fed_ns, self.reset_is_certain = event.time_ns - EXPIRED_NS, True
-        self.fed_ahead_ns = self.clock_ahead_ns
+    def on_watchdog_expired(self, event: ev.Event, body: ev.WatchdogExpired) -> None:
+        """Switch to the watchdog device's final countdown. This also applies if the LRM was killed."""
+        self.watchdog_fed_ns, self.reset_is_certain = event.time_ns - WATCHDOG_EXPIRY_NS, True
+        self.clock_ahead_at_feed_ns = self.clock_ahead_ns
 
-    # above the ring
+    # Quorum and pmxcfs
 
-    def quorum_changed(self, event: ev.Event, body: corosync.QuorumChanged) -> None:
+    def on_quorum_changed(self, event: ev.Event, body: corosync.QuorumChanged) -> None:
         self.quorate = body.quorate
-        self.counted_in = body.ring_id
+        self.quorum_ring_id = body.ring_id
         self.votes = body.votes
         self.expected_votes = body.expected_votes
         self.quorum = body.quorum
 
-    def dfsm_mode_changed(self, event: ev.Event, body: pmxcfs.DfsmModeChanged) -> None:
+    def on_dfsm_mode_changed(self, event: ev.Event, body: pmxcfs.DfsmModeChanged) -> None:
         if body.machine == "dcdb":
             self.dcdb_mode = body.mode
 
 
-class GuestView(msgspec.Struct, frozen=True):
-    """All that is known of a guest under HA. ``name``: vm:130; ``home``: the node with its configuration.
+class GuestSnapshot(msgspec.Struct, frozen=True):
+    """The state of an HA-managed guest at a point in a timeline.
 
-    ``runs_on``: usually one node; two are two copies that write to one disk. ``source``: where it ran before.
-    ``state`` is that in which the HA master has it, ``off_ns`` since when it runs nowhere (-1: it runs),
-    ``was_off_ns`` how long it did so before, ``last_off_ns`` the last time, which ended at ``back_ns`` (-1: never);
-    ``is_gone``: no /etc/pve has its configuration any more.
+    Attributes:
+        name: The HA service ID, such as `vm:130`.
+        home: The node that has the guest's configuration.
+        runs_on: The nodes that run the guest. With more than one, several instances write to the same disk.
+        previous_node: The node on which the guest last stopped.
+        state: The guest's state according to the HA master.
+        down_since_ns: When the guest stopped running, or -1 if it is running or never ran.
+        total_downtime_ns: The total duration of all completed outages.
+        last_downtime_ns: The duration of the last completed outage.
+        recovered_ns: When the last outage ended, or -1 if there was none.
+        is_config_lost: Whether the guest's configuration is missing from /etc/pve.
     """
 
     name: str
     home: int = 0
     runs_on: tuple[int, ...] = ()
-    source: int = 0
+    previous_node: int = 0
     state: str = ""
-    off_ns: int = -1
-    was_off_ns: int = 0
-    last_off_ns: int = 0
-    back_ns: int = -1
-    is_gone: bool = False
+    down_since_ns: int = -1
+    total_downtime_ns: int = 0
+    last_downtime_ns: int = 0
+    recovered_ns: int = -1
+    is_config_lost: bool = False
 
     @property
     def vmid(self) -> str:
-        """What people call it: 130."""
+        """The guest's numeric ID, such as `130` for `vm:130`."""
         return self.name.partition(":")[2]

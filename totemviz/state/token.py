@@ -1,4 +1,4 @@
-"""The token and the datagrams as they are known at some event: the parts of a ``ClusterView`` that travel."""
+"""The position of the token, the current token visit, and the packets in flight."""
 
 from __future__ import annotations
 
@@ -7,10 +7,14 @@ import msgspec
 from totemviz.totem import effects as totem
 
 
-class Visit(msgspec.Struct):
-    """One token visit: what each of the four stages said. ``stage`` is the last one reached, 0 = not begun.
+class TokenVisit(msgspec.Struct):
+    """One visit of the token at a node, with the result of each of the four stages.
 
-    ``state`` of the node when the token came: in recovery it goes round to make the ring.
+    Attributes:
+        number: The number of the visit, counted from 1 over the whole run.
+        stage: The last stage that was reached, from 1 to 4, or 0 before the first stage.
+        ordered: The sequence numbers that the node assigned during this visit.
+        state: The node's Totem state when the token arrived. The token also circulates during recovery.
     """
 
     node: int
@@ -25,26 +29,29 @@ class Visit(msgspec.Struct):
     state: str = ""
 
 
-class TokenPlace(msgspec.Struct, frozen=True):
-    """Where the token is.
+class TokenPosition(msgspec.Struct, frozen=True):
+    """The current position of a token.
 
-    ``how``: ``none`` (no ring), ``at`` (being processed), ``held`` (by the representative), ``flying`` (node → target),
-    ``waiting`` (arrived at a blocked node), ``lost`` (dropped on its way, or its holder died). ``callers`` have
-    something to send while it is held, and say so by a hold cancel.
+    Attributes:
+        status: One of `none` (there is no ring), `at` (being processed), `held` (by the representative), `flying` (from
+            `node` to `target`), `waiting` (in the socket of a blocked node), or `lost` (dropped, or its holder
+            crashed).
+        hold_cancelers: The nodes that have something to send and have sent a hold cancel message while the token is
+            held.
     """
 
-    how: str = "none"
+    status: str = "none"
     node: int = 0
     target: int = 0
     since_ns: int = 0
-    callers: tuple[int, ...] = ()
+    hold_cancelers: tuple[int, ...] = ()
 
 
-class Flight(msgspec.Struct, frozen=True, gc=False):
-    """A copy of a datagram between two nodes: ``sent`` is the id of its ``DatagramSent`` event."""
+class InFlightPacket(msgspec.Struct, frozen=True, gc=False):
+    """A packet that is in flight between two nodes. `send_event_id` is its `DatagramSent` event."""
 
     source: int
     target: int
-    sent: int
+    send_event_id: int
     kind: str
     since_ns: int

@@ -1,59 +1,71 @@
-"""Which nodes their watchdogs are about to reset, when, and what keeps their HA managers silent."""
+"""Predicts when and why a node's watchdog will reset it."""
 
 from __future__ import annotations
 
 from typing import NamedTuple
 
-from totemviz.state.node import NodeView
+from totemviz.state.node import NodeSnapshot
 from totemviz.units import SECOND
 
-RESET_NS = 72 * SECOND
-"""How long after the last sign of life a node is reset: 61 s, one more until watchdog-mux ends, and the device's 10."""
+WATCHDOG_RESET_NS = 72 * SECOND
+"""The time from the last watchdog update to the reset.
 
-MISSED_NS = 12 * SECOND
-"""The HA manager feeds the watchdog every 10 s, or a little later; by now it has missed once."""
+The client expires after 61 s, watchdog-mux exits 1 s later, and the device then takes 10 s.
+"""
+
+MISSED_UPDATE_NS = 12 * SECOND
+"""The time after which a watchdog update counts as missed. The LRM sends one about every 10 s."""
 
 
-class Danger(NamedTuple):
-    """A node is reset in ``left_ns`` unless its HA manager is heard of; ``why`` it is not, as half a sentence.
+class WatchdogCountdown(NamedTuple):
+    """A pending watchdog reset of a node.
 
-    ``unless``: what would save it, where that is for certain.
+    Attributes:
+        left_ns: The time until the reset.
+        reason: A clause that explains why the watchdog isn't being updated.
+        unless: A clause that says what would prevent the reset, or "" if that isn't certain.
     """
 
     left_ns: int
-    why: str
+    reason: str
     unless: str = ""
 
 
-def danger(node: NodeView, now_ns: int) -> Danger | None:
-    """What threatens a node, None while all is well, or nobody feeds a watchdog.
+def get_watchdog_countdown(node: NodeSnapshot, now_ns: int) -> WatchdogCountdown | None:
+    """Return the countdown to a node's reset, or None if its watchdog is disarmed or up to date.
 
-    It begins with the first missed renewal, or as soon as pmxcfs waits for a disk that does not answer.
+    The countdown begins with the first missed update, or as soon as pmxcfs waits for a hung disk.
     """
-    left_ns = until_reset_ns(node, now_ns)
-    if left_ns < 0 or (left_ns > RESET_NS - MISSED_NS and not waits_for_hung_disk(node, now_ns)):
+    left_ns = get_time_until_reset_ns(node, now_ns)
+    if left_ns < 0 or (left_ns > WATCHDOG_RESET_NS - MISSED_UPDATE_NS and not is_waiting_for_hung_disk(node, now_ns)):
         return None
     if node.reset_is_certain:
-        return Danger(left_ns, "it has expired, and nothing stops it now")
-    if waits_for_hung_disk(node, now_ns):
-        return Danger(left_ns, "pmxcfs waits for it, and the HA lock for pmxcfs", "unless its disk answers")
-    return Danger(left_ns, _why_silent(node))
+        return WatchdogCountdown(left_ns, "it has expired, and nothing stops it now")
+    if is_waiting_for_hung_disk(node, now_ns):
+        return WatchdogCountdown(left_ns, "pmxcfs waits for it, and the HA lock for pmxcfs", "unless its disk answers")
+    return WatchdogCountdown(left_ns, _explain_missed_update(node))
 
 
-def until_reset_ns(node: NodeView, now_ns: int) -> int:
-    """When the watchdog resets a node whose HA manager is not heard of any more; -1 if none does."""
-    silent_ns = now_ns - node.watchdog_fed_ns + node.clock_ahead_ns - node.fed_ahead_ns  # by its own clock, like it
-    if node.watchdog_fed_ns < 0 or node.watchdog_broken or node.state == "DOWN" or silent_ns > RESET_NS + SECOND:
+def get_time_until_reset_ns(node: NodeSnapshot, now_ns: int) -> int:
+    """Return the time until the watchdog resets a node if it gets no more updates, or -1 for never."""
+    # Like watchdog-mux, use the node's own wall clock.
+    silent_ns = now_ns - node.watchdog_fed_ns + node.clock_ahead_ns - node.clock_ahead_at_feed_ns
+    if (
+        node.watchdog_fed_ns < 0
+        or node.watchdog_broken
+        or node.state == "DOWN"
+        or silent_ns > WATCHDOG_RESET_NS + SECOND
+    ):
         return -1
-    return max(0, RESET_NS - silent_ns)
+    return max(0, WATCHDOG_RESET_NS - silent_ns)
 
 
-def waits_for_hung_disk(node: NodeView, now_ns: int) -> bool:
-    """Whether pmxcfs stands still because the node's disk does not answer."""
-    return node.blocked_since_ns >= 0 and "pmxcfs" in node.blocked_processes and node.disk_hangs(now_ns)
+def is_waiting_for_hung_disk(node: NodeSnapshot, now_ns: int) -> bool:
+    """Return whether pmxcfs is blocked because the node's disk is unresponsive."""
+    return node.blocked_since_ns >= 0 and "pmxcfs" in node.blocked_processes and node.is_disk_hung(now_ns)
 
 
-def _why_silent(node: NodeView) -> str:
+def _explain_missed_update(node: NodeSnapshot) -> str:
     if node.blocked_since_ns >= 0:
         waiting = " and ".join(node.blocked_processes) or "all there"
         return (

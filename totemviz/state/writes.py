@@ -1,9 +1,10 @@
-"""The journeys of writes below /etc/pve so far: FUSE → queue → ordered → delivered → applied → durable.
+"""The progress of each write to /etc/pve: FUSE, queued, ordered, delivered, applied, and durable.
 
-Those that somebody asked for; the HA manager renews its lock on every node every ten seconds, and nobody follows that.
+Only writes that the user or a scenario requested are tracked. The lock renewals that HA makes on each node every 10
+seconds are not.
 
-A run may hold thousands of writes and a cursor keeps many moments of it, so moments share what they have in common:
-``copy`` copies two tables, and a journey is only duplicated when one of the two moments goes on with it.
+A run can contain thousands of writes, and a cursor keeps many snapshots. The tracker therefore uses copy-on-write:
+`copy` duplicates only two dicts, and a write is duplicated when one of the copies changes it.
 """
 
 from __future__ import annotations
@@ -13,18 +14,20 @@ from collections.abc import Iterator, Mapping, Sequence
 import msgspec
 
 from totemviz.pmxcfs import effects as pmxcfs
-from totemviz.pmxcfs.index import Entry
+from totemviz.pmxcfs.index import TreeEntry
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 
-REMOVALS = ("delete", "rename")
-"""Operations after which there is nothing to find at the path."""
+REMOVING_OPERATIONS = ("delete", "rename")
+"""The operations after which the path no longer exists."""
 
 
-class Change(msgspec.Struct):
-    """One replicated operation of a write: where it has got to. The dicts map node id to the time it happened.
+class ChangeProgress(msgspec.Struct):
+    """The progress of one replicated operation that is part of a write.
 
-    ``lost``: the node had it, or should have, and took a tree in its place that does not.
+    Times and numbers are -1 until the operation reaches that stage. Each dict maps a node ID to the time at which the
+    node reached the stage. `lost` lists the nodes that had the change, or should have had it, and then adopted a tree
+    without it.
     """
 
     call_id: int
@@ -40,8 +43,11 @@ class Change(msgspec.Struct):
     lost: dict[int, int] = {}
 
 
-class WriteView(msgspec.Struct):
-    """The journey of one write below /etc/pve (FUSE → CPG queue → ordered → delivered → applied → durable)."""
+class WriteProgress(msgspec.Struct):
+    """The progress of one write to /etc/pve, which consists of one or more replicated operations.
+
+    `write` is the write number. `result` is negative for an error number, and None if the call hasn't returned.
+    """
 
     write: int
     node: int
@@ -50,46 +56,49 @@ class WriteView(msgspec.Struct):
     started_ns: int
     finished_ns: int = -1
     result: int | None = None
-    changes: list[Change] = []
+    changes: list[ChangeProgress] = []
 
     @property
     def failed(self) -> bool:
-        """Whether its program is done, but not with success; without any result it died with its host."""
+        """Whether the write ended without success. It has no result if its host went down."""
         return self.finished_ns >= 0 and (self.result is None or self.result < 0)
 
     @property
-    def latest(self) -> Change | None:
-        """The change that was sent last, which is what can be said of the write; before that the first one."""
+    def latest_change(self) -> ChangeProgress | None:
+        """The operation that was sent last. If none was sent yet, the first operation, or else None."""
         sent = (change for change in reversed(self.changes) if change.seq >= 0)
         return next(sent, self.changes[0] if self.changes else None)
 
 
-Place = tuple[int, int]
-"""Number of a write, and which of its changes."""
+ChangeRef = tuple[int, int]
+"""A reference to an operation, as (write number, index into `WriteProgress.changes`)."""
 
 
-class Journeys:
-    """All writes so far, and what their messages are known by at each stage of their way."""
+class WriteTracker:
+    """Follows each write to /etc/pve through the events that concern it."""
 
     def __init__(self) -> None:
-        self.writes: dict[int, WriteView] = {}
-        self._own: set[int] = set()
-        self._places: dict[tuple[object, ...], tuple[Place, ...]] = {}
-        """By ("call", node, id), ("count", node, count), ("event", id), ("number", node, number), ("seq", ring, seq);
-        by ("unsynced", node) those that a node's disk does not hold yet."""
+        self.writes: dict[int, WriteProgress] = {}
+        self._unshared_writes: set[int] = set()
+        self._refs: dict[tuple[object, ...], tuple[ChangeRef, ...]] = {}
+        """The operations, by the key that identifies them at each stage.
 
-    def copy(self) -> Journeys:
-        """An independent twin of the same moment; until one goes on, both share every journey."""
-        twin = Journeys()
-        twin.writes, twin._places = dict(self.writes), dict(self._places)
-        self._own = set()
-        return twin
+        The keys are ("call", node, call ID), ("count", node, count), ("event", event ID), ("number", node, number), and
+        ("seq", ring ID, seq). The key ("unsynced", node) lists the operations that aren't on the node's disk yet.
+        """
 
-    def _write(self, number: int) -> WriteView:
-        """A write to be changed: this moment's own copy of it."""
+    def copy(self) -> WriteTracker:
+        """Return an independent copy. Both trackers share each write until one of them changes it."""
+        clone = WriteTracker()
+        clone.writes, clone._refs = dict(self.writes), dict(self._refs)
+        self._unshared_writes = set()
+        return clone
+
+    def _get_mutable_write(self, number: int) -> WriteProgress:
+        """Return a write that is safe to modify, copying it first if it is shared with another tracker."""
         write = self.writes[number]
-        if number not in self._own:
-            self._own.add(number)
+        if number not in self._unshared_writes:
+            self._unshared_writes.add(number)
             tables = ("delivered", "applied", "durable", "lost")
             changes = [
                 msgspec.structs.replace(change, **{name: dict(getattr(change, name)) for name in tables})
@@ -98,123 +107,127 @@ class Journeys:
             write = self.writes[number] = msgspec.structs.replace(write, changes=changes)
         return write
 
-    def _know(self, places: tuple[Place, ...], *by: object) -> None:
-        """From now on these changes are known by this, and none that were before: ids come a second time."""
-        if places:
-            self._places[by] = places
+    def _set_refs(self, refs: tuple[ChangeRef, ...], *key: object) -> None:
+        """Register operations under a key. Earlier entries are replaced, because IDs can be reused."""
+        if refs:
+            self._refs[key] = refs
         else:
-            self._places.pop(by, None)
+            self._refs.pop(key, None)
 
-    def _changes(self, *known_by: object) -> Iterator[Change]:
-        """The changes that are known by this, to be changed."""
-        for number, index in self._places.get(known_by, ()):
-            yield self._write(number).changes[index]
+    def _iter_mutable_changes(self, *key: object) -> Iterator[ChangeProgress]:
+        """Yield the operations that are registered under a key, ready to be modified."""
+        for number, index in self._refs.get(key, ()):
+            yield self._get_mutable_write(number).changes[index]
 
-    def write_started(self, event: ev.Event, body: ev.WriteStarted) -> None:
+    def on_write_started(self, event: ev.Event, body: ev.WriteStarted) -> None:
         if body.write > 0:
-            write = WriteView(body.write, event.node, body.path, body.size, event.time_ns, changes=[])
+            write = WriteProgress(body.write, event.node, body.path, body.size, event.time_ns, changes=[])
             self.writes[body.write] = write
-            self._own.add(body.write)
+            self._unshared_writes.add(body.write)
 
-    def system_called(self, event: ev.Event, body: ev.SystemCalled) -> None:
+    def on_system_called(self, event: ev.Event, body: ev.SystemCalled) -> None:
         if body.write > 0:
-            changes = self._write(body.write).changes
-            self._places["call", event.node, body.call_id] = ((body.write, len(changes)),)
-            changes.append(Change(body.call_id, body.operation, delivered={}, applied={}, durable={}, lost={}))
+            changes = self._get_mutable_write(body.write).changes
+            self._refs["call", event.node, body.call_id] = ((body.write, len(changes)),)
+            changes.append(ChangeProgress(body.call_id, body.operation, delivered={}, applied={}, durable={}, lost={}))
 
-    def change_queued(self, event: ev.Event, body: pmxcfs.ChangeQueued) -> None:
-        for change in self._changes("call", event.node, body.call_id):
+    def on_change_queued(self, event: ev.Event, body: pmxcfs.ChangeQueued) -> None:
+        for change in self._iter_mutable_changes("call", event.node, body.call_id):
             change.queued_ns = event.time_ns
-        places = self._places.get(("call", event.node, body.call_id), ())
-        self._know(places, "count", event.node, body.count)
-        self._know(places, "event", event.id)
+        refs = self._refs.get(("call", event.node, body.call_id), ())
+        self._set_refs(refs, "count", event.node, body.count)
+        self._set_refs(refs, "event", event.id)
 
-    def message_submitted(self, event: ev.Event, body: totem.MessageSubmitted) -> None:
-        """Its message waits for the token."""
-        self._know(self._places.pop(("event", event.cause), ()), "number", event.node, body.number)
+    def on_message_submitted(self, event: ev.Event, body: totem.MessageSubmitted) -> None:
+        """Record that an operation's message is queued in Totem and waits for the token."""
+        self._set_refs(self._refs.pop(("event", event.cause), ()), "number", event.node, body.number)
 
-    def message_ordered(self, event: ev.Event, body: totem.MessageOrdered, ring_id: totem.RingId | None) -> None:
-        """A packet with the end of the message got its place in the order of a ring."""
-        found = [place for number in body.numbers for place in self._places.pop(("number", event.node, number), ())]
-        self._know(tuple(found), "seq", ring_id, body.seq)
-        for change in self._changes("seq", ring_id, body.seq):
+    def record_ordered(self, event: ev.Event, body: totem.MessageOrdered, ring_id: totem.RingId | None) -> None:
+        """Record the sequence number of the packet that carries the end of an operation's message."""
+        refs = [ref for number in body.numbers for ref in self._refs.pop(("number", event.node, number), ())]
+        self._set_refs(tuple(refs), "seq", ring_id, body.seq)
+        for change in self._iter_mutable_changes("seq", ring_id, body.seq):
             change.seq = body.seq
             change.ordered_ns = event.time_ns
 
-    def carried(self, ring_id: totem.RingId | None, seq: int) -> list[tuple[WriteView, Change]]:
-        """The writes whose changes end in this packet."""
-        places = self._places.get(("seq", ring_id, seq), ())
-        return [(self.writes[number], self.writes[number].changes[index]) for number, index in places]
+    def find_changes_in_packet(
+        self, ring_id: totem.RingId | None, seq: int
+    ) -> list[tuple[WriteProgress, ChangeProgress]]:
+        """Return each write and operation whose message ends in the given packet."""
+        refs = self._refs.get(("seq", ring_id, seq), ())
+        return [(self.writes[number], self.writes[number].changes[index]) for number, index in refs]
 
-    def delivered(self, event: ev.Event, body: totem.PacketDelivered) -> None:
-        """Totem hands the message up on a node: it has it (``messages``)."""
-        for change in self._changes("seq", body.ring_id, body.seq):
+    def record_delivered(self, event: ev.Event, body: totem.PacketDelivered) -> None:
+        """Record that Totem delivered a packet on the event's node."""
+        for change in self._iter_mutable_changes("seq", body.ring_id, body.seq):
             change.delivered[event.node] = event.time_ns
 
-    def applied(self, event: ev.Event, body: pmxcfs.ChangeApplied) -> None:
-        """The change is in a node's tree."""
-        for change in self._changes("count", body.nodeid, body.count):
+    def record_applied(self, event: ev.Event, body: pmxcfs.ChangeApplied) -> None:
+        """Record that the event's node applied an operation to its tree."""
+        for change in self._iter_mutable_changes("count", body.nodeid, body.count):
             change.applied[event.node] = event.time_ns
             change.version = body.version
             change.result = body.result
-        if body.result >= 0 and (places := self._places.get(("count", body.nodeid, body.count))):
-            self._know((*self._places.get(("unsynced", event.node), ()), *places), "unsynced", event.node)
+        if body.result >= 0 and (refs := self._refs.get(("count", body.nodeid, body.count))):
+            self._set_refs((*self._refs.get(("unsynced", event.node), ()), *refs), "unsynced", event.node)
 
-    def tree_taken(self, event: ev.Event, rows: Sequence[Entry]) -> None:
-        """A node's tree was replaced as a whole: by the leader's, or by what its disk had kept.
+    def record_tree_replaced(self, event: ev.Event, rows: Sequence[TreeEntry]) -> None:
+        """Update all writes after a node replaced its tree with the leader's tree or the one on its disk.
 
-        So it may have writes that never reached it as messages, and may have lost others that had.
+        The node can gain writes that it never received as messages, and it can lose writes that it did receive.
         """
         node, entries = event.node, {entry.inode: entry for entry in rows}
         for number, write in self.writes.items():
             if not write.changes or write.changes[-1].version < 0:
                 continue
-            entry = _entry_at(write.path, entries)
-            if entry is None and write.changes[-1].operation in REMOVALS:
+            entry = _find_entry(write.path, entries)
+            if entry is None and write.changes[-1].operation in REMOVING_OPERATIONS:
                 continue
-            kept = [index for index, change in enumerate(write.changes) if change.operation != "delete"]
-            last = kept[-1] if kept else 0  # what is there now is of this change: one may have deleted its lock since
+            non_deletes = [index for index, change in enumerate(write.changes) if change.operation != "delete"]
+            # The entry comes from this operation. A later operation might only have deleted a lock.
+            last = non_deletes[-1] if non_deletes else 0
             version = write.changes[last].version
             if entry is not None and entry.version > version:
-                continue  # written again since: nobody can tell, and nobody needs it any more
-            there = entry is not None and (entry.version, entry.writer) == (version, write.node)
-            waiting = self._places.get(("unsynced", node), ())
-            waiting = tuple(place for place in waiting if place[0] != number or there)
-            for index, change in enumerate(self._write(number).changes):
-                if there and node not in change.applied:
+                # The file was overwritten later, so the outcome of this write is unknown and no longer matters.
+                continue
+            is_present = entry is not None and (entry.version, entry.writer) == (version, write.node)
+            unsynced = self._refs.get(("unsynced", node), ())
+            unsynced = tuple(ref for ref in unsynced if ref[0] != number or is_present)
+            for index, change in enumerate(self._get_mutable_write(number).changes):
+                if is_present and node not in change.applied:
                     change.applied[node] = event.time_ns
                     change.lost.pop(node, None)
-                    waiting = (*waiting, (number, index))
-                elif not there and (entry is None or index >= last):
+                    unsynced = (*unsynced, (number, index))
+                elif not is_present and (entry is None or index >= last):
                     change.lost.setdefault(node, event.time_ns)
                     change.applied.pop(node, None)
                     change.durable.pop(node, None)
-            self._know(waiting, "unsynced", node)
+            self._set_refs(unsynced, "unsynced", node)
 
-    def synced(self, event: ev.Event) -> None:
-        """A node's disk has made durable what pmxcfs wrote."""
-        for change in self._changes("unsynced", event.node):
+    def record_synced(self, event: ev.Event) -> None:
+        """Record that all operations that the event's node has applied are now durable on its disk."""
+        for change in self._iter_mutable_changes("unsynced", event.node):
             change.durable[event.node] = event.time_ns
-        self._places.pop(("unsynced", event.node), None)
+        self._refs.pop(("unsynced", event.node), None)
 
-    def fuse_reply(self, event: ev.Event, body: pmxcfs.FuseReply) -> None:
-        for change in self._changes("call", event.node, body.call_id):
+    def on_fuse_reply(self, event: ev.Event, body: pmxcfs.FuseReply) -> None:
+        for change in self._iter_mutable_changes("call", event.node, body.call_id):
             change.result = body.result if change.result is None else change.result
-        self._places.pop(("call", event.node, body.call_id), None)
+        self._refs.pop(("call", event.node, body.call_id), None)
 
-    def write_finished(self, event: ev.Event, body: ev.WriteFinished) -> None:
+    def on_write_finished(self, event: ev.Event, body: ev.WriteFinished) -> None:
         if body.write > 0:
-            write = self._write(body.write)
+            write = self._get_mutable_write(body.write)
             write.finished_ns, write.result = event.time_ns, body.result
 
 
-def _entry_at(path: str, entries: Mapping[int, Entry]) -> Entry | None:
-    """The entry at a path below /etc/pve."""
-    *above, name = path.split("/")
+def _find_entry(path: str, entries: Mapping[int, TreeEntry]) -> TreeEntry | None:
+    """Return the entry at a path relative to /etc/pve, or None. `entries` is keyed by inode."""
+    *directories, name = path.split("/")
     for entry in entries.values():
         if entry.name != name:
             continue
-        parent, names = entries.get(entry.parent), list(above)
+        parent, names = entries.get(entry.parent), list(directories)
         while names and parent is not None and parent.name == names[-1]:
             names.pop()
             parent = entries.get(parent.parent)

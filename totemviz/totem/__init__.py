@@ -1,24 +1,23 @@
-"""The Totem Single-Ring Protocol as corosync 3.1 runs it, without clocks and sockets.
+"""The Totem Single-Ring Protocol as corosync 3.1 implements it, without clocks or sockets.
 
-A *ring* is an agreed membership. A *token* goes round it; who holds the token may number messages (``seq``) and
-multicast them, so every member delivers the same messages in the same order. When the token does not come, the members
-*gather*, agree on who is left with a *commit token*, *recover* what some of them lack of the old ring, and begin a new
-one. All of it is here, in the bytes and with the timers of the original.
+A *ring* is an agreed membership. A *token* circulates among the members, and only the token holder can assign sequence
+numbers to messages and multicast them. As a result, every member delivers the same messages in the same order. If the
+token is lost, the members *gather*, agree on a new membership with a *commit token*, *recover* the messages of the old
+ring that some of them missed, and install a new ring. This package uses the same wire format and timers as corosync.
 
-Start with ``ring``: ``Ring`` takes datagrams, timer expiries and messages in, and gives an ordered list of effects
-(``effects``) out. It looks every input up in ``table.TABLE`` (input × state → procedure), which is also what the docs,
-the state picture (``diagram``) and the tests read. The procedures:
+Start with `ring.Ring`. It takes packets, timer expirations, and messages as input, and returns an ordered list of
+effects (see `effects`). It looks up each input in `transitions.TRANSITIONS`, which maps an input and a state to a
+handler. The handlers are in these modules:
 
-    token        one token visit, in the exact order of the original; its four stages are what people see
-    ordering     storing, delivering, freeing messages
-    membership   GATHER and COMMIT: joins, consensus, the commit token
-    recovery     RECOVERY and OPERATIONAL: the end of the old ring, the beginning of the new
-    pg           many small messages in one packet, one large message in many
+- `token`: one token visit, in the same order as in corosync, reported as four stages.
+- `ordering`: storing, delivering, and freeing messages.
+- `membership`: the GATHER and COMMIT states.
+- `recovery`: the RECOVERY state and the installation of the new ring.
 
-They share one ``instance.Instance``: a node's state under the names the sources use, its membership state (``states``)
-and its stored messages (``queues``) among it. ``wire`` has the six messages in their bytes, ``seq`` the arithmetic of
-their numbers, ``config`` the timeouts and how they follow from corosync.conf's keys.
+All handlers work on an `instance.TotemInstance`, which holds the state of one node. In addition, `totempg` packs and
+fragments messages, `wire` encodes the six message types, `seq` compares sequence numbers, and `config` derives the
+timeouts from corosync.conf.
 
-Facts are cited by corosync's file and function (``totemsrp.c: message_handler_orf_token``). Where the original has a
-flaw, it is here too; one that breaks a promise of the protocol has a name in ``config.Quirks``.
+Citations name a corosync source file and function, such as `totemsrp.c: message_handler_orf_token`. Known bugs in
+corosync are reproduced. Those that break a guarantee of the protocol can be turned off in `config.Quirks`.
 """

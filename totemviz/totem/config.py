@@ -1,7 +1,7 @@
-"""Configuration of the ring: corosync's keys, their defaults and minima, and the timeouts that follow from them.
+"""Totem configuration: corosync's keys, their defaults and minimums, and the derived timeouts.
 
-``KEYS`` is the table (``keys.toml``); ``TotemConfig.derive`` applies it in corosync's order (``totemconfig.c:
-totem_volatile_config_read``). Times are whole milliseconds, as in corosync.conf.
+`TotemConfig.derive` applies the table in `keys.toml` in the same order as `totemconfig.c: totem_volatile_config_read`.
+Times are integer milliseconds, as in corosync.conf.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ import msgspec
 
 from totemviz.units import MS
 
-HZ = 100  # the userspace constant corosync computes with
+HZ = 100  # The value that corosync uses to compute the hold time.
 RETRANSMIT_ENTRIES_MAX = 30
 SORT_QUEUE_SLOTS = 16384
 TOKEN_SIZE_MAX = 1500
@@ -26,34 +26,48 @@ FRAME_SIZE_MAX = 65536
 UDP_MTU = 1500
 STARTUP_DELAY_MS = 100
 RING_SEQ_STEP = 4
-SOCKET_DATAGRAMS = 184
-"""What a daemon's socket holds: corosync asks for 1 MiB and gets Linux' default limit of 212,992 bytes, doubled; the
-kernel charges about 2,304 bytes for a small datagram. A daemon that is stopped for long loses what comes last.
+SOCKET_BUFFER_PACKETS = 184
+"""Number of small packets that fit in corosync's socket receive buffer.
+
+Corosync requests 1 MiB, but gets twice the default Linux limit of 212,992 bytes. The kernel charges about 2,304 bytes
+for a small packet. If corosync is paused and the buffer fills up, newer packets are dropped.
 """
 
 
 class Transport(StrEnum):
-    """How datagrams travel; decides the maximum packet size."""
+    """The network transport, which determines the maximum packet size."""
 
     KNET = "knet"
     UDPU = "udpu"
     UDP = "udp"
 
 
-class Key(msgspec.Struct, frozen=True):
-    """One integer key of the totem section: default (None = computed), smallest value, and whether 0 means default."""
+class TotemKeySpec(msgspec.Struct, frozen=True):
+    """The default and minimum value of an integer key in the `totem` section.
+
+    Attributes:
+        default: The value if the key isn't set, or None if the default is computed from other keys.
+        minimum: The smallest value that corosync accepts, or None if there is no limit.
+        zero_is_default: Whether a value of 0 selects the default.
+    """
 
     default: int | None = None
     minimum: int | None = None
     zero_is_default: bool = True
 
 
-KEYS = msgspec.convert(tomllib.loads(Path(__file__).with_name("keys.toml").read_text(encoding="utf-8")), dict[str, Key])
+TOTEM_KEYS = msgspec.convert(
+    tomllib.loads(Path(__file__).with_name("keys.toml").read_text(encoding="utf-8")), dict[str, TotemKeySpec]
+)
+"""The integer keys of the `totem` section, by name."""
 
-COEFFICIENTS_MS = 650, 125
-"""``token_coefficient``: corosync's own, and what ``pvecm create`` writes since 9.1.0 (``API2/ClusterConfig.pm``)."""
+DEFAULT_TOKEN_COEFFICIENTS_MS = 650, 125
+"""Two values of `token_coefficient`: corosync's default, and the one that `pvecm create` writes.
 
-LIMITS = (
+`pvecm create` sets the key since pve-cluster 9.1.0 (`API2/ClusterConfig.pm`).
+"""
+
+COUNTER_KEYS = (
     "window_size",
     "max_messages",
     "miss_count_const",
@@ -62,87 +76,113 @@ LIMITS = (
     "seqno_start_msg",
     "seqno_start_token",
 )
-"""Keys that count something, and the two constants the counters begin with."""
+"""The settings that are counts rather than times, including the two initial sequence numbers."""
 
 
 class Quirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Where corosync differs from Totem's paper, on purpose or by a flaw; all on is the real program.
+    """Switches for the ways in which corosync differs from the Totem paper, by design or by mistake.
 
-    ``assets/paper.md`` has a run for each, with it and without.
+    With all switches on, the simulation behaves like real corosync. `assets/paper.md` compares a run with and without
+    each quirk.
     """
 
     idle_token_rests: bool = True
-    """Where nothing was sent for 30 visits the representative holds the token for the hold time; whoever has something
-    to send calls for it with a hold cancel (``message_handler_orf_token``: my_token_held, ``token_hold_cancel_send``).
+    """After 30 idle visits, the representative holds the token for the hold time.
+
+    A node that wants to send releases the token with a hold cancel message. See `my_token_held` in
+    `message_handler_orf_token`, and `token_hold_cancel_send`.
     """
 
     only_agreed_delivery: bool = True
-    """A message is handed up as soon as all before it are there. Safe delivery can be asked for, and is not given
-    (``totemsrp_mcast``: guarantee is sent along and never read)."""
+    """A message is delivered as soon as all earlier messages have arrived.
+
+    Clients can request safe delivery, but `totemsrp_mcast` only transmits the `guarantee` field, and nothing reads it.
+    """
 
     waits_before_asking: bool = True
-    """A node asks for a missing message only when it has missed it at five visits of the token (``orf_token_rtr``:
-    miss_count_const)."""
+    """A node requests a retransmission only after a message has been missing for five token visits.
+
+    See `miss_count_const` in `orf_token_rtr`.
+    """
 
     only_token_ends_resending: bool = True
-    """Who has passed the token on sends it again until a newer token comes; a message says nothing to it
-    (``message_handler_mcast`` leaves the timer alone, although the comment above
-    ``timer_function_token_retransmit_timeout`` says otherwise)."""
+    """A node keeps retransmitting the token until a newer token arrives, even if it receives messages.
+
+    `message_handler_mcast` doesn't cancel the timer, although the comment above
+    `timer_function_token_retransmit_timeout` says that it does.
+    """
 
     idle_rings_call: bool = True
-    """The representative of a ring at which nothing is sent asks whether another ring exists, by a merge detect
-    (``memb_merge_detect_transmit``)."""
+    """The representative of an idle ring sends merge detect messages (`memb_merge_detect_transmit`)."""
 
     goodbye_is_said: bool = True
-    """A daemon that is stopped sends a join in which it has failed (``memb_leave_message_send``)."""
+    """On a clean shutdown, a node sends a join that lists itself as failed (`memb_leave_message_send`)."""
 
     pause_flushes_joins: bool = True
-    """A daemon that did not run for more than half the token timeout throws away the joins that wait for it, for they
-    are old: “Process pause detected” (``pause_flush``)."""
+    """After a pause of more than half the token timeout, corosync discards queued joins as stale.
+
+    It logs "Process pause detected" (`pause_flush`).
+    """
 
     failing_node_expels_itself: bool = True
-    """A node that gets tokens but never the message it lacks puts *itself* into its failed list and forms a ring of its
-    own (``message_handler_orf_token``: FAILED TO RECEIVE). Off: the others give up on it."""
+    """A node that receives tokens, but never a missing message, marks itself as failed.
+
+    It logs "FAILED TO RECEIVE" and forms a ring of its own (`message_handler_orf_token`). If this is off, the other
+    nodes mark it as failed instead.
+    """
 
     token_copy_frees_messages: bool = True
-    """A retransmitted or foreign token frees messages before it is known as one (``message_handler_orf_token``)."""
+    """A duplicate or foreign token frees messages before it is rejected (`message_handler_orf_token`)."""
 
     recovery_counters_survive: bool = True
-    """A recovery that fails leaves its rotation counters behind (``my_retrans_flg_count``, ``my_rotation_counter``,
-    ``my_set_retrans_flg``): in the next one the node may become OPERATIONAL too early and send messages that the
-    others, still in RECOVERY, put among those of the old ring."""
+    """A failed recovery doesn't reset its rotation counters.
+
+    The counters are `my_retrans_flg_count`, `my_rotation_counter`, and `my_set_retrans_flg`. In the next recovery, the
+    node can become OPERATIONAL too early and send messages that the nodes still in RECOVERY mix with those of the old
+    ring.
+    """
 
     ring_id_not_synced: bool = True
-    """The ring-id file is written without a sync (``main.c: corosync_ring_id_store``): after a power cut a node may use
-    ring ids a second time."""
+    """The ring ID file is written without fsync (`main.c: corosync_ring_id_store`).
+
+    After a power failure, a node can reuse a ring ID.
+    """
 
     barrier_abort_keeps_joinlists: bool = True
-    """A ring that breaks while CPG's barrier is open leaves the joinlists of that ring behind; the next sync takes them
-    for its own. A node that joined and was gone before the barrier is then a member of groups, although it never was
-    in an activated view, and pmxcfs waits for its state for ever (``sync.c: sync_abort``; mended after 3.1.10)."""
+    """If a ring fails during CPG's sync barrier, its join lists are kept and used by the next sync.
+
+    A node that joined and failed before the barrier then appears as a group member, although it was never in an
+    activated view. pmxcfs waits for the state of that node forever. See `sync.c: sync_abort`. This was fixed after
+    corosync 3.1.10.
+    """
 
     join_list_outlives_leave: bool = True
-    """A process that leaves its group between its node's joinlist and the end of CPG's sync is put back into the group
-    by that list on all other nodes, until the next sync finds it missing (``cpg.c: joinlist_inform_clients``)."""
+    """A process that leaves its group during CPG's sync is added back by its node's earlier join list.
+
+    The other nodes list the process as a member until the next sync (`cpg.c: joinlist_inform_clients`).
+    """
 
 
-def usual_consensus_ms(token_ms: int) -> int:
-    """The consensus timeout where corosync.conf sets none."""
+def default_consensus_ms(token_ms: int) -> int:
+    """Return the consensus timeout that applies if corosync.conf doesn't set one: 1.2 times `token_ms`."""
     return int(token_ms * 1.2)
 
 
-def pause_check_ns(token_ms: int) -> int:
-    """How often a daemon looks whether it was paused (``totemsrp.c``: the pause timer): a fifth of the timeout."""
+def pause_check_interval_ns(token_ms: int) -> int:
+    """Return the interval of the pause timer in `totemsrp.c`, which is one fifth of the token timeout."""
     return token_ms * MS // 5
 
 
 class TotemConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """Effective configuration of one node's ring machine. Build it with :meth:`derive`.
+    """The effective Totem configuration of one node. Use `derive` to build it.
 
-    ``netmtu`` is the frame size in bytes if corosync.conf sets one, else 0.
-
-    ``seqno_start_msg`` and ``seqno_start_token`` are compile-time constants of corosync (0): the numbers before the
-    first message and token of every ring. Set them near 2**32 to see the counters wrap.
+    Attributes:
+        token_base_ms: The `token` key, before the coefficient is added.
+        token_ms: The effective token timeout.
+        netmtu: The frame size in bytes, or 0 if corosync.conf doesn't set one.
+        seqno_start_msg: The sequence number that precedes the first message of a ring. In corosync, this is a
+            compile-time constant of 0. Set it close to 2**32 to see the counter wrap around.
+        seqno_start_token: The equivalent of `seqno_start_msg` for the token's sequence number.
     """
 
     transport: Transport
@@ -174,22 +214,23 @@ class TotemConfig(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def net_mtu(self) -> int:
-        """Bytes of totempg packet that fit one mcast: two mcast headers are kept free."""
+        """The maximum size of a totempg packet in bytes, after reserving space for two mcast headers."""
         frame = FRAME_SIZE_MAX if self.transport is Transport.KNET else UDP_MTU
         return (self.netmtu or frame) - 2 * MCAST_HEADER_SIZE
 
     @property
     def token_warning_ms(self) -> int:
-        """Age of the last token at which the warning is logged; 0 = never."""
+        """The time without a token after which corosync logs a warning, or 0 if warnings are disabled."""
         return self.token_ms * self.token_warning_percent // 100
 
     @property
-    def silent_death_ms(self) -> int:
-        """From the last token to a new ring without a silently dead member: token + consensus."""
+    def failure_detection_ms(self) -> int:
+        """The time from the last token to a new membership after a node fails without a leave message."""
         return self.token_ms + self.consensus_ms
 
     @property
     def timeouts_ms(self) -> dict[str, int]:
+        """The effective timeouts, by their key in corosync.conf."""
         return {
             "token": self.token_ms,
             "token_retransmit": self.token_retransmit_ms,
@@ -201,11 +242,15 @@ class TotemConfig(msgspec.Struct, frozen=True, kw_only=True):
         }
 
     @property
-    def limits(self) -> dict[str, int]:
-        return {key: getattr(self, key) for key in LIMITS}
+    def counters(self) -> dict[str, int]:
+        """The values of the settings in `COUNTER_KEYS`, by name."""
+        return {key: getattr(self, key) for key in COUNTER_KEYS}
 
-    def built_as(self, other: TotemConfig) -> TotemConfig:
-        """The same keys, in a program that is built and runs as the other's: what no corosync.conf says."""
+    def with_build_options(self, other: TotemConfig) -> TotemConfig:
+        """Return a copy that has the quirks and initial sequence numbers of `other`.
+
+        These settings belong to the corosync build, so corosync.conf can't change them.
+        """
         return msgspec.structs.replace(
             self,
             quirks=other.quirks,
@@ -217,43 +262,46 @@ class TotemConfig(msgspec.Struct, frozen=True, kw_only=True):
     def derive(
         cls,
         node_count: int,
-        given: Mapping[str, int] | None = None,
+        settings: Mapping[str, int] | None = None,
         *,
         transport: Transport = Transport.KNET,
         cancel_token_hold_on_retransmit: bool = False,
         netmtu: int = 0,
     ) -> TotemConfig:
-        """Apply corosync's formulae (``totem_volatile_config_read``) to the keys that are set.
+        """Compute the effective configuration, as `totem_volatile_config_read` does.
 
-        ``given`` maps corosync key names to values; ``node_count`` counts the nodelist entries of link 0.
-        Raises ValueError, with the key, the value and the allowed range, for a value corosync refuses.
+        `node_count` is the number of nodelist entries on link 0. `settings` maps the keys that are set in the `totem`
+        section to their values.
+
+        Raises:
+            ValueError: Corosync would reject a value. The message names the key, the value, and the allowed range.
         """
-        keys = dict(given or {})
+        configured = dict(settings or {})
 
-        def value(name: str, default: int | None = None, added: int = 0) -> int:
-            key = KEYS[name]
+        def resolve(name: str, default: int | None = None, added: int = 0) -> int:
+            key = TOTEM_KEYS[name]
             fallback = default if key.default is None else key.default
             assert fallback is not None
-            chosen = keys.get(name, fallback)
-            if chosen == 0 and key.zero_is_default:
-                chosen = fallback
-            if key.minimum is not None and chosen + added < key.minimum:
-                raise ValueError(f"totem.{name}: {chosen} is too small; use {key.minimum} or more")
-            return chosen
+            effective = configured.get(name, fallback)
+            if effective == 0 and key.zero_is_default:
+                effective = fallback
+            if key.minimum is not None and effective + added < key.minimum:
+                raise ValueError(f"totem.{name}: {effective} is too small; use {key.minimum} or more")
+            return effective
 
-        retransmits = value("token_retransmits_before_loss_const")
-        coefficient_ms = value("token_coefficient")
+        retransmits = resolve("token_retransmits_before_loss_const")
+        coefficient_ms = resolve("token_coefficient")
         added_ms = max(0, node_count - 2) * coefficient_ms
-        token_base_ms = value("token", added=added_ms)
+        token_base_ms = resolve("token", added=added_ms)
         token_ms = token_base_ms + added_ms
-        if (warning := value("token_warning")) > 100:
+        if (warning := resolve("token_warning")) > 100:
             raise ValueError(f"totem.token_warning: {warning} is not a percentage; use 0 to 100")
-        retransmit_ms = value("token_retransmit", int(token_ms / (retransmits + 0.2)))
-        join_ms = value("join")
-        consensus_ms = value("consensus", usual_consensus_ms(token_ms))
+        retransmit_ms = resolve("token_retransmit", int(token_ms / (retransmits + 0.2)))
+        join_ms = resolve("join")
+        consensus_ms = resolve("consensus", default_consensus_ms(token_ms))
         if consensus_ms < join_ms:
             raise ValueError(f"totem.consensus: {consensus_ms} is below totem.join {join_ms}; use {join_ms} or more")
-        counts: dict[str, Any] = {name: value(name) for name in LIMITS if name in KEYS}
+        counts: dict[str, Any] = {name: resolve(name) for name in COUNTER_KEYS if name in TOTEM_KEYS}
         return cls(
             transport=transport,
             node_count=node_count,
@@ -263,14 +311,14 @@ class TotemConfig(msgspec.Struct, frozen=True, kw_only=True):
             token_warning_percent=warning,
             token_retransmits_before_loss_const=retransmits,
             token_retransmit_ms=retransmit_ms,
-            hold_ms=value("hold", int(retransmit_ms * 0.8 - 1000 / HZ)),
+            hold_ms=resolve("hold", int(retransmit_ms * 0.8 - 1000 / HZ)),
             join_ms=join_ms,
             consensus_ms=consensus_ms,
-            merge_ms=value("merge"),
-            downcheck_ms=value("downcheck"),
-            send_join_ms=value("send_join"),
-            max_network_delay_ms=value("max_network_delay"),
-            heartbeat_failures_allowed=value("heartbeat_failures_allowed"),
+            merge_ms=resolve("merge"),
+            downcheck_ms=resolve("downcheck"),
+            send_join_ms=resolve("send_join"),
+            max_network_delay_ms=resolve("max_network_delay"),
+            heartbeat_failures_allowed=resolve("heartbeat_failures_allowed"),
             cancel_token_hold_on_retransmit=cancel_token_hold_on_retransmit,
             netmtu=netmtu,
             **counts,

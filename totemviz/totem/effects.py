@@ -1,10 +1,10 @@
-"""What a Totem machine asks of its world, and what it lets the world see.
+"""The effects and observations that the Totem state machine returns.
 
-A machine never acts: it returns an ordered list of *effects* (send this, set that timer, deliver this packet) and
-*observations* (what happened inside, for people to look at). Both are small frozen structs. The world carries the
-effects out in order; observations go to the timeline unchanged, so their fields are the names used on screen.
+The state machine performs no I/O. It returns an ordered list of *effects*, such as sending a packet or setting a timer,
+and *observations*, which report what happened inside it. The caller carries out the effects in order. Observations are
+added to the timeline unchanged, so users see their field names.
 
-Times are integer nanoseconds, node ids are corosync's 32-bit ids, sequence numbers are unsigned 32-bit.
+Times are integer nanoseconds. Node IDs and sequence numbers are unsigned 32-bit integers.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from typing import TypeAlias
 import msgspec
 
 
-class Level(StrEnum):
-    """Severity of a log line, in the words of corosync's log file."""
+class LogLevel(StrEnum):
+    """The severity of a log message, spelled as in corosync's log file."""
 
     CRITICAL = "crit"
     ERROR = "error"
@@ -28,19 +28,22 @@ class Level(StrEnum):
 
 
 class RingId(msgspec.Struct, frozen=True, array_like=True, gc=False, order=True):
-    """Identity of one agreed membership: the representative's node id and a 64-bit counter."""
+    """The ID of a membership, made of the representative's node ID and a 64-bit sequence number."""
 
     rep: int
     seq: int
 
     def __str__(self) -> str:
-        """As corosync prints it: both halves in hexadecimal. Of a recorded ring the first may be unknown."""
+        """Format both parts in hexadecimal, as corosync does.
+
+        In a recording, the representative can be unknown. It is then shown as `?`.
+        """
         rep = f"{self.rep:x}" if self.rep or not self.seq else "?"
         return f"{rep}.{self.seq:x}"
 
 
 class TotemTimer(StrEnum):
-    """The timers of the ring machine."""
+    """The timers of the Totem state machine."""
 
     TOKEN_LOSS = "token loss"
     TOKEN_WARNING = "token warning"
@@ -53,35 +56,35 @@ class TotemTimer(StrEnum):
     STARTUP = "startup"
 
 
-# ---------------------------------------------------------------------------------------------------------- effects
+# Effects
 
 
 class Observation(msgspec.Struct, frozen=True):
-    """What a machine, or its world, lets others see: each subclass is a kind of event, named by its tag."""
+    """Base class of the events that appear in the timeline. Each subclass is identified by its tag."""
 
 
-class Send(msgspec.Struct, frozen=True, gc=False):
-    """Send a datagram to one node (the token's unicast), or to every node including the sender (``target`` 0)."""
+class SendPacket(msgspec.Struct, frozen=True, gc=False):
+    """An effect that sends a packet to node `target`, or to all nodes including the sender if it is 0."""
 
     target: int
     datagram: bytes
 
 
 class SetTimer(msgspec.Struct, frozen=True, gc=False):
-    """Start, or restart, a timer; it expires ``delay_ns`` from now. Each layer has its own timer names."""
+    """An effect that starts or restarts a timer. Each protocol layer has its own timer names."""
 
     timer: str
     delay_ns: int
 
 
 class CancelTimer(msgspec.Struct, frozen=True, gc=False):
-    """Stop a timer; nothing happens if it was not running."""
+    """An effect that stops a timer. It is ignored if the timer isn't running."""
 
     timer: str
 
 
-class Deliver(msgspec.Struct, frozen=True, gc=False):
-    """Hand the payload of one ordered mcast to the layer above (totempg's receiving half)."""
+class DeliverPacket(msgspec.Struct, frozen=True, gc=False):
+    """An effect that passes the payload of an ordered mcast message to totempg for reassembly."""
 
     ring_id: RingId
     seq: int
@@ -90,9 +93,9 @@ class Deliver(msgspec.Struct, frozen=True, gc=False):
 
 
 class ConfigurationChange(Observation, frozen=True, tag="configuration_change"):
-    """A transitional or regular configuration (``totemsrp.c: memb_state_operational_enter``).
+    """A transitional or regular configuration (`totemsrp.c: memb_state_operational_enter`).
 
-    Both an effect (the services above act on it) and an observation.
+    This is an observation, and also an effect that corosync's services act on.
     """
 
     transitional: bool
@@ -103,33 +106,42 @@ class ConfigurationChange(Observation, frozen=True, tag="configuration_change"):
 
 
 class TokenSent(msgspec.Struct, frozen=True, gc=False):
-    """The token-sent callback (``TOTEM_CALLBACK_TOKEN_SENT``): the sync service does its next unit of work here."""
+    """An effect that runs `TOTEM_CALLBACK_TOKEN_SENT`, in which the sync service does its next step."""
 
 
 class StoreRingId(msgspec.Struct, frozen=True, gc=False):
-    """Write the ring's number to the ring-id file, on the daemon's main thread (``main.c: corosync_ring_id_store``)."""
+    """An effect that writes the ring's sequence number to the ring ID file.
+
+    The write blocks corosync's main thread (`main.c: corosync_ring_id_store`).
+    """
 
     seq: int
 
 
 class FlushSocket(msgspec.Struct, frozen=True, gc=False):
-    """Read all datagrams that wait in the socket and throw them away (``totemsrp.c: pause_flush``)."""
+    """An effect that discards all packets waiting in the socket (`totemsrp.c: pause_flush`)."""
 
 
 class Log(Observation, frozen=True, gc=False, tag="log"):
-    """One line of a daemon's log, without time, host and pid. ``subsystem`` is corosync's tag or pmxcfs' domain."""
+    """A message in a daemon's log, without the timestamp, host name, or PID.
 
-    level: Level
+    `subsystem` is the corosync subsystem, such as `TOTEM`, or the pmxcfs log domain, such as `dcdb`.
+    """
+
+    level: LogLevel
     subsystem: str
     text: str
 
 
-# ----------------------------------------------------------------------------------------------------- observations
-# The four stages of a token visit, in the order they happen, then membership.
+# Observations: the four stages of a token visit in order, followed by membership and message events
 
 
 class TokenReceived(Observation, frozen=True, gc=False, tag="token_received"):
-    """Stage 1, receive: a valid token was accepted. Fields are the token's, as it arrived."""
+    """Stage 1 of a token visit (receive): the node accepted a valid token.
+
+    The token's fields have the values that they had on arrival. `my_aru` is the node's own aru, and `freed` is the
+    number of stored messages that the node released.
+    """
 
     ring_id: RingId
     token_seq: int
@@ -144,16 +156,19 @@ class TokenReceived(Observation, frozen=True, gc=False, tag="token_received"):
 
     @property
     def is_behind(self) -> bool:
-        """Whether the node knows that it misses messages."""
+        """Whether the token shows that this node is missing messages."""
         return 0 <= self.my_aru < self.seq
 
 
 class RetransmitChecked(Observation, frozen=True, gc=False, tag="retransmit_checked"):
-    """Stage 2, retransmit check.
+    """Stage 2 of a token visit (retransmit check): the node processed the token's rtr list.
 
-    ``resent``: seqs resent now; ``requested``: seqs this node added to the rtr list; ``missing``: pairs (seq, visits
-    at which the hole was seen) still below the miss count; ``allowance``: messages this visit may send (resends
-    included).
+    Attributes:
+        resent: The sequence numbers of the messages that the node retransmitted.
+        requested: The sequence numbers that the node added to the rtr list.
+        missing: A (sequence number, visits missed) pair for each missing message that hasn't reached `miss_count_const`
+            yet.
+        allowance: The number of messages that the node can send in this visit, including retransmissions.
     """
 
     resent: tuple[int, ...]
@@ -163,7 +178,10 @@ class RetransmitChecked(Observation, frozen=True, gc=False, tag="retransmit_chec
 
 
 class MessagesMulticast(Observation, frozen=True, gc=False, tag="messages_multicast"):
-    """Stage 3, multicast: ``count`` new messages got the seqs ``first_seq`` …; ``queued`` are still waiting."""
+    """Stage 3 of a token visit (multicast): the node sent `count` new messages.
+
+    The messages are numbered from `first_seq`. `queued` is the number of messages that are still waiting.
+    """
 
     first_seq: int
     count: int
@@ -171,11 +189,15 @@ class MessagesMulticast(Observation, frozen=True, gc=False, tag="messages_multic
 
     @property
     def seqs(self) -> range:
+        """The sequence numbers of the messages that were sent."""
         return range(self.first_seq, self.first_seq + self.count)
 
 
 class TokenPassed(Observation, frozen=True, gc=False, tag="token_passed"):
-    """Stage 4, update and pass: the token as it leaves. ``held``: the representative keeps it for the hold time."""
+    """Stage 4 of a token visit (update and pass): the token as it leaves the node.
+
+    If `held` is true, the representative keeps the token for the hold time before sending it.
+    """
 
     token_seq: int
     seq: int
@@ -190,9 +212,12 @@ class TokenPassed(Observation, frozen=True, gc=False, tag="token_passed"):
 
 
 class TokenIgnored(Observation, frozen=True, gc=False, tag="token_ignored"):
-    """A token arrived and was not processed: ``reason`` says why (duplicate, other ring, gathering).
+    """A token arrived, but the node didn't process it.
 
-    ``freed``: messages it made this node free all the same (``messages_free`` comes before the checks).
+    Attributes:
+        reason: One of "duplicate", "other ring", and "gathering".
+        freed: The number of messages that were released anyway, because corosync calls `messages_free` before it checks
+            the token.
     """
 
     ring_id: RingId
@@ -202,14 +227,20 @@ class TokenIgnored(Observation, frozen=True, gc=False, tag="token_ignored"):
 
 
 class TokenReleased(Observation, frozen=True, gc=False, tag="token_released"):
-    """A saved token was sent again: hold time over, hold cancelled, or a retransmission (``reason``)."""
+    """A node sent its saved copy of the token.
+
+    `reason` is "hold time over", "hold cancelled", or "retransmit timeout".
+    """
 
     reason: str
     token_seq: int
 
 
 class StateEntered(Observation, frozen=True, gc=False, tag="state_entered"):
-    """The membership state changed. ``reason`` is the number in ``gather_state_from``, or -1 for the other states."""
+    """A node entered a membership state.
+
+    For GATHER, `reason` is the `gather_state_from` code. For the other states, it is -1.
+    """
 
     state: str
     reason: int
@@ -220,7 +251,10 @@ class StateEntered(Observation, frozen=True, gc=False, tag="state_entered"):
 
 
 class MembershipInstalled(Observation, frozen=True, gc=False, tag="membership_installed"):
-    """A ring became operational at this node."""
+    """A new membership became operational on a node.
+
+    `unannounced` lists the nodes in `left` that didn't send a leave message.
+    """
 
     ring_id: RingId
     members: tuple[int, ...]
@@ -230,21 +264,21 @@ class MembershipInstalled(Observation, frozen=True, gc=False, tag="membership_in
 
 
 class MessageSubmitted(Observation, frozen=True, gc=False, tag="message_submitted"):
-    """A message entered this node's send queue; ``number`` counts the node's messages since start, from 1."""
+    """A message was added to a node's send queue. `number` counts from 1 since corosync started."""
 
     number: int
     length: int
 
 
 class MessageOrdered(Observation, frozen=True, gc=False, tag="message_ordered"):
-    """A packet got its place in the total order; ``numbers`` are the messages that end in it."""
+    """A packet was assigned a sequence number. `numbers` identifies the messages that end in it."""
 
     seq: int
     numbers: tuple[int, ...]
 
 
 class PacketDelivered(Observation, frozen=True, gc=False, tag="packet_delivered"):
-    """A packet is handed up in its place in the total order; ``checksum`` is the CRC-32 of its ``length`` bytes."""
+    """A packet was delivered in total order. `checksum` is the CRC-32 of its payload."""
 
     ring_id: RingId
     seq: int
@@ -253,4 +287,6 @@ class PacketDelivered(Observation, frozen=True, gc=False, tag="packet_delivered"
     checksum: int
 
 
-Output: TypeAlias = Observation | Send | SetTimer | CancelTimer | Deliver | TokenSent | StoreRingId | FlushSocket
+Output: TypeAlias = (
+    Observation | SendPacket | SetTimer | CancelTimer | DeliverPacket | TokenSent | StoreRingId | FlushSocket
+)

@@ -1,7 +1,7 @@
-"""One node's state of the ring protocol, under the names the sources use, and the few ways it speaks to its world.
+"""The Totem protocol state of one node, with helpers that emit effects.
 
-Procedures live beside it: ``ordering`` (store, deliver, free), ``token`` (a token visit), ``membership`` (gather,
-commit), ``recovery`` (recovery, operational). They read and change an ``Instance`` and append to ``out``.
+The attribute names follow `totemsrp.c`. The handlers in `ordering`, `token`, `membership`, and `recovery` update a
+`TotemInstance` and append their effects to its `out` list.
 """
 
 from __future__ import annotations
@@ -10,18 +10,21 @@ from collections import deque
 from collections.abc import Iterable
 
 from totemviz.totem import effects as totem
-from totemviz.totem.config import TotemConfig, pause_check_ns
-from totemviz.totem.effects import CancelTimer, Level, Log, Output, RingId, Send, SetTimer, TotemTimer
-from totemviz.totem.seq import U32
+from totemviz.totem.config import TotemConfig, pause_check_interval_ns
+from totemviz.totem.effects import CancelTimer, Log, LogLevel, Output, RingId, SendPacket, SetTimer, TotemTimer
+from totemviz.totem.seq import U32_MASK
 from totemviz.totem.sort_queue import SortQueue
-from totemviz.totem.states import OPERATIONAL, RECOVERY, State
-from totemviz.totem.totempg import Packed, Packer
-from totemviz.totem.wire import CommitToken, Message, Token
+from totemviz.totem.states import OPERATIONAL, RECOVERY, MembershipState
+from totemviz.totem.totempg import Packer, QueuedPacket
+from totemviz.totem.wire import CommitToken, Token, TotemMessage
 from totemviz.units import MS
 
 
-class Instance:
-    """A node's state (``struct totemsrp_instance``) with the values of ``totemsrp_instance_initialize``."""
+class TotemInstance:
+    """The protocol state of one node (`struct totemsrp_instance`).
+
+    The initial values are those of `totemsrp_instance_initialize`.
+    """
 
     def __init__(self, nodeid: int, config: TotemConfig, stored_ring_seq: int) -> None:
         self.nodeid = nodeid
@@ -29,7 +32,7 @@ class Instance:
         self.out: list[Output] = []
         self.now_ns = 0
 
-        # membership
+        # Membership
         self.state = OPERATIONAL
         self.ring_id = RingId(nodeid, stored_ring_seq)
         self.old_ring_id = RingId(0, 0)
@@ -50,9 +53,10 @@ class Instance:
         self.orf_token_discard = False
         self.failed_to_recv = False
         self.pause_timestamp_ns = 0
-        self.datagrams_waiting = 0  # in the socket, behind the one that is handled; the world says so
+        # Set by the caller: the number of packets queued in the socket after the current one.
+        self.datagrams_waiting = 0
 
-        # ordering
+        # Ordering
         self.aru = self.high_seq_received = self.high_delivered = config.seqno_start_msg
         self.last_released = 0
         self.last_aru = 0
@@ -65,7 +69,7 @@ class Instance:
         self._set_up_send_side()
 
     def _set_up_token(self) -> None:
-        self.token_seq = (self.config.seqno_start_token - 1) & U32
+        self.token_seq = (self.config.seqno_start_token - 1) & U32_MASK
         self.last_seq = 0
         self.seq_unchanged = 0
         self.token_held = False
@@ -77,14 +81,14 @@ class Instance:
         self.last_sent_target = 0
         self.global_seqno = 0
 
-        # recovery counters
+        # Recovery counters
         self.received_flg = True
         self.install_seq = 0
         self.retrans_flg_count = 0
         self.set_retrans_flg = False
         self.rotation_counter = 0
 
-        # flow control
+        # Flow control
         self.trc = 0
         self.pbl = 0
         self.cbl = 0
@@ -94,57 +98,61 @@ class Instance:
         self.waiting_trans_ack = True
         self.packer = Packer(config.net_mtu)
         self.send_queue_size = max(64, 4 * 1_048_576 // config.net_mtu)
-        self.new_queue: deque[Packed] = deque()
-        self.new_trans_queue: deque[Packed] = deque()
-        self.retrans_queue: deque[Packed] = deque()
+        self.new_queue: deque[QueuedPacket] = deque()
+        self.new_trans_queue: deque[QueuedPacket] = deque()
+        self.retrans_queue: deque[QueuedPacket] = deque()
         self.submitted = 0
-        self.unseen_queue = 0
-        """Packets known to wait although nobody handed them over: only a recording knows of such."""
+        self.recorded_backlog = 0
+        """Number of queued packets that were never submitted here. It is nonzero only for recordings."""
 
-        # the same timers are set at every token: build their effects once
-        self._timers = _timers(config)
-        self.token_timers = self._running(_TOKEN_TIMERS)
+        # Every token restarts the same timers, so their effects are built only once.
+        self._timers = _build_timer_effects(config)
+        self.token_timers = self._enabled_timer_effects(_TOKEN_TIMERS)
         self._cancels = {timer: CancelTimer(timer) for timer in TotemTimer}
 
     @property
     def is_rep(self) -> bool:
+        """Whether this node is the representative of its ring."""
         return self.ring_id.rep == self.nodeid
 
     @property
     def send_queue_free(self) -> int:
-        """Slots a new message may use now (``totemsrp_avail``)."""
+        """The number of free slots in the send queue (`totemsrp_avail`)."""
         queue = self.new_trans_queue if self.waiting_trans_ack else self.new_queue
         return max(0, self.send_queue_size - len(queue) - 2)
 
-    def send_queue(self) -> deque[Packed]:
-        """The queue the next token visit multicasts from (``orf_token_mcast``)."""
+    def active_send_queue(self) -> deque[QueuedPacket]:
+        """Return the queue that the next token visit multicasts from (`orf_token_mcast`)."""
         if self.state is RECOVERY:
             return self.retrans_queue
         return self.new_trans_queue if self.waiting_trans_ack else self.new_queue
 
-    def sort_queue(self) -> SortQueue:
-        """The queue in which this ring's messages are kept now."""
+    def active_sort_queue(self) -> SortQueue:
+        """Return the sort queue that holds the current ring's messages, which differs during RECOVERY."""
         return self.recovery if self.state is RECOVERY else self.regular
 
-    def log(self, level: Level, text: str) -> None:
+    def log(self, level: LogLevel, text: str) -> None:
         self.out.append(Log(level, "TOTEM", text))
 
     def reconfigure(self, config: TotemConfig) -> None:
-        """Take other timeouts (``totemsrp.c`` reads them whenever it starts a timer; one that runs goes on)."""
+        """Switch to a new configuration.
+
+        As in `totemsrp.c`, running timers are unaffected. A new timeout applies when its timer is next started.
+        """
         self.config = config
-        self._timers = _timers(config)
-        self.token_timers = self._running(_TOKEN_TIMERS)
+        self._timers = _build_timer_effects(config)
+        self.token_timers = self._enabled_timer_effects(_TOKEN_TIMERS)
 
-    def _running(self, timers: Iterable[TotemTimer]) -> tuple[SetTimer, ...]:
-        """The effects that (re)start these timers, without those that are switched off."""
-        return tuple(self._timers[timer] for timer in timers if self.has_timer(timer))
+    def _enabled_timer_effects(self, timers: Iterable[TotemTimer]) -> tuple[SetTimer, ...]:
+        """Return the effects that start or restart `timers`, skipping timers that are disabled."""
+        return tuple(self._timers[timer] for timer in timers if self.is_timer_enabled(timer))
 
-    def has_timer(self, timer: TotemTimer) -> bool:
-        """Whether a timer is in use: its configured delay is not 0."""
+    def is_timer_enabled(self, timer: TotemTimer) -> bool:
+        """Return whether the timer's configured delay is greater than 0."""
         return self._timers[timer].delay_ns > 0
 
     def set_timer(self, timer: TotemTimer) -> None:
-        """(Re)start a timer with its configured delay; a delay of 0 means the timer is switched off."""
+        """Start or restart a timer with its configured delay, unless the timer is disabled."""
         effect = self._timers[timer]
         if effect.delay_ns:
             self.out.append(effect)
@@ -152,52 +160,52 @@ class Instance:
     def cancel_timer(self, timer: TotemTimer) -> None:
         self.out.append(self._cancels[timer])
 
-    def multicast(self, message: Message) -> None:
-        """Send to every configured node, this one included."""
-        self.out.append(Send(0, message.encode()))
+    def multicast(self, message: TotemMessage) -> None:
+        """Send `message` to every configured node, including this one."""
+        self.out.append(SendPacket(0, message.encode()))
 
     def send_token(self, message: Token | CommitToken, target: int) -> None:
-        """Send a token to its next holder and keep the copy both retransmit timers use."""
-        self.keep_token(message, target)
-        self.out.append(Send(target, self.last_sent_bytes))
+        """Send a token to node `target`, and save a copy for the retransmit and hold timers."""
+        self.save_token(message, target)
+        self.out.append(SendPacket(target, self.last_sent_bytes))
 
-    def keep_token(self, message: Token | CommitToken, target: int) -> None:
-        """Keep the copy without sending it: a held token."""
+    def save_token(self, message: Token | CommitToken, target: int) -> None:
+        """Save a copy of a token for `resend_token` without sending it."""
         self.last_sent = message
         self.last_sent_bytes = message.encode()
         self.last_sent_target = target
 
     def resend_token(self, reason: str) -> None:
-        """Send the kept copy again (``token_retransmit``)."""
+        """Send the saved copy of the token, if there is one (`token_retransmit`)."""
         if self.last_sent is None:
             return
         self.out.append(totem.TokenReleased(reason, self.last_sent.token_seq))
-        self.out.append(Send(self.last_sent_target, self.last_sent_bytes))
+        self.out.append(SendPacket(self.last_sent_target, self.last_sent_bytes))
 
     def successor(self) -> int:
-        """The next member of the (new) ring in ascending order."""
+        """Return the ID of the next member of the newest ring, in ascending order with wraparound."""
         ring = self.new_members
         return ring[(ring.index(self.nodeid) + 1) % len(ring)]
 
-    def observe_state(self, state: State, reason: int, text: str) -> None:
-        """Let the world see that a membership state is entered."""
+    def emit_state_entered(self, state: MembershipState, reason: int, text: str) -> None:
+        """Emit a `StateEntered` observation with the current ring ID, proc list, and failed list."""
         self.out.append(
             totem.StateEntered(state.value, reason, text, self.ring_id, tuple(self.proc), tuple(self.failed))
         )
 
 
 _TOKEN_TIMERS = (TotemTimer.TOKEN_LOSS, TotemTimer.TOKEN_WARNING, TotemTimer.TOKEN_RETRANSMIT)
-"""What every token restarts."""
+"""The timers that every accepted token restarts."""
 
 
-def merge(ids: Iterable[int], into: list[int]) -> None:
-    """Set union that keeps the order of arrival (``memb_set_merge``)."""
+def merge_node_ids(ids: Iterable[int], into: list[int]) -> None:
+    """Append to `into` each of `ids` that it doesn't already contain (`memb_set_merge`)."""
     for nodeid in ids:
         if nodeid not in into:
             into.append(nodeid)
 
 
-def _timers(config: TotemConfig) -> dict[TotemTimer, SetTimer]:
+def _build_timer_effects(config: TotemConfig) -> dict[TotemTimer, SetTimer]:
     delays_ms = {
         TotemTimer.TOKEN_LOSS: config.token_ms,
         TotemTimer.TOKEN_WARNING: config.token_warning_ms,
@@ -208,5 +216,5 @@ def _timers(config: TotemConfig) -> dict[TotemTimer, SetTimer]:
         TotemTimer.MERGE_DETECT: config.merge_ms,
     }
     delays_ns = {timer: delay * MS for timer, delay in delays_ms.items()}
-    delays_ns[TotemTimer.PAUSE] = pause_check_ns(config.token_ms)
+    delays_ns[TotemTimer.PAUSE] = pause_check_interval_ns(config.token_ms)
     return {timer: SetTimer(timer, delay_ns) for timer, delay_ns in delays_ns.items()}

@@ -1,7 +1,8 @@
-"""Agreeing on who is there: GATHER and COMMIT (``totemsrp.c: memb_*``).
+"""The GATHER and COMMIT states, in which nodes agree on a membership (`totemsrp.c: memb_*`).
 
-Every node multicasts joins with the nodes it knows (proc) and those it gave up on (failed) until all remaining
-candidates have sent exactly the same two lists; then the lowest node id sends a commit token round twice.
+Each node multicasts join messages with two lists: the nodes that it knows (proc) and the nodes that it considers
+failed. When all remaining candidates have sent identical lists, the node with the lowest ID sends a commit token around
+the new ring twice.
 """
 
 from __future__ import annotations
@@ -9,23 +10,24 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from totemviz.totem.config import RING_SEQ_STEP
-from totemviz.totem.effects import FlushSocket, Level, RingId, StoreRingId, TotemTimer
-from totemviz.totem.instance import Instance, merge
-from totemviz.totem.seq import lt
-from totemviz.totem.states import COMMIT, GATHER, OPERATIONAL, Gather
+from totemviz.totem.effects import FlushSocket, LogLevel, RingId, StoreRingId, TotemTimer
+from totemviz.totem.instance import TotemInstance, merge_node_ids
+from totemviz.totem.seq import seq_lt
+from totemviz.totem.states import COMMIT, GATHER, OPERATIONAL, GatherReason
 from totemviz.totem.wire import EMPTY_ENTRY, CommitEntry, CommitToken, Join, MergeDetect
 from totemviz.units import MS
 
 
-def enter_gather(node: Instance, reason: Gather) -> None:
-    """Start looking for members (``memb_state_gather_enter``). proc and failed are kept: they only grow until a ring
-    is operational.
+def enter_gather(node: TotemInstance, reason: GatherReason) -> None:
+    """Enter the GATHER state and send a join message (`memb_state_gather_enter`).
+
+    The proc and failed lists aren't reset. They only grow until a new ring is operational.
     """
     node.orf_token_discard = True
     node.originated_orf_token = False
-    merge([node.nodeid], node.proc)
-    # announced before anything it causes: the join, and the timers that run from here
-    node.observe_state(GATHER, reason.value, reason.text)
+    merge_node_ids([node.nodeid], node.proc)
+    # Report the state change first, so that it precedes the join and the timers that it causes.
+    node.emit_state_entered(GATHER, reason.value, reason.text)
     send_join(node)
     node.set_timer(TotemTimer.JOIN)
     node.set_timer(TotemTimer.CONSENSUS)
@@ -34,231 +36,252 @@ def enter_gather(node: Instance, reason: Gather) -> None:
     node.cancel_timer(TotemTimer.MERGE_DETECT)
     node.merge_detect_running = False
     node.consensus = {node.nodeid}
-    node.log(Level.DEBUG, f"entering GATHER state from {reason.value}({reason.text}).")
+    node.log(LogLevel.DEBUG, f"entering GATHER state from {reason.value}({reason.text}).")
     node.state = GATHER
 
 
-def send_join(node: Instance) -> None:
-    """Multicast the two lists (``memb_join_message_send``)."""
+def send_join(node: TotemInstance) -> None:
+    """Multicast a join message with the node's proc and failed lists (`memb_join_message_send`)."""
     node.multicast(Join(node.nodeid, 0, node.nodeid, node.ring_id.seq, tuple(node.proc), tuple(node.failed)))
 
 
-def send_leave(node: Instance) -> None:
-    """Say goodbye once (``memb_leave_message_send``): header node id 0, the leaver last in the failed list."""
-    node.log(Level.DEBUG, "sending join/leave message")
-    merge([node.nodeid], node.failed)
-    rest = tuple(nodeid for nodeid in node.proc if nodeid != node.nodeid)
-    node.multicast(Join(0, 0, node.nodeid, node.ring_id.seq, rest, tuple(node.failed)))
+def send_leave(node: TotemInstance) -> None:
+    """Multicast a leave message (`memb_leave_message_send`).
+
+    A leave message is a join with node ID 0 in its header and the sender at the end of the failed list.
+    """
+    node.log(LogLevel.DEBUG, "sending join/leave message")
+    merge_node_ids([node.nodeid], node.failed)
+    other_nodes = tuple(nodeid for nodeid in node.proc if nodeid != node.nodeid)
+    node.multicast(Join(0, 0, node.nodeid, node.ring_id.seq, other_nodes, tuple(node.failed)))
 
 
-def give_up_on(node: Instance, nodeids: Iterable[int]) -> None:
-    """Add nodes to the failed list."""
-    merge(nodeids, node.failed)
+def mark_failed(node: TotemInstance, nodeids: Iterable[int]) -> None:
+    """Add `nodeids` to the node's failed list."""
+    merge_node_ids(nodeids, node.failed)
 
 
-def join_timer(node: Instance) -> None:
-    """Repeat the join (``memb_timer_function_state_gather``)."""
+def handle_join_timeout(node: TotemInstance) -> None:
+    """Resend the join message and restart the join timer (`memb_timer_function_state_gather`)."""
     send_join(node)
     node.set_timer(TotemTimer.JOIN)
 
 
-def consensus_expired(node: Instance) -> None:
-    """Somebody did not answer in time (``memb_state_consensus_timeout_expired``)."""
-    if agreed(node):
+def handle_consensus_timeout(node: TotemInstance) -> None:
+    """Mark the nodes that haven't agreed in time as failed, and gather again.
+
+    If all candidates have agreed, wait for the commit token instead. See `memb_state_consensus_timeout_expired`.
+    """
+    if has_consensus(node):
         node.consensus = {node.nodeid}
         node.set_timer(TotemTimer.TOKEN_LOSS)
         node.set_timer(TotemTimer.TOKEN_WARNING)
         return
-    give_up_on(node, [nodeid for nodeid in node.proc if nodeid not in node.consensus])
-    enter_gather(node, Gather.CONSENSUS_TIMEOUT)
+    mark_failed(node, [nodeid for nodeid in node.proc if nodeid not in node.consensus])
+    enter_gather(node, GatherReason.CONSENSUS_TIMEOUT)
 
 
-def candidates(node: Instance) -> list[int]:
-    """Those not given up on, in the order they became known."""
+def membership_candidates(node: TotemInstance) -> list[int]:
+    """Return the IDs in the proc list that aren't marked as failed, in order of discovery."""
     return [nodeid for nodeid in node.proc if nodeid not in node.failed]
 
 
-def agreed(node: Instance) -> bool:
-    """Whether every candidate sent exactly this node's lists since it entered GATHER."""
-    return all(nodeid in node.consensus for nodeid in candidates(node))
+def has_consensus(node: TotemInstance) -> bool:
+    """Return whether every candidate has sent lists identical to this node's since it entered GATHER."""
+    return all(nodeid in node.consensus for nodeid in membership_candidates(node))
 
 
-# ------------------------------------------------------------------------------------------------- token loss, by state
+# Token loss in each state
 
 
-def token_lost_operational(node: Instance) -> None:
-    """The ring is broken: somebody, nobody knows who, does not pass the token on."""
+def handle_token_loss_in_operational(node: TotemInstance) -> None:
+    """Log "A processor failed" and enter GATHER. It isn't known yet which node failed."""
     config = node.config
-    node.log(Level.DEBUG, "The token was lost in the OPERATIONAL state.")
+    node.log(LogLevel.DEBUG, "The token was lost in the OPERATIONAL state.")
     node.log(
-        Level.NOTICE,
+        LogLevel.NOTICE,
         f"A processor failed, forming new configuration: token timed out ({config.token_ms}ms), "
         f"waiting {config.consensus_ms}ms for consensus.",
     )
-    enter_gather(node, Gather.TOKEN_LOST_OPERATIONAL)
+    enter_gather(node, GatherReason.TOKEN_LOST_OPERATIONAL)
 
 
-def token_lost_gather(node: Instance) -> None:
-    """Agreement was reached but no commit token came."""
-    node.log(Level.DEBUG, f"The consensus timeout expired ({node.config.consensus_ms}ms).")
-    consensus_expired(node)
-    enter_gather(node, Gather.CONSENSUS_EXPIRED)
+def handle_token_loss_in_gather(node: TotemInstance) -> None:
+    """Gather again because the nodes reached consensus, but no commit token arrived."""
+    node.log(LogLevel.DEBUG, f"The consensus timeout expired ({node.config.consensus_ms}ms).")
+    handle_consensus_timeout(node)
+    enter_gather(node, GatherReason.CONSENSUS_EXPIRED)
 
 
-def token_lost_commit(node: Instance) -> None:
-    """The commit token did not come round."""
-    node.log(Level.DEBUG, "The token was lost in the COMMIT state.")
-    enter_gather(node, Gather.TOKEN_LOST_COMMIT)
+def handle_token_loss_in_commit(node: TotemInstance) -> None:
+    """Enter GATHER because the commit token didn't return."""
+    node.log(LogLevel.DEBUG, "The token was lost in the COMMIT state.")
+    enter_gather(node, GatherReason.TOKEN_LOST_COMMIT)
 
 
-def token_lost_recovery(node: Instance) -> None:
-    """Recovery did not complete; the old ring's state is restored for the next attempt."""
-    node.log(Level.DEBUG, "The token was lost in the RECOVERY state.")
+def handle_token_loss_in_recovery(node: TotemInstance) -> None:
+    """Restore the old ring's state and enter GATHER because recovery didn't complete."""
+    node.log(LogLevel.DEBUG, "The token was lost in the RECOVERY state.")
     restore_old_ring(node)
-    enter_gather(node, Gather.TOKEN_LOST_RECOVERY)
+    enter_gather(node, GatherReason.TOKEN_LOST_RECOVERY)
     node.orf_token_discard = True
 
 
-def restore_old_ring(node: Instance) -> None:
-    """Go back to what was held of the last operational ring (``old_ring_state_restore``)."""
+def restore_old_ring(node: TotemInstance) -> None:
+    """Restore the aru and highest sequence number of the last operational ring.
+
+    Source: `old_ring_state_restore`.
+    """
     node.aru = node.old_ring_aru
     node.high_seq_received = node.old_ring_high_seq_received
     node.log(
-        Level.DEBUG,
+        LogLevel.DEBUG,
         f"Restoring instance->my_aru {node.aru:x} my high seq received {node.high_seq_received:x}",
     )
 
 
-# ------------------------------------------------------------------------------------------------------- foreign rings
+# Messages from other rings
 
 
-def merge_detect_timer(node: Instance) -> None:
-    """An idle ring's representative looks for others (``timer_function_merge_detect_timeout``)."""
+def handle_merge_detect_timeout(node: TotemInstance) -> None:
+    """Multicast a merge detect message if this node is the representative of an operational ring.
+
+    The timer runs only while the ring is idle (`timer_function_merge_detect_timeout`).
+    """
     node.merge_detect_running = False
     if node.state is OPERATIONAL and node.is_rep and node.config.quirks.idle_rings_call:
         node.multicast(MergeDetect(node.nodeid, 0, node.nodeid, node.ring_id))
 
 
-def foreign_operational(node: Instance, sender: int, reason: Gather) -> None:
-    """A message of another ring: gather with its sender."""
-    merge([sender], node.proc)
+def handle_foreign_message_in_operational(node: TotemInstance, sender: int, reason: GatherReason) -> None:
+    """Add `sender`, a member of another ring, to the proc list and enter GATHER."""
+    merge_node_ids([sender], node.proc)
     enter_gather(node, reason)
 
 
-def foreign_gather(node: Instance, sender: int, reason: Gather) -> None:
-    """While gathering, only an unknown sender is news."""
+def handle_foreign_message_in_gather(node: TotemInstance, sender: int, reason: GatherReason) -> None:
+    """Add `sender` to the proc list and gather again, unless the sender is already known."""
     if sender not in node.proc:
-        foreign_operational(node, sender, reason)
+        handle_foreign_message_in_operational(node, sender, reason)
 
 
-# ----------------------------------------------------------------------------------------------------------- join
+# Join messages
 
 
-def pause_detected(node: Instance) -> bool:
-    """Notice that this process did not run: the pause timer is overdue (``pause_flush``); True to ignore the join.
+def flush_after_pause(node: TotemInstance) -> bool:
+    """Flush the socket if corosync was paused, and return whether to ignore the current join.
 
-    Then all that waits in the socket is old and thrown away, and the join is ignored if there was anything. After a
-    pause due timers usually run first, so only a join that was first in the socket shows it (see ``sim.processes``).
+    A pause is detected if the pause timer hasn't run for more than half the token timeout (`pause_flush`). The join is
+    ignored only if other packets were waiting in the socket. Overdue timers usually run first after a pause, so only a
+    join at the front of the socket triggers the detection.
     """
     paused_ms = node.now_ns // MS - node.pause_timestamp_ns // MS
     if paused_ms <= node.config.token_ms // 2 or not node.config.quirks.pause_flushes_joins:
         return False
-    node.log(Level.NOTICE, f"Process pause detected for {paused_ms} ms, flushing membership messages.")
+    node.log(LogLevel.NOTICE, f"Process pause detected for {paused_ms} ms, flushing membership messages.")
     if node.datagrams_waiting == 0:
         return False
     node.out.append(FlushSocket())
     return True
 
 
-def join_operational(node: Instance, join: Join) -> None:
-    """An operational node ignores stale joins and being called failed (``ignore_join_under_operational``)."""
+def handle_join_in_operational(node: TotemInstance, join: Join) -> None:
+    """Process a join unless it is stale or lists this node as failed (`ignore_join_under_operational`)."""
     stale = join.system_from in node.members and join.ring_seq < node.ring_id.seq
     if node.nodeid not in join.failed and not stale:
         process_join(node, join)
 
 
-def join_commit(node: Instance, join: Join) -> None:
-    """A candidate starts over while the commit token goes round."""
-    if _restarts(node, join):
+def handle_join_in_commit(node: TotemInstance, join: Join) -> None:
+    """Return to GATHER if a member of the proposed ring has started to gather again."""
+    if _is_new_join_from_member(node, join):
         process_join(node, join)
-        enter_gather(node, Gather.JOIN_COMMIT)
+        enter_gather(node, GatherReason.JOIN_COMMIT)
 
 
-def join_recovery(node: Instance, join: Join) -> None:
-    """A candidate starts over during recovery."""
-    if _restarts(node, join):
+def handle_join_in_recovery(node: TotemInstance, join: Join) -> None:
+    """Abort recovery and return to GATHER if a member of the new ring has started to gather again."""
+    if _is_new_join_from_member(node, join):
         process_join(node, join)
         restore_old_ring(node)
-        enter_gather(node, Gather.TOKEN_LOST_RECOVERY)
-        enter_gather(node, Gather.JOIN_RECOVERY)
+        enter_gather(node, GatherReason.TOKEN_LOST_RECOVERY)
+        enter_gather(node, GatherReason.JOIN_RECOVERY)
 
 
-def _restarts(node: Instance, join: Join) -> bool:
+def _is_new_join_from_member(node: TotemInstance, join: Join) -> bool:
     return join.system_from in node.new_members and join.ring_seq >= node.ring_id.seq
 
 
-def process_join(node: Instance, join: Join) -> None:
-    """Compare the sender's lists with one's own (``memb_join_process``)."""
+def process_join(node: TotemInstance, join: Join) -> None:
+    """Compare the lists in `join` with this node's lists, and merge any differences.
+
+    Identical lists count toward consensus. New information restarts GATHER. See `memb_join_process`.
+    """
     if join.is_leave and join.failed:
         leaver = join.failed[-1]
-        node.log(Level.DEBUG, f"Received LEAVE message from {leaver}")
-        merge([leaver], node.announced_leave)
+        node.log(LogLevel.DEBUG, f"Received LEAVE message from {leaver}")
+        merge_node_ids([leaver], node.announced_leave)
     elif join.is_leave:
-        node.log(Level.DEBUG, "Received LEAVE message from 0")
+        node.log(LogLevel.DEBUG, "Received LEAVE message from 0")
     sender = join.system_from
     proc, failed = set(join.proc), set(join.failed)
     my_proc, my_failed = set(node.proc), set(node.failed)
     if proc == my_proc and failed == my_failed:
-        _same_lists(node, join)
+        _record_agreement(node, join)
     elif (proc <= my_proc and failed <= my_failed) or sender in my_failed:
-        pass  # the sender is behind, or given up on: it learns from this node's joins
+        pass  # The sender is outdated or marked as failed. It catches up from this node's joins.
     else:
-        merge(join.proc, node.proc)
+        merge_node_ids(join.proc, node.proc)
         if node.nodeid in failed:
-            give_up_on(node, [sender])
+            mark_failed(node, [sender])
         elif sender in node.members:
-            give_up_on(node, join.failed)
-        enter_gather(node, Gather.MERGE_JOIN)
+            mark_failed(node, join.failed)
+        enter_gather(node, GatherReason.MERGE_JOIN)
         return
     if node.state is OPERATIONAL:
-        enter_gather(node, Gather.JOIN_OPERATIONAL)
+        enter_gather(node, GatherReason.JOIN_OPERATIONAL)
 
 
-def _same_lists(node: Instance, join: Join) -> None:
+def _record_agreement(node: TotemInstance, join: Join) -> None:
+    """Count the sender toward consensus, and enter COMMIT if this node is the new representative."""
     if not join.is_leave:
         node.consensus.add(join.system_from)
-    if not agreed(node):
+    if not has_consensus(node):
         return
     if node.failed_to_recv:
         node.failed_to_recv = False
         node.proc = [node.nodeid]
         node.failed = []
-    elif min(candidates(node), default=-1) != node.nodeid:
+    elif min(membership_candidates(node), default=-1) != node.nodeid:
         return
     _create_commit_token(node)
     enter_commit(node)
 
 
-# ----------------------------------------------------------------------------------------------------------- commit
+# Commit token
 
 
-def _create_commit_token(node: Instance) -> None:
-    node.log(Level.DEBUG, "Creating commit token because I am the rep.")
-    addr = tuple(sorted(candidates(node)))
+def _create_commit_token(node: TotemInstance) -> None:
+    node.log(LogLevel.DEBUG, "Creating commit token because I am the rep.")
+    addr = tuple(sorted(membership_candidates(node)))
     ring_id = RingId(node.nodeid, node.token_ring_id_seq + RING_SEQ_STEP)
     node.commit_token = CommitToken(node.nodeid, 0, 0, ring_id, 0, addr, (EMPTY_ENTRY,) * len(addr))
 
 
-def commit_token_in_gather(node: Instance, token: CommitToken) -> None:
-    """Accept a commit token that agrees with one's own lists and is for a newer ring."""
-    complete = token.memb_index >= len(token.addr)  # no line left for this node: the original would write past the end
-    if set(token.addr) == set(candidates(node)) and token.ring_id.seq > node.ring_id.seq and not complete:
+def handle_commit_token_in_gather(node: TotemInstance, token: CommitToken) -> None:
+    """Enter COMMIT if the token lists exactly this node's candidates and has a newer ring ID."""
+    # A complete token has no entry left for this node. Corosync would write past its end.
+    complete = token.memb_index >= len(token.addr)
+    if set(token.addr) == set(membership_candidates(node)) and token.ring_id.seq > node.ring_id.seq and not complete:
         node.commit_token = token
         enter_commit(node)
 
 
-def enter_commit(node: Instance) -> None:
-    """Write one's line into the commit token and send it on (``memb_state_commit_enter``)."""
+def enter_commit(node: TotemInstance) -> None:
+    """Fill in this node's entry in the commit token, forward the token, and enter COMMIT.
+
+    Source: `memb_state_commit_enter`.
+    """
     token = node.commit_token
     assert token is not None
     if not node.old_ring_saved:
@@ -266,46 +289,49 @@ def enter_commit(node: Instance) -> None:
         node.old_ring_id = node.ring_id
         node.old_ring_aru = node.aru
         node.old_ring_high_seq_received = node.high_seq_received
-        node.log(Level.DEBUG, f"Saving state aru {node.aru:x} high seq received {node.high_seq_received:x}")
-    _fill_entry(node, token)
+        node.log(LogLevel.DEBUG, f"Saving state aru {node.aru:x} high seq received {node.high_seq_received:x}")
+    _fill_commit_entry(node, token)
     send_commit_token(node, token, token.addr[token.memb_index % len(token.addr)])
     node.cancel_timer(TotemTimer.JOIN)
     node.cancel_timer(TotemTimer.CONSENSUS)
     node.ring_id = token.ring_id
     node.out.append(StoreRingId(node.ring_id.seq))
     node.token_ring_id_seq = node.ring_id.seq
-    node.log(Level.DEBUG, "entering COMMIT state.")
+    node.log(LogLevel.DEBUG, "entering COMMIT state.")
     node.state = COMMIT
     node.set_timer(TotemTimer.TOKEN_RETRANSMIT)
     node.set_timer(TotemTimer.TOKEN_LOSS)
     node.set_timer(TotemTimer.TOKEN_WARNING)
     node.trc = node.pbl = node.cbl = 0
-    node.observe_state(COMMIT, -1, "agreed; the commit token collects what everybody holds")
+    node.emit_state_entered(COMMIT, -1, "agreed; the commit token collects what everybody holds")
 
 
-def send_commit_token(node: Instance, token: CommitToken, target: int) -> None:
-    """Pass the commit token on (``memb_state_commit_token_send``); the copy serves the retransmit timer."""
+def send_commit_token(node: TotemInstance, token: CommitToken, target: int) -> None:
+    """Send the commit token to `target` and save a copy (`memb_state_commit_token_send`)."""
     token.token_seq += 1
     token.nodeid = node.nodeid
     token.target = target
     node.send_token(token, target)
 
 
-def _fill_entry(node: Instance, token: CommitToken) -> None:
-    """One's own line, and received_flg 0 for all who lack something a ring mate has (``..._token_update``)."""
+def _fill_commit_entry(node: TotemInstance, token: CommitToken) -> None:
+    """Write this node's entry into the commit token (`memb_state_commit_token_update`).
+
+    Also clear `received_flg` for each node that is missing a message that another member of the same old ring has.
+    """
     index = token.memb_index
     node.new_members = token.addr
     node.received_flg = node.aru == node.high_seq_received
     entries = list(token.entries)
     entries[index] = CommitEntry(node.old_ring_id, node.old_ring_aru, node.high_delivered, int(node.received_flg))
-    mates = [i for i in range(index + 1) if entries[i].ring_id == node.old_ring_id]
+    same_ring_indexes = [i for i in range(index + 1) if entries[i].ring_id == node.old_ring_id]
     high_aru = entries[index].aru
-    for i in mates:
-        if lt(high_aru, entries[i].aru):
+    for i in same_ring_indexes:
+        if seq_lt(high_aru, entries[i].aru):
             high_aru = entries[i].aru
-    for i in mates:
+    for i in same_ring_indexes:
         entry = entries[i]
-        if lt(entry.aru, high_aru):
+        if seq_lt(entry.aru, high_aru):
             entries[i] = CommitEntry(entry.ring_id, entry.aru, entry.high_delivered, 0)
             if i == index:
                 node.received_flg = False

@@ -1,25 +1,31 @@
-"""Storing, delivering and freeing ordered messages (``totemsrp.c: messages_deliver_to_app, messages_free``)."""
+"""Storage, delivery, and release of ordered messages.
+
+Source: `messages_deliver_to_app` and `messages_free` in `totemsrp.c`.
+"""
 
 from __future__ import annotations
 
 from zlib import crc32
 
-from totemviz.totem.effects import Deliver, PacketDelivered, TotemTimer
-from totemviz.totem.instance import Instance
-from totemviz.totem.seq import U32, lt
-from totemviz.totem.sort_queue import Slot
+from totemviz.totem.effects import DeliverPacket, PacketDelivered, TotemTimer
+from totemviz.totem.instance import TotemInstance
+from totemviz.totem.seq import U32_MASK, seq_lt
+from totemviz.totem.sort_queue import StoredMessage
 from totemviz.totem.states import OPERATIONAL
 from totemviz.totem.wire import ENCAPSULATED, Mcast
 
 
-def store(node: Instance, mcast: Mcast, datagram: bytes) -> None:
-    """Keep a message of this ring, advance the aru, deliver what became contiguous (``message_handler_mcast``)."""
+def store_message(node: TotemInstance, mcast: Mcast, datagram: bytes) -> None:
+    """Store a message of the current ring, advance the aru, and deliver any messages that are ready.
+
+    Source: `message_handler_mcast`.
+    """
     queue = node.recovery if mcast.encapsulated == ENCAPSULATED else node.regular
     seq = mcast.seq
     if queue.in_range(seq) and seq not in queue:
-        if lt(node.high_seq_received, seq):
+        if seq_lt(node.high_seq_received, seq):
             node.high_seq_received = seq
-        queue.insert(seq, Slot(mcast, datagram))
+        queue.insert(seq, StoredMessage(mcast, datagram))
     advance_aru(node)
     if node.state is OPERATIONAL:
         deliver_received(node)
@@ -27,39 +33,45 @@ def store(node: Instance, mcast: Mcast, datagram: bytes) -> None:
             node.cancel_timer(TotemTimer.TOKEN_RETRANSMIT)
 
 
-def advance_aru(node: Instance) -> None:
-    """Move my_aru over contiguous messages (``update_aru``)."""
-    slots = node.sort_queue().slots
+def advance_aru(node: TotemInstance) -> None:
+    """Advance the node's aru to the last message that was received without a gap (`update_aru`)."""
+    slots = node.active_sort_queue().slots
     aru, end = node.aru, node.high_seq_received
-    while aru != end and (aru + 1) & U32 in slots:
-        aru = (aru + 1) & U32
+    while aru != end and (aru + 1) & U32_MASK in slots:
+        aru = (aru + 1) & U32_MASK
     node.aru = aru
 
 
-def learn_what_is_safe(node: Instance, aru: int) -> None:
-    """Safe is what the token's aru covered when it left this node, twice in a row (Totem's paper, 5.2)."""
-    node.safe_seq = node.passed_aru if lt(node.passed_aru, aru) else aru
+def update_safe_seq(node: TotemInstance, aru: int) -> None:
+    """Record the aru of the outgoing token, and update the highest sequence number that is safe.
+
+    A message is safe when the token's aru has covered it on two consecutive visits (section 5.2 of the Totem paper).
+    """
+    node.safe_seq = node.passed_aru if seq_lt(node.passed_aru, aru) else aru
     node.passed_aru = aru
 
 
-def deliver_received(node: Instance) -> None:
-    """Hand up what may be: in agreed order; without that quirk only what is safe."""
+def deliver_received(node: TotemInstance) -> None:
+    """Deliver the messages that are ready in agreed order.
+
+    If the `only_agreed_delivery` quirk is off, deliver only safe messages.
+    """
     if node.config.quirks.only_agreed_delivery:
-        deliver(node, node.high_seq_received)
-    elif lt(node.high_delivered, node.safe_seq):
-        deliver(node, node.safe_seq)
+        deliver_messages(node, node.high_seq_received)
+    elif seq_lt(node.high_delivered, node.safe_seq):
+        deliver_messages(node, node.safe_seq)
 
 
-def deliver(node: Instance, end: int, *, skip_holes: bool = False) -> None:
-    """Hand messages up to ``end`` to the layer above, in order (``messages_deliver_to_app``).
+def deliver_messages(node: TotemInstance, end: int, *, skip_holes: bool = False) -> None:
+    """Deliver the stored messages in order, up to and including sequence number `end`.
 
-    Stops at the first hole; with ``skip_holes`` (only while a new ring is installed) jumps over holes and leaves out
-    originators that do not come along.
+    Delivery stops at the first missing message. `skip_holes`, which is used while a new ring is installed, skips
+    missing messages and messages from senders that aren't in `deliver_members`. See `messages_deliver_to_app`.
     """
     slots = node.regular.slots
     seq = node.high_delivered
     while seq != end:
-        seq = (seq + 1) & U32
+        seq = (seq + 1) & U32_MASK
         if not node.regular.in_range(seq):
             break
         slot = slots.get(seq)
@@ -74,19 +86,23 @@ def deliver(node: Instance, end: int, *, skip_holes: bool = False) -> None:
             continue
         payload = mcast.payload
         node.out.append(PacketDelivered(mcast.ring_id, seq, mcast.nodeid, len(payload), crc32(payload)))
-        node.out.append(Deliver(mcast.ring_id, seq, mcast.nodeid, payload))
+        node.out.append(DeliverPacket(mcast.ring_id, seq, mcast.nodeid, payload))
 
 
-def free(node: Instance, token_aru: int) -> int:
-    """Release what every member has received on two visits; returns how many slots (``messages_free``)."""
+def free_messages(node: TotemInstance, token_aru: int) -> int:
+    """Release the messages that the token's aru has covered on two visits (`messages_free`).
+
+    Returns:
+        The number of slots that were released.
+    """
     release_to = token_aru
-    if lt(node.last_aru, release_to):
+    if seq_lt(node.last_aru, release_to):
         release_to = node.last_aru
-    if lt(node.high_delivered, release_to):
+    if seq_lt(node.high_delivered, release_to):
         release_to = node.high_delivered
-    if lt(release_to, node.last_released):
+    if seq_lt(release_to, node.last_released):
         return 0
-    count = (release_to - node.last_released) & U32
+    count = (release_to - node.last_released) & U32_MASK
     if count:
         node.regular.release(release_to)
         node.last_released = release_to

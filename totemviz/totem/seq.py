@@ -1,21 +1,21 @@
-"""Arithmetic of 32-bit sequence numbers (``sq.h: sq_lt_compare``).
+"""Comparison of 32-bit sequence numbers with wraparound (`sq.h: sq_lt_compare`).
 
-Above 0x80000000 the comparison wraps in a circle that starts at 0x10000, so 0xffffffff counts as -1: the aru of the
-first token of a ring means "nobody lacks anything yet".
+If either number is above 0x80000000, both are shifted down by 0x10000 before the comparison, so 0xffffffff counts as
+-1. The first token of a ring uses that value as its aru, to show that no node is missing a message yet.
 """
 
-U32 = 0xFFFFFFFF
+U32_MASK = 0xFFFFFFFF
 _HALF = 0x80000000
 _ADJUST = 0x10000
 
 
-def lt(a: int, b: int) -> bool:
-    """Whether sequence number ``a`` comes before ``b``."""
+def seq_lt(a: int, b: int) -> bool:
+    """Return whether sequence number `a` precedes `b`, allowing for wraparound."""
     if a > _HALF or b > _HALF:
-        return ((a - _ADJUST) & U32) < ((b - _ADJUST) & U32)
+        return ((a - _ADJUST) & U32_MASK) < ((b - _ADJUST) & U32_MASK)
     return a < b
 
 
-def lte(a: int, b: int) -> bool:
-    """Whether sequence number ``a`` comes before ``b`` or is ``b``."""
-    return a == b or lt(a, b)
+def seq_lte(a: int, b: int) -> bool:
+    """Return whether sequence number `a` precedes or equals `b`, allowing for wraparound."""
+    return a == b or seq_lt(a, b)

@@ -1,6 +1,7 @@
-"""Names of the membership protocol: states and the reasons to gather (``totemsrp.c: memb_state, gather_state_from``).
+"""The membership states and the reasons for entering GATHER.
 
-What each input does in each state is a table too: ``totemviz.totem.transitions``.
+They mirror `memb_state` and `gather_state_from` in `totemsrp.c`. For the transitions between the states, see
+`totemviz.totem.transitions`.
 """
 
 from __future__ import annotations
@@ -9,8 +10,8 @@ from enum import IntEnum, StrEnum
 from typing import Self
 
 
-class State(StrEnum):
-    """Membership state of a node."""
+class MembershipState(StrEnum):
+    """The state of a node in the Totem membership protocol."""
 
     OPERATIONAL = "OPERATIONAL"
     GATHER = "GATHER"
@@ -19,31 +20,32 @@ class State(StrEnum):
 
     @property
     def number(self) -> int:
-        """The state's number in corosync's debug lines, from 1 (``totemsrp.c: enum memb_state``)."""
-        return list(State).index(self) + 1
+        """The number of the state in corosync's debug log, from 1 (`totemsrp.c: enum memb_state`)."""
+        return list(MembershipState).index(self) + 1
 
 
-OPERATIONAL, GATHER, COMMIT, RECOVERY = State
-"""The states by themselves, for what runs at every token: to find a member in its class costs Python 3.11 as much as
-three calls.
+OPERATIONAL, GATHER, COMMIT, RECOVERY = MembershipState
+"""Module-level aliases of the states, for code that runs on every token visit.
+
+In Python 3.11, looking up an enum member on its class costs as much as three function calls.
 """
 
 
-class Worded(IntEnum):
-    """Numbers of a real program, each with the words (``text``) that it prints for it."""
+class DescribedIntEnum(IntEnum):
+    """An integer enum whose members also have the `text` that the real program prints for them."""
 
     text: str
 
     def __new__(cls, number: int, text: str) -> Self:
-        """The number with its words."""
-        made = int.__new__(cls, number)
-        made._value_ = number
-        made.text = text
-        return made
+        """Create a member from its value and its text."""
+        member = int.__new__(cls, number)
+        member._value_ = number
+        member.text = text
+        return member
 
 
-class Gather(Worded):
-    """Why GATHER was entered, as corosync logs it."""
+class GatherReason(DescribedIntEnum):
+    """The reason for entering GATHER, with the code and text that corosync logs."""
 
     CONSENSUS_TIMEOUT = 0, "consensus timeout"
     MISSING = 1, "MISSING"
@@ -63,4 +65,6 @@ class Gather(Worded):
     INTERFACE_CHANGE = 15, "interface change"
 
 
-TOKEN_LOST = frozenset({Gather.TOKEN_LOST_OPERATIONAL, Gather.TOKEN_LOST_COMMIT, Gather.TOKEN_LOST_RECOVERY})
+TOKEN_LOSS_REASONS = frozenset(
+    {GatherReason.TOKEN_LOST_OPERATIONAL, GatherReason.TOKEN_LOST_COMMIT, GatherReason.TOKEN_LOST_RECOVERY}
+)

@@ -1,8 +1,8 @@
-"""totempg: many small messages in one packet, one large message in many (``totempg.c``).
+"""Packing of small messages and fragmentation of large messages (`totempg.c`).
 
-``Packer`` is the sending half: messages are staged until a packet is full or the token arrives. ``Reassembler`` is
-the receiving half: one buffer per originator, and a second set while a new ring synchronises, so that its traffic
-does not mix with fragments of interrupted messages.
+`Packer` is the sending side. It stages messages until a packet is full or the token arrives. `Reassembler` is the
+receiving side. It keeps one buffer for each sender, and uses a second set of buffers while a new ring synchronizes, so
+that sync traffic doesn't mix with the fragments of interrupted messages.
 """
 
 from __future__ import annotations
@@ -21,13 +21,17 @@ _HEADER = struct.Struct("<hhBBH")
 
 
 @cache
-def _lengths(count: int) -> struct.Struct:
+def _lengths_struct(count: int) -> struct.Struct:
     return struct.Struct(f"<{count}H")
 
 
-class Packet(msgspec.Struct, frozen=True, gc=False):
-    """A totempg packet. ``fragmented``: id of the fragment that goes on in the next packet, 0 = none;
-    ``continuation``: the id carried over from the previous packet; ``pieces``: the packed data, message by message.
+class TotempgPacket(msgspec.Struct, frozen=True, gc=False):
+    """A decoded totempg packet.
+
+    Attributes:
+        fragmented: The ID of the fragment that continues in the next packet, or 0 if there is none.
+        continuation: The fragment ID that is carried over from the previous packet.
+        pieces: The data of each message or fragment in the packet.
     """
 
     fragmented: int
@@ -35,25 +39,29 @@ class Packet(msgspec.Struct, frozen=True, gc=False):
     pieces: tuple[bytes, ...]
 
     def encode(self) -> bytes:
-        """The payload of an ordinary mcast."""
-        lengths = _lengths(len(self.pieces)).pack(*map(len, self.pieces))
+        """Return the packet as the payload of a regular mcast message."""
+        lengths = _lengths_struct(len(self.pieces)).pack(*map(len, self.pieces))
         header = _HEADER.pack(0, 0, self.fragmented, self.continuation, len(self.pieces))
         return b"".join((header, lengths, *self.pieces))
 
 
 class PacketError(ValueError):
-    """A packet totempg ignores; the text is its log line."""
+    """An invalid totempg packet. The message is the line that corosync logs."""
 
 
-def decode_packet(source: int, payload: bytes) -> Packet:
-    """Decode a packet of node ``source``. Raises PacketError with totempg's log line if the lengths do not fit."""
+def decode_packet(source: int, payload: bytes) -> TotempgPacket:
+    """Decode a totempg packet that was received from node `source`.
+
+    Raises:
+        PacketError: The lengths in the packet don't match its size.
+    """
     if len(payload) < HEADER_SIZE:
         raise PacketError(f"Message (totempg_mcast) received from node {source} is too short...  Ignoring.")
     _, _, fragmented, continuation, count = _HEADER.unpack_from(payload)
     start = HEADER_SIZE + _LENGTH_SIZE * count
     if len(payload) < start:
         raise PacketError(f"Message (totempg_mcast datasize) received from node {source} is too short...  Ignoring.")
-    lengths = _lengths(count).unpack_from(payload, HEADER_SIZE)
+    lengths = _lengths_struct(count).unpack_from(payload, HEADER_SIZE)
     expected = start + sum(lengths)
     if len(payload) != expected:
         raise PacketError(
@@ -64,11 +72,17 @@ def decode_packet(source: int, payload: bytes) -> Packet:
     for length in lengths:
         pieces.append(payload[start : start + length])
         start += length
-    return Packet(fragmented, continuation, tuple(pieces))
+    return TotempgPacket(fragmented, continuation, tuple(pieces))
 
 
-class Packed(msgspec.Struct, frozen=True, gc=False):
-    """A packet for the send queue, and the numbers of the messages that end in it; or a wrapped old-ring datagram."""
+class QueuedPacket(msgspec.Struct, frozen=True, gc=False):
+    """A packet in the send queue.
+
+    Attributes:
+        payload: An encoded totempg packet or, during recovery, a whole packet of the old ring.
+        numbers: The numbers of the submitted messages that end in this packet.
+        encapsulated: `ENCAPSULATED` for a packet of the old ring, and otherwise `ORDINARY`.
+    """
 
     payload: bytes
     numbers: tuple[int, ...] = ()
@@ -76,7 +90,7 @@ class Packed(msgspec.Struct, frozen=True, gc=False):
 
 
 class Packer:
-    """The sending half of totempg (``totempg.c: mcast_msg``, ``callback_token_received_fn``)."""
+    """The sending side of totempg (`mcast_msg` and `callback_token_received_fn` in `totempg.c`)."""
 
     def __init__(self, net_mtu: int) -> None:
         self._packet_size = net_mtu - HEADER_SIZE
@@ -88,37 +102,40 @@ class Packer:
 
     @property
     def staged(self) -> int:
-        """Messages, whole or in part, that wait for the token."""
+        """The number of complete or partial messages that are waiting for the token."""
         return len(self._pieces)
 
-    def slots(self, size: int) -> int:
-        """Send-queue slots a message of ``size`` bytes needs (``totempg.c: byte_count_send_ok``)."""
+    def slots_needed(self, size: int) -> int:
+        """Return how many send queue slots a message of `size` bytes needs (`byte_count_send_ok`)."""
         return size // (self._packet_size - 16) + 1
 
-    def add(self, number: int, parts: Sequence[bytes]) -> list[Packed]:
-        """Pack message ``number``, given as a gather list; returns the packets that became full."""
-        full: list[Packed] = []
+    def add(self, number: int, parts: Sequence[bytes]) -> list[QueuedPacket]:
+        """Stage the message that consists of `parts`, and return the packets that it filled.
+
+        `number` identifies the message in the `numbers` of the packet in which it ends.
+        """
+        full_packets: list[QueuedPacket] = []
         parts = [part for part in parts if part]
         piece = bytearray()
         self._pieces.append(piece)
         for index, part in enumerate(parts):
             base = 0
             while True:
-                room = self._packet_size - _LENGTH_SIZE * len(self._pieces)
-                # corosync compares with the whole part even when its beginning has already left, so the rest of a
-                # part longer than a packet is never staged but sent at once
-                if len(part) + self._staged < room - _LENGTH_SIZE:
+                capacity = self._packet_size - _LENGTH_SIZE * len(self._pieces)
+                # Corosync compares the length of the whole part, even if some of it was already sent. So the remainder
+                # of a part that is longer than a packet is sent immediately and is never staged.
+                if len(part) + self._staged < capacity - _LENGTH_SIZE:
                     piece += part[base:]
                     self._staged += len(part) - base
                     self._next_fragment = 1
                     break
-                taken = part[base : base + room - self._staged]
-                piece += taken
-                base += len(taken)
+                chunk = part[base : base + capacity - self._staged]
+                piece += chunk
+                base += len(chunk)
                 last = index == len(parts) - 1 and base == len(part)
                 if last:
                     self._numbers.append(number)
-                full.append(self._emit(0 if last else self._next_fragment_id()))
+                full_packets.append(self._emit(0 if last else self._next_fragment_id()))
                 piece = bytearray()
                 self._pieces.append(piece)
                 if base == len(part):
@@ -127,10 +144,10 @@ class Packer:
             self._numbers.append(number)
         else:
             self._pieces.pop()
-        return full
+        return full_packets
 
-    def flush(self) -> Packed | None:
-        """What is staged, as a packet, when the token arrives."""
+    def flush(self) -> QueuedPacket | None:
+        """Return the staged messages as a packet, or None if nothing is staged."""
         return self._emit(0) if self._pieces else None
 
     def _next_fragment_id(self) -> int:
@@ -138,9 +155,9 @@ class Packer:
         self._next_fragment = (fragment + 1) & 0xFF
         return fragment
 
-    def _emit(self, fragmented: int) -> Packed:
-        packet = Packet(fragmented, self._continuation, tuple(map(bytes, self._pieces)))
-        packed = Packed(packet.encode(), tuple(self._numbers))
+    def _emit(self, fragmented: int) -> QueuedPacket:
+        packet = TotempgPacket(fragmented, self._continuation, tuple(map(bytes, self._pieces)))
+        packed = QueuedPacket(packet.encode(), tuple(self._numbers))
         self._continuation = fragmented
         self._pieces.clear()
         self._numbers.clear()
@@ -149,7 +166,7 @@ class Packer:
 
 
 class _Assembly:
-    """What is known of one originator's unfinished message."""
+    """The partially received message of one sender."""
 
     __slots__ = ("data", "last_fragment", "throw_away")
 
@@ -160,16 +177,19 @@ class _Assembly:
 
 
 class Reassembler:
-    """The receiving half of totempg (``totempg.c: totempg_deliver_fn``)."""
+    """The receiving side of totempg (`totempg.c: totempg_deliver_fn`)."""
 
     def __init__(self) -> None:
         self.waiting_trans_ack = True
         self._assemblies: tuple[dict[int, _Assembly], dict[int, _Assembly]] = ({}, {})
 
     def receive(self, source: int, payload: bytes) -> list[bytes]:
-        """Complete messages, group address included, that end in this packet of node ``source``.
+        """Process a packet from node `source`, and return the messages that it completes.
 
-        Raises PacketError with totempg's log line for a packet whose lengths do not fit.
+        Each message starts with its group address.
+
+        Raises:
+            PacketError: The lengths in the packet don't match its size.
         """
         packet = decode_packet(source, payload)
         if not packet.pieces:
@@ -183,7 +203,7 @@ class Reassembler:
         complete = packet.pieces[:-1] if packet.fragmented else packet.pieces
         delivered: list[bytes] = []
         if assembly.throw_away:
-            # a quirk: complete messages in a packet that ends the throw-away mode are lost, too
+            # As in corosync, complete messages in the packet that ends throw-away mode are also lost.
             if packet.fragmented in (0, 1):
                 assembly.throw_away = False
         elif packet.continuation == assembly.last_fragment:
@@ -199,8 +219,8 @@ class Reassembler:
             assembly.data += packet.pieces[-1]
         return delivered
 
-    def configuration_changed(self, left: Sequence[int]) -> None:
-        """Forget unfinished messages of nodes that left."""
+    def discard_partial_messages(self, left: Sequence[int]) -> None:
+        """Discard the partially received messages of the nodes in `left`."""
         for assemblies in self._assemblies:
             for source in left:
                 assemblies.pop(source, None)

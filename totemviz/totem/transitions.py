@@ -1,7 +1,7 @@
-"""The membership state machine as data: what each input does in each state.
+"""The transition table of the Totem membership state machine.
 
-The ring machine, the state panel, the docs and the tests read this one table. A cell without a handler means the input
-is ignored in that state.
+The table defines what each input does in each state. It drives `Ring`, and the state panel, the documentation, and the
+tests also read it.
 """
 
 from __future__ import annotations
@@ -13,13 +13,13 @@ from typing import Any
 import msgspec
 
 from totemviz.totem import membership, ordering, recovery, token
-from totemviz.totem.instance import Instance
-from totemviz.totem.states import Gather, State
+from totemviz.totem.instance import TotemInstance
+from totemviz.totem.states import GatherReason, MembershipState
 from totemviz.totem.wire import CommitToken
 
 
-class Input(StrEnum):
-    """What can happen to a ring machine."""
+class RingInput(StrEnum):
+    """An input to the Totem state machine: a timeout or a type of message."""
 
     TOKEN_LOSS = "token loss timer"
     CONSENSUS = "consensus timer"
@@ -33,101 +33,138 @@ class Input(StrEnum):
     HOLD_CANCEL = "hold cancel"
 
 
-class Cell(msgspec.Struct, frozen=True):
-    """What happens, in words; the procedure, and its reason to gather; the states it may lead to."""
+class Transition(msgspec.Struct, frozen=True):
+    """The response to one input in one state.
+
+    Attributes:
+        text: A short description for users.
+        handler: The function to call, or None if the input is ignored.
+        arguments: Extra arguments for the handler, such as a `GatherReason`.
+        to: The states that the handler can enter.
+    """
 
     text: str
     handler: Callable[..., None] | None = None
     arguments: tuple[Any, ...] = ()
-    to: tuple[State, ...] = ()
+    to: tuple[MembershipState, ...] = ()
 
 
-IGNORED = Cell("ignored")
+IGNORED = Transition("ignored")
 
 
-def _recovery_commit_token(node: Instance, message: CommitToken) -> None:
-    """The commit token came back: the representative starts the ring's first ORF token, once."""
+def _handle_commit_token_in_recovery(node: TotemInstance, message: CommitToken) -> None:
+    """Send the first ORF token when the commit token first returns to the representative in RECOVERY."""
     if node.is_rep and not node.originated_orf_token:
         node.originated_orf_token = True
-        token.send_initial(node)
+        token.send_initial_token(node)
         token.arm_token_timers(node)
 
 
-_O, _G, _C, _R = State
-_STORE = Cell("store, advance my_aru", ordering.store)
-_VISIT = Cell("a token visit; FAILED TO RECEIVE: GATHER (6)", token.visit, to=(_G,))
-_HOLD = Cell("representative: resend the token", token.hold_cancelled)
+_O, _G, _C, _R = MembershipState
+_STORE = Transition("store, advance my_aru", ordering.store_message)
+_VISIT = Transition("a token visit; FAILED TO RECEIVE: GATHER (6)", token.handle_token, to=(_G,))
+_HOLD = Transition("representative: resend the token", token.handle_hold_cancel)
 
-TABLE: Mapping[Input, Mapping[State, Cell]] = {
-    Input.TOKEN_LOSS: {
-        _O: Cell("log 'A processor failed …'; GATHER (2)", membership.token_lost_operational, to=(_G,)),
-        _G: Cell("agreed but fruitless: GATHER (3)", membership.token_lost_gather, to=(_G,)),
-        _C: Cell("GATHER (4)", membership.token_lost_commit, to=(_G,)),
-        _R: Cell("restore the old ring; GATHER (5)", membership.token_lost_recovery, to=(_G,)),
+TRANSITIONS: Mapping[RingInput, Mapping[MembershipState, Transition]] = {
+    RingInput.TOKEN_LOSS: {
+        _O: Transition("log 'A processor failed …'; GATHER (2)", membership.handle_token_loss_in_operational, to=(_G,)),
+        _G: Transition("agreed but fruitless: GATHER (3)", membership.handle_token_loss_in_gather, to=(_G,)),
+        _C: Transition("GATHER (4)", membership.handle_token_loss_in_commit, to=(_G,)),
+        _R: Transition("restore the old ring; GATHER (5)", membership.handle_token_loss_in_recovery, to=(_G,)),
     },
-    Input.CONSENSUS: {
+    RingInput.CONSENSUS: {
         _O: IGNORED,
-        _G: Cell("give up on those without consent; GATHER (0)", membership.consensus_expired, to=(_G,)),
+        _G: Transition("give up on those without consent; GATHER (0)", membership.handle_consensus_timeout, to=(_G,)),
         _C: IGNORED,
         _R: IGNORED,
     },
-    Input.JOIN_TIMER: {
+    RingInput.JOIN_TIMER: {
         _O: IGNORED,
-        _G: Cell("send join", membership.join_timer),
-        _C: Cell("send join", membership.join_timer),
+        _G: Transition("send join", membership.handle_join_timeout),
+        _C: Transition("send join", membership.handle_join_timeout),
         _R: IGNORED,
     },
-    Input.ORF_TOKEN: {_O: _VISIT, _G: Cell("ignored (discard flag)", token.visit), _C: Cell("ignored", token.visit)}
-    | {_R: Cell("a token visit; two quiet rotations: OPERATIONAL", token.visit, to=(_O,))},
-    Input.COMMIT_TOKEN: {
+    RingInput.ORF_TOKEN: {
+        _O: _VISIT,
+        _G: Transition("ignored (discard flag)", token.handle_token),
+        _C: Transition("ignored", token.handle_token),
+    }
+    | {_R: Transition("a token visit; two quiet rotations: OPERATIONAL", token.handle_token, to=(_O,))},
+    RingInput.COMMIT_TOKEN: {
         _O: IGNORED,
-        _G: Cell("if it names my candidates and a newer ring: COMMIT", membership.commit_token_in_gather, to=(_C,)),
-        _C: Cell("if complete: RECOVERY", recovery.commit_token_in_commit, to=(_R,)),
-        _R: Cell("representative, once: send the initial ORF token", _recovery_commit_token),
+        _G: Transition(
+            "if it names my candidates and a newer ring: COMMIT", membership.handle_commit_token_in_gather, to=(_C,)
+        ),
+        _C: Transition("if complete: RECOVERY", recovery.handle_commit_token_in_commit, to=(_R,)),
+        _R: Transition("representative, once: send the initial ORF token", _handle_commit_token_in_recovery),
     },
-    Input.OWN_MCAST: {
-        _O: Cell("store, advance my_aru, deliver", ordering.store),
+    RingInput.OWN_MCAST: {
+        _O: Transition("store, advance my_aru, deliver", ordering.store_message),
         _G: _STORE,
         _C: _STORE,
-        _R: Cell("store in the queue its encapsulation names, advance my_aru", ordering.store),
+        _R: Transition("store in the queue its encapsulation names, advance my_aru", ordering.store_message),
     },
-    Input.FOREIGN_MCAST: {
-        _O: Cell(
-            "add its sender; GATHER (7)", membership.foreign_operational, (Gather.FOREIGN_MESSAGE_OPERATIONAL,), (_G,)
+    RingInput.FOREIGN_MCAST: {
+        _O: Transition(
+            "add its sender; GATHER (7)",
+            membership.handle_foreign_message_in_operational,
+            (GatherReason.FOREIGN_MESSAGE_OPERATIONAL,),
+            (_G,),
         ),
-        _G: Cell("unknown sender: add; GATHER (8)", membership.foreign_gather, (Gather.FOREIGN_MESSAGE_GATHER,), (_G,)),
+        _G: Transition(
+            "unknown sender: add; GATHER (8)",
+            membership.handle_foreign_message_in_gather,
+            (GatherReason.FOREIGN_MESSAGE_GATHER,),
+            (_G,),
+        ),
         _C: IGNORED,
         _R: IGNORED,
     },
-    Input.FOREIGN_MERGE_DETECT: {
-        _O: Cell("add its sender; GATHER (9)", membership.foreign_operational, (Gather.MERGE_OPERATIONAL,), (_G,)),
-        _G: Cell("unknown sender: add; GATHER (10)", membership.foreign_gather, (Gather.MERGE_GATHER,), (_G,)),
+    RingInput.FOREIGN_MERGE_DETECT: {
+        _O: Transition(
+            "add its sender; GATHER (9)",
+            membership.handle_foreign_message_in_operational,
+            (GatherReason.MERGE_OPERATIONAL,),
+            (_G,),
+        ),
+        _G: Transition(
+            "unknown sender: add; GATHER (10)",
+            membership.handle_foreign_message_in_gather,
+            (GatherReason.MERGE_GATHER,),
+            (_G,),
+        ),
         _C: IGNORED,
         _R: IGNORED,
     },
-    Input.JOIN: {
-        _O: Cell(
-            "unless stale or calling me failed: compare lists; GATHER (11 or 12)", membership.join_operational, to=(_G,)
+    RingInput.JOIN: {
+        _O: Transition(
+            "unless stale or calling me failed: compare lists; GATHER (11 or 12)",
+            membership.handle_join_in_operational,
+            to=(_G,),
         ),
-        _G: Cell("compare lists; agreed and lowest: COMMIT; news: GATHER (11)", membership.process_join, to=(_C, _G)),
-        _C: Cell("from a candidate, not older: compare lists; GATHER (13)", membership.join_commit, to=(_G,)),
-        _R: Cell(
+        _G: Transition(
+            "compare lists; agreed and lowest: COMMIT; news: GATHER (11)", membership.process_join, to=(_C, _G)
+        ),
+        _C: Transition(
+            "from a candidate, not older: compare lists; GATHER (13)", membership.handle_join_in_commit, to=(_G,)
+        ),
+        _R: Transition(
             "from a candidate, not older: compare lists, restore; GATHER (5), GATHER (14)",
-            membership.join_recovery,
+            membership.handle_join_in_recovery,
             to=(_G,),
         ),
     },
-    Input.HOLD_CANCEL: {
+    RingInput.HOLD_CANCEL: {
         _O: _HOLD,
-        _G: Cell("the ring is not idle any more", token.hold_cancelled),
+        _G: Transition("the ring is not idle any more", token.handle_hold_cancel),
         _C: _HOLD,
         _R: _HOLD,
     },
 }
 
 
-def react(node: Instance, what: Input, *arguments: Any) -> None:
-    """Do what the table says of this input in the node's state."""
-    cell = TABLE[what][node.state]
-    if cell.handler is not None:
-        cell.handler(node, *arguments, *cell.arguments)
+def dispatch_input(node: TotemInstance, ring_input: RingInput, *arguments: Any) -> None:
+    """Call the handler for `ring_input` in the node's current state, if there is one."""
+    transition = TRANSITIONS[ring_input][node.state]
+    if transition.handler is not None:
+        transition.handler(node, *arguments, *transition.arguments)

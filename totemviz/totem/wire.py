@@ -1,6 +1,7 @@
-"""The six totemsrp messages in the exact bytes of corosync 3.1 (the structs of ``totemsrp.c``).
+"""The wire format of the six totemsrp message types in corosync 3.1 (`totemsrp.c`).
 
-All structures are packed. corosync also takes those of a big-endian machine; Proxmox VE runs on none.
+All structures are packed and little-endian. Corosync also accepts big-endian messages, but Proxmox VE doesn't run on
+big-endian hardware.
 """
 
 from __future__ import annotations
@@ -25,11 +26,14 @@ NOT_ENCAPSULATED, ENCAPSULATED, ORDINARY = 0, 1, 2
 
 
 class WireError(ValueError):
-    """A datagram that corosync drops; the text is the log line it writes."""
+    """An invalid Totem packet. The message is the line that corosync logs when it drops the packet."""
 
 
 class Token(msgspec.Struct, gc=False, tag="orf_token"):
-    """ORF token (type 0): 57 bytes plus 16 per retransmit request. ``rtr`` holds (ring id, seq) pairs."""
+    """The ORF token (type 0), which takes 57 bytes plus 16 bytes for each retransmit request.
+
+    `rtr` holds the retransmit requests as (ring ID, sequence number) pairs.
+    """
 
     nodeid: int
     target: int
@@ -51,7 +55,10 @@ class Token(msgspec.Struct, gc=False, tag="orf_token"):
 
 
 class Mcast(msgspec.Struct, gc=False, tag="mcast"):
-    """Ordered message (type 1): 45 bytes plus payload. ``encapsulated`` 2 ordinary, 1 carries an old-ring mcast."""
+    """An ordered multicast message (type 1), which takes 45 bytes plus its payload.
+
+    `encapsulated` is 2 for a regular message, and 1 if the payload is a message of the old ring.
+    """
 
     nodeid: int
     target: int
@@ -71,7 +78,7 @@ class Mcast(msgspec.Struct, gc=False, tag="mcast"):
 
 
 class MergeDetect(msgspec.Struct, gc=False, tag="memb_merge_detect"):
-    """Merge detect (type 2), 29 bytes: the representative of an idle ring looks for other rings."""
+    """A merge detect message (type 2, 29 bytes), which an idle ring sends to find other rings."""
 
     nodeid: int
     target: int
@@ -80,11 +87,14 @@ class MergeDetect(msgspec.Struct, gc=False, tag="memb_merge_detect"):
 
     def encode(self) -> bytes:
         *numbers, ring = astuple(self)
-        return _MERGE.pack(_HEADS[MERGE_DETECT], *numbers, ring.rep, ring.seq)
+        return _MERGE.pack(_HEADERS[MERGE_DETECT], *numbers, ring.rep, ring.seq)
 
 
 class Join(msgspec.Struct, gc=False, tag="memb_join"):
-    """Join (type 3), or leave when ``nodeid`` is 0: 33 bytes plus 4 per node id of both lists."""
+    """A join message (type 3), or a leave message if `nodeid` is 0.
+
+    It takes 33 bytes plus 4 bytes for each node ID in `proc` and `failed`.
+    """
 
     nodeid: int
     target: int
@@ -95,16 +105,16 @@ class Join(msgspec.Struct, gc=False, tag="memb_join"):
 
     @property
     def is_leave(self) -> bool:
-        """A clean departure announces itself with header node id 0."""
+        """Whether this is a leave message, which a node sends when it shuts down cleanly."""
         return self.nodeid == 0
 
     def encode(self) -> bytes:
         *numbers, ring_seq, proc, failed = astuple(self)
-        return _JOIN.pack(_HEADS[JOIN], *numbers, len(proc), len(failed), ring_seq) + _ids(proc + failed)
+        return _JOIN.pack(_HEADERS[JOIN], *numbers, len(proc), len(failed), ring_seq) + _pack_node_ids(proc + failed)
 
 
 class CommitEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """One member's line in the commit token: its old ring and what it holds of it."""
+    """One member's entry in the commit token: its old ring, and which messages it has from that ring."""
 
     ring_id: RingId
     aru: int
@@ -116,7 +126,10 @@ EMPTY_ENTRY = CommitEntry(RingId(0, 0), 0, 0, 0)
 
 
 class CommitToken(msgspec.Struct, gc=False, tag="memb_commit_token"):
-    """Commit token (type 4): 41 bytes plus 28 per member; goes round twice before a ring exists."""
+    """The commit token (type 4), which circulates twice to establish a new ring.
+
+    It takes 41 bytes plus 28 bytes for each member.
+    """
 
     nodeid: int
     target: int
@@ -129,26 +142,29 @@ class CommitToken(msgspec.Struct, gc=False, tag="memb_commit_token"):
 
     def encode(self) -> bytes:
         *numbers, ring, index, addr, entries, flag = astuple(self)
-        fixed = _COMMIT.pack(_HEADS[COMMIT_TOKEN], *numbers, ring.rep, ring.seq, flag, index, len(addr))
-        lines = (_ENTRY.pack(e.ring_id.rep, e.ring_id.seq, e.aru, e.high_delivered, e.received_flg) for e in entries)
-        return fixed + _ids(addr) + b"".join(lines)
+        fixed = _COMMIT.pack(_HEADERS[COMMIT_TOKEN], *numbers, ring.rep, ring.seq, flag, index, len(addr))
+        packed_entries = (
+            _ENTRY.pack(entry.ring_id.rep, entry.ring_id.seq, entry.aru, entry.high_delivered, entry.received_flg)
+            for entry in entries
+        )
+        return fixed + _pack_node_ids(addr) + b"".join(packed_entries)
 
 
 class HoldCancel(msgspec.Struct, gc=False, tag="token_hold_cancel"):
-    """Token hold cancel (type 5), 25 bytes: somebody has something to send while the token is held."""
+    """A token hold cancel message (type 5, 25 bytes), which asks for the held token to be released."""
 
     nodeid: int
     target: int
     ring_id: RingId
 
     def encode(self) -> bytes:
-        return _HOLD.pack(_HEADS[HOLD_CANCEL], self.nodeid, self.target, self.ring_id.rep, self.ring_id.seq)
+        return _HOLD.pack(_HEADERS[HOLD_CANCEL], self.nodeid, self.target, self.ring_id.rep, self.ring_id.seq)
 
 
-Message: TypeAlias = Token | Mcast | MergeDetect | Join | CommitToken | HoldCancel
+TotemMessage: TypeAlias = Token | Mcast | MergeDetect | Join | CommitToken | HoldCancel
 
-_HEADS = tuple(struct.pack("<HBBB", MAGIC, VERSION, kind, NOT_ENCAPSULATED) for kind in range(len(TYPE_NAMES)))
-# all begin with the five bytes of their head, the sender and the target
+_HEADERS = tuple(struct.pack("<HBBB", MAGIC, VERSION, kind, NOT_ENCAPSULATED) for kind in range(len(TYPE_NAMES)))
+# Every message starts with a five-byte header, followed by the sender and the target.
 _TOKEN = struct.Struct("<5sIIIIIIIQIIii")
 _MCAST = struct.Struct("<4sBIIIIiIQIi")
 _MERGE = struct.Struct("<5sIIIIQ")
@@ -158,36 +174,41 @@ _HOLD = struct.Struct("<5sIIIQ")
 _RTR = struct.Struct("<IQI")
 _ENTRY = struct.Struct("<IQIII")
 _HEADER_SIZE, TOKEN_SIZE, MCAST_SIZE = 13, _TOKEN.size, _MCAST.size
-_TOKEN_HEAD, _MCAST_HEAD = _HEADS[ORF_TOKEN], _HEADS[MCAST][:4]
+_TOKEN_HEAD, _MCAST_HEAD = _HEADERS[ORF_TOKEN], _HEADERS[MCAST][:4]
 
 
-_PLACE = struct.Struct("<17xI8x12s")
+_TOKEN_IDENTITY = struct.Struct("<17xI8x12s")
 
 
-def token_place(data: bytes) -> tuple[int, bytes]:
-    """The token_seq of a token in bytes, and which ring it belongs to, as ``ring_at`` reads it: all that most say."""
-    return _PLACE.unpack_from(data)
+def peek_token_identity(data: bytes) -> tuple[int, bytes]:
+    """Return the `token_seq` and the raw ring ID of an encoded token without decoding the rest.
+
+    Use `decode_ring_id` to decode the ring ID.
+    """
+    return _TOKEN_IDENTITY.unpack_from(data)
 
 
-def ring_at(data: bytes) -> RingId:
-    """The ring id in these bytes."""
+def decode_ring_id(data: bytes) -> RingId:
+    """Decode the 12 bytes of a ring ID."""
     return RingId(*struct.unpack("<IQ", data))
 
 
-def _ids(nodeids: tuple[int, ...]) -> bytes:
+def _pack_node_ids(nodeids: tuple[int, ...]) -> bytes:
     return struct.pack(f"<{len(nodeids)}I", *nodeids)
 
 
-def decode(data: bytes, sender: str = "?") -> Message:
-    """Decode one datagram.
+def decode(data: bytes, sender: str = "?") -> TotemMessage:
+    """Decode a Totem packet. `sender` is used only in error messages.
 
-    Raises WireError with corosync's log line, which names ``sender``, if one of its checks fails
-    (``check_message_header_validity``, ``check_orf_token_sanity`` and the like).
+    Raises:
+        WireError: The packet fails one of corosync's checks, such as `check_message_header_validity` or
+            `check_orf_token_sanity`.
     """
     if len(data) < _HEADER_SIZE:
         raise WireError(f"Message received from {sender} is too short...  Ignoring {len(data)}.")
-    if data[:2] != _HEADS[0][:2]:
-        guess = "encrypted Kronosnet/Corosync 2.0/2.1/1.x/OpenAIS or unknown"  # others give themselves away there
+    if data[:2] != _HEADERS[0][:2]:
+        # Corosync recognizes other senders by their first bytes. This is its fallback text.
+        guess = "encrypted Kronosnet/Corosync 2.0/2.1/1.x/OpenAIS or unknown"
         raise WireError(f"Message received from {sender} has bad magic number (probably sent by {guess}).. Ignoring")
     if data[2] != VERSION:
         raise WireError(f"Message received from {sender} has unsupported version {data[2]}... Ignoring")
@@ -201,7 +222,12 @@ def decode(data: bytes, sender: str = "?") -> Message:
 
 
 def decode_token(data: bytes) -> Token:
-    """As ``decode``, of what is known to be a token."""
+    """Decode a packet that is known to be an ORF token, without checking its header.
+
+    Raises:
+        WireError: The token is too long, or its number of retransmit requests is invalid.
+        struct.error: The token is too short.
+    """
     _, nodeid, target, seq, token_seq, aru, aru_addr, rep, ring_seq, backlog, fcc, flag, count = _TOKEN.unpack_from(
         data
     )
@@ -242,8 +268,8 @@ def _decode_commit(data: bytes) -> CommitToken:
     if not 0 <= count <= PROCESSOR_COUNT_MAX:
         raise WireError(f"Received {TYPE_NAMES[COMMIT_TOKEN]} message is too short...  ignoring.")
     addr = struct.unpack_from(f"<{count}I", data, _COMMIT.size)
-    lines = [_ENTRY.unpack_from(data, _COMMIT.size + 4 * count + _ENTRY.size * i) for i in range(count)]
-    entries = tuple(CommitEntry(RingId(rep, seq), *rest) for rep, seq, *rest in lines)
+    raw_entries = [_ENTRY.unpack_from(data, _COMMIT.size + 4 * count + _ENTRY.size * i) for i in range(count)]
+    entries = tuple(CommitEntry(RingId(rep, seq), *rest) for rep, seq, *rest in raw_entries)
     return CommitToken(nodeid, target, token_seq, RingId(rep, ring_seq), index, addr, entries, flag)
 
 
@@ -252,7 +278,7 @@ def _decode_hold(data: bytes) -> HoldCancel:
     return HoldCancel(nodeid, target, RingId(rep, ring_seq))
 
 
-_DECODERS: tuple[Callable[[bytes], Message], ...] = (
+_DECODERS: tuple[Callable[[bytes], TotemMessage], ...] = (
     *(decode_token, _decode_mcast, _decode_merge),
     *(_decode_join, _decode_commit, _decode_hold),
 )

@@ -1,4 +1,4 @@
-"""Something made from the events of a timeline, each looked at once, however often it is asked for."""
+"""The base class of indexes that process each event of a growing timeline once."""
 
 from __future__ import annotations
 
@@ -8,45 +8,52 @@ from typing import ClassVar
 from totemviz.trace.events import Event
 from totemviz.trace.timeline import Timeline
 
-BUDGET_EVENTS = 50_000
+MAX_EVENTS_PER_SYNC = 50_000
 
 
-class Follower:
-    """Follows a timeline while it grows. Subclasses say what they make of an event, and how they forget it all.
+class IncrementalIndex:
+    """An index that is updated incrementally as a timeline grows.
 
-    ``kinds``: the bodies they take; None: all. ``routine``: whether they need what a healthy ring does.
+    Subclasses implement `_reset` and `_add_event`.
+
+    Attributes:
+        kinds: The body types to process, or None for all.
+        routine: Whether the index needs the routine events of a healthy ring.
     """
 
     kinds: ClassVar[Container[type] | None] = None
     routine: ClassVar[bool] = True
 
     def __init__(self) -> None:
-        self._seen = 0
-        self._last: Event | None = None
-        self._restart()
+        self._processed_count = 0
+        self._last_processed: Event | None = None
+        self._reset()
 
-    def _restart(self) -> None:
-        """Nothing has been looked at."""
+    def _reset(self) -> None:
+        """Clear the index."""
         raise NotImplementedError
 
-    def _take(self, event: Event) -> None:
-        """The next event of one of the kinds."""
+    def _add_event(self, event: Event) -> None:
+        """Add the next event whose body type is in `kinds`."""
         raise NotImplementedError
 
-    def sync(self, timeline: Timeline, budget: int = BUDGET_EVENTS) -> bool:
-        """Look at up to ``budget`` new events; True if nothing is left to look at. A changed past starts it over."""
+    def sync(self, timeline: Timeline, budget: int = MAX_EVENTS_PER_SYNC) -> bool:
+        """Process up to `budget` new events, and return whether the index is up to date.
+
+        If the timeline no longer contains the events that were already processed, the index is rebuilt.
+        """
         length = len(timeline)
-        if self._last is not None and not timeline.holds(self._last):
-            self._seen = 0
-            self._restart()
-        upto = min(length, self._seen + budget)
-        self._look(timeline, self._seen, upto)
-        self._seen = upto
-        self._last = timeline[upto - 1] if upto else None
-        return upto == length
+        if self._last_processed is not None and not timeline.has_event(self._last_processed):
+            self._processed_count = 0
+            self._reset()
+        end = min(length, self._processed_count + budget)
+        self._add_range(timeline, self._processed_count, end)
+        self._processed_count = end
+        self._last_processed = timeline[end - 1] if end else None
+        return end == length
 
-    def _look(self, timeline: Timeline, first: int, end: int) -> None:
+    def _add_range(self, timeline: Timeline, first: int, end: int) -> None:
         kinds = self.kinds
-        for event in timeline.between(first, end, routine=self.routine):
+        for event in timeline.iter_range(first, end, routine=self.routine):
             if kinds is None or type(event.body) in kinds:
-                self._take(event)
+                self._add_event(event)

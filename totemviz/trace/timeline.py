@@ -1,6 +1,6 @@
-"""The timeline: an append-only list of events, and its file form (one JSON object per line).
+"""The timeline, an append-only list of events, and its JSONL file format.
 
-The digest of a run is the SHA-256 of its JSONL bytes, so two runs are the same run if and only if the digests agree.
+The digest of a run is the SHA-256 hash of its JSONL bytes, so two runs are identical exactly when their digests match.
 """
 
 from __future__ import annotations
@@ -18,39 +18,39 @@ from tempfile import SpooledTemporaryFile
 import msgspec
 
 from totemviz.errors import UserError
-from totemviz.fileio.atomic import write_whole
-from totemviz.fileio.streams import Source
-from totemviz.sanitize import shown
+from totemviz.fileio.atomic import write_atomic
+from totemviz.fileio.streams import InputSource
+from totemviz.sanitize import escape_controls
 from totemviz.totem.effects import Log
 from totemviz.trace.events import Body, Event
-from totemviz.trace.token_runs import Turns
+from totemviz.trace.token_runs import TokenRun
 
 _ENCODER = msgspec.json.Encoder()
-_PACKER = msgspec.msgpack.Encoder()
+_MSGPACK_ENCODER = msgspec.msgpack.Encoder()
 
-_BLOCK_EVENTS, _UNPACKED_BLOCKS = 4096, 32
-"""Of a packed timeline: how many events make a block, and how many blocks stay unpacked."""
+_EVENTS_PER_BLOCK, _MAX_CACHED_BLOCKS = 4096, 32
+"""The block size of a compressed timeline, and the number of decompressed blocks to cache."""
 
-PACKED_IN_MEMORY = 64 * 1024 * 1024
-"""So many bytes of blocks; what a ring is watched for days lies in a temporary file, which nobody else sees."""
+MAX_BLOCK_BYTES_IN_MEMORY = 64 * 1024 * 1024
+"""Size above which the compressed blocks move from memory to a private temporary file."""
 
 
 class TimelineError(UserError):
-    """A timeline file that cannot be read: one line that names file, line and mend."""
+    """A timeline file is invalid. The one-line message names the file, the line, and the fix."""
 
 
 class Timeline(Sequence[Event]):
-    """Append-only events with ids 0, 1, 2, … and non-decreasing times."""
+    """An append-only sequence of events, with IDs counting from 0 and nondecreasing times."""
 
     def __init__(self) -> None:
         self._events: list[Event] = []
 
     def append(self, time_ns: int, node: int, cause: int, body: Body, inferred: bool = False) -> int:
-        """Add an event; returns its id."""
+        """Append an event and return its ID."""
         events = self._events
-        number = len(events)
-        events.append(Event(number, time_ns, node, cause, body, inferred))
-        return number
+        event_id = len(events)
+        events.append(Event(event_id, time_ns, node, cause, body, inferred))
+        return event_id
 
     def __len__(self) -> int:
         return len(self._events)
@@ -61,61 +61,73 @@ class Timeline(Sequence[Event]):
     def __iter__(self) -> Iterator[Event]:
         return iter(self._events)
 
-    def between(self, first: int, end: int, *, routine: bool = True) -> Iterator[Event]:
-        """The events from one up to another; without ``routine`` what a healthy ring does may be left out."""
+    def iter_range(self, first: int, end: int, *, routine: bool = True) -> Iterator[Event]:
+        """Iterate over the events with IDs from `first` up to, but not including, `end`.
+
+        If `routine` is false, the routine events of a healthy ring might be skipped.
+        """
         return islice(self._events, first, end)
 
-    def holds(self, event: Event) -> bool:
-        """Whether the event is one of this timeline's, at its place."""
+    def has_event(self, event: Event) -> bool:
+        """Return whether this timeline contains the event at the position of its ID."""
         return event.id < len(self._events) and self._events[event.id] is event
 
-    def forked(self, length: int) -> Timeline:
-        """A timeline that begins with the first ``length`` events of this one and shares them."""
-        twin = Timeline()
-        twin._events = self._events[:length]
-        return twin
+    def fork(self, length: int) -> Timeline:
+        """Return a new timeline that shares the first `length` events of this one."""
+        copy = Timeline()
+        copy._events = self._events[:length]
+        return copy
 
     def position_at(self, time_ns: int) -> int:
-        """Id of the last event not later than ``time_ns``, -1 if there is none."""
+        """Return the ID of the last event at or before `time_ns`, or -1 if there is none."""
         return bisect_right(self._events, time_ns, key=lambda event: event.time_ns) - 1
 
-    def chain(self, event_id: int) -> list[Event]:
-        """The event and its causes, nearest first, back to one without a cause."""
-        found = []
+    def trace_direct_causes(self, event_id: int) -> list[Event]:
+        """Return an event followed by its direct causes, back to an event that has no cause."""
+        chain = []
         while event_id >= 0:
             event = self[event_id]
-            found.append(event)
+            chain.append(event)
             event_id = event.cause
-        return found
+        return chain
 
-    def lines(self) -> Iterator[bytes]:
-        """The JSONL lines, newline included; JSON's own escapes keep them fit for a terminal."""
+    def encode_jsonl(self) -> Iterator[bytes]:
+        """Yield each event as a newline-terminated JSON line, with control characters escaped."""
         encode = _ENCODER.encode
         for event in self:
             line = encode(event)
-            is_plain = line.isascii() and b"\x7f" not in line
-            yield (line if is_plain else shown(line.decode()).encode()) + b"\n"
+            is_safe = line.isascii() and b"\x7f" not in line
+            yield (line if is_safe else escape_controls(line.decode()).encode()) + b"\n"
 
     def digest(self) -> str:
-        """SHA-256 of the JSONL bytes, in hexadecimal."""
+        """Return the SHA-256 hash of the JSONL bytes, in hexadecimal."""
         digest = hashlib.sha256()
-        for line in self.lines():
+        for line in self.encode_jsonl():
             digest.update(line)
         return digest.hexdigest()
 
     def save(self, path: Path, *, private: bool = False) -> None:
-        """Write the JSONL file, for its owner alone if it is ``private``. Raises OSError."""
-        write_whole(path, self.lines(), private=private)
+        """Write the timeline as a JSONL file. If `private` is true, only the owner can read the file.
+
+        Raises:
+            OSError: The file can't be written.
+        """
+        write_atomic(path, self.encode_jsonl(), private=private)
 
     @classmethod
-    def load(cls, path: Path | str | Source, warnings: list[str] | None = None) -> Timeline:
-        """Read a JSONL file, plain or packed. A file that is cut at its end keeps its good lines and adds to
-        ``warnings``. Raises TimelineError naming the first line that does not fit, OSError if unreadable.
+    def load(cls, path: Path | str | InputSource, warnings: list[str] | None = None) -> Timeline:
+        """Read a timeline from a JSONL file, which can be compressed.
+
+        If the last line is truncated, the complete lines are loaded and a message is appended to `warnings`.
+
+        Raises:
+            TimelineError: A line isn't an event, or is out of order.
+            OSError: The file can't be read.
         """
         timeline = cls()
         events, decoder = timeline._events, msgspec.json.Decoder(Event)
-        with Source.of(path) as source:
-            for number, line in enumerate(source.lines(), start=1):
+        with InputSource.coerce(path) as source:
+            for number, line in enumerate(source.iter_lines(), start=1):
                 try:
                     event = decoder.decode(line)
                 except msgspec.MsgspecError as error:
@@ -138,8 +150,11 @@ class Timeline(Sequence[Event]):
         return timeline
 
 
-def _packer() -> tuple[Callable[[bytes], bytes], Callable[[bytes], bytes]]:
-    """What packs and unpacks blocks: zstd makes them smaller than zlib, in a fifth of the time; a page has no zstd."""
+def _select_codec() -> tuple[Callable[[bytes], bytes], Callable[[bytes], bytes]]:
+    """Return the (compress, decompress) functions for blocks.
+
+    Zstandard compresses better than zlib and is five times faster, but it isn't available in the browser.
+    """
     try:
         from zstandard import ZstdCompressor, ZstdDecompressor  # noqa: PLC0415 - only recordings need it
     except ModuleNotFoundError:
@@ -147,79 +162,82 @@ def _packer() -> tuple[Callable[[bytes], bytes], Callable[[bytes], bytes]]:
     return ZstdCompressor(level=-1).compress, ZstdDecompressor().decompress
 
 
-class PackedTimeline(Timeline):
-    """For millions of events: they are kept encoded and compressed, in blocks unpacked when read, and those of a token
-    that only turns are not made before.
+class CompressedTimeline(Timeline):
+    """A timeline for millions of events, stored in compressed blocks that are decoded on demand.
 
-    Of very many the blocks lie in a temporary file, so that memory stays bounded however long a ring is watched.
+    Uneventful token visits are stored as a `TokenRun` and expanded only when they are read. Large timelines spill to a
+    temporary file, so memory use stays bounded during a long live capture.
     """
 
     def __init__(self) -> None:
         super().__init__()
-        self._file = SpooledTemporaryFile(PACKED_IN_MEMORY)  # noqa: SIM115 - it lives as long as this does
-        self._pack, self._unpack = _packer()
-        self._ends = [0]
-        self._firsts: list[int] = []
-        self._first_ns: list[int] = []
-        self._unpacked: dict[int, list[Event]] = {}
-        self._parts: list[Event | Turns] = []  # of the newest block; ``_events`` are made of those before ``_made``
-        self._made = self._count = 0
+        self._file = SpooledTemporaryFile(MAX_BLOCK_BYTES_IN_MEMORY)  # noqa: SIM115 - stays open for the timeline's lifetime
+        self._compress, self._decompress = _select_codec()
+        self._block_offsets = [0]
+        self._block_first_ids: list[int] = []
+        self._block_start_ns: list[int] = []
+        self._block_cache: dict[int, list[Event]] = {}
+        # The contents of the newest block. `_events` holds the expansion of the first `_expanded_count` items.
+        self._open_block: list[Event | TokenRun] = []
+        self._expanded_count = self._count = 0
 
     def append(self, time_ns: int, node: int, cause: int, body: Body, inferred: bool = False) -> int:
-        """Add an event; returns its id."""
-        number = self._count
-        self._keep(Event(number, time_ns, node, cause, body, inferred), 1)
-        return number
+        """Append an event and return its ID."""
+        event_id = self._count
+        self._store(Event(event_id, time_ns, node, cause, body, inferred), 1)
+        return event_id
 
-    def turn(self, turns: Turns) -> int:
-        """Add all events of these visits; returns the id of the one that passes the token on for the last time."""
-        turns.id = self._count
-        self._keep(turns, turns.size)
+    def append_token_run(self, run: TokenRun) -> int:
+        """Append all events of a token run, and return the ID of its last `TokenPassed` event."""
+        run.id = self._count
+        self._store(run, run.event_count)
         return self._count - 2
 
-    def _keep(self, part: Event | Turns, size: int) -> None:
-        parts = self._parts
-        if parts and self._count - self._firsts[-1] >= _BLOCK_EVENTS:
-            block = [[one for one in parts if isinstance(one, kind)] for kind in (Event, Turns)]
-            self._file.seek(self._ends[-1])
-            self._ends.append(self._ends[-1] + self._file.write(self._pack(_PACKER.encode(block))))
-            self._parts, self._events, self._made = (parts := []), [], 0
-        if not parts:
-            self._firsts.append(self._count)
-            self._first_ns.append(part.time_ns)
-        parts.append(part)
+    def _store(self, item: Event | TokenRun, size: int) -> None:
+        items = self._open_block
+        if items and self._count - self._block_first_ids[-1] >= _EVENTS_PER_BLOCK:
+            block = [[stored for stored in items if isinstance(stored, kind)] for kind in (Event, TokenRun)]
+            self._file.seek(self._block_offsets[-1])
+            self._block_offsets.append(
+                self._block_offsets[-1] + self._file.write(self._compress(_MSGPACK_ENCODER.encode(block)))
+            )
+            self._open_block, self._events, self._expanded_count = (items := []), [], 0
+        if not items:
+            self._block_first_ids.append(self._count)
+            self._block_start_ns.append(item.time_ns)
+        items.append(item)
         self._count += size
 
-    def _block(self, number: int) -> list[Event]:
-        """The events of a block; the blocks read last stay unpacked."""
-        if number == len(self._ends) - 1:
-            self._events += _made(self._parts[self._made :])
-            self._made = len(self._parts)
+    def _get_block_events(self, number: int) -> list[Event]:
+        """Return the events of a block, using a cache of the most recently read blocks."""
+        if number == len(self._block_offsets) - 1:
+            self._events += _expand_token_runs(self._open_block[self._expanded_count :])
+            self._expanded_count = len(self._open_block)
             return self._events
-        found = self._unpacked.pop(number, None)
-        if found is None:
-            events, turns = self._read(number)
-            found = [*_made(sorted((*events, *turns), key=attrgetter("id")))]
-            if len(self._unpacked) >= _UNPACKED_BLOCKS:
-                del self._unpacked[next(iter(self._unpacked))]
-        self._unpacked[number] = found
-        return found
+        expanded = self._block_cache.pop(number, None)
+        if expanded is None:
+            events, runs = self._read_block(number)
+            expanded = [*_expand_token_runs(sorted((*events, *runs), key=attrgetter("id")))]
+            if len(self._block_cache) >= _MAX_CACHED_BLOCKS:
+                del self._block_cache[next(iter(self._block_cache))]
+        self._block_cache[number] = expanded
+        return expanded
 
-    def _read(self, number: int) -> tuple[list[Event], list[Turns]]:
-        """What a block was made of."""
-        self._file.seek(self._ends[number])
-        packed = self._file.read(self._ends[number + 1] - self._ends[number])
-        return msgspec.msgpack.decode(self._unpack(packed), type=tuple[list[Event], list[Turns]])
+    def _read_block(self, number: int) -> tuple[list[Event], list[TokenRun]]:
+        """Decompress a block and return its single events and its token runs."""
+        self._file.seek(self._block_offsets[number])
+        compressed = self._file.read(self._block_offsets[number + 1] - self._block_offsets[number])
+        return msgspec.msgpack.decode(self._decompress(compressed), type=tuple[list[Event], list[TokenRun]])
 
-    def between(self, first: int, end: int, *, routine: bool = True) -> Iterator[Event]:
-        """As of any timeline; whoever wants no routine does not wait until it is made."""
-        for block in range(bisect_right(self._firsts, first) - 1, bisect_left(self._firsts, end)):
+    def iter_range(self, first: int, end: int, *, routine: bool = True) -> Iterator[Event]:
+        """Iterate over a range of events. If `routine` is false, skip the token runs to save time."""
+        for block in range(bisect_right(self._block_first_ids, first) - 1, bisect_left(self._block_first_ids, end)):
             if routine:
-                events = self._block(block)
-            elif block < len(self._ends) - 1:
-                events, _ = self._read(block)
+                events = self._get_block_events(block)
+            elif block < len(self._block_offsets) - 1:
+                events, _ = self._read_block(block)
             else:
-                events = [part for part in self._parts if isinstance(part, Event)]
+                events = [item for item in self._open_block if isinstance(item, Event)]
             yield from (event for event in events if first <= event.id < end)
 
     def __len__(self) -> int:
@@ -231,48 +249,55 @@ class PackedTimeline(Timeline):
         number = index if index >= 0 else index + self._count
         if not 0 <= number < self._count:
             raise IndexError(index)
-        block = bisect_right(self._firsts, number) - 1
-        return self._block(block)[number - self._firsts[block]]
+        block = bisect_right(self._block_first_ids, number) - 1
+        return self._get_block_events(block)[number - self._block_first_ids[block]]
 
     def __iter__(self) -> Iterator[Event]:
         number = 0
-        while number < self._count:  # which may grow meanwhile
-            block = bisect_right(self._firsts, number) - 1
-            for event in self._block(block)[number - self._firsts[block] :]:
+        while number < self._count:  # The timeline can grow during iteration.
+            block = bisect_right(self._block_first_ids, number) - 1
+            for event in self._get_block_events(block)[number - self._block_first_ids[block] :]:
                 yield event
                 number += 1
 
-    def holds(self, event: Event) -> bool:
-        """Whether the event is one of this timeline's: what was appended never changes."""
+    def has_event(self, event: Event) -> bool:
+        """Return whether the event's ID is in range, which is enough because events never change."""
         return event.id < len(self)
 
     def position_at(self, time_ns: int) -> int:
-        """Id of the last event not later than ``time_ns``, -1 if there is none."""
-        block = bisect_right(self._first_ns, time_ns) - 1
+        """Return the ID of the last event at or before `time_ns`, or -1 if there is none."""
+        block = bisect_right(self._block_start_ns, time_ns) - 1
         if block < 0:
             return -1
-        return self._firsts[block] + bisect_right(self._block(block), time_ns, key=attrgetter("time_ns")) - 1
+        return (
+            self._block_first_ids[block]
+            + bisect_right(self._get_block_events(block), time_ns, key=attrgetter("time_ns"))
+            - 1
+        )
 
 
-def _made(parts: Iterable[Event | Turns]) -> Iterator[Event]:
-    return chain.from_iterable([part] if isinstance(part, Event) else part.events() for part in parts)
+def _expand_token_runs(items: Iterable[Event | TokenRun]) -> Iterator[Event]:
+    return chain.from_iterable([item] if isinstance(item, Event) else item.expand() for item in items)
 
 
-class NoTimeline(Timeline):
-    """Counts and keeps nothing: for measuring the machines alone, and for a run that is only made again."""
+class NullTimeline(Timeline):
+    """A timeline that assigns IDs but discards the events, for benchmarks and for replaying a run."""
 
     def __init__(self) -> None:
         super().__init__()
         self._count = 0
 
     def append(self, time_ns: int, node: int, cause: int, body: Body, inferred: bool = False) -> int:
-        """Forget the event; returns the id it would have."""
-        number = self._count
-        self._count = number + 1
-        return number
+        """Discard the event and return the ID that it would have had."""
+        event_id = self._count
+        self._count = event_id + 1
+        return event_id
 
 
-def recorded_as(timeline: Timeline) -> str:
-    """What a recording was made of, ``log`` or ``capture``; only datagrams tell the transport."""
+def detect_recording_source(timeline: Timeline) -> str:
+    """Return whether a recorded timeline came from a `log` or a `capture`.
+
+    Only a capture reveals the transport.
+    """
     has_lines = any(isinstance(event.body, Log) for event in timeline[1:3])
     return "log" if has_lines and not getattr(timeline[0].body, "transport", "") else "capture"

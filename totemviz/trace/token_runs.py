@@ -1,6 +1,7 @@
-"""What a node does with a token, and what it sees of a healthy ring: events are made of that when somebody looks.
+"""Compact storage of the token visits of a healthy recorded ring.
 
-Most of what a recorded ring sends is a token that asks for nothing, and messages that reach everybody.
+Most of a capture consists of tokens that request no retransmissions, and messages that reach every node. Their events
+are generated only when they are read.
 """
 
 from __future__ import annotations
@@ -12,29 +13,46 @@ import msgspec
 
 from totemviz.totem import wire
 from totemviz.totem.effects import MessagesMulticast, RetransmitChecked, TokenPassed, TokenReceived
-from totemviz.totem.token import carried
+from totemviz.totem.token import token_event_fields
 from totemviz.trace.events import NO_CAUSE, UNKNOWN, Body, DatagramReceived, DatagramSent, Event
 
 
-def stages(
-    came: wire.Token, went: wire.Token, node: int, target: int, resent: tuple[int, ...] = (), *, held: bool = False
+def infer_token_stages(
+    incoming: wire.Token,
+    outgoing: wire.Token,
+    node: int,
+    target: int,
+    resent: tuple[int, ...] = (),
+    *,
+    held: bool = False,
 ) -> tuple[RetransmitChecked, MessagesMulticast, TokenPassed]:
-    """Stages 2 to 4 of a visit, from the difference between the token that came and the one that went on."""
-    listed = set(came.rtr)
-    requested = tuple(seq for ring, seq in went.rtr if (ring, seq) not in listed)
-    is_own = came.aru_addr in (0, node) or went.aru_addr == node or went.aru != came.aru
+    """Infer stages 2 to 4 of a token visit from the incoming and outgoing tokens.
+
+    `target` is the next node in the ring, and `resent` lists the sequence numbers that `node` retransmitted.
+    """
+    already_requested = set(incoming.rtr)
+    requested = tuple(seq for ring, seq in outgoing.rtr if (ring, seq) not in already_requested)
+    is_own_aru = incoming.aru_addr in (0, node) or outgoing.aru_addr == node or outgoing.aru != incoming.aru
     return (
         RetransmitChecked(resent, requested, (), UNKNOWN),
-        MessagesMulticast(came.seq + 1 & 0xFFFFFFFF, went.seq - came.seq & 0xFFFFFFFF, UNKNOWN),
-        TokenPassed(*carried(went), went.aru if is_own else UNKNOWN, target, held),
+        MessagesMulticast(incoming.seq + 1 & 0xFFFFFFFF, outgoing.seq - incoming.seq & 0xFFFFFFFF, UNKNOWN),
+        TokenPassed(*token_event_fields(outgoing), outgoing.aru if is_own_aru else UNKNOWN, target, held),
     )
 
 
-class Turns(msgspec.Struct, gc=False):
-    """Visits of a token at one node, which sends it on to ``target`` at once, and the messages between them.
+class TokenRun(msgspec.Struct, gc=False):
+    """Consecutive uneventful token visits at one node, with the multicasts between them.
 
-    ``id``: of its first event; ``times_ns``, ``sources`` and ``datagrams``: of all that came there or went, one of
-    several copies. The first is a token that comes, the last one that goes; nothing is asked for again.
+    The run starts with an incoming token and ends with an outgoing one. The node forwards each token immediately, and
+    no retransmissions are requested.
+
+    Attributes:
+        id: The ID of the first event.
+        node: The node that the token visits.
+        target: The next node in the ring.
+        times_ns: The time of each datagram.
+        sources: The sender of each datagram.
+        datagrams: The datagrams that the node sent or received, with one copy of each multicast.
     """
 
     id: int
@@ -46,40 +64,41 @@ class Turns(msgspec.Struct, gc=False):
 
     @property
     def time_ns(self) -> int:
-        """When the token came first."""
+        """The arrival time of the first token."""
         return self.times_ns[0]
 
     @property
-    def size(self) -> int:
-        """How many events these are: one of each datagram, one more where it arrives, four more of a visit."""
-        first, last = (wire.decode_token(self.datagrams[at]).seq for at in (0, -1))  # each message counts it up
+    def event_count(self) -> int:
+        """The number of events: one per datagram, one more per arrival, and four more per token visit."""
+        # Each multicast increments seq.
+        first, last = (wire.decode_token(self.datagrams[index]).seq for index in (0, -1))
         visits = (len(self.datagrams) - (last - first)) // 2
         return 2 * len(self.sources) - self.sources.count(self.node) + 4 * visits
 
-    def events(self) -> Iterator[Event]:
-        """As if each datagram had been told by itself."""
-        node, number, cause = self.node, self.id, NO_CAUSE
+    def expand(self) -> Iterator[Event]:
+        """Yield the same events that processing each datagram individually would produce."""
+        node, event_id, cause = self.node, self.id, NO_CAUSE
         tokens = (wire.decode_token(data) for data in self.datagrams if data[3] == wire.ORF_TOKEN)
         steps: Iterator[Body] = iter(())
         for time_ns, source, data in zip(self.times_ns, self.sources, self.datagrams, strict=True):
             is_token, kind = data[3] == wire.ORF_TOKEN, wire.TYPE_NAMES[data[3]]
             if source == node:
                 if is_token:
-                    yield Event(number, time_ns, node, cause, next(steps), inferred=True)
-                    cause, number = number, number + 1
+                    yield Event(event_id, time_ns, node, cause, next(steps), inferred=True)
+                    cause, event_id = event_id, event_id + 1
                 sent = DatagramSent(node, self.target if is_token else 0, kind, data)
-                yield Event(number, time_ns, node, cause, sent)
-                number += 1
+                yield Event(event_id, time_ns, node, cause, sent)
+                event_id += 1
                 continue
             sent = DatagramSent(source, node if is_token else 0, kind, data)
-            yield Event(number, time_ns, source, NO_CAUSE, sent, inferred=True)
-            yield Event(number + 1, time_ns, node, number, DatagramReceived(source, number, kind))
-            number += 2
+            yield Event(event_id, time_ns, source, NO_CAUSE, sent, inferred=True)
+            yield Event(event_id + 1, time_ns, node, event_id, DatagramReceived(source, event_id, kind))
+            event_id += 2
             if is_token:
-                came, went = next(tokens), next(tokens)
-                received = TokenReceived(came.ring_id, *carried(came), UNKNOWN, UNKNOWN)
-                steps = iter((received, *stages(came, went, node, self.target)))
+                incoming, outgoing = next(tokens), next(tokens)
+                received = TokenReceived(incoming.ring_id, *token_event_fields(incoming), UNKNOWN, UNKNOWN)
+                steps = iter((received, *infer_token_stages(incoming, outgoing, node, self.target)))
                 for body in islice(steps, 3):
-                    yield Event(number, time_ns, node, number - 1, body, inferred=True)
-                    number += 1
-                cause = number - 1
+                    yield Event(event_id, time_ns, node, event_id - 1, body, inferred=True)
+                    event_id += 1
+                cause = event_id - 1

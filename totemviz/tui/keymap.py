@@ -1,6 +1,7 @@
-"""Every key of the cockpit, once: bindings, footer, help and palette are made from ``keys.toml``.
+"""The table of key bindings, loaded from `keymap.toml`.
 
-Each has an id, so that a key map can give it another key.
+The bindings, footer, help screen, and command palette are all generated from this table. Each binding has an ID, which
+users can map to other keys in their settings.
 """
 
 from __future__ import annotations
@@ -12,94 +13,119 @@ from typing import NamedTuple
 
 from textual.binding import Binding, BindingType
 
-from totemviz.tui.tabs import PAGES
-from totemviz.tui.widgets.base import Page, Panel
+from totemviz.tui.tabs import TABS
+from totemviz.tui.widgets.base import Panel, TabSpec
 
 
-class Key(NamedTuple):
-    """A command: the keys it has (Textual's names), how they are written, what it does, in long and in short.
+class KeyBinding(NamedTuple):
+    """A command and the keys that run it.
 
-    ``action`` is a method of the cockpit, or of one of its parts, as Textual writes actions: ``travel.step('hop')``.
+    Attributes:
+        id: The stable ID that settings files and lessons refer to.
+        keys: Textual key names, separated by commas.
+        label: How the key is displayed, such as "→".
+        action: The app or controller method to call, such as `playback.step('hop')`.
+        help: The description for the help screen and the command palette.
+        group: The section of the help screen.
+        short_help: The description for the footer, or "".
+        needs_simulation: Whether the command is unavailable for recordings.
     """
 
     id: str
     keys: str
-    shown: str
+    label: str
     action: str
     help: str
     group: str
-    short: str = ""
-    needs_world: bool = False
+    short_help: str = ""
+    needs_simulation: bool = False
 
     @property
-    def page(self) -> str:
-        """The page of the tabs that it opens, if it does."""
+    def tab(self) -> str:
+        """The name of the tab that this key opens, or "" if it doesn't open one."""
         return self.id.removeprefix("tab.") if self.id.startswith("tab.") else ""
 
     @property
-    def beside_text(self) -> str:
-        """Its key where letters are text."""
+    def label_while_typing(self) -> str:
+        """The label of the alternative key that works while a text field has the focus."""
         last = self.keys.split(",")[-1]
         return last.replace("ctrl+", "^") if "+" in last else last.upper()
 
     @property
-    def told(self) -> str:
-        """How a sentence writes it: a capital letter alone is read as a small one."""
-        return f"Shift+{self.shown}" if len(self.shown) == 1 and self.shown.isupper() else self.shown
+    def prose_label(self) -> str:
+        """The label for use in a sentence. A capital letter is written as "Shift+X"."""
+        return f"Shift+{self.label}" if len(self.label) == 1 and self.label.isupper() else self.label
 
 
-TIME, DO, LOOK, PROGRAM = "Move in time", "Change the cluster", "Look", "The program"
-LESSON = "In a lesson"
-"""Keys of this group win over all others while a lesson has a use for them."""
+PLAYBACK_GROUP, INTERVENTION_GROUP, INSPECTION_GROUP, APP_GROUP = (
+    "Move in time",
+    "Change the cluster",
+    "Look",
+    "The program",
+)
+LESSON_GROUP = "In a lesson"
+"""The keys in this group take priority over all others whenever the active lesson uses them."""
 
 
-def _opening(found: tuple[Page, type[Panel]]) -> Key:
-    """The key of a page."""
-    page = found[0]
-    shown = page.keys.split(",")[-1]
-    return Key(f"tab.{page.name}", page.keys, shown, f"arrangement.open('{page.name}')", page.help, LOOK, page.short)
+def _make_tab_binding(entry: tuple[TabSpec, type[Panel]]) -> KeyBinding:
+    """Create the binding that opens a tab."""
+    tab = entry[0]
+    label = tab.keys.split(",")[-1]
+    return KeyBinding(
+        f"tab.{tab.name}", tab.keys, label, f"layout.open('{tab.name}')", tab.help, INSPECTION_GROUP, tab.short_help
+    )
 
 
-_TABLE = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
+_KEYMAP = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
 
 
-def _of(group: str) -> Iterator[Key]:
-    """The keys of the text file that belong together."""
-    for name, (keys, shown, action, told, *rest) in _TABLE[group].items():
-        yield Key(name, keys, shown, action, told, group, *rest)
+def _load_group(group: str) -> Iterator[KeyBinding]:
+    """Yield the bindings of one group in `keymap.toml`."""
+    for name, (keys, label, action, help_text, *rest) in _KEYMAP[group].items():
+        yield KeyBinding(name, keys, label, action, help_text, group, *rest)
 
 
-KEYS = (*_of(TIME), *_of(DO), *map(_opening, PAGES.values()), *_of(LOOK), *_of(PROGRAM), *_of(LESSON))
+KEY_BINDINGS = (
+    *_load_group(PLAYBACK_GROUP),
+    *_load_group(INTERVENTION_GROUP),
+    *map(_make_tab_binding, TABS.values()),
+    *_load_group(INSPECTION_GROUP),
+    *_load_group(APP_GROUP),
+    *_load_group(LESSON_GROUP),
+)
 
-ANSWERS: list[BindingType] = [
+ANSWER_BINDINGS: list[BindingType] = [
     Binding(letter, f"answer({index})", show=False, priority=True) for index, letter in enumerate("abcdef")
 ]
-"""The letters of an open question (``lessons.questions.CHOICE_KEYS``) win over the keys of the cockpit."""
+"""The letters that answer a quiz question (`CHOICE_KEYS`). They take priority over the app's keys."""
 
-RECORDED = "This is a recording: nothing in it can be changed."
-"""Why a key that needs a world does nothing."""
+READ_ONLY_NOTICE = "This is a recording: nothing in it can be changed."
+"""The notice for a key that needs a simulation while a recording is shown."""
 
-FOOTER = (
+FOOTER_KEYS = (
     *("stage.back stage.next", "play", "write", "fault", "hop.back hop.next", "membership.next", "tab.why"),
     *("rotation.back rotation.next", "event.back event.next", "slower faster", "node.next", "stops", "branches"),
     *("undo", "filter", "course", "model", "theme", "palette"),
 )
-"""What the footer offers, most useful first; a pair shares the last short word of the two."""
+"""The key IDs in the footer, most useful first. Two IDs in one entry share a description."""
 
-FOOTER_ALWAYS = ("help", "quit")
+PINNED_FOOTER_KEYS = ("help", "quit")
 
 
-def bindings() -> list[Binding]:
-    """Textual's form of the table; the arrows and letters work unless a text field has the focus."""
+def build_bindings() -> list[Binding]:
+    """Convert `KEY_BINDINGS` to Textual bindings.
+
+    Arrow keys and letters don't trigger them while a text field has the focus.
+    """
     return [
         Binding(
             key.keys,
             f"press('{key.id}')",
             key.help,
-            key_display=key.shown,
+            key_display=key.label,
             show=False,
             id=key.id,
-            priority=key.group == LESSON or key.id == "suspend",
+            priority=key.group == LESSON_GROUP or key.id == "suspend",
         )
-        for key in KEYS
+        for key in KEY_BINDINGS
     ]

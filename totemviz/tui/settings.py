@@ -1,10 +1,10 @@
-"""What the user sets: one small TOML file, and environment variables that win over it.
+"""User settings, read from a TOML file and from environment variables.
 
-``totemviz settings`` prints it with all that is in force, and where it is. ``TOTEMVIZ_THEME`` and so on, one for each
-but the keys, win over the file; ``NO_COLOR`` is honoured.
+`totemviz settings` prints the effective settings and the location of the file. Each setting except `keys` has an
+environment variable, such as `TOTEMVIZ_THEME`, that overrides the file. `NO_COLOR` is also honored.
 
-Nothing in it can keep the program from starting: commands and themes come and go with versions. What means nothing is
-ignored, and ``Settings.ignored`` has one line on it with file and mend.
+Invalid settings never prevent startup, because commands and themes change between versions. They are ignored and
+reported in `Settings.ignored`.
 """
 
 from __future__ import annotations
@@ -16,29 +16,38 @@ from typing import Annotated, Any
 
 import msgspec
 
-from totemviz.errors import UserError, use_one_of
+from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.atomic import read_small_text
-from totemviz.session.paths import settings_file
-from totemviz.sim.strict_toml import TomlError, read, split_place
-from totemviz.tui.keymap import KEYS, Key
+from totemviz.session.paths import get_settings_path
+from totemviz.sim.strict_toml import TomlError, parse_toml, parse_validation_error
+from totemviz.tui.keymap import KEY_BINDINGS, KeyBinding
 
-SPEED_MIN, SPEED_MAX = 0.0001, 1000.0
-IGNORED_MAX = 20
-"""With more lines than these the first ones say enough."""
+MIN_SPEED, MAX_SPEED = 0.0001, 1000.0
+MAX_WARNINGS = 20
+"""Maximum number of ignored settings that are reported."""
 
 
 class Settings(msgspec.Struct, frozen=True):
-    """The settings in force, and a line on each that is not. ``keys`` maps a command's id to its keys."""
+    """The effective user settings.
+
+    Attributes:
+        theme: The name of the color theme.
+        speed: The playback speed, in virtual seconds per real second.
+        tour: Whether to start with the first lesson or the main menu, instead of a cluster.
+        page: The URL of the web version, which share links point to, or "".
+        keys: Custom keys, by binding ID.
+        ignored: One warning for each invalid setting, with its source and a fix.
+    """
 
     theme: str = "totemviz-dark"
-    speed: Annotated[float, msgspec.Meta(ge=SPEED_MIN, le=SPEED_MAX)] = 1.0
+    speed: Annotated[float, msgspec.Meta(ge=MIN_SPEED, le=MAX_SPEED)] = 1.0
     tour: bool = True
     page: str = ""
     keys: dict[str, str] = {}
     ignored: tuple[str, ...] = ()
 
 
-FIELDS = {
+SETTING_DESCRIPTIONS = {
     "theme": "any theme of the palette",
     "speed": "virtual seconds per second when a run plays",
     "tour": "begin with the first lesson, later on the start screen",
@@ -47,15 +56,16 @@ FIELDS = {
 
 
 def load_settings(path: Path | None = None, environment: Mapping[str, str] = os.environ) -> Settings:
-    """The settings of a file (the user's own if none is named) under those of the environment.
+    """Load the settings file and apply the overrides from the environment.
 
-    A file that does not exist sets nothing.
+    `path` defaults to the user's settings file. A missing file isn't an error. Other problems are reported in
+    `Settings.ignored`.
     """
-    path = path or settings_file()
+    path = path or get_settings_path()
     ignored: list[str] = []
     file: dict[str, Any] = {}
     try:
-        file = read(read_small_text(path), dict[str, Any], lambda _: "")
+        file = parse_toml(read_small_text(path), dict[str, Any], lambda _: "")
     except FileNotFoundError:
         pass
     except OSError as error:
@@ -64,77 +74,80 @@ def load_settings(path: Path | None = None, environment: Mapping[str, str] = os.
         ignored.append(f"{path}:{error}; until then nothing in this file counts")
     except UserError as error:
         ignored.append(str(error))
-    given = [(f"{path}: {name}", name, value) for name, value in file.items() if name != "keys"]
-    names = {f"TOTEMVIZ_{name.upper()}": name for name in FIELDS}
-    given += [(where, name, environment[where]) for where, name in names.items() if environment.get(where)]
-    found: dict[str, Any] = {}
-    for where, name, value in given:
+    candidates = [(f"{path}: {name}", name, value) for name, value in file.items() if name != "keys"]
+    names = {f"TOTEMVIZ_{name.upper()}": name for name in SETTING_DESCRIPTIONS}
+    candidates += [(source, name, environment[source]) for source, name in names.items() if environment.get(source)]
+    values: dict[str, Any] = {}
+    for source, name, value in candidates:
         try:
-            found |= _checked(name, value)
+            values |= _validate_setting(name, value)
         except ValueError as error:
-            ignored.append(f"{where}: {split_place(str(error))[0]}")
+            ignored.append(f"{source}: {parse_validation_error(str(error))[0]}")
     keys: dict[str, Any] = {}
-    for name, value in _table(file.get("keys")).items():  # stage.next without quotes is a table to TOML
-        keys |= {f"{name}.{part}": key for part, key in _table(value).items()} or {name: value}
+    for name, value in _as_table(file.get("keys")).items():  # TOML parses an unquoted stage.next as a nested table.
+        keys |= {f"{name}.{suffix}": key for suffix, key in _as_table(value).items()} or {name: value}
     for name in [*keys]:
-        if problem := _key_problem(keys, name):
+        if problem := _check_custom_key(keys, name):
             del keys[name]
             ignored.append(f"{path}: {problem}")
-    return Settings(**found, keys=keys, ignored=tuple(ignored[:IGNORED_MAX]))
+    return Settings(**values, keys=keys, ignored=tuple(ignored[:MAX_WARNINGS]))
 
 
-def _table(value: object) -> dict[str, Any]:
+def _as_table(value: object) -> dict[str, Any]:
     return value if isinstance(value, dict) else {}
 
 
-def _checked(name: str, value: object) -> dict[str, Any]:
-    """One setting as it is to be. Raises ValueError if it means nothing."""
-    if name not in FIELDS:
-        raise ValueError(f"there is no such setting; {use_one_of((*FIELDS, 'keys'))}")
+def _validate_setting(name: str, value: object) -> dict[str, Any]:
+    """Return `{name: value}` with the value converted to its type, or raise `ValueError`."""
+    if name not in SETTING_DESCRIPTIONS:
+        raise ValueError(f"there is no such setting; {suggest_names((*SETTING_DESCRIPTIONS, 'keys'))}")
     value = getattr(msgspec.convert({name: value}, Settings, strict=False), name)
     if name == "theme" and value != Settings().theme:
-        from textual.theme import BUILTIN_THEMES  # noqa: PLC0415 - only who sets a theme needs the list
+        from textual.theme import BUILTIN_THEMES  # noqa: PLC0415 - needed only for a custom theme
 
         from totemviz.tui.theme import THEMES  # noqa: PLC0415
 
         names = [*(theme.name for theme in THEMES), *BUILTIN_THEMES]
         if value not in names:
-            raise ValueError(f"there is no such theme; {use_one_of(names, str(value))}")
+            raise ValueError(f"there is no such theme; {suggest_names(names, str(value))}")
     return {name: value}
 
 
-def remapped(keymap: Mapping[str, str]) -> tuple[Key, ...]:
-    """All commands with the user's keys instead of ours, shown as they are to be pressed."""
+def apply_keymap(keymap: Mapping[str, str]) -> tuple[KeyBinding, ...]:
+    """Return all key bindings, with the user's custom keys and labels in place of the defaults."""
     return tuple(
-        key._replace(keys=keymap[key.id], shown=keymap[key.id].split(",")[0].strip()) if key.id in keymap else key
-        for key in KEYS
+        key._replace(keys=keymap[key.id], label=keymap[key.id].split(",")[0].strip()) if key.id in keymap else key
+        for key in KEY_BINDINGS
     )
 
 
-def _key_problem(keymap: Mapping[str, Any], key_id: str) -> str:
-    if all(key.id != key_id for key in KEYS):
+def _check_custom_key(keymap: Mapping[str, Any], key_id: str) -> str:
+    """Return why the custom key for `key_id` is invalid, or "" if it is valid."""
+    if all(key.id != key_id for key in KEY_BINDINGS):
         return f"there is no command {key_id!r}; totemviz settings lists them"
     if not isinstance(keymap[key_id], str):
         return f"{key_id!r} has no key; write keys as 'right,l', or leave the line out"
-    wanted = [part.strip() for part in keymap[key_id].split(",")]
-    if not all(wanted):
+    requested = [key_name.strip() for key_name in keymap[key_id].split(",")]
+    if not all(requested):
         return f"{key_id!r} has an empty key; write keys as 'right,l', or leave the line out"
-    taken = {
-        part.strip(): other.id
-        for other in KEYS
+    in_use = {
+        key_name.strip(): other.id
+        for other in KEY_BINDINGS
         if other.id != key_id
-        for part in str(keymap.get(other.id, other.keys)).split(",")
+        for key_name in str(keymap.get(other.id, other.keys)).split(",")
     }
-    twice = next((part for part in wanted if part in taken), "")
-    return f"{twice!r} is already the key of {taken[twice]!r}; give that another key too" if twice else ""
+    conflict = next((key_name for key_name in requested if key_name in in_use), "")
+    return f"{conflict!r} is already the key of {in_use[conflict]!r}; give that another key too" if conflict else ""
 
 
-def as_toml(settings: Settings, mark: str = "") -> str:
-    """A settings file with all of these in it, each behind ``mark``."""
+def format_settings(settings: Settings, prefix: str = "") -> str:
+    """Format the settings as a commented TOML file, with `prefix` in front of each setting."""
 
-    def line(name: str, value: object, words: str) -> str:
-        return f"{mark}{f'{name} = {msgspec.json.encode(value).decode()}':<46} # {words}"
+    def format_line(name: str, value: object, description: str) -> str:
+        return f"{prefix}{f'{name} = {msgspec.json.encode(value).decode()}':<46} # {description}"
 
-    lines = [line(name, getattr(settings, name), words) for name, words in FIELDS.items()]
-    keys = [line(f'"{key.id}"', key.keys, key.help) for key in remapped(settings.keys)]
+    lines = [
+        format_line(name, getattr(settings, name), description) for name, description in SETTING_DESCRIPTIONS.items()
+    ]
+    keys = [format_line(f'"{key.id}"', key.keys, key.help) for key in apply_keymap(settings.keys)]
     return "\n".join([*lines, "", "[keys]", *keys, ""])

@@ -1,6 +1,7 @@
-"""The space-time diagram as a figure for a paper or a slide: the same rows, their lines slanted as in textbooks.
+"""Export of the space-time diagram as an SVG figure for papers and slides.
 
-It needs no style sheet, no marker and no font that is not everywhere, so any program can take it in.
+The figure has the same rows as the space-time tab, but with slanted arrows, as in textbooks. It uses no style sheets,
+markers, or unusual fonts, so any application can import it.
 """
 
 from __future__ import annotations
@@ -9,141 +10,193 @@ from html import escape
 from math import hypot
 from typing import Any
 
-from totemviz.debugger.breakpoints import stretch
+from totemviz.debugger.breakpoints import select_event_range
 from totemviz.errors import UserError
-from totemviz.narration.formatting import span
-from totemviz.sanitize import shown
+from totemviz.narration.formatting import format_duration
+from totemviz.sanitize import escape_controls
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.render import glyphs
-from totemviz.tui.render.spans import DIM, GOOD, TROUBLE, YOU, clock
-from totemviz.tui.tabs.spacetime_model import GAP_NS, TOKENS, Flight, Lifelines, Row, Rows, folded, has_arrived, told
+from totemviz.tui.render.spans import DIM, ERROR, SUCCESS, USER, format_virtual_time
+from totemviz.tui.tabs.spacetime_model import (
+    ROW_GAP_NS,
+    TOKEN_KINDS,
+    DiagramPacket,
+    DiagramRow,
+    LifelineIndex,
+    RowBuilder,
+    collapse_repeats,
+    describe_row,
+    has_arrived,
+)
 
-ROWS_MAX = 400
-LEFT, TOP, LINE, HOP, PAUSE, LETTER = 92, 44, 15, 20, 12, 6.3
-"""In pixels: the first node, the first row, from row to row at least, a way of the token, a silence, a letter."""
+MAX_ROWS = 400
+LEFT_MARGIN_PX, TOP_MARGIN_PX, LINE_HEIGHT_PX, HOP_HEIGHT_PX, GAP_HEIGHT_PX, CHAR_WIDTH_PX = 92, 44, 15, 20, 12, 6.3
 
-BLACK, GREY, AMBER, RED, BLUE, GREEN = "#1a1a1a", "#767676", "#b25e00", "#b3261e", "#0a5fa6", "#2f6b22"
-COLOURS = {DIM: GREY, TROUBLE: RED, YOU: BLUE, GOOD: GREEN}
-TOKEN_PEN = AMBER, 2.4, "none"
-PENS = {"mcast": (BLACK, 1.2, "none"), "memb_join": (RED, 1.2, "4 3"), "memb_commit_token": (AMBER, 2.4, "7 3")}
-SIGNS = str.maketrans({"▲": "", "✖": "", "⏳": "", "✎": "writes", "✓": "ok"})
-"""In words, for a printer's fonts have none of them."""
-KEY = {
+BLACK, GRAY, AMBER, RED, BLUE, GREEN = "#1a1a1a", "#767676", "#b25e00", "#b3261e", "#0a5fa6", "#2f6b22"
+ROLE_COLORS = {DIM: GRAY, ERROR: RED, USER: BLUE, SUCCESS: GREEN}
+TOKEN_STROKE = AMBER, 2.4, "none"
+PACKET_STROKES = {
+    "mcast": (BLACK, 1.2, "none"),
+    "memb_join": (RED, 1.2, "4 3"),
+    "memb_commit_token": (AMBER, 2.4, "7 3"),
+}
+GLYPH_REPLACEMENTS = str.maketrans({"▲": "", "✖": "", "⏳": "", "✎": "writes", "✓": "ok"})
+"""Replacements for the glyphs that common printer fonts lack."""
+LEGEND_LABELS = {
     "orf_token": "token",
     "mcast": "message",
     "memb_join": "who is there?",
     "memb_commit_token": "commit token",
 }
-KEY_STEP, KEY_WIDTH = 130, 640
-BANDS = {"GATHER": "#f8dedb", "COMMIT": "#dbe8f5", "RECOVERY": "#dbe8f5"}
+LEGEND_SPACING_PX, LEGEND_WIDTH_PX = 130, 640
+STATE_COLORS = {"GATHER": "#f8dedb", "COMMIT": "#dbe8f5", "RECOVERY": "#dbe8f5"}
 
 
-class Figure:
-    """What happened from one moment until another, each a time or a condition; empty: from the begin, to the end.
+class SpaceTimeFigure:
+    """A space-time diagram of part of a timeline, for export as SVG.
 
-    ``latest``: of more rows than these only the last ones.
-    Raises UserError if that never comes, and if there is nothing between, or too much for a picture.
+    Args:
+        timeline: The events to draw.
+        begin: A time or condition at which to start. "" means the first event.
+        until: A time or condition at which to end. "" means the last event.
+        last_rows: If not 0, draw only this many rows from the end.
+
+    Raises:
+        UserError: A condition never becomes true, or the range has no rows or more than `MAX_ROWS`.
     """
 
-    def __init__(self, timeline: Timeline, begin: str = "", until: str = "", latest: int = 0) -> None:
-        cursor, within = stretch(timeline, begin, until)
-        self.end = within.stop
-        self.nodes = [node for _, node in sorted(cursor.view.nodes.items())]
-        self.names = {node.info.nodeid: glyphs.letter(node) for node in self.nodes}
-        made = Rows(self.names, within.start)
-        made.take(timeline[within.start : self.end])
-        self.rows = [*folded(made.rows)][-latest:]
-        if not 0 < len(self.rows) <= ROWS_MAX:
-            found = f"{len(self.rows)} rows, and {ROWS_MAX} fit in a figure" if self.rows else "nothing"
-            raise UserError(f"--diagram: {found} there; choose another stretch with --from and --until")
-        self.step = max(24, min(130, 560 // len(self.names)))
-        self.columns = {nodeid: LEFT + column * self.step for column, nodeid in enumerate(self.names)}
-        self.lives = Lifelines()
-        self.lives.sync(timeline, self.end)
+    def __init__(self, timeline: Timeline, begin: str = "", until: str = "", last_rows: int = 0) -> None:
+        cursor, event_ids = select_event_range(timeline, begin, until)
+        self.end = event_ids.stop
+        self.nodes = [node for _, node in sorted(cursor.state.nodes.items())]
+        self.names = {node.info.nodeid: glyphs.node_letter(node) for node in self.nodes}
+        builder = RowBuilder(self.names, event_ids.start)
+        builder.add_events(timeline[event_ids.start : self.end])
+        self.rows = [*collapse_repeats(builder.rows)][-last_rows:]
+        if not 0 < len(self.rows) <= MAX_ROWS:
+            description = f"{len(self.rows)} rows, and {MAX_ROWS} fit in a figure" if self.rows else "nothing"
+            raise UserError(f"--diagram: {description} there; choose another stretch with --from and --until")
+        self.column_spacing = max(24, min(130, 560 // len(self.names)))
+        self.columns = {
+            nodeid: LEFT_MARGIN_PX + column * self.column_spacing for column, nodeid in enumerate(self.names)
+        }
+        self.lifelines = LifelineIndex()
+        self.lifelines.sync(timeline, self.end)
 
-    def svg(self) -> str:
-        """The whole document."""
+    def render_svg(self) -> str:
+        """Return the complete SVG document."""
         right = max(self.columns.values()) + 24
-        under: list[str] = []
-        over = [_text(x, 20, _bold(self.names[nodeid]), "middle") for nodeid, x in self.columns.items()]
-        top, bottom, before_ns, letters = TOP, TOP, -GAP_NS, 0
+        background: list[str] = []
+        foreground = [
+            _render_text(x, 20, _render_bold(self.names[nodeid]), "middle") for nodeid, x in self.columns.items()
+        ]
+        top, bottom, previous_ns, max_length = TOP_MARGIN_PX, TOP_MARGIN_PX, -ROW_GAP_NS, 0
         for row, end in zip(self.rows, [*(row.first.id for row in self.rows[1:]), self.end], strict=True):
-            passed_ns, begin = row.first.time_ns - before_ns, bottom
-            top = top + LINE if not passed_ns else bottom if passed_ns < GAP_NS else bottom + PAUSE
-            time = clock(row.first.time_ns) if before_ns < 0 else f"+{span(passed_ns)}" if passed_ns else ""
-            words, length = self._words(row)
-            over += [_text(LEFT - 24, top + 4, time, "end", GREY), _text(right, top + 4, words)]
-            bottom = max(bottom, top + LINE, self._draw(over, row, top))
-            under += [self._life(nodeid, end - 1, begin, bottom) for nodeid in self.columns]
-            before_ns, letters = row.first.time_ns, max(letters, length)
-        over.append(_key(LEFT, bottom + 30))
-        width, height = max(KEY_WIDTH, round(right + letters * LETTER) + 16), bottom + 46
+            elapsed_ns, begin = row.first.time_ns - previous_ns, bottom
+            top = (
+                top + LINE_HEIGHT_PX
+                if not elapsed_ns
+                else bottom
+                if elapsed_ns < ROW_GAP_NS
+                else bottom + GAP_HEIGHT_PX
+            )
+            time = (
+                format_virtual_time(row.first.time_ns)
+                if previous_ns < 0
+                else f"+{format_duration(elapsed_ns)}"
+                if elapsed_ns
+                else ""
+            )
+            text, length = self._render_labels(row)
+            foreground += [
+                _render_text(LEFT_MARGIN_PX - 24, top + 4, time, "end", GRAY),
+                _render_text(right, top + 4, text),
+            ]
+            bottom = max(bottom, top + LINE_HEIGHT_PX, self._draw_packets(foreground, row, top))
+            background += [self._render_lifeline(nodeid, end - 1, begin, bottom) for nodeid in self.columns]
+            previous_ns, max_length = row.first.time_ns, max(max_length, length)
+        foreground.append(_render_legend(LEFT_MARGIN_PX, bottom + 30))
+        width, height = max(LEGEND_WIDTH_PX, round(right + max_length * CHAR_WIDTH_PX) + 16), bottom + 46
         return (
             f'<svg xmlns="http://www.w3.org/2000/svg" width="{width}" height="{height}" viewBox="0 0 {width} {height}" '
             f'font-family="Helvetica,Arial,sans-serif" font-size="12"><path d="M0 0h{width}v{height}H0z" fill="#fff"/>'
-            f"{''.join(under + over)}</svg>\n"
+            f"{''.join(background + foreground)}</svg>\n"
         )
 
-    def _life(self, nodeid: int, event_id: int, top: int, bottom: int) -> str:
-        life, way = self.lives.at(nodeid, event_id), f'<path d="M{self.columns[nodeid]} {top}V{bottom}" stroke='
-        band = f'{way}"{BANDS[life.state]}" stroke-width="16"/>' if life.state in BANDS else ""
-        return band + (f'{way}"{RED if life.blocked else "#9a9a9a"}"/>' if life.state != "DOWN" else "")
+    def _render_lifeline(self, nodeid: int, event_id: int, top: int, bottom: int) -> str:
+        lifeline, path_start = (
+            self.lifelines.get_state(nodeid, event_id),
+            f'<path d="M{self.columns[nodeid]} {top}V{bottom}" stroke=',
+        )
+        band = (
+            f'{path_start}"{STATE_COLORS[lifeline.state]}" stroke-width="16"/>'
+            if lifeline.state in STATE_COLORS
+            else ""
+        )
+        return band + (f'{path_start}"{RED if lifeline.blocked else "#9a9a9a"}"/>' if lifeline.state != "DOWN" else "")
 
-    def _draw(self, drawn: list[str], row: Row, top: int) -> int:
-        """What is sent in a row; returns how far down it comes. A token goes on where it has arrived."""
+    def _draw_packets(self, elements: list[str], row: DiagramRow, top: int) -> int:
+        """Append the arrows of a row to `elements`, and return the y coordinate where they end.
+
+        Each token hop starts at the height where the previous hop arrived.
+        """
         ys = dict.fromkeys(self.columns, top)
-        is_token = row.kind in TOKENS
-        for flight in sorted(row.flights, key=lambda flight: is_token and self.columns[flight.sent.node]):
-            body: Any = flight.sent.body
-            y = ys[flight.sent.node]
-            others = (node for node in self.columns if node != flight.sent.node)
-            targets = [body.target] if body.target else [n for n in others if self.lives.has_part(n, flight, row.kind)]
-            drawn += [self._line(row.kind, flight, target, y) for target in targets]
+        is_token = row.kind in TOKEN_KINDS
+        for packet in sorted(row.packets, key=lambda packet: is_token and self.columns[packet.sent.node]):
+            body: Any = packet.sent.body
+            y = ys[packet.sent.node]
+            others = (node for node in self.columns if node != packet.sent.node)
+            targets = (
+                [body.target]
+                if body.target
+                else [n for n in others if self.lifelines.is_recipient(n, packet, row.kind)]
+            )
+            elements += [self._render_arrow(row.kind, packet, target, y) for target in targets]
             if is_token:
-                ys[body.target] = y + HOP
-        return max(ys.values()) if is_token else top + HOP if row.flights else top
+                ys[body.target] = y + HOP_HEIGHT_PX
+        return max(ys.values()) if is_token else top + HOP_HEIGHT_PX if row.packets else top
 
-    def _line(self, kind: str, flight: Flight, target: int, y: int) -> str:
-        colour, width, dashes = PENS.get(kind, TOKEN_PEN)
-        x, end = self.columns[flight.sent.node], flight.ends.get(target)
-        way, length = self.columns.get(target, x) - x, 0.0
-        is_whole = has_arrived(end)
-        share = 1 if is_whole or not way else 1 - 0.35 * self.step / abs(way)
-        to_x, to_y = x + way * share, y + HOP * share
-        pen = f'stroke="{colour}" stroke-width="{width}" stroke-dasharray="{dashes}"'
-        line = f'<path d="M{x} {y}L{to_x:.1f} {to_y:.1f}" {pen}/>'
-        if is_whole:
-            length = hypot(way, HOP) / 8
-            dx, dy = way / length, HOP / length
+    def _render_arrow(self, kind: str, packet: DiagramPacket, target: int, y: int) -> str:
+        color, width, dashes = PACKET_STROKES.get(kind, TOKEN_STROKE)
+        x, end = self.columns[packet.sent.node], packet.outcomes.get(target)
+        distance, length = self.columns.get(target, x) - x, 0.0
+        was_received = has_arrived(end)
+        fraction = 1 if was_received or not distance else 1 - 0.35 * self.column_spacing / abs(distance)
+        to_x, to_y = x + distance * fraction, y + HOP_HEIGHT_PX * fraction
+        stroke = f'stroke="{color}" stroke-width="{width}" stroke-dasharray="{dashes}"'
+        line = f'<path d="M{x} {y}L{to_x:.1f} {to_y:.1f}" {stroke}/>'
+        if was_received:
+            length = hypot(distance, HOP_HEIGHT_PX) / 8
+            dx, dy = distance / length, HOP_HEIGHT_PX / length
             tip = f"l{-dx - dy / 2.5:.1f} {dx / 2.5 - dy:.1f}l{dy / 1.25:.1f} {-dx / 1.25:.1f}z"
-            return f'{line}<path d="M{to_x:g} {to_y:g}{tip}" fill="{colour}"/>'
+            return f'{line}<path d="M{to_x:g} {to_y:g}{tip}" fill="{color}"/>'
         cross = f'<path d="M{to_x - 4:.1f} {to_y - 4:.1f}l8 8m0-8l-8 8" stroke="{RED}" stroke-width="2"/>'
         return line + (cross if end is not None else "")
 
-    def _words(self, row: Row) -> tuple[str, int]:
-        """What is said beside a row, and how many letters that are."""
-        drawn, length = "", 0
-        for who, words, role, _ in told(row, self.names, self.end):
-            text = " ".join(glyphs.with_letters(words, self.nodes).translate(SIGNS).split())
-            drawn += f'{_bold(who)} <tspan fill="{COLOURS.get(role, BLACK)}">{escape(shown(text))}</tspan>&#160;&#160; '
-            length += len(who) + len(text) + 4
-        return drawn, length
+    def _render_labels(self, row: DiagramRow) -> tuple[str, int]:
+        """Return the SVG markup for the labels beside a row, and their length in characters."""
+        markup, length = "", 0
+        for node_names, label, role, _ in describe_row(row, self.names, self.end):
+            text = " ".join(glyphs.replace_node_ids(label, self.nodes).translate(GLYPH_REPLACEMENTS).split())
+            markup += f'{_render_bold(node_names)} <tspan fill="{ROLE_COLORS.get(role, BLACK)}">{escape(escape_controls(text))}</tspan>&#160;&#160; '
+            length += len(node_names) + len(text) + 4
+        return markup, length
 
 
-def _key(x: int, y: int) -> str:
-    """What the lines mean."""
-    drawn = ""
-    for number, (kind, words) in enumerate(KEY.items()):
-        colour, width, dashes = PENS.get(kind, TOKEN_PEN)
-        at = x + number * KEY_STEP
-        drawn += f'<path d="M{at} {y - 4}h26" stroke="{colour}" stroke-width="{width}" stroke-dasharray="{dashes}"/>'
-        drawn += _text(at + 34, y, words, colour=GREY)
-    return drawn
+def _render_legend(x: int, y: int) -> str:
+    """Return the SVG markup for the legend of line styles."""
+    markup = ""
+    for number, (kind, text) in enumerate(LEGEND_LABELS.items()):
+        color, width, dashes = PACKET_STROKES.get(kind, TOKEN_STROKE)
+        left = x + number * LEGEND_SPACING_PX
+        markup += f'<path d="M{left} {y - 4}h26" stroke="{color}" stroke-width="{width}" stroke-dasharray="{dashes}"/>'
+        markup += _render_text(left + 34, y, text, color=GRAY)
+    return markup
 
 
-def _bold(text: str) -> str:
-    return f'<tspan font-weight="bold">{escape(shown(text))}</tspan>' if text else ""
+def _render_bold(text: str) -> str:
+    return f'<tspan font-weight="bold">{escape(escape_controls(text))}</tspan>' if text else ""
 
 
-def _text(x: int, y: int, text: str, anchor: str = "start", colour: str = BLACK) -> str:
-    return f'<text x="{x}" y="{y}" text-anchor="{anchor}" fill="{colour}">{text}</text>' if text else ""
+def _render_text(x: int, y: int, text: str, anchor: str = "start", color: str = BLACK) -> str:
+    return f'<text x="{x}" y="{y}" text-anchor="{anchor}" fill="{color}">{text}</text>' if text else ""

@@ -1,11 +1,11 @@
-"""Four calm themes of our own, and how every role of a drawing looks in these and in any other theme.
+"""The built-in color themes, and the mapping from span roles to styles.
 
-One accent for the token, one colour for trouble, one for what the user did; everything else is grey. No meaning hangs
-on colour alone: NO_COLOR and monochrome terminals read the shapes, bold and underline. The ``safe`` themes keep to
-colours that people with any kind of colour blindness tell apart (yellow, orange, sky blue and bluish green); they
-differ in lightness too.
+Each theme has one color for the token, one for errors, and one for user actions. Everything else is gray. Shapes, bold,
+and underline carry the same information, so the UI also works with `NO_COLOR` and on monochrome terminals. The `safe`
+themes use colors that people with any type of color blindness can distinguish (yellow, orange, sky blue, and bluish
+green), and that also differ in lightness.
 
-A role is looked up in the colours of the present theme, so Textual's own themes work as well as these.
+Styles are derived from the colors of the active theme, so Textual's own themes work too.
 """
 
 from __future__ import annotations
@@ -19,13 +19,13 @@ from textual.theme import Theme
 
 from totemviz.tui.render import spans
 
-_COLOURS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
+_COLORS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
 
 
-def _theme(name: str, *, token: str, you: str, error: str, success: str) -> Theme:
-    """A theme from few colours."""
+def _build_theme(name: str, *, token: str, you: str, error: str, success: str) -> Theme:
+    """Build a theme from four accent colors. A name that ends in "light" selects the light grays."""
     is_light = name.endswith("light")
-    greys = {grey: shades[is_light] for grey, shades in _COLOURS["greys"].items()}
+    grays = {gray: shades[is_light] for gray, shades in _COLORS["greys"].items()}
     return Theme(
         name=f"totemviz-{name}",
         primary=token,
@@ -34,78 +34,80 @@ def _theme(name: str, *, token: str, you: str, error: str, success: str) -> Them
         warning=token,
         error=error,
         success=success,
-        foreground=greys["foreground"],
-        background=greys["background"],
-        surface=greys["surface"],
-        panel=greys["panel"],
+        foreground=grays["foreground"],
+        background=grays["background"],
+        surface=grays["surface"],
+        panel=grays["panel"],
         dark=not is_light,
-        variables={**greys, "border": token, "input-cursor-background": greys["foreground"]},
+        variables={**grays, "border": token, "input-cursor-background": grays["foreground"]},
     )
 
 
-THEMES = tuple(_theme(name, **colours) for name, colours in _COLOURS["themes"].items())
+THEMES = tuple(_build_theme(name, **colors) for name, colors in _COLORS["themes"].items())
 DARK, LIGHT, *_ = THEMES
 
-_looks: dict[tuple[str, str], Style] = {}
+_style_cache: dict[tuple[str, str], Style] = {}
 
 
-def look(role: str, theme: Theme) -> Style:
-    """The Rich style of a role in a theme, with a ground if one is added to it (``token@cursor``)."""
-    style = _looks.get((theme.name, role))
+def get_role_style(role: str, theme: Theme) -> Style:
+    """Return the Rich style for a span role, which can include a background, as in `token@cursor`."""
+    style = _style_cache.get((theme.name, role))
     if style is None:
-        styles = _styles(theme)
-        name, sign, ground = role.partition("@")
-        if sign and name == spans.FAINT:
-            name = spans.DIM  # fainter could not be seen there
-        style = _looks[theme.name, role] = styles[name] + styles[sign + ground] if sign else styles[name]
+        styles = _build_styles(theme)
+        name, separator, background = role.partition("@")
+        if separator and name == spans.FAINT:
+            name = spans.DIM  # Faint text would be invisible on a shaded background.
+        style = _style_cache[theme.name, role] = (
+            styles[name] + styles[separator + background] if separator else styles[name]
+        )
     return style
 
 
-def _styles(theme: Theme) -> dict[str, Style]:
-    """Every role's style, from the theme's colours; what a theme does not name is mixed from what it does."""
+def _build_styles(theme: Theme) -> dict[str, Style]:
+    """Return the style of every role. Colors that the theme doesn't define are blended from its others."""
 
-    def named(name: str) -> Color:
-        # made-up colours may carry an opacity ("#d5dae1 80%") that plain text does not need
+    def get_color(name: str) -> Color:
+        # Generated colors can include an opacity ("#d5dae1 80%"), which isn't needed here.
         return Color.parse(getattr(theme, name) or theme.to_color_system().generate()[name].split(maxsplit=1)[0])
 
-    ground, text, panel = named("background"), named("foreground"), named("panel")
-    token, trouble, you, good = named("accent"), named("error"), named("secondary"), named("success")
+    background, text, panel = get_color("background"), get_color("foreground"), get_color("panel")
+    token, error, user, success = get_color("accent"), get_color("error"), get_color("secondary"), get_color("success")
 
-    def grey(name: str, share: float) -> Color:
+    def get_gray(name: str, fraction: float) -> Color:
         value = theme.variables.get(name)
         if value is not None:
             return Color.parse(value)
-        return text if theme.ansi else ground.blend(text, share)
+        return text if theme.ansi else background.blend(text, fraction)
 
-    marked = Style(reverse=True) if theme.ansi else _style(grey("lit", 1.0), grey("lit-ground", 0.2))
+    highlight = Style(reverse=True) if theme.ansi else _make_style(get_gray("lit", 1.0), get_gray("lit-ground", 0.2))
     fainter = Style(dim=theme.ansi or None)
-    strong = 0.15 if theme.dark else 0.13  # more, and dim words could not be read on it
-    grounds = {
-        spans.ON_CURSOR: grey("lit-ground", 0.2).blend(ground, 0.3),
-        spans.ON_TROUBLE: ground.blend(trouble, strong),
-        spans.ON_FORMING: ground.blend(you, strong),
-        spans.ON_BLOCKED: ground.blend(token, strong),
+    tint = 0.15 if theme.dark else 0.13  # A stronger tint would make dim text unreadable.
+    backgrounds = {
+        spans.ON_CURSOR: get_gray("lit-ground", 0.2).blend(background, 0.3),
+        spans.ON_ERROR: background.blend(error, tint),
+        spans.ON_FORMING: background.blend(user, tint),
+        spans.ON_BLOCKED: background.blend(token, tint),
     }
     bold, underline, reverse = Style(bold=True), Style(underline=True), Style(reverse=True)
     return {
-        spans.PLAIN: _style(text),
-        spans.DIM: _style(grey("dim", 0.6)) + fainter,
-        spans.FAINT: _style(grey("faint", 0.3)) + fainter,
-        spans.HEAD: _style(grey("head", 1.0)) + bold,
-        spans.TOKEN: _style(token) + bold,
-        spans.TROUBLE: _style(trouble) + bold,
-        spans.ALARM: (_style(trouble) + reverse if theme.ansi else _style(ground, trouble)) + bold,
-        spans.YOU: _style(you),
-        spans.GOOD: _style(good),
-        spans.CHANGED: marked + bold + underline,
-        spans.NOW: (_style(token) + reverse if theme.ansi else _style(ground, token)) + bold,
-        spans.KEY: _style(you) + bold,
-        spans.CURSOR: marked + bold,
-        spans.CURSOR_DIM: _style(text, None if theme.ansi else panel),
-        spans.CHOSEN: _style(text) + bold + reverse,
-        **{name: Style() if theme.ansi else Style(bgcolor=mixed.rich_color) for name, mixed in grounds.items()},
+        spans.PLAIN: _make_style(text),
+        spans.DIM: _make_style(get_gray("dim", 0.6)) + fainter,
+        spans.FAINT: _make_style(get_gray("faint", 0.3)) + fainter,
+        spans.HEADING: _make_style(get_gray("head", 1.0)) + bold,
+        spans.TOKEN: _make_style(token) + bold,
+        spans.ERROR: _make_style(error) + bold,
+        spans.ALARM: (_make_style(error) + reverse if theme.ansi else _make_style(background, error)) + bold,
+        spans.USER: _make_style(user),
+        spans.SUCCESS: _make_style(success),
+        spans.CHANGED: highlight + bold + underline,
+        spans.NOW: (_make_style(token) + reverse if theme.ansi else _make_style(background, token)) + bold,
+        spans.KEY: _make_style(user) + bold,
+        spans.CURSOR: highlight + bold,
+        spans.CURSOR_DIM: _make_style(text, None if theme.ansi else panel),
+        spans.SELECTED: _make_style(text) + bold + reverse,
+        **{name: Style() if theme.ansi else Style(bgcolor=mixed.rich_color) for name, mixed in backgrounds.items()},
     }
 
 
-def _style(foreground: Color, background: Color | None = None) -> Style:
+def _make_style(foreground: Color, background: Color | None = None) -> Style:
     return Style(color=foreground.rich_color, bgcolor=background.rich_color if background is not None else None)

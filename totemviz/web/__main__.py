@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from totemviz.errors import UserError
-from totemviz.sanitize import shown
+from totemviz.sanitize import escape_controls
 from totemviz.web.build import build_page, serving
 
 
@@ -29,14 +29,16 @@ def main(directory: Path, url: str, source: str, serve: bool, port: int) -> None
     try:
         build_page(directory, url, source, lambda message: click.echo(message, err=True))
         if not serve:
-            click.echo(shown(f"Built the site in {directory}. To preview it, run this command again with --serve."))
+            click.echo(
+                escape_controls(f"Built the site in {directory}. To preview it, run this command again with --serve.")
+            )
             return
         with serving(directory, port) as server:
             click.echo(f"Serving on http://127.0.0.1:{server.server_port}/ (press Ctrl+C to stop).")
             server.serve_forever()
     except (UserError, OSError) as error:
         message = f"{error.filename or directory}: {error.strerror}" if isinstance(error, OSError) else error
-        click.echo(shown(f"totemviz.web: {message}"), err=True)
+        click.echo(escape_controls(f"totemviz.web: {message}"), err=True)
         sys.exit(2)
 
 

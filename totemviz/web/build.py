@@ -21,8 +21,8 @@ from tempfile import TemporaryDirectory
 from platformdirs import user_cache_dir
 
 from totemviz.errors import UserError
-from totemviz.lessons.resources import lessons_folder
-from totemviz.version import COMMIT_FILE, commit
+from totemviz.lessons.resources import find_lessons_dir
+from totemviz.version import COMMIT_FILE, read_commit
 from totemviz.web.pages import render_pages
 
 HERE = Path(__file__).parent
@@ -48,7 +48,7 @@ RELEASES = f"totemviz-{'[0-9a-f]' * 12}"
 def build_page(folder: Path, url: str = "", source: str = "", tell: Callable[[str], None] = lambda _: None) -> None:
     """Write the site into the folder, for this address if one is given. Raises UserError, OSError.
 
-    ``source`` is the address of the repository, for who wants the program itself.
+    `source` is the address of the repository, for who wants the program itself.
 
     All but what a browser must find under the same name again lies in a folder named after its content, so no cache can
     ever mix two releases. The one before stays: a page that is open, or was kept by a browser, may still ask for it.
@@ -80,14 +80,14 @@ def build_page(folder: Path, url: str = "", source: str = "", tell: Callable[[st
 
 
 def _runtime(parts: Path) -> dict[str, bytes]:
-    """Its modules end in ``.js``: many servers, Debian's nginx for one, send ``.mjs`` with a type that is refused."""
+    """Its modules end in `.js`: many servers, Debian's nginx for one, send `.mjs` with a type that is refused."""
     files = {path.name: path.read_bytes() for path in (parts / "runtime").iterdir()}
     modules = {name: files.pop(name).replace(b".mjs", b".js") for name in list(files) if name.endswith(".mjs")}
     return files | {name.replace(".mjs", ".js"): content for name, content in modules.items()}
 
 
 def _packs(parts: Path) -> dict[str, bytes]:
-    """The program and its packages, see ``packing.py``; gzipped, as not every web server does that."""
+    """The program and its packages, see `packing.py`; gzipped, as not every web server does that."""
     with TemporaryDirectory(prefix="totemviz-") as made:
         program, packs = Path(made) / "program", Path(made) / "packs"
         packs.mkdir()
@@ -96,14 +96,14 @@ def _packs(parts: Path) -> dict[str, bytes]:
             program / "totemviz",
             ignore=shutil.ignore_patterns("__pycache__", "_data", "site", "templates"),
         )
-        shutil.copytree(lessons_folder(), program / "totemviz" / "_data" / "lessons")
-        (program / "totemviz" / COMMIT_FILE).write_text(commit(), encoding="utf-8")
+        shutil.copytree(find_lessons_dir(), program / "totemviz" / "_data" / "lessons")
+        (program / "totemviz" / COMMIT_FILE).write_text(read_commit(), encoding="utf-8")
         _run("node", HERE / "rehearse.mjs", parts / "runtime", parts / "library", program, packs)
         return {pack.name: gzip.compress(pack.read_bytes(), 6, mtime=0) for pack in packs.iterdir()}
 
 
 def _parts(tell: Callable[[str], None]) -> Path:
-    """The pinned packages, unpacked: ``runtime`` is served, ``library`` holds the Python ones. Raises UserError."""
+    """The pinned packages, unpacked: `runtime` is served, `library` holds the Python ones. Raises UserError."""
     pins = hashlib.sha256(
         PACKAGES.read_bytes() + MODULES.read_bytes() + repr((WANTED.pattern, PLATFORM)).encode()
     ).hexdigest()[:12]

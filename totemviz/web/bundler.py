@@ -1,10 +1,10 @@
 """Which files the page fetches when, found out by a rehearsal; runs inside the page's own Python, started by node.
 
 Compiling takes most of a start, so modules travel as bytecode, which only this very Python can make. A pack is a JSON
-object {path: bytes} behind its length (four bytes, little endian), then all files, one after the other. ``start`` has
-what is loaded when the first screen is there, ``reports`` what explaining a log takes, which needs no screen, ``later``
-what the rest of the program can load, ``rare`` all other sources. The page fetches ``later`` by itself, and any pack in
-the moment in which somebody imports a module out of it (``latecomers``).
+object {path: bytes} behind its length (four bytes, little endian), then all files, one after the other. `start` has
+what is loaded when the first screen is there, `reports` what explaining a log takes, which needs no screen, `later`
+what the rest of the program can load, `rare` all other sources. The page fetches `later` by itself, and any pack in
+the moment in which somebody imports a module out of it (`latecomers`).
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from types import CodeType, ModuleType
 
 PROGRAM = "/program"
 LIBRARY = "/lib/python3.14"
-"""The standard library; in it, in ``site-packages``, all packages."""
+"""The standard library; in it, in `site-packages`, all packages."""
 
 INDEX = f"{PROGRAM}/packs.json"
 """Module names and the pack each is in."""
@@ -57,7 +57,7 @@ def prepare() -> dict[str, ModuleType]:
 
 
 def write_packs(folder: str, reports: Mapping[str, ModuleType]) -> None:
-    """Write all packs: ``start`` has the modules that are in use now, ``reports`` those given."""
+    """Write all packs: `start` has the modules that are in use now, `reports` those given."""
     first = dict(sys.modules)
     own_modules = (module.name for module in pkgutil.walk_packages([f"{PROGRAM}/totemviz"], "totemviz."))
     for name in (*SLOW, *own_modules):
@@ -83,7 +83,7 @@ def write_packs(folder: str, reports: Mapping[str, ModuleType]) -> None:
 
 
 def latecomers(fetch: Callable[[str], None], tell: Callable[[int], None]) -> None:
-    """Fetch modules that are not here with their pack when somebody imports one; ``tell`` hears how many there are."""
+    """Fetch modules that are not here with their pack when somebody imports one; `tell` hears how many there are."""
     packs: dict[str, str] = json.loads(Path(INDEX).read_text(encoding="utf-8"))
 
     class Latecomers:
@@ -109,7 +109,7 @@ def _compiled(modules: Mapping[str, ModuleType], *, sourced: bool = False) -> Fi
     """Modules as they lie in the page's file system: bytecode, or a library of machine code.
 
     Other people's come without docstrings and line numbers, which are half of it; ours keep them for the commands' help
-    and for what a failure says. Where our sources are, too (``sourced``), Python looks for bytecode in another place.
+    and for what a failure says. Where our sources are, too (`sourced`), Python looks for bytecode in another place.
     """
     files: Files = {}
     for name, module in modules.items():

@@ -1,8 +1,8 @@
 """Textual on a terminal that is a page: xterm.js draws what the program prints, and sends what is typed and clicked.
 
 Output takes the way of every program, standard output, which the worker hands to the page. Input and sizes come by
-``done`` and ``resized``, called by the worker. What only a page can do is asked for by an escape sequence of
-our own, ``OSC 7378`` with JSON: to choose files, and to show beside the terminal what ``beside.told`` tells. Pages have
+`done` and `resized`, called by the worker. What only a page can do is asked for by an escape sequence of
+our own, `OSC 7378` with JSON: to choose files, and to show beside the terminal what `beside.told` tells. Pages have
 no threads.
 """
 
@@ -26,7 +26,7 @@ from textual.widgets import Input, OptionList
 from totemviz.web.html_mirror import told
 
 if TYPE_CHECKING:
-    from totemviz.tui.app import Cockpit
+    from totemviz.tui.app import TotemvizApp
 
 ENTER = "\x1b[?1049h\x1b[?1000h\x1b[?1003h\x1b[?1006h\x1b[?25l\x1b[?2004h\x1b[?2026$p"
 """The other screen; the mouse, all of it, as SGR; no cursor; pastes in brackets; whole frames only, if it can."""
@@ -85,7 +85,7 @@ class PageDriver(Driver):
         if self._looks > LOOKS and self._looks % REST:
             return
         with suppress(NoMatches):  # a box is being put together
-            now = told(cast("Cockpit", self._app))
+            now = told(cast("TotemvizApp", self._app))
             if new := {what: text for what, text in now.items() if self._told.get(what) != text}:
                 self._told = now
                 self._ask(new)
@@ -123,7 +123,7 @@ class PageDriver(Driver):
 
 
 def done(what: str, *how: Any) -> None:
-    """What is done on the page: ``typed``, ``pressed`` and so on; nobody hears it between two screens."""
+    """What is done on the page: `typed`, `pressed` and so on; nobody hears it between two screens."""
     if (running := PageDriver.running) is not None:
         running._app.call_later(getattr(running, what), *how)  # a timer that is set from outside never fires
 

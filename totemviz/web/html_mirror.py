@@ -1,8 +1,8 @@
 """What the page shows in its own way: the lesson, dialogs and the sentence of the moment, as text, buttons and fields.
 
 Nothing here knows one lesson or dialog from another: whatever stands in a box of the cockpit becomes HTML, widget by
-widget, and what can be pressed there is a button with the key (``data-key``, Textual's name) or the line of the list
-(``data-line``) that it stands for.
+widget, and what can be pressed there is a button with the key (`data-key`, Textual's name) or the line of the list
+(`data-line`) that it stands for.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from totemviz.tui.widgets.lesson import LessonPanel
 from totemviz.web.ring_svg import render_ring
 
 if TYPE_CHECKING:
-    from totemviz.tui.app import Cockpit
+    from totemviz.tui.app import TotemvizApp
 
 IN_BAR = ("stage.back", "stage.next", "play", "write", "fault", "course", "lesson.next")
 """Keys that have their buttons below the terminal, or in the text, at any time, or no use here."""
@@ -35,32 +35,32 @@ SMALL_COLUMNS = 80
 """On a screen with fewer the page draws the ring itself, unless a lesson is about a page of text."""
 
 
-def told(app: Cockpit) -> dict[str, Any]:
+def told(app: TotemvizApp) -> dict[str, Any]:
     """All of it at this moment; nothing before the cockpit has drawn, or while its lesson is put together."""
     headline = _child(app.screen_stack[0], lambda widget: widget.id == "headline") if app.screen_stack else None
     if not isinstance(headline, Headline):
         return {}
-    base, run, moment = app.base, app.lesson.run, headline.moment
-    keys = {name: key.keys.partition(",")[0] for key in app.keys.values() for name in (key.shown, key.told)}
+    base, run, moment = app.main_screen, app.lesson.run, headline.context
+    keys = {name: key.keys.partition(",")[0] for key in app.keys.values() for name in (key.label, key.prose_label)}
     box = _child(app.screen, lambda widget: widget.has_class("box"))
     in_terminal = base.has_class(PAGED) or (app.screen is not base and box is None)
-    is_drawn = moment is not None and not moment.secret and app.size.width < SMALL_COLUMNS and not in_terminal
+    is_drawn = moment is not None and not moment.hides_cause and app.size.width < SMALL_COLUMNS and not in_terminal
     lesson = ""
     if run is not None:
         panel = base.query_one("#lesson", LessonPanel)  # which there is for lessons alone
         if not (panel.children and all(part.is_mounted for part in panel.children)):
             return {}
         footer = base.query_one("#footer", KeyFooter)
-        offers = (footer.offered or ())[: 1 if run.left else None]  # in free play: the way back
-        offered = [(app.keys[name], footer.word(name)) for name in offers if name not in IN_BAR]
-        buttons = "".join(_button(keys[key.shown], words) for key, words in offered)
-        lesson = f"{''.join(_box(panel, keys)) if not run.left else ''}<p>{buttons}</p>"
+        offers = (footer.custom_keys or ())[: 1 if run.in_free_play else None]  # in free play: the way back
+        offered = [(app.keys[name], footer.describe_entry(name)) for name in offers if name not in IN_BAR]
+        buttons = "".join(_button(keys[key.label], words) for key, words in offered)
+        lesson = f"{''.join(_box(panel, keys)) if not run.in_free_play else ''}<p>{buttons}</p>"
     return {
         "scheme": "dark" if app.current_theme.dark else "light",
-        "said": headline.told,
+        "said": headline.accessible_text,
         "place": [run.lesson.name, run.lesson.summary] if run is not None else [],
         "lesson": lesson,
-        "ring": render_ring(moment.view, moment.now_ns) if is_drawn and moment is not None else "",
+        "ring": render_ring(moment.state, moment.now_ns) if is_drawn and moment is not None else "",
         "dialog": "".join(_box(box, keys)) if box is not None else "",
     }
 

@@ -8,10 +8,10 @@ from string import Template
 
 from markdown_it import MarkdownIt
 
-from totemviz.lessons.catalog import all_lessons, course
+from totemviz.lessons.catalog import load_all_lessons, sort_in_course_order
 from totemviz.session.session import Simulation
-from totemviz.sim.interventions import Cut
-from totemviz.sim.scenario import HaSpec, Scenario, cluster_conf
+from totemviz.sim.interventions import CutLinks
+from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.units import SECOND, Duration
 from totemviz.web import paper_differences
 from totemviz.web.ring_svg import render_ring
@@ -71,14 +71,14 @@ def _render_template(name: str, **values: str) -> str:
 
 def _render_example_ring() -> str:
     """Return the picture on the front page: a three-node cluster 25 seconds after node C was isolated."""
-    scenario = Scenario(ha=HaSpec((1, 2, 3)), interventions=(Cut(at=Duration(10 * SECOND), nodes=(3,)),))
-    simulation = Simulation(scenario, cluster_conf(scenario))
+    scenario = Scenario(ha=HaSpec((1, 2, 3)), interventions=(CutLinks(at=Duration(10 * SECOND), nodes=(3,)),))
+    simulation = Simulation(scenario, build_cluster_conf(scenario))
     simulation.advance(35 * SECOND)
-    return render_ring(simulation.cursor.view, simulation.cursor_time_ns)
+    return render_ring(simulation.cursor.state, simulation.cursor_time_ns)
 
 
 def _render_lesson_list() -> str:
     return "\n".join(
         f'<li><a href="#lesson={lesson.name}">{escape(lesson.summary)} <small>{lesson.minutes} min</small></a></li>'
-        for lesson in course(all_lessons())
+        for lesson in sort_in_course_order(load_all_lessons())
     )

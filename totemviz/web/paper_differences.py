@@ -1,6 +1,6 @@
 """The paper and the program: where corosync differs from Totem's paper, each with a run that shows it.
 
-``python -m totemviz.web.paper_differences`` prints it as Markdown (``assets/paper.md``); the site has the same page.
+`python -m totemviz.web.paper_differences` prints it as Markdown (`assets/paper.md`); the site has the same page.
 """
 
 from __future__ import annotations
@@ -11,25 +11,25 @@ from textwrap import fill
 
 import msgspec
 
-from totemviz.lessons.resources import lessons_folder
-from totemviz.session.serialize import IN_LINK, share_string
-from totemviz.sim.scenario import Scenario, cluster_conf, load_scenario, without
-from totemviz.sim.scenario_docs import field_docs
+from totemviz.lessons.resources import find_lessons_dir
+from totemviz.session.serialize import SHARE_URL_FRAGMENT, encode_share_string
+from totemviz.sim.scenario import Scenario, build_cluster_conf, disable_quirks, load_scenario
+from totemviz.sim.scenario_docs import extract_field_docs
 from totemviz.totem.config import Quirks
 
 
 def runs() -> dict[str, Scenario]:
-    """The run of each difference, by the name of its quirk, in the order of ``Quirks``."""
-    return {name: load_scenario(lessons_folder() / f"paper/{name}.toml")[0] for name in Quirks.__struct_fields__}
+    """The run of each difference, by the name of its quirk, in the order of `Quirks`."""
+    return {name: load_scenario(find_lessons_dir() / f"paper/{name}.toml")[0] for name in Quirks.__struct_fields__}
 
 
 def told(link: Callable[[str, Scenario], str]) -> str:
-    """The page in Markdown; ``link`` says how a run is opened."""
-    docs = dict(field_docs(Quirks))
+    """The page in Markdown; `link` says how a run is opened."""
+    docs = dict(extract_field_docs(Quirks))
     parts: list[str] = []
     for name, scenario in runs().items():
         paper, run = scenario.description.strip().split("\n\n")
-        texts = {"Paper": paper, "corosync": docs[name].replace("``", "`"), "Run": run}
+        texts = {"Paper": paper, "corosync": docs[name], "Run": run}
         said = (f"**{who}.** {fill(text, 118)}" for who, text in texts.items())
         parts.append("\n\n".join((f"## {scenario.title}", *said, link(name, scenario))) + "\n")
     text = Path(__file__).parent / "templates" / "paper.md"
@@ -51,8 +51,8 @@ def stop_of(scenario: Scenario) -> str:
 def address(name: str, scenario: Scenario) -> str:
     """How it is opened in a page."""
     run = msgspec.structs.replace(scenario, description="")
-    other, _ = without(run, cluster_conf(run), [name])
-    return f"[Watch it]({IN_LINK}{share_string(run)}), [and without]({IN_LINK}{share_string(other)})."
+    other, _ = disable_quirks(run, build_cluster_conf(run), [name])
+    return f"[Watch it]({SHARE_URL_FRAGMENT}{encode_share_string(run)}), [and without]({SHARE_URL_FRAGMENT}{encode_share_string(other)})."
 
 
 if __name__ == "__main__":

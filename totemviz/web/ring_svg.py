@@ -10,12 +10,12 @@ from collections.abc import Iterator
 from html import escape
 from itertools import pairwise
 
-from totemviz.narration.formatting import guest_name
-from totemviz.narration.statements.nodes import SHORT_WAIT_NS
-from totemviz.state.cluster import ClusterView
-from totemviz.state.node import NodeView
-from totemviz.state.watchdog import RESET_NS, danger
-from totemviz.state.writes import WriteView
+from totemviz.narration.formatting import format_guest
+from totemviz.narration.statements.nodes import MIN_REPORTED_WAIT_NS
+from totemviz.state.cluster import ClusterState
+from totemviz.state.node import NodeSnapshot
+from totemviz.state.watchdog import WATCHDOG_RESET_NS, get_watchdog_countdown
+from totemviz.state.writes import WriteProgress
 from totemviz.tui.widgets.ring.geometry import rings
 from totemviz.units import SECOND
 
@@ -24,7 +24,7 @@ CENTER_X, CENTER_Y = 210, 128
 RING_RADIUS, NODE_RADIUS, FILE_RADIUS = 84, 13, 48
 
 
-def render_ring(view: ClusterView, now_ns: int) -> str:
+def render_ring(view: ClusterState, now_ns: int) -> str:
     """Return an `<svg>` element that shows the nodes, rings, link faults, tokens, and written files."""
     nodeids = sorted(view.nodes)
     shapes = (
@@ -44,7 +44,7 @@ def _position(index: float, count: int, radius: float = RING_RADIUS) -> tuple[fl
     return round(CENTER_X + radius * math.cos(angle), 1), round(CENTER_Y + radius * math.sin(angle), 1)
 
 
-def _draw_arcs(view: ClusterView, nodeids: list[int]) -> Iterator[str]:
+def _draw_arcs(view: ClusterState, nodeids: list[int]) -> Iterator[str]:
     """Yield an arc between each pair of adjacent nodes that are in the same ring."""
     for members in rings([*view.nodes.values()]).values():
         for first, second in pairwise(map(nodeids.index, [*members, members[0]])):
@@ -53,7 +53,7 @@ def _draw_arcs(view: ClusterView, nodeids: list[int]) -> Iterator[str]:
                 yield f'<path class="arc" d="M{x1} {y1}A{RING_RADIUS} {RING_RADIUS} 0 0 1 {x2} {y2}"/>'
 
 
-def _draw_link_faults(view: ClusterView, nodeids: list[int]) -> Iterator[str]:
+def _draw_link_faults(view: ClusterState, nodeids: list[int]) -> Iterator[str]:
     """Yield a cross for each link that is down, and a label for each link that loses packets."""
     count = len(nodeids)
     for pair, link in {tuple(sorted(pair)): link for pair, link in sorted(view.cut_links.items())}.items():
@@ -66,30 +66,30 @@ def _draw_link_faults(view: ClusterView, nodeids: list[int]) -> Iterator[str]:
             yield f'<text class="warning" text-anchor="middle" x="{x}" y="{y + 18}">{link.loss_percent:g}% loss</text>'
 
 
-def _draw_tokens(view: ClusterView, nodeids: list[int]) -> Iterator[str]:
+def _draw_tokens(view: ClusterState, nodeids: list[int]) -> Iterator[str]:
     """Yield a diamond for the token of each ring."""
     for members in rings([*view.nodes.values()]).values():
         ring_id = view.nodes[members[0]].ring_id
         token = view.token if ring_id is None else view.tokens.get(ring_id, view.token)
-        if token.node in nodeids and token.how in ("at", "held", "flying", "waiting"):
-            x, y = _position(nodeids.index(token.node) + 0.5 * (token.how == "flying"), len(nodeids))
+        if token.node in nodeids and token.status in ("at", "held", "flying", "waiting"):
+            x, y = _position(nodeids.index(token.node) + 0.5 * (token.status == "flying"), len(nodeids))
             yield f'<path class="token" transform="translate({x} {y})" d="M0-10l10 10L0 10l-10-10z"/>'
 
 
-def _draw_node(view: ClusterView, nodeids: list[int], nodeid: int, now_ns: int) -> str:
+def _draw_node(view: ClusterState, nodeids: list[int], nodeid: int, now_ns: int) -> str:
     """Return a node with its label, and with its watchdog countdown if it is about to be fenced."""
     node = view.nodes[nodeid]
     x, y = _position(nodeids.index(nodeid), len(nodeids))
     css_class, status = _describe_node(node, now_ns)
     shapes = f'<circle class="node {css_class}" cx="{x}" cy="{y}" r="{NODE_RADIUS}"/>'
-    if (countdown := danger(node, now_ns)) is not None:
+    if (countdown := get_watchdog_countdown(node, now_ns)) is not None:
         shapes += (
-            f'<circle class="countdown" cx="{x}" cy="{y}" r="{NODE_RADIUS + 6}" pathLength="{RESET_NS // SECOND}" '
+            f'<circle class="countdown" cx="{x}" cy="{y}" r="{NODE_RADIUS + 6}" pathLength="{WATCHDOG_RESET_NS // SECOND}" '
             f'transform="rotate(-90 {x} {y})" stroke-dasharray="{countdown.left_ns // SECOND} 99"/>'
         )
     guests = [guest for guest in view.guests.values() if nodeid in (guest.runs_on or (guest.home,))]
-    running = " ".join(guest_name(guest.name) for guest in guests if guest.runs_on)
-    stopped = " ".join(guest_name(guest.name) for guest in guests if not guest.runs_on)
+    running = " ".join(format_guest(guest.name) for guest in guests if guest.runs_on)
+    stopped = " ".join(format_guest(guest.name) for guest in guests if not guest.runs_on)
     details = [("warning", status), ("detail", running), ("warning", stopped and f"{stopped} stopped")]
     return shapes + _draw_label(node.info.letter or node.info.name, details, x, y)
 
@@ -108,22 +108,22 @@ def _draw_label(name: str, details: list[tuple[str, str]], node_x: float, node_y
     return f'<text text-anchor="{anchor}" x="{x}" y="{y}"><tspan class="name">{escape(name)}</tspan>{spans}</text>'
 
 
-def _describe_node(node: NodeView, now_ns: int) -> tuple[str, str]:
+def _describe_node(node: NodeSnapshot, now_ns: int) -> tuple[str, str]:
     """Return the CSS class and the status text of a node. Both are empty if the node is healthy."""
     if node.state == "DOWN":
-        return "offline", "fenced" if node.is_reset else "offline"
-    if (countdown := danger(node, now_ns)) is not None:
+        return "offline", "fenced" if node.is_fenced else "offline"
+    if (countdown := get_watchdog_countdown(node, now_ns)) is not None:
         return "failing", f"reset in {countdown.left_ns // SECOND} s"
-    if node.blocked_since_ns >= 0 and now_ns - node.blocked_since_ns > SHORT_WAIT_NS:
+    if node.blocked_since_ns >= 0 and now_ns - node.blocked_since_ns > MIN_REPORTED_WAIT_NS:
         return "failing", "corosync hangs" if "corosync" in node.blocked_processes else "pmxcfs hangs"
     if node.state != "OPERATIONAL":
         return "joining", "gathering" if node.state == "GATHER" else "joining"
     return ("failing", "no quorum") if node.quorate is False else ("", "")
 
 
-def _draw_files(view: ClusterView, nodeids: list[int]) -> Iterator[str]:
+def _draw_files(view: ClusterState, nodeids: list[int]) -> Iterator[str]:
     """Yield an icon for each written file at each node that has it. The icon is underlined once the file is on disk."""
-    writes_by_path: dict[str, list[WriteView]] = {}
+    writes_by_path: dict[str, list[WriteProgress]] = {}
     for _, write in sorted(view.writes.items()):
         if write.write > 0 and not write.failed:
             writes_by_path.setdefault(write.path, []).append(write)
@@ -140,7 +140,7 @@ def _draw_files(view: ClusterView, nodeids: list[int]) -> Iterator[str]:
                 yield f'<path class="{css_class}" d="M{left} {y - 7}h8l4 4v11h-12z{underline}"/>'
 
 
-def _write_stage(write: WriteView, nodeid: int) -> str:
+def _write_stage(write: WriteProgress, nodeid: int) -> str:
     """Return how far a write has progressed on a node: "pending", "applied", "durable", or "" if it isn't there."""
     if write.finished_ns < 0:
         return "pending" if nodeid == write.node else ""

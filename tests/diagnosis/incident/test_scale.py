@@ -1,4 +1,4 @@
-"""A night has a million lines: what explaining them costs grows with the log, and not with its square."""
+"""Tests that the cost of a diagnosis grows linearly with the log, which can have a million lines."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ import sys
 from datetime import datetime, timedelta
 from pathlib import Path
 
-from totemviz.diagnosis.incident import settle
+from totemviz.diagnosis.incident import diagnose
 from totemviz.replay.logs import read_logs
-from totemviz.replay.logs.combine import evidence
+from totemviz.replay.logs.combine import combine_evidence
 
 INCIDENT = """\
 corosync[9]:   [KNET  ] link: host: 3 link: 0 is down
@@ -35,8 +35,11 @@ kernel: Linux version 6.8.12-4-pve (build@host)
 """
 
 
-def calls(file: Path, incidents: int) -> int:
-    """How many calls it takes to explain so many incidents, one a minute; the same on every machine."""
+def count_calls(file: Path, incidents: int) -> int:
+    """Return the number of function calls needed to diagnose a log with one incident per minute.
+
+    Unlike the elapsed time, this number is the same on every machine.
+    """
     with file.open("w") as log:
         for number in range(incidents):
             stamp = f"{datetime(2026, 3, 1) + timedelta(minutes=number):%b %d %H:%M:%S}"
@@ -45,17 +48,17 @@ def calls(file: Path, incidents: int) -> int:
     logs = read_logs([file])
     count = 0
 
-    def counted(_frame: object, what: str, _argument: object) -> None:
+    def count_call(_frame: object, event: str, _argument: object) -> None:
         nonlocal count
-        count += what == "call"
+        count += event == "call"
 
-    sys.setprofile(counted)
+    sys.setprofile(count_call)
     try:
-        settle(evidence(logs))
+        diagnose(combine_evidence(logs))
     finally:
         sys.setprofile(None)
     return count
 
 
-def test_twice_the_incidents_take_twice_the_work(tmp_path):
-    assert calls(tmp_path / "long", 160) < 2.3 * calls(tmp_path / "short", 80)
+def test_work_grows_linearly_with_incidents(tmp_path):
+    assert count_calls(tmp_path / "long", 160) < 2.3 * count_calls(tmp_path / "short", 80)

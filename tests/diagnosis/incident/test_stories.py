@@ -1,6 +1,6 @@
-"""Answers a person can read: each story is a small log, and what is said of it stands beside it.
+"""Golden tests for incident reports. Each small log is stored next to its expected report.
 
-``python -m tests.diagnosis.incident.test_stories`` writes the answers anew; read them before they are kept.
+Run this module with `python -m` to regenerate the reports, and review them before you commit them.
 """
 
 from __future__ import annotations
@@ -9,40 +9,45 @@ from pathlib import Path
 
 import pytest
 
-from tests.commands import totemviz
-from tests.diagnosis import explained
-from totemviz.diagnosis.incident.report import report
-from totemviz.diagnosis.report import as_text
+from tests.commands import run_totemviz
+from tests.diagnosis import diagnose_logs
+from totemviz.diagnosis.incident.report import build_incident_report
+from totemviz.diagnosis.report import render_text
 
-STORIES = sorted(Path(__file__).with_name("stories").glob("*.log"))
-FORUM = Path(__file__).with_name("stories") / "card-hangs.md"
-"""One of them as it is pasted into a forum: with the cluster's own sums, and without its names."""
-
-
-def answer(path: Path) -> str:
-    account = explained(path)
-    kinds = " ".join(sorted({finding.kind for finding in account.findings} | {account.verdict} - {""}))
-    return "\n".join((f"[{kinds}]", "", *as_text(report(account)), ""))
+LOGS = sorted(Path(__file__).with_name("stories").glob("*.log"))
+FORUM_REPORT = Path(__file__).with_name("stories") / "card-hangs.md"
+"""The expected Markdown report for one log, anonymized and with the cluster's corosync.conf."""
 
 
-def for_a_forum() -> str:
-    return totemviz(
-        "explain", FORUM.with_suffix(".log"), "--markdown", "--anonymous", "--conf", FORUM.with_suffix(".conf")
+def render_report(path: Path) -> str:
+    diagnosis = diagnose_logs(path)
+    kinds = " ".join(sorted({finding.kind for finding in diagnosis.findings} | {diagnosis.verdict} - {""}))
+    return "\n".join((f"[{kinds}]", "", *render_text(build_incident_report(diagnosis)), ""))
+
+
+def render_forum_report() -> str:
+    return run_totemviz(
+        "explain",
+        FORUM_REPORT.with_suffix(".log"),
+        "--markdown",
+        "--anonymous",
+        "--conf",
+        FORUM_REPORT.with_suffix(".conf"),
     ).stdout
 
 
-@pytest.mark.parametrize("path", STORIES, ids=lambda path: path.stem)
-def test_story(path):
-    assert answer(path) == path.with_suffix(".txt").read_text(encoding="utf-8")
+@pytest.mark.parametrize("path", LOGS, ids=lambda path: path.stem)
+def test_report_matches_golden_file(path):
+    assert render_report(path) == path.with_suffix(".txt").read_text(encoding="utf-8")
 
 
-def test_forum():
-    told = for_a_forum()
-    assert told == FORUM.read_text(encoding="utf-8")
-    assert "alpha" not in told
+def test_forum_report_matches_golden_file():
+    markdown = render_forum_report()
+    assert markdown == FORUM_REPORT.read_text(encoding="utf-8")
+    assert "alpha" not in markdown
 
 
 if __name__ == "__main__":
-    for story in STORIES:
-        story.with_suffix(".txt").write_text(answer(story), encoding="utf-8")
-    FORUM.write_text(for_a_forum(), encoding="utf-8")
+    for story in LOGS:
+        story.with_suffix(".txt").write_text(render_report(story), encoding="utf-8")
+    FORUM_REPORT.write_text(render_forum_report(), encoding="utf-8")

@@ -1,28 +1,37 @@
-"""Every recipe was played as it stands, and holds. If you change one play it again: ``tests/interop/test_recipes.py``."""
+"""Tests that every runbook, in its current form, has been run successfully on real daemons.
+
+If you change a runbook, run it again with the tests in `tests/interop`.
+"""
 
 from __future__ import annotations
 
-from tests.interop.played import played, table
-from tests.interop.script import Typed, steps
-from tests.interop.situations import situations
+from tests.interop.played import format_results_table, load_results
+from tests.interop.script import CommandStep, parse_script
+from tests.interop.situations import load_situations
 from tests.test_advice import ROOT
-from totemviz.diagnosis.runbooks import names, recipe
+from totemviz.diagnosis.runbooks import list_runbooks, load_runbook
 
 
-def test_what_is_advised_was_played_and_holds() -> None:
-    results = played()
-    said = {name: f"play it again: UPDATE_GOLDEN=1 pytest tests/interop -k {name}" for name in situations()}
-    for name, situation in situations().items():
+def test_every_situation_has_a_current_passing_result() -> None:
+    results = load_results()
+    problems = {name: f"play it again: UPDATE_GOLDEN=1 pytest tests/interop -k {name}" for name in load_situations()}
+    for name, situation in load_situations().items():
         if name in results and results[name].typed == situation.checksum():
-            said[name] = "" if results[name].verdict == "holds" else f"it {results[name].verdict}: mend it"
-    assert {name: why for name, why in said.items() if why} == {}
+            problems[name] = "" if results[name].verdict == "holds" else f"it {results[name].verdict}: mend it"
+    assert {name: problem for name, problem in problems.items() if problem} == {}
 
 
-def test_every_command_of_a_recipe_was_typed() -> None:
-    advised = {command for name in names() for command in recipe(name).commands()}
-    played = [step for one in situations().values() for step in steps(one.do, one.commands())]
-    assert sorted(advised - {step.advised for step in played if isinstance(step, Typed)}) == []
+def test_every_runbook_command_is_exercised() -> None:
+    advised = {command for name in list_runbooks() for command in load_runbook(name).list_commands()}
+    played = [
+        step
+        for situation in load_situations().values()
+        for step in parse_script(situation.do, situation.list_commands())
+    ]
+    assert sorted(advised - {step.advised for step in played if isinstance(step, CommandStep)}) == []
 
 
-def test_readers_have_the_table_of_the_results() -> None:
-    assert (ROOT / "assets/recipes.md").read_text(encoding="utf-8") == table(), "python -m tests.update_golden recipes"
+def test_documented_results_table_is_current() -> None:
+    assert (ROOT / "assets/recipes.md").read_text(encoding="utf-8") == format_results_table(), (
+        "python -m tests.update_golden recipes"
+    )

@@ -1,4 +1,4 @@
-"""Recipes read well, and every text that names one names one that exists."""
+"""Tests that runbooks render cleanly, and that every reference to a runbook is valid."""
 
 from __future__ import annotations
 
@@ -7,40 +7,43 @@ from pathlib import Path
 
 import pytest
 
-from totemviz.diagnosis.runbooks import filled, names, recipe, told
+from totemviz.diagnosis.runbooks import expand_runbooks, list_runbooks, load_runbook, render_runbook
 
 ROOT = Path(__file__).parents[3]
 
 
-def test_a_text_has_the_recipes_that_it_names() -> None:
-    assert filled('Before that disarm HA: {{ runbook("disarm-ha") }}').startswith(
+def test_references_are_expanded() -> None:
+    assert expand_runbooks('Before that disarm HA: {{ runbook("disarm-ha") }}').startswith(
         "Before that disarm HA: `ha-manager crm-"
     )
-    assert filled("{{ node }} is offline", {"node": "pve2"}) == "pve2 is offline"
+    assert expand_runbooks("{{ node }} is offline", {"node": "pve2"}) == "pve2 is offline"
     with pytest.raises(KeyError, match="no-such-recipe"):
-        filled('{{ runbook("no-such-recipe") }}')
+        expand_runbooks('{{ runbook("no-such-recipe") }}')
 
 
-def test_the_admins_own_words_can_be_known() -> None:
-    assert "systemctl stop pve-cluster" in told("replace-database", NODE="pve3")
-    assert recipe("replace-database").commands()[0] == ("NODE", "systemctl stop pve-cluster")
+def test_placeholders_can_be_filled_in() -> None:
+    assert "systemctl stop pve-cluster" in render_runbook("replace-database", NODE="pve3")
+    assert load_runbook("replace-database").list_commands()[0] == ("NODE", "systemctl stop pve-cluster")
 
 
-@pytest.mark.parametrize("name", names())
-def test_a_recipe_reads_as_plain_text(name: str) -> None:
-    """Its marks are all understood; its text can stand in a sentence that is filled by ``str.format``."""
-    assert not re.search(r"[{}\n]|  |`[^`]*#|# ", told(name))
-    assert told(name).count("`") == 2 * len(recipe(name).commands())
-    assert recipe(name).title[0].isupper()
+@pytest.mark.parametrize("name", list_runbooks())
+def test_runbook_renders_as_plain_text(name: str) -> None:
+    """Check that no markup remains, so that the text can be embedded in a template."""
+    assert not re.search(r"[{}\n]|  |`[^`]*#|# ", render_runbook(name))
+    assert render_runbook(name).count("`") == 2 * len(load_runbook(name).list_commands())
+    assert load_runbook(name).title[0].isupper()
 
 
-def test_every_recipe_that_a_text_or_the_program_names_exists() -> None:
+def test_every_referenced_runbook_exists() -> None:
     files = (*(ROOT / "totemviz").rglob("*.py"), *ROOT.glob("totemviz/**/*.toml"), *ROOT.glob("lessons/**/*.toml"))
     named = {
         (name, file.name)
         for file in files
         for name in re.findall(
-            r"""\btold\("([^"]+)"|\{\{ runbook(?:_steps)?\(["']([a-z]+(?:-[a-z]+)+)""", file.read_text(encoding="utf-8")
+            r"""\brender_runbook\("([^"]+)"|\{\{ runbook(?:_steps)?\(["']([a-z]+(?:-[a-z]+)+)""",
+            file.read_text(encoding="utf-8"),
         )
     }
-    assert sorted((name, file) for names_, file in named for name in names_ if name and name not in names()) == []
+    assert (
+        sorted((name, file) for names_, file in named for name in names_ if name and name not in list_runbooks()) == []
+    )

@@ -1,27 +1,29 @@
-"""In which situation each recipe is played, and what must be true afterwards; beside it what came of that.
+"""The situations in which the runbooks are tested, and their expected outcomes.
 
-    [second-link]                            the recipe's name
-    title = "Corosync gets a second link; then the first network fails for two minutes"
-    ha = { 100 = 1, 102 = 3 }                guests under HA, and the node of each; guests: others
-    own = { NODE = "pve3" }                  the admin's own words
+Each TOML table in this package is one situation:
+
+    [second-link]                          The name of the runbook.
+    title = "Corosync gets a second link"
+    ha = { 100 = 1, 102 = 3 }              The node of each HA-managed guest.
+    own = { NODE = "pve3" }                Values for the runbook's placeholders.
     do = '''
-    type                                     what the recipe says next; type 2: the next two
-    edit 's/secauth: off/secauth: on/'       what the admin does to the copy of corosync.conf, as sed does it
-    until connected                          what the recipe says next, again and again until it answers so
-    pve3# ip addr add …                      by hand: what the recipe asks for in words
-    unplug 1                                 from outside: cut, boot, plug, install, clock, disk, block, allow, wait
-    '''
+    type                                   Run the next command. "type 2" runs the next two.
+    edit 's/secauth: off/secauth: on/'     Edit the copy of corosync.conf with sed.
+    until connected                        Repeat the next command until it prints this text.
+    pve3# ip addr add ...                  Do a step that the runbook describes in prose.
+    unplug 1                               Act from outside. Other actions: cut, boot, plug,
+    '''                                    install, clock, disk, block, allow, and wait.
 
-Without ``do`` everything is typed. With ``recipe`` a situation has a name of its own, and can need several of them. The
-rest is told in ``Situation``. A play **holds** only if none of its commands was refused or hung, and if then
+By default, all commands of the runbook are run. `Situation` describes the other keys. The verdict is **holds** if no
+command failed or hung, and all of these are true afterward:
 
-- all nodes are in one ring with quorum, and /etc/pve can be written on each;
-- every file of /etc/pve is there with its content, if need be in another node's folder, the same on all nodes;
-- ``pvecm`` would let a further node join;
-- no watchdog reset a node;
-- every guest runs once, where it ran, was off for no longer than 4 s, and never ran on two nodes.
+- All nodes are in one quorate ring and can write to /etc/pve.
+- All nodes have the same files, and no file was lost or changed, although it can have moved.
+- `pvecm` would let another node join.
+- No watchdog reset a node.
+- Every guest runs on its original node, was down for at most 4 s, and never ran twice.
 
-It **harms** if something of this was true before and is not any more; else it **fails**.
+The verdict is **harms** if one of these was true before and is now false. Otherwise, it is **fails**.
 """
 
 from __future__ import annotations
@@ -35,75 +37,82 @@ from pathlib import Path
 
 import msgspec
 
-from totemviz.diagnosis.runbooks import recipe
+from totemviz.diagnosis.runbooks import load_runbook
 
-FOLDER = Path(__file__).parent
-ANYWHERE = 9
-"""In ``runs``: one node, whichever."""
+SITUATIONS_DIR = Path(__file__).parent
+ANY_NODE = 9
+"""In `Situation.runs`, this means that the guest can run on any one node."""
 
 
 class Situation(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
-    """One way to need a recipe. Nodes are numbers, guests their ids."""
+    """A test case for a runbook. Nodes are identified by number, and guests by VMID."""
 
     title: str
     recipe: str = ""
-    """Or several, one after the other."""
+    """The names of the runbooks to follow, separated by spaces. The default is the table's name."""
     own: dict[str, str] = {}
     machines: int = 3
     members: int = 0
-    """How many are in the cluster at first; 0: all machines."""
+    """The number of machines that are initially in the cluster, or 0 for all."""
     conf: dict[str, str] = {}
-    """What to replace in corosync.conf."""
+    """Text replacements for corosync.conf."""
     guests: dict[str, int] = {}
     ha: dict[str, int] = {}
     with_ha: bool = False
-    """HA's services run, although no guest is under HA."""
+    """Whether to run the HA services even though there are no HA-managed guests."""
     first: str = ""
-    """Before HA starts."""
+    """A script to run before HA starts."""
     before: str = ""
-    """How it came to this."""
+    """The script that causes the problem."""
     do: str = "type 99"
     then: str = ""
-    """What must succeed at the end."""
+    """A script that must succeed at the end."""
     wait_s: int = 0
-    """At most, until all is as it should be; 0: 90."""
+    """The maximum time to wait for the expected outcome. 0 means 90 seconds."""
     patience_s: int = 90
-    """With each command."""
+    """The timeout for each command."""
     together: list[int] = []
-    """The nodes of the ring at the end, if not the members."""
+    """The nodes that must be in the final ring, if they differ from the initial members."""
     runs: dict[str, int] = {}
-    """Where guests run at the end, if not where they ran; 0: nowhere."""
+    """The final node of each guest that is expected to move. 0 means that the guest is stopped."""
     off: list[str] = []
-    """Guests that may be off meanwhile."""
+    """The guests that can have downtime."""
     changed: list[str] = []
-    """Files that may change, as regular expressions."""
+    """Regular expressions for the files that can change."""
     reset: list[int] = []
-    """Nodes that may be reset."""
+    """The nodes that the watchdog can reset."""
     twice: bool = False
-    """The guests ran twice before, and may until it is mended."""
+    """Whether guests are already running twice, which is allowed until the runbook has fixed it."""
 
-    def commands(self) -> list[tuple[str, str]]:
-        return [command for name in self.recipe.split() for command in recipe(name).commands()]
+    def list_commands(self) -> list[tuple[str, str]]:
+        return [command for name in self.recipe.split() for command in load_runbook(name).list_commands()]
 
     def checksum(self) -> str:
-        """Of what is typed, and in which situation."""
-        about = {key: value for key, value in msgspec.to_builtins(self).items() if key != "title"}
-        told = json.dumps([self.commands(), about], sort_keys=True)
-        return hashlib.sha256(told.encode()).hexdigest()[:12]
+        """Return a digest of the runbook's commands and the situation, to detect outdated results."""
+        fields = {key: value for key, value in msgspec.to_builtins(self).items() if key != "title"}
+        text = json.dumps([self.list_commands(), fields], sort_keys=True)
+        return hashlib.sha256(text.encode()).hexdigest()[:12]
 
 
 @cache
-def situations() -> dict[str, Situation]:
-    """All of them, by name."""
-    found = {}
-    for file in sorted(FOLDER.glob("*.toml")):
-        for name, about in tomllib.loads(file.read_text(encoding="utf-8")).items():
-            found[name] = msgspec.convert({"recipe": name} | about, Situation)
-    return found
+def load_situations() -> dict[str, Situation]:
+    """Return all situations, by name."""
+    by_name = {}
+    for file in sorted(SITUATIONS_DIR.glob("*.toml")):
+        for name, fields in tomllib.loads(file.read_text(encoding="utf-8")).items():
+            by_name[name] = msgspec.convert({"recipe": name} | fields, Situation)
+    return by_name
 
 
-class Result(msgspec.Struct):
-    """What came of a play. ``typed``: the checksum of its situation then; ``on``: the programs and their versions."""
+class RunbookResult(msgspec.Struct):
+    """The outcome of a runbook test.
+
+    Attributes:
+        verdict: "holds", "fails", or "harms".
+        typed: The checksum of the situation at the time of the test.
+        on: The versions of the programs that were used.
+        faults: The problems that were found.
+    """
 
     verdict: str
     typed: str
@@ -111,6 +120,6 @@ class Result(msgspec.Struct):
     faults: list[str] = []
 
 
-def verdict(faults: Iterable[str]) -> str:
-    """The worst of them; each begins with ``harms`` or ``fails``."""
+def determine_verdict(faults: Iterable[str]) -> str:
+    """Return the worst prefix among the problems ("harms", then "fails"), or "holds" if there are none."""
     return min((fault.partition(":")[0] for fault in faults), key=["harms", "fails"].index, default="holds")

@@ -1,4 +1,4 @@
-"""One line, in every form that logs come in, is read as the same thing said at the same time."""
+"""Tests that the same log line is parsed identically in every supported format."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from totemviz.replay.logs import NO_TIME, LogEntry, LogError, read_logs
 from totemviz.units import SECOND
 
 TEXT = "[QUORUM] Members[3]: 1 2 3"
-SAYS = ("Members[{}]: {}", ("3", "1 2 3"))
-TIME_NS = 1_793_953_998 * SECOND  # 6 November 2026, 08:33:18
+EXPECTED_MATCH = ("Members[{}]: {}", ("3", "1 2 3"))
+TIME_NS = 1_793_953_998 * SECOND  # November 6, 2026, 08:33:18
 
-FORMS = tomllib.loads(Path(__file__).with_name("forms.toml").read_text(encoding="utf-8"))
+FORMATS = tomllib.loads(Path(__file__).with_name("forms.toml").read_text(encoding="utf-8"))
 
 
-def entries(tmp_path: Path, *texts: str) -> list[LogEntry]:
+def parse_logs(tmp_path: Path, *texts: str) -> list[LogEntry]:
     paths = []
     for number, text in enumerate(texts):
         paths.append(tmp_path / f"{number}.log")
@@ -27,20 +27,21 @@ def entries(tmp_path: Path, *texts: str) -> list[LogEntry]:
     return read_logs(paths).entries
 
 
-@pytest.mark.parametrize("form", FORMS)
-def test_every_form_says_the_same(tmp_path, form):
-    [entry] = entries(tmp_path, FORMS[form])
-    assert (entry.template, entry.values) == SAYS
+@pytest.mark.parametrize("form", FORMATS)
+def test_every_format_gives_the_same_entry(tmp_path, form):
+    [entry] = parse_logs(tmp_path, FORMATS[form])
+    assert (entry.template, entry.values) == EXPECTED_MATCH
     assert (entry.node, entry.process, entry.pid) == ("pve1", "corosync", 2815)
     seconds_of_year = 366 * 86400
     assert (entry.time_ns - TIME_NS) % SECOND == 0
-    assert abs(entry.time_ns - TIME_NS) < seconds_of_year * SECOND  # the year is the file's
+    # The year comes from the file's modification time.
+    assert abs(entry.time_ns - TIME_NS) < seconds_of_year * SECOND
 
 
 @pytest.mark.parametrize("line", [TEXT, f"corosync[2815]: {TEXT}", f"[2815] pve1 corosyncnotice  {TEXT}"])
 def test_fragments_have_no_time(tmp_path, line):
-    [entry] = entries(tmp_path, line)
-    assert (entry.template, entry.values) == SAYS
+    [entry] = parse_logs(tmp_path, line)
+    assert (entry.template, entry.values) == EXPECTED_MATCH
     assert entry.time_ns == NO_TIME
 
 
@@ -57,23 +58,23 @@ def test_fragments_have_no_time(tmp_path, line):
         (json.dumps({"log": f"Nov 06 08:33:18 notice  {TEXT}\n", "stream": "stderr"}), ""),
     ],
 )
-def test_lines_of_nodes_that_are_not_named(tmp_path, line, node):
-    [entry] = entries(tmp_path, line)
-    assert (entry.template, entry.values, entry.node) == (*SAYS, node)
+def test_lines_without_a_host_name_are_parsed(tmp_path, line, node):
+    [entry] = parse_logs(tmp_path, line)
+    assert (entry.template, entry.values, entry.node) == (*EXPECTED_MATCH, node)
     assert entry.time_ns % (86400 * SECOND) == TIME_NS % (86400 * SECOND)
 
 
-def test_half_a_packed_file_is_used_and_told(tmp_path):
+def test_truncated_gzip_file_is_read_with_a_warning(tmp_path):
     path = tmp_path / "syslog.2.gz"
-    whole = gzip.compress("".join(f"{FORMS['journal']}{n}\n" for n in range(5000)).encode())
-    path.write_bytes(whole[: len(whole) // 2])
+    compressed = gzip.compress("".join(f"{FORMATS['journal']}{n}\n" for n in range(5000)).encode())
+    path.write_bytes(compressed[: len(compressed) // 2])
     logs = read_logs([path])
     assert len(logs.entries) > 100
-    assert "damaged" in logs.tallies[0].warnings[0]
+    assert "damaged" in logs.file_stats[0].warnings[0]
 
 
-def test_what_was_folded_doubled_cut_or_wrapped(tmp_path):
-    found = entries(
+def test_repeated_duplicate_truncated_and_wrapped_lines_are_parsed(tmp_path):
+    parsed = parse_logs(
         tmp_path,
         "\n".join(
             (
@@ -89,7 +90,7 @@ def test_what_was_folded_doubled_cut_or_wrapped(tmp_path):
             )
         ),
     )
-    assert [(entry.template[:18], entry.values, entry.times, entry.cut) for entry in found] == [
+    assert [(entry.template[:18], entry.values, entry.count, entry.is_truncated) for entry in parsed] == [
         ("Retransmit List: {", ("1f2",), 3, False),
         ("Retransmit List: {", ("1f3",), 1, False),
         ("This node is withi", (), 1, True),
@@ -99,19 +100,19 @@ def test_what_was_folded_doubled_cut_or_wrapped(tmp_path):
     ]
 
 
-def test_clocks_are_set_right_by_the_rings_that_both_saw(tmp_path):
+def test_clock_skew_is_corrected_from_shared_memberships(tmp_path):
     ring = "corosync[9]:   [TOTEM ] A new membership (1.{:x}) was formed. Members joined: 2"
-    one = "\n".join(f"Nov 06 08:33:{s:02} pve1 {ring.format(s)}" for s in range(10, 14))
-    other = "\n".join(f"2026-11-06T07:33:{s + 7:02}Z pve2 {ring.format(s)}" for s in range(10, 14))
+    first_log = "\n".join(f"Nov 06 08:33:{s:02} pve1 {ring.format(s)}" for s in range(10, 14))
+    second_log = "\n".join(f"2026-11-06T07:33:{s + 7:02}Z pve2 {ring.format(s)}" for s in range(10, 14))
     paths = [tmp_path / "one", tmp_path / "other"]
-    for path, text in zip(paths, (one, other), strict=True):
+    for path, text in zip(paths, (first_log, second_log), strict=True):
         path.write_text(text)
     logs = read_logs(paths)
     assert logs.ahead_ns["pve2"] % (3600 * SECOND) == 7 * SECOND
     assert [entry.node for entry in logs.entries] == ["pve1", "pve2"] * 4
 
 
-def test_lines_with_and_without_a_date_in_one_file_are_one_night(tmp_path):
+def test_lines_without_a_date_take_the_date_of_other_lines(tmp_path):
     path = tmp_path / "both"
     path.write_text(
         "Dec 23 23:59:58.716 [9] pve1 corosync notice  [QUORUM] Members[2]: 1 2\n"
@@ -124,13 +125,13 @@ def test_lines_with_and_without_a_date_in_one_file_are_one_night(tmp_path):
     assert entries[-1].time_ns - entries[0].time_ns < 13 * SECOND
 
 
-def test_a_log_with_the_newest_line_first_is_turned_round(tmp_path):
+def test_newest_first_log_is_reversed(tmp_path):
     lines = [f"Nov 06 08:33:{second} pve1 corosync[9]:   [TOTEM ] Retransmit List: {second}" for second in (10, 10, 12)]
     lines[1] = lines[1].replace(": 10", ": 11")
-    assert [entry.values for entry in entries(tmp_path, "\n".join(lines[::-1]))] == [("10",), ("11",), ("12",)]
+    assert [entry.values for entry in parse_logs(tmp_path, "\n".join(lines[::-1]))] == [("10",), ("11",), ("12",)]
 
 
-def test_summer_time_ends(tmp_path):
+def test_time_keeps_increasing_when_daylight_saving_time_ends(tmp_path):
     lines = [f"Oct 25 {clock} pve1 corosync[9]:   [TOTEM ] Retransmit List: 1" for clock in ("02:59:50", "02:00:10")]
     path = tmp_path / "autumn"
     path.write_text("\n".join(lines))
@@ -142,7 +143,7 @@ def test_summer_time_ends(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("content", "mend"),
+    ("content", "hint"),
     [
         (b"", "empty"),
         (b"hello\nworld\n", "journalctl --since yesterday"),
@@ -152,8 +153,8 @@ def test_summer_time_ends(tmp_path):
         ),
     ],
 )
-def test_what_is_no_log_is_refused_with_a_mend(tmp_path, content, mend):
+def test_invalid_log_is_rejected_with_a_hint(tmp_path, content, hint):
     path = tmp_path / "file"
     path.write_bytes(content)
-    with pytest.raises(LogError, match=mend):
+    with pytest.raises(LogError, match=hint):
         read_logs([path])

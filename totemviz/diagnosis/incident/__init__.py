@@ -1,16 +1,17 @@
-"""What happened: a cluster's logs, and what it said when it was asked, become findings; then words.
+"""Incident analysis, which turns a cluster's logs and command output into findings and a report.
 
-finding    what a finding is: facts, and the lines they rest on. What a kind of it may declare of itself
-kinds/     a page for each kind: how bad it is, what it comes of, which lines say it; the words, what to do, who says so
-rules/     what lines alone do not say: a history in, findings out; no sentence in them
-settle     the one place that says what explains what, and whether something broke; proof: what is missing to say so
-words      a page with a finding's values filled in
-headline   the first sentences; report: all of it; night: who was away, and when, for a picture
+- `finding`: the `Finding` and `FindingType` classes, and the registry of rules.
+- `kinds/`: TOML files that define each kind of finding: its category, causes, log messages, text, and advice.
+- `rules/`: functions that detect findings for which a single log message isn't enough. They contain no text.
+- `correlate`: links causes to effects and decides whether anything failed.
+- `evidence_gaps`: finds what the logs don't cover.
+- `templates`: fills a finding's values into its text.
+- `summary`, `report`, and `outage_chart`: the opening summary, the full report, and the data for the chart.
 
-To change words edit ``kinds/``. To find something new write its page there, and a rule if no line alone says it.
+To change the wording, edit `kinds/`. To detect something new, define it in `kinds/`, and add a rule if needed.
 """
 
-from totemviz.diagnosis.incident.correlate import Account, settle
-from totemviz.diagnosis.incident.finding import Finding, Weight
+from totemviz.diagnosis.incident.correlate import Diagnosis, diagnose
+from totemviz.diagnosis.incident.finding import Finding, FindingCategory
 
-__all__ = ["Account", "Finding", "Weight", "settle"]
+__all__ = ["Diagnosis", "Finding", "FindingCategory", "diagnose"]

@@ -1,7 +1,8 @@
-"""What explains what. All that decides it is declared by the kinds (``finding.Kind``), and nothing else.
+"""Correlates findings: removes duplicates, links causes to effects, and reaches a verdict.
 
-A finding may be *told* by another one that knows more of the same nodes, *come of* another one, or have a *cause* that
-was there at its time. Causes stand before their effects, by the clock; what is so now stands behind what happened.
+All decisions follow from the properties that each `FindingType` declares. A finding can be *superseded* by one that
+says more about the same nodes, *result from* another finding, or have a *cause* that was active at its time. Findings
+are in log order, followed by those about the current state.
 """
 
 from __future__ import annotations
@@ -15,27 +16,27 @@ from typing import NamedTuple
 import msgspec
 
 from totemviz.diagnosis.incident import rules
-from totemviz.diagnosis.incident.evidence_gaps import gaps
-from totemviz.diagnosis.incident.finding import KINDS, Finding, Weight, ask
-from totemviz.logcatalog.matcher import OTHER_STACKS
+from totemviz.diagnosis.incident.evidence_gaps import find_evidence_gaps
+from totemviz.diagnosis.incident.finding import FINDING_TYPES, Finding, FindingCategory, run_rules
+from totemviz.logcatalog.matcher import PACEMAKER_PROGRAMS
 from totemviz.replay.logs import NO_TIME
-from totemviz.replay.logs.command_output import Pacemaker
-from totemviz.replay.logs.history import History
-from totemviz.replay.logs.time_index import Moments
+from totemviz.replay.logs.command_output import PacemakerStatus
+from totemviz.replay.logs.history import LogHistory
+from totemviz.replay.logs.time_index import TimeIndex
 from totemviz.units import SECOND
 
 assert rules, "importing them is what registers them"
-NOTHING_BROKE, CANNOT_TELL, OUTSIDE = "nothing_broke", "cannot_tell", "cause_outside_the_log"
-EVENTS = (Weight.BROKE, Weight.CAUSE, Weight.HARMLESS)
-TOGETHER_NS = 60 * SECOND
-NEAR_NS = 300 * SECOND
-"""So much later the same is told as another time."""
-STORY_S = 600
-"""So far apart two findings may be one story."""
+NOTHING_BROKE, CANNOT_TELL, CAUSE_NOT_LOGGED = "nothing_broke", "cannot_tell", "cause_outside_the_log"
+EVENT_CATEGORIES = (FindingCategory.BROKE, FindingCategory.CAUSE, FindingCategory.HARMLESS)
+SAME_EVENT_NS = 60 * SECOND
+RECURRENCE_NS = 300 * SECOND
+"""If the same finding occurs again after this time, it is reported as a separate occurrence."""
+SAME_INCIDENT_S = 600
+"""Maximum time between two findings that belong to the same incident."""
 
 
-class State(IntEnum):
-    """How bad the time was, in numbers that monitoring knows."""
+class HealthStatus(IntEnum):
+    """The overall result of a diagnosis, numbered like the exit codes of monitoring plugins."""
 
     QUIET = 0
     WORTH_A_LOOK = 1
@@ -43,197 +44,277 @@ class State(IntEnum):
     CANNOT_TELL = 3
 
 
-class Account(msgspec.Struct, dict=True):
-    """What a history tells. ``findings`` in order; ``verdict``: "", or one of the three above.
+class Diagnosis(msgspec.Struct, dict=True):
+    """The findings in a cluster's history, and the relations between them.
 
-    ``faults``: what is surely wrong in its corosync.conf;
-    ``elsewhere``: another stack than Proxmox VE's runs there.
+    Attributes:
+        findings: All findings, in log order, followed by those about the current state.
+        verdict: `NOTHING_BROKE`, `CANNOT_TELL`, `CAUSE_NOT_LOGGED`, or "" if the findings explain the incident.
+        conf_errors: Descriptions of definite errors in the cluster's corosync.conf.
+        is_other_stack: Whether the cluster runs Pacemaker or another stack instead of Proxmox VE.
     """
 
-    history: History
+    history: LogHistory
     findings: list[Finding]
     verdict: str = ""
-    faults: tuple[str, ...] = ()
-    elsewhere: bool = False
+    conf_errors: tuple[str, ...] = ()
+    is_other_stack: bool = False
 
-    def of(self, *weights: Weight) -> list[Finding]:
-        return [finding for finding in self.findings if KINDS[finding.kind].weight in weights]
+    def filter_by_category(self, *categories: FindingCategory) -> list[Finding]:
+        """Return the findings that belong to any of the given categories."""
+        return [finding for finding in self.findings if FINDING_TYPES[finding.kind].weight in categories]
 
     @property
     def events(self) -> list[Finding]:
-        """What happened, or is wrong now."""
-        return self.of(*EVENTS)
+        """The findings that describe something that happened or is wrong now."""
+        return self.filter_by_category(*EVENT_CATEGORIES)
 
     @property
-    def state(self) -> State:
-        """All that a script wants to know."""
+    def health(self) -> HealthStatus:
+        """The overall result, for scripts and monitoring."""
         if self.verdict == CANNOT_TELL:
-            return State.CANNOT_TELL
+            return HealthStatus.CANNOT_TELL
         if self.verdict != NOTHING_BROKE:
-            return State.SOMETHING_BROKE
-        return State.QUIET if all(KINDS[one.kind].everyday for one in self.events) else State.WORTH_A_LOOK
+            return HealthStatus.SOMETHING_BROKE
+        return (
+            HealthStatus.QUIET
+            if all(FINDING_TYPES[finding.kind].everyday for finding in self.events)
+            else HealthStatus.WORTH_A_LOOK
+        )
 
-    def names(self, nodes: Iterable[str]) -> frozenset[str]:
-        """Host names of nodes, where they are known."""
+    def resolve_names(self, nodes: Iterable[str]) -> frozenset[str]:
+        """Convert node IDs to host names where the names are known, and drop empty entries."""
         return frozenset(self.history.names.get(node, node) for node in nodes if node)
 
     @cached_property
-    def _kinds(self) -> dict[tuple[str, ...], Moments[Finding]]:
+    def _index_cache(self) -> dict[tuple[str, ...], TimeIndex[Finding]]:
         return {}
 
-    def _among(self, kinds: tuple[str, ...]) -> Moments[Finding]:
-        """The findings of these kinds: a night may have thousands of others."""
-        if kinds not in self._kinds:
-            self._kinds[kinds] = Moments(one for one in self.findings if one.kind in kinds)
-        return self._kinds[kinds]
+    def _index_kinds(self, kinds: tuple[str, ...]) -> TimeIndex[Finding]:
+        """Return a cached time index of the findings of the given kinds. A log can have thousands of others."""
+        if kinds not in self._index_cache:
+            self._index_cache[kinds] = TimeIndex(finding for finding in self.findings if finding.kind in kinds)
+        return self._index_cache[kinds]
 
-    def told_by(self, finding: Finding) -> Finding | None:
-        """Another finding that tells the same of all these nodes, and knows more.
+    def find_superseding(self, finding: Finding) -> Finding | None:
+        """Return a finding that reports the same problem on the same nodes in more detail, or None.
 
-        That is one of the kinds that its kind names; or a log's, where a command shows that it is still so.
+        The candidates are the kinds that the finding's type lists as superseding it. A finding from command output is
+        also superseded by a finding of the same kind from a log.
         """
-        others = self._among(KINDS[finding.kind].told_by).maybe_within(finding.time_ns, STORY_S, STORY_S)
-        near = [one for one in others if _was_there([one], finding)]
-        before = [one for one in self._among((finding.kind,)) if not one.is_now] if finding.is_now else []
-        others, nodes = [*near, *before], self.names(finding.nodes)
-        known = frozenset().union(*(self.names(one.nodes) for one in others))
-        return others[0] if others and (nodes <= known or not all(one.nodes for one in others)) else None
+        others = self._index_kinds(FINDING_TYPES[finding.kind].told_by).find_possibly_within(
+            finding.time_ns, SAME_INCIDENT_S, SAME_INCIDENT_S
+        )
+        concurrent = [other for other in others if _was_active([other], finding)]
+        logged = (
+            [other for other in self._index_kinds((finding.kind,)) if not other.is_current]
+            if finding.is_current
+            else []
+        )
+        others, nodes = [*concurrent, *logged], self.resolve_names(finding.nodes)
+        covered = frozenset().union(*(self.resolve_names(other.nodes) for other in others))
+        return others[0] if others and (nodes <= covered or not all(other.nodes for other in others)) else None
 
-    def comes_of(self, finding: Finding) -> Finding | None:
-        """The first finding of which this one comes, as its kind declares; or who tells that one better."""
-        causes = (one for one in self._among(KINDS[finding.kind].comes_of) if self._may_follow(one, finding))
-        tellers = (self.told_by(one) or one for one in causes)
-        return next((one for one in tellers if finding.kind not in (one.kind, *KINDS[one.kind].comes_of)), None)
+    def find_origin(self, finding: Finding) -> Finding | None:
+        """Return the first finding from which this one results according to its type, or None.
 
-    def _may_follow(self, cause: Finding, effect: Finding) -> bool:
-        """Does the clock allow it? Lines about one node may be written in any order."""
+        If that finding is superseded, the superseding finding is returned instead.
+        """
+        causes = (
+            cause
+            for cause in self._index_kinds(FINDING_TYPES[finding.kind].comes_of)
+            if self._can_precede(cause, finding)
+        )
+        candidates = (self.find_superseding(cause) or cause for cause in causes)
+        return next(
+            (cause for cause in candidates if finding.kind not in (cause.kind, *FINDING_TYPES[cause.kind].comes_of)),
+            None,
+        )
+
+    def _can_precede(self, cause: Finding, effect: Finding) -> bool:
+        """Return whether the timestamps allow `cause` to have led to `effect`.
+
+        The tolerance is larger for findings about the same node, whose lines can be logged in any order.
+        """
         if cause is effect or NO_TIME in (cause.time_ns, effect.time_ns):
             return cause is not effect
-        is_other = cause.nodes and effect.nodes and self.names(cause.nodes).isdisjoint(self.names(effect.nodes))
-        return cause.began_ns <= effect.time_ns + (10 * SECOND if is_other else NEAR_NS)
+        is_other_node = (
+            cause.nodes
+            and effect.nodes
+            and self.resolve_names(cause.nodes).isdisjoint(self.resolve_names(effect.nodes))
+        )
+        return cause.began_ns <= effect.time_ns + (10 * SECOND if is_other_node else RECURRENCE_NS)
 
-    def causes_of(self, finding: Finding) -> list[Finding]:
-        """Causes that were there when this broke, without those that come of another one."""
-        causes = [cause for cause in self.of(Weight.CAUSE) if not cause.is_now and _was_there([cause], finding)]
-        return [cause for cause in causes if self.comes_of(cause) not in causes]
+    def find_root_causes(self, finding: Finding) -> list[Finding]:
+        """Return the causes that were active at the time of a finding and don't result from each other."""
+        causes = [
+            cause
+            for cause in self.filter_by_category(FindingCategory.CAUSE)
+            if not cause.is_current and _was_active([cause], finding)
+        ]
+        return [cause for cause in causes if self.find_origin(cause) not in causes]
 
 
-def near(one: Finding, other: Finding) -> bool:
-    """May both be parts of one story? What has no time may be."""
-    return NO_TIME in (one.time_ns, other.time_ns) or abs(one.time_ns - other.time_ns) <= STORY_S * SECOND
+def is_same_incident(finding: Finding, other: Finding) -> bool:
+    """Return whether two findings are close enough to be one incident. True if a time is unknown."""
+    return (
+        NO_TIME in (finding.time_ns, other.time_ns) or abs(finding.time_ns - other.time_ns) <= SAME_INCIDENT_S * SECOND
+    )
 
 
-def _was_there(causes: Sequence[Finding], effect: Finding) -> bool:
-    """Was one of these causes, all of one kind, there when this broke?"""
-    lasts_s = KINDS[causes[0].kind].lasts_s
+def _was_active(causes: Sequence[Finding], effect: Finding) -> bool:
+    """Return whether any of the causes, which must all be of one kind, was active when `effect` occurred."""
+    lasts_s = FINDING_TYPES[causes[0].kind].lasts_s
     if lasts_s is None or effect.time_ns == NO_TIME or all(cause.time_ns == NO_TIME for cause in causes):
         return True
-    lines = Moments(line for cause in causes for line in cause.evidence)
-    return lines.near(effect.time_ns, lasts_s[0] + KINDS[effect.kind].late_s, lasts_s[1])
+    lines = TimeIndex(line for cause in causes for line in cause.evidence)
+    return lines.has_any_within(effect.time_ns, lasts_s[0] + FINDING_TYPES[effect.kind].late_s, lasts_s[1])
 
 
-def settle(past: History) -> Account:
-    """Ask every rule, and judge what they found."""
-    places = {id(entry): place for place, entry in enumerate(past.logs.entries)}
+def diagnose(history: LogHistory) -> Diagnosis:
+    """Run all rules on a cluster's history, and correlate their findings."""
+    positions = {id(entry): position for position, entry in enumerate(history.logs.entries)}
     findings = sorted(
-        ask(past),
-        key=lambda one: (one.is_now, places.get(id(one.first), 0), -KINDS[one.kind].rank if one.is_now else 0),
+        run_rules(history),
+        key=lambda finding: (
+            finding.is_current,
+            positions.get(id(finding.first_entry), 0),
+            -FINDING_TYPES[finding.kind].rank if finding.is_current else 0,
+        ),
     )
-    account = Account(past, _still_true(past, findings), elsewhere=_is_elsewhere(past))
-    account.verdict = _verdict(account)
-    return account
+    diagnosis = Diagnosis(history, _drop_resolved(history, findings), is_other_stack=_is_other_stack(history))
+    diagnosis.verdict = _decide_verdict(diagnosis)
+    return diagnosis
 
 
-def _is_elsewhere(past: History) -> bool:
-    """Does another stack than Proxmox VE's stand on corosync there?"""
-    programs = {program for tally in past.logs.tallies for program in tally.programs}
+def _is_other_stack(history: LogHistory) -> bool:
+    """Return whether the logs come from a cluster that runs another stack than Proxmox VE on corosync."""
+    programs = {program for stats in history.logs.file_stats for program in stats.programs}
     is_proxmox = any(program.startswith(("pmxcfs", "pve-ha", "watchdog-mux")) for program in programs)
-    return not is_proxmox and bool(programs & OTHER_STACKS or past.shown(Pacemaker))
+    return not is_proxmox and bool(programs & PACEMAKER_PROGRAMS or history.get_outputs(PacemakerStatus))
 
 
-def _still_true(past: History, findings: list[Finding]) -> list[Finding]:
-    """Without what a status showed, and is over: later all nodes were together again."""
-    ring = past.together
+def _drop_resolved(history: LogHistory, findings: list[Finding]) -> list[Finding]:
+    """Remove findings from command output that were resolved when all nodes later formed one ring."""
+    ring = history.latest_full_ring
     return [
-        one
-        for one in findings
-        if not (ring is not None and one.is_now and KINDS[one.kind].heals and NO_TIME < one.time_ns < ring.time_ns)
+        finding
+        for finding in findings
+        if not (
+            ring is not None
+            and finding.is_current
+            and FINDING_TYPES[finding.kind].heals
+            and NO_TIME < finding.time_ns < ring.time_ns
+        )
     ]
 
 
-def _verdict(account: Account) -> str:
-    """Did something break, and do these lines say why?"""
-    broke, causes = account.of(Weight.BROKE), account.of(Weight.CAUSE)
-    if broke:
+def _decide_verdict(diagnosis: Diagnosis) -> str:
+    """Return the value for `Diagnosis.verdict`. Any evidence gaps are appended to the findings."""
+    failures, causes = (
+        diagnosis.filter_by_category(FindingCategory.BROKE),
+        diagnosis.filter_by_category(FindingCategory.CAUSE),
+    )
+    if failures:
         by_kind: dict[str, list[Finding]] = defaultdict(list)
         for cause in causes:
             by_kind[cause.kind].append(cause)
-        known = any(_was_there(found, effect) for found in by_kind.values() for effect in broke)
-        return "" if known or all(one.says_why for one in broke) else OUTSIDE
-    if not all(KINDS[cause.kind].harmless_alone for cause in causes):
+        has_cause = any(_was_active(same_kind, effect) for same_kind in by_kind.values() for effect in failures)
+        return "" if has_cause or all(finding.is_explained for finding in failures) else CAUSE_NOT_LOGGED
+    if not all(FINDING_TYPES[cause.kind].harmless_alone for cause in causes):
         return ""
-    if any(one.says_why for one in account.of(Weight.WELL)) and not account.history.logs.entries:
+    if (
+        any(finding.is_explained for finding in diagnosis.filter_by_category(FindingCategory.WELL))
+        and not diagnosis.history.logs.entries
+    ):
         return NOTHING_BROKE
-    missing = list(gaps(account.history, account.findings))
-    account.findings += missing
-    return CANNOT_TELL if missing else NOTHING_BROKE
+    evidence_gaps = list(find_evidence_gaps(diagnosis.history, diagnosis.findings))
+    diagnosis.findings += evidence_gaps
+    return CANNOT_TELL if evidence_gaps else NOTHING_BROKE
 
 
-class Story(NamedTuple):
-    """What is told first: what broke worst, with what broke beside it, and what it came of.
+class IncidentChain(NamedTuple):
+    """The main failure of an incident with its causes and effects, which the summary describes.
 
-    Groups of findings of one kind each; ``away``: who was off on purpose when quorum was lost.
+    Attributes:
+        worst: The most severe failure.
+        causes: The findings that led to the failure, in groups of one kind each.
+        effects: The most severe failures of the incident, in groups of one kind each.
+        is_explained: Whether the logs show why the failure happened.
+        planned_offline: The nodes that were offline on purpose when quorum was lost.
     """
 
     worst: Finding
     causes: list[list[Finding]]
     effects: list[list[Finding]]
-    knows_why: bool
-    away: frozenset[str]
+    is_explained: bool
+    planned_offline: frozenset[str]
 
 
-def story(account: Account) -> Story | None:
-    """None if nothing broke, and nothing would have broken anything."""
-    events = [one for one in account.events if not one.is_now]
-    broke = [one for one in events if KINDS[one.kind].weight is Weight.BROKE]
-    causes = [one for one in events if KINDS[one.kind].weight is Weight.CAUSE]
-    if not broke:
-        if account.verdict:
+def build_incident_chain(diagnosis: Diagnosis) -> IncidentChain | None:
+    """Return the main failure with its causes and effects, or None if there is nothing serious."""
+    events = [finding for finding in diagnosis.events if not finding.is_current]
+    failures = [finding for finding in events if FINDING_TYPES[finding.kind].weight is FindingCategory.BROKE]
+    causes = [finding for finding in events if FINDING_TYPES[finding.kind].weight is FindingCategory.CAUSE]
+    if not failures:
+        if diagnosis.verdict:
             return None
-        roots = [one for one in causes if account.comes_of(one) is None and not KINDS[one.kind].harmless_alone]
-        return Story(roots[0], [], _by_kind(roots), True, frozenset()) if roots else None
-    broke = [one for one in broke if account.told_by(one) is None] or broke
-    worst = min(broke, key=lambda one: (KINDS[one.kind].rank, one.time_ns))
-    beside = [one for one in broke if one is worst or (near(one, worst) and not KINDS[one.kind].is_sign)]
+        roots = [
+            finding
+            for finding in causes
+            if diagnosis.find_origin(finding) is None and not FINDING_TYPES[finding.kind].harmless_alone
+        ]
+        return IncidentChain(roots[0], [], _group_by_kind(roots), True, frozenset()) if roots else None
+    failures = [finding for finding in failures if diagnosis.find_superseding(finding) is None] or failures
+    worst = min(failures, key=lambda finding: (FINDING_TYPES[finding.kind].rank, finding.time_ns))
+    related = [
+        finding
+        for finding in failures
+        if finding is worst or (is_same_incident(finding, worst) and not FINDING_TYPES[finding.kind].is_sign)
+    ]
     root = worst
-    while (before := account.comes_of(root)) in beside and before is not None and before is not worst:
-        root = before
-    explaining = account.causes_of(worst)
-    first = [one for one in explaining if one.kind == explaining[-1].kind]
-    if not first and root is not worst:
-        first = [one for one in beside if one.kind == root.kind]
-    others = [one for one in beside if not first or one.kind != first[0].kind]
-    effects = sorted(_by_kind(others), key=lambda group: KINDS[group[0].kind].rank)[:2]
+    while (origin := diagnosis.find_origin(root)) in related and origin is not None and origin is not worst:
+        root = origin
+    explaining = diagnosis.find_root_causes(worst)
+    leading_cause = [finding for finding in explaining if finding.kind == explaining[-1].kind]
+    if not leading_cause and root is not worst:
+        leading_cause = [finding for finding in related if finding.kind == root.kind]
+    others = [finding for finding in related if not leading_cause or finding.kind != leading_cause[0].kind]
+    effects = sorted(_group_by_kind(others), key=lambda group: FINDING_TYPES[group[0].kind].rank)[:2]
     effects.sort(key=lambda group: group[0].time_ns)
-    knows_why = bool(explaining) or worst.says_why
-    return Story(worst, [first] if first else [], effects, knows_why, _away(account, worst, explaining))
+    is_explained = bool(explaining) or worst.is_explained
+    return IncidentChain(
+        worst,
+        [leading_cause] if leading_cause else [],
+        effects,
+        is_explained,
+        _find_planned_offline(diagnosis, worst, explaining),
+    )
 
 
-def _by_kind(findings: Iterable[Finding]) -> list[list[Finding]]:
+def _group_by_kind(findings: Iterable[Finding]) -> list[list[Finding]]:
     groups: dict[str, list[Finding]] = defaultdict(list)
     for finding in findings:
         groups[finding.kind].append(finding)
     return list(groups.values())
 
 
-def _away(account: Account, worst: Finding, causes: Sequence[Finding]) -> frozenset[str]:
-    """Who was off on purpose when quorum was lost: without it the others would have been enough."""
-    left = [one for one in account.findings if KINDS[one.kind].takes_votes and one.time_ns < worst.time_ns]
-    if not KINDS[worst.kind].needs_votes or worst.time_ns == NO_TIME or any(one in causes for one in left):
+def _find_planned_offline(diagnosis: Diagnosis, worst: Finding, causes: Sequence[Finding]) -> frozenset[str]:
+    """Return the nodes that were offline on purpose, and whose votes were missing, when quorum was lost."""
+    departures = [
+        finding
+        for finding in diagnosis.findings
+        if FINDING_TYPES[finding.kind].takes_votes and finding.time_ns < worst.time_ns
+    ]
+    if (
+        not FINDING_TYPES[worst.kind].needs_votes
+        or worst.time_ns == NO_TIME
+        or any(finding in causes for finding in departures)
+    ):
         return frozenset()
-    off: frozenset[str] = frozenset()
-    for one in left:
-        rings = (ring for host in account.history.hosts for ring in host.rings.since(one.time_ns))
-        back = {node for ring in rings if ring.time_ns < worst.time_ns for node in ring.joined}
-        off |= account.names(one.nodes) - account.names(back)
-    return off - account.names(worst.nodes)
+    offline: frozenset[str] = frozenset()
+    for finding in departures:
+        rings = (ring for host in diagnosis.history.hosts for ring in host.rings.iter_since(finding.time_ns))
+        rejoined = {node for ring in rings if ring.time_ns < worst.time_ns for node in ring.joined}
+        offline |= diagnosis.resolve_names(finding.nodes) - diagnosis.resolve_names(rejoined)
+    return offline - diagnosis.resolve_names(worst.nodes)

@@ -1,7 +1,7 @@
-"""What a finding is: facts. What a kind of finding declares of itself, on its page, and how a rule is written down.
+"""Findings, their types, and the registry of the rules that detect them.
 
-A rule looks at a ``History``, which holds logs and outputs of commands alike, and yields findings. There is no sentence
-in them: those stand in ``kinds/``, and ``report`` alone puts the two together.
+A rule examines a `LogHistory`, which holds both logs and command output, and yields findings. Findings contain only
+facts. Their text is defined in `kinds/`, and the `report` module combines the two.
 """
 
 from __future__ import annotations
@@ -17,31 +17,31 @@ from typing import Any, NamedTuple, TypeAlias
 
 import msgspec
 
-from totemviz.logcatalog.matcher import row
+from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, LogEntry
-from totemviz.replay.logs.command_output import SHOWN
-from totemviz.replay.logs.history import Before, History
+from totemviz.replay.logs.command_output import STATUS_CHANNEL
+from totemviz.replay.logs.history import LogHistory, TimeBeforeEntry
 from totemviz.units import MS
 
 
-class Weight(StrEnum):
-    """What a kind of finding says about the cluster."""
+class FindingCategory(StrEnum):
+    """What a kind of finding means for the cluster, such as a failure, a cause, or a note."""
 
     BROKE = "broke"
     CAUSE = "cause"
     HARMLESS = "harmless"
     WELL = "well"
-    """It works, as far as this shows."""
+    """Evidence that the cluster works."""
     GUESTS = "guests"
-    """How long guests were off, and why so long."""
+    """How long guests were down, and why."""
     GAP = "gap"
-    """What these files do not show."""
+    """Something that the input files don't show."""
     NOTE = "note"
-    """Good to know."""
+    """Background information."""
 
 
-class Fate(StrEnum):
-    """What a node's time is like until all is well again, the worst last."""
+class NodeCondition(StrEnum):
+    """The condition of a node during an outage, from least to most severe."""
 
     STILL = "stood still"
     NO_QUORUM = "no quorum"
@@ -50,108 +50,121 @@ class Fate(StrEnum):
     RESET = "reset"
 
 
-Value: TypeAlias = str | int | float | LogEntry | Before | Collection[str]
-"""As the words want it: a float is a time in milliseconds, an entry its time of day, a collection names of nodes."""
+FindingValue: TypeAlias = str | int | float | LogEntry | TimeBeforeEntry | Collection[str]
+"""A value for a finding's text.
+
+A float is a duration in milliseconds, a log entry stands for its time of day, and a collection holds node names.
+"""
 
 
 class Finding(msgspec.Struct):
-    """One thing that happened, or is so now. ``nodes`` are those it happened to, as the log names them.
+    """One thing that happened in the cluster, or that is the case now.
 
-    ``evidence``: the lines it rests on. ``case``: which of the kind's pages fits. ``values``: what the page's words may
-    name. ``earlier_ms``: so long before its first line it began. ``says_why``: its own lines name the cause.
-    ``is_over``: nothing is left to do about it.
+    Attributes:
+        nodes: The affected nodes, by the IDs or names that the log uses.
+        evidence: The lines that support the finding.
+        case: The variant of the kind's text to use, or "" for the default.
+        values: The values that the text can refer to.
+        earlier_ms: How long before its first line the event began.
+        is_explained: Whether the finding's own lines show its cause.
+        is_resolved: Whether the problem is over and needs no action.
+        kind: The key into `FINDING_TYPES`. It is set from the rule that yields the finding.
     """
 
     nodes: tuple[str, ...]
     evidence: Sequence[LogEntry]
     case: str = ""
-    values: Mapping[str, Value] = {}
+    values: Mapping[str, FindingValue] = {}
     earlier_ms: float = 0.0
-    says_why: bool = False
-    is_over: bool = False
+    is_explained: bool = False
+    is_resolved: bool = False
     kind: str = ""
 
     @property
-    def first(self) -> LogEntry | None:
-        """The first of the lines that has a time, if any has."""
+    def first_entry(self) -> LogEntry | None:
+        """The first line of evidence that has a timestamp. Otherwise, the first line, or None."""
         return next((entry for entry in self.evidence if entry.time_ns != NO_TIME), next(iter(self.evidence), None))
 
     @property
     def time_ns(self) -> int:
-        """When it happened, ``NO_TIME`` if the log does not tell."""
-        return self.first.time_ns if self.first is not None else NO_TIME
+        """The time of the first line of evidence, or `NO_TIME` if the log doesn't show it."""
+        return self.first_entry.time_ns if self.first_entry is not None else NO_TIME
 
     @property
     def began_ns(self) -> int:
-        """The same, but for what is known to have begun before its first line."""
+        """The time at which the event began, which is `earlier_ms` before `time_ns`."""
         return self.time_ns - round(self.earlier_ms * MS)
 
     @property
-    def is_now(self) -> bool:
-        """Is it so at the moment that the output of a command shows, the last one of all?"""
-        return any(entry.way == SHOWN for entry in self.evidence)
+    def is_current(self) -> bool:
+        """Whether the finding comes from command output, and so describes the cluster's latest state."""
+        return any(entry.channel == STATUS_CHANNEL for entry in self.evidence)
 
 
-def found(
+def make_finding(
     nodes: Collection[str],
     evidence: Sequence[LogEntry],
     case: str = "",
-    values: Mapping[str, Value | None] | None = None,
+    values: Mapping[str, FindingValue | None] | None = None,
     *,
     earlier_ms: float = 0.0,
-    says_why: bool = False,
-    is_over: bool = False,
-    **more: Value | None,
+    is_explained: bool = False,
+    is_resolved: bool = False,
+    **extra_values: FindingValue | None,
 ) -> Finding:
-    """A finding; the rule it comes from gives it its kind. A value that is None, or empty, is not known."""
-    every = {**(values or {}), **more}
-    known = {name: value for name, value in every.items() if value is not None and not _is_empty(value)}
-    return Finding(tuple(filter(None, nodes)), evidence, case, known, earlier_ms, says_why, is_over)
+    """Create a finding, leaving out empty node names and values that are None or empty.
+
+    `values` and `extra_values` are merged. The kind is filled in later from the rule. See `Finding` for the other
+    arguments.
+    """
+    all_values = {**(values or {}), **extra_values}
+    known = {name: value for name, value in all_values.items() if value is not None and not _is_empty(value)}
+    return Finding(tuple(filter(None, nodes)), evidence, case, known, earlier_ms, is_explained, is_resolved)
 
 
-def _is_empty(value: Value) -> bool:
-    return isinstance(value, Collection) and not isinstance(value, Before) and not value
+def _is_empty(value: FindingValue) -> bool:
+    return isinstance(value, Collection) and not isinstance(value, TimeBeforeEntry) and not value
 
 
-Find: TypeAlias = Callable[[History], Iterator[Finding]]
+Rule: TypeAlias = Callable[[LogHistory], Iterator[Finding]]
 
 
-class Kind(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What ``settle`` knows of a kind. All of it is declared on its page in ``kinds/``, and nothing else counts."""
+class FindingType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The properties of one kind of finding that determine how it is correlated. Loaded from `kinds/`."""
 
-    weight: Weight
+    weight: FindingCategory
     rank: int = 100
-    """Of what broke: the smaller, the worse. The first sentence is about the worst."""
+    """The severity of a failure. Lower is worse, and the summary starts with the worst failure."""
     told_by: tuple[str, ...] = ()
-    """Kinds that tell the same of the same nodes, and know more: then it is not said again."""
+    """The kinds that report the same problem in more detail, and so replace this one for the same nodes."""
     comes_of: tuple[str, ...] = ()
-    """Kinds that explain it where they came before: nothing more is advised about it then."""
+    """The kinds that explain this one if they occurred earlier. This finding's advice is then omitted."""
     is_sign: bool = False
-    """It says nothing new beside anything else."""
+    """Whether this is only a symptom, which adds nothing when there are other findings."""
     lasts_s: tuple[int, int] | None = None
-    """Of what passes: for so long something may be its effect, or told by it, and so much later may it be logged."""
+    """For a transient event, how long before and after another finding it can be logged and still be related."""
     late_s: int = 0
-    """Of what broke: so much longer than usual after its cause it may come."""
+    """For a failure, the extra time by which it can follow its cause."""
     harmless_alone: bool = False
-    """Of a cause: where nothing broke it is none."""
+    """For a cause, whether it is harmless if nothing failed."""
     everyday: bool = False
-    """Not worth a look by itself."""
+    """Whether this is a routine event that needs no attention by itself."""
     heals: bool = False
-    """It is over once all nodes are in one ring again."""
+    """Whether the problem is over once all nodes are in one ring again."""
     needs_votes: bool = False
-    """It might not have been if all nodes had been there."""
+    """Whether the problem might have been avoided if all nodes had been online."""
     takes_votes: bool = False
-    """Whoever it happened to was missing on purpose."""
-    fate: Fate | None = None
-    """How the nodes that it happened to are drawn."""
+    """Whether the affected nodes were taken offline on purpose."""
+    fate: NodeCondition | None = None
+    """How the outage chart draws the affected nodes."""
     lines: tuple[str, ...] = ()
-    """Names in ``trace/loglines``: each such line is one. Where that is not all there is to it, ``rules/`` has more."""
+    """Names of messages in `totemviz.logcatalog` that produce this finding without a rule function."""
     only: str = ""
-    """Of these lines those in which this regular expression is found."""
+    """A regular expression that those messages must also match."""
 
 
-class Page(NamedTuple):
-    """The words about one kind, or one of its cases (see `templates.py`)."""
+class FindingText(NamedTuple):
+    """The text templates for one kind of finding, or for one of its cases."""
 
     template: str = ""
     summary: str = ""
@@ -161,56 +174,70 @@ class Page(NamedTuple):
     source: str = ""
 
 
-TABLES: defaultdict[str, dict[str, Any]] = defaultdict(dict)
-"""The pages as they stand in the files; a table in a page is that of a case, which may stand in another file."""
+FINDING_TABLES: defaultdict[str, dict[str, Any]] = defaultdict(dict)
+"""The raw TOML table of each kind. A nested table defines a case, and can be in a different file."""
 for _file in sorted(Path(__file__).with_name("kinds").glob("*.toml")):
     for _name, _table in tomllib.loads(_file.read_text(encoding="utf-8")).items():
-        TABLES[_name] |= _table
+        FINDING_TABLES[_name] |= _table
 
 
-def _declared(table: dict[str, Any]) -> Kind:
-    said = {key: value for key, value in table.items() if key not in Page._fields and not isinstance(value, dict)}
-    return msgspec.convert(said, Kind)
+def _parse_finding_type(table: dict[str, Any]) -> FindingType:
+    properties = {
+        key: value for key, value in table.items() if key not in FindingText._fields and not isinstance(value, dict)
+    }
+    return msgspec.convert(properties, FindingType)
 
 
-KINDS = {kind: _declared(table) for kind, table in TABLES.items()}
-_FINDS: list[tuple[str, Find]] = []
+FINDING_TYPES = {kind: _parse_finding_type(table) for kind, table in FINDING_TABLES.items()}
+_RULES: list[tuple[str, Rule]] = []
 
 
-def rule(find: Find) -> Find:
-    """Register a function as a rule of the kind it is named after."""
-    return also(find.__name__)(find)
+def rule(detect: Rule) -> Rule:
+    """Register a function as a rule for the kind of finding that has the function's name."""
+    return also(detect.__name__)(detect)
 
 
-def also(kind: str) -> Callable[[Find], Find]:
-    """Register one more rule of a kind: the same thing may show in other ways."""
-    if kind not in KINDS:
+def also(kind: str) -> Callable[[Rule], Rule]:
+    """Return a decorator that registers a function as a rule for the given kind of finding.
+
+    A kind can have several rules.
+
+    Raises:
+        LookupError: The kind isn't defined in `kinds/`.
+    """
+    if kind not in FINDING_TYPES:
         raise LookupError(f"no page is called {kind}; write one in kinds/")
 
-    def register(find: Find) -> Find:
-        _FINDS.append((kind, find))
-        return find
+    def register(detect: Rule) -> Rule:
+        _RULES.append((kind, detect))
+        return detect
 
     return register
 
 
-def _said(kind: Kind, past: History) -> Iterator[Finding]:
-    """What a node tells of in so many words. The page may name what stands in the first line as `args[0]` and so on."""
-    lines = [line for name in kind.lines for line in getattr(row, name)]
-    for host in past.hosts:
-        told = sorted((one for one in host.of(*lines) if re.search(kind.only, one.text)), key=lambda one: one.time_ns)
-        if told:
-            yield Finding((host.name,), told, "", dict(zip(map(str, range(9)), told[0].values, strict=False)))
+def _detect_log_messages(finding_type: FindingType, history: LogHistory) -> Iterator[Finding]:
+    """Yield a finding for each node that logged one of the messages that a finding type lists.
+
+    The values in the first matching line are named `0`, `1`, and so on.
+    """
+    templates = [template for name in finding_type.lines for template in getattr(catalog, name)]
+    for host in history.hosts:
+        entries = sorted(
+            (entry for entry in host.iter_entries(*templates) if re.search(finding_type.only, entry.text)),
+            key=lambda entry: entry.time_ns,
+        )
+        if entries:
+            yield Finding((host.name,), entries, "", dict(zip(map(str, range(9)), entries[0].values, strict=False)))
 
 
-for _name, _kind in KINDS.items():
+for _name, _kind in FINDING_TYPES.items():
     if _kind.lines:
-        also(_name)(partial(_said, _kind))
+        also(_name)(partial(_detect_log_messages, _kind))
 
 
-def ask(past: History) -> Iterator[Finding]:
-    """All that any rule finds."""
-    for name, find in _FINDS:
-        for finding in find(past):
-            finding.kind = name
+def run_rules(history: LogHistory) -> Iterator[Finding]:
+    """Yield the findings of all registered rules, with their `kind` filled in."""
+    for kind, detect in _RULES:
+        for finding in detect(history):
+            finding.kind = kind
             yield finding

@@ -1,7 +1,4 @@
-"""An account in words: what happened, what to do, how we know, what these files cannot show.
-
-With ``words`` and ``headline`` it is all that knows English; nobody reads what it wrote but people.
-"""
+"""Builds the incident report: what happened, what to do, the evidence, and what the files don't show."""
 
 from __future__ import annotations
 
@@ -11,10 +8,23 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from totemviz.diagnosis.incident.correlate import CANNOT_TELL, EVENTS, NOTHING_BROKE, OUTSIDE, TOGETHER_NS, Account
-from totemviz.diagnosis.incident.finding import KINDS, Finding, Weight
-from totemviz.diagnosis.incident.rules.hosts import storages
-from totemviz.diagnosis.incident.summary import LATER_NS, headline, merged, over_days, sentence
+from totemviz.diagnosis.incident.correlate import (
+    CANNOT_TELL,
+    CAUSE_NOT_LOGGED,
+    EVENT_CATEGORIES,
+    NOTHING_BROKE,
+    SAME_EVENT_NS,
+    Diagnosis,
+)
+from totemviz.diagnosis.incident.finding import FINDING_TYPES, Finding, FindingCategory
+from totemviz.diagnosis.incident.rules.hosts import extract_storage_names
+from totemviz.diagnosis.incident.summary import (
+    CLEARLY_LATER_NS,
+    finish_sentence,
+    merge_findings,
+    spans_multiple_days,
+    summarize_incident,
+)
 from totemviz.diagnosis.incident.templates import (
     find_runbooks,
     format_date,
@@ -24,161 +34,199 @@ from totemviz.diagnosis.incident.templates import (
     get_texts,
     render_finding,
 )
-from totemviz.diagnosis.lint.report import all_advice
+from totemviz.diagnosis.lint.report import lint_conf
 from totemviz.diagnosis.lint.rules import Severity
-from totemviz.diagnosis.report import Item, Report, ReportSection, as_found, plain, private
-from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, read, row
-from totemviz.narration.formatting import as_sentence, plural
+from totemviz.diagnosis.report import (
+    Report,
+    ReportItem,
+    ReportSection,
+    assign_pseudonyms,
+    make_bullet_section,
+    make_json_finding,
+)
+from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog, match_line
+from totemviz.narration.formatting import format_count, format_sentence
 from totemviz.replay.logs import NO_TIME, SECOND, LogEntry
-from totemviz.replay.logs.command_output import CAPTURED, RECORDED, SHOWN, Refused
-from totemviz.replay.logs.history import History, candidates
-from totemviz.replay.logs.timestamps import iso, zone_h
+from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, RECORD_CHANNEL, STATUS_CHANNEL, CommandErrorOutput
+from totemviz.replay.logs.history import LogHistory, find_candidate_ids
+from totemviz.replay.logs.timestamps import format_iso_time, to_time_zone_hours
 
-STATEMENTS = 10
-"""So many are told one by one."""
-LINES = 3
-SHOWN_MS = 1000
-"""Times are told in whole seconds."""
-FEW = 2
-"""With so few statements there is room to explain the lines themselves."""
-MEANINGS = 5
-ADVICE = 5
-KEY_GROUPS, KEY_LINES = 3, 2
+MAX_KEY_FINDINGS = 10
+"""Maximum number of groups of findings that the report lists."""
+MAX_QUOTED_LINES = 3
+TIME_RESOLUTION_MS = 1000
+"""Times in the report are shown in whole seconds."""
+FEW_FINDINGS = 2
+"""With fewer findings than this, the report also explains individual log lines."""
+MAX_EXPLAINED_LINES = 5
+MAX_ADVICE_ITEMS = 5
+MAX_FORUM_GROUPS, MAX_FORUM_LINES_PER_GROUP = 3, 2
 """In a forum."""
-_WORRIES = re.compile(r"no active|fail|error|can't|unable|did not|cannot|crit|lost|not |denied", re.IGNORECASE)
-"""What frightens in a line: that is explained first."""
-_NODE = re.compile(r"\bnode (?:= )?'?([A-Za-z][\w-]*)'?\)?")
-_ORDER = {Weight.CAUSE: 0, Weight.BROKE: 1, Weight.HARMLESS: 2}
+_ALARMING_WORDS = re.compile(r"no active|fail|error|can't|unable|did not|cannot|crit|lost|not |denied", re.IGNORECASE)
+"""Words that make a log line look alarming. Such lines are explained first."""
+_NODE_NAME = re.compile(r"\bnode (?:= )?'?([A-Za-z][\w-]*)'?\)?")
+_CATEGORY_ORDER = {FindingCategory.CAUSE: 0, FindingCategory.BROKE: 1, FindingCategory.HARMLESS: 2}
 
 
-def report(account: Account) -> Report:
-    """Put an account in words."""
-    dates = over_days(account.events)
-    told = worth_telling(groups_of(account))
-    about_times = _about_times(account, told)
-    statements = tuple(_statement(account, group, dates, about_times.get(at, "")) for at, group in enumerate(told))
-    one_line, follows = alone(account)
-    first = one_line or headline(account)
-    is_few = account.verdict in (NOTHING_BROKE, CANNOT_TELL) and len(statements) < FEW
-    to_do = tuple(dict.fromkeys(_to_do(account)))
-    look = plain("What to look for", [as_sentence(follows)] if follows else (), "follows")
-    gaps = () if follows else dict.fromkeys(_not_shown(account, told))
-    not_shown = tuple(as_sentence(text.rstrip(".")) for text in gaps)
-    notes = tuple(dict.fromkeys(_said(account, one) for one in account.of(Weight.NOTE)))
-    off = tuple(_said(account, one) for one in account.of(Weight.GUESTS))
-    key_lines = tuple(dict.fromkeys(_key_lines(told)))
-    found = Report(
-        headline=first,
+def build_incident_report(diagnosis: Diagnosis) -> Report:
+    """Build the report for a diagnosis. For a cluster that isn't Proxmox VE, it has only the evidence."""
+    dates = spans_multiple_days(diagnosis.events)
+    key_groups = select_key_findings(group_findings(diagnosis))
+    time_notes = _explain_time_differences(diagnosis, key_groups)
+    statements = tuple(
+        _build_evidence_item(diagnosis, group, dates, time_notes.get(index, ""))
+        for index, group in enumerate(key_groups)
+    )
+    single_message, follows = explain_single_message(diagnosis)
+    summary = single_message or summarize_incident(diagnosis)
+    has_few_findings = diagnosis.verdict in (NOTHING_BROKE, CANNOT_TELL) and len(statements) < FEW_FINDINGS
+    advice = tuple(dict.fromkeys(_collect_advice(diagnosis)))
+    look_for = make_bullet_section("What to look for", [format_sentence(follows)] if follows else (), "follows")
+    gaps = () if follows else dict.fromkeys(_list_limitations(diagnosis, key_groups))
+    not_shown = tuple(format_sentence(text.rstrip(".")) for text in gaps)
+    notes = tuple(
+        dict.fromkeys(
+            _describe_finding(diagnosis, finding) for finding in diagnosis.filter_by_category(FindingCategory.NOTE)
+        )
+    )
+    guest_outages = tuple(
+        _describe_finding(diagnosis, finding) for finding in diagnosis.filter_by_category(FindingCategory.GUESTS)
+    )
+    key_lines = tuple(dict.fromkeys(_select_forum_lines(key_groups)))
+    report = Report(
+        headline=summary,
         sections=(
-            plain("What to do", to_do, "advice"),
-            plain("Guests that were off", off, "guests"),
-            _how_we_know(statements, first),
-            plain("What these lines mean", _meanings(account) if is_few and not follows else ()),
-            look,
-            plain("What these files do not show", not_shown, "not_shown"),
-            plain("Good to know", notes, "notes"),
+            make_bullet_section("What to do", advice, "advice"),
+            make_bullet_section("Guests that were off", guest_outages, "guests"),
+            _build_evidence_section(statements, summary),
+            make_bullet_section(
+                "What these lines mean", _explain_other_lines(diagnosis) if has_few_findings and not follows else ()
+            ),
+            look_for,
+            make_bullet_section("What these files do not show", not_shown, "not_shown"),
+            make_bullet_section("Good to know", notes, "notes"),
         ),
-        short=(
+        short_sections=(
             ReportSection("", table=key_lines),
-            look,
-            plain("What to do", to_do[:2]),
-            plain("What this does not show", not_shown[:1]),
-            plain("Good to know", notes),
+            look_for,
+            make_bullet_section("What to do", advice[:2]),
+            make_bullet_section("What this does not show", not_shown[:1]),
+            make_bullet_section("Good to know", notes),
         ),
-        data=_data(account, first),
-        private=_private(account),
+        json_fields=_build_json_fields(diagnosis, summary),
+        pseudonyms=_collect_pseudonyms(diagnosis),
     )
-    if not account.elsewhere:
-        return found
-    shown = (ReportSection("How we know", table=key_lines, is_evidence=True),)
-    return replace(found, sections=shown, short=shown)
+    if not diagnosis.is_other_stack:
+        return report
+    evidence_only = (ReportSection("How we know", table=key_lines, is_evidence=True),)
+    return replace(report, sections=evidence_only, short_sections=evidence_only)
 
 
-def _said(account: Account, finding: Finding) -> str:
-    return sentence(account.history, render_finding(get_texts(finding).template, finding, account.history))
+def _describe_finding(diagnosis: Diagnosis, finding: Finding) -> str:
+    return finish_sentence(diagnosis.history, render_finding(get_texts(finding).template, finding, diagnosis.history))
 
 
-def _private(account: Account) -> dict[str, str]:
-    """What to call everybody and everything of whom nobody is to know."""
-    past = account.history
-    said = [entry.text for host in past.hosts for entry in host.entries if entry.process.startswith("pve-ha")]
-    said += [line for output in past.shown(Refused) for line in output.lines.values()]
-    names = {host.name for host in past.hosts} | {*past.names.values(), *past.addresses}
-    names |= {name for text in said for name in _NODE.findall(text)} | {output.host for output in past.outputs}
-    return private(
-        names | {node for finding in account.findings for node in finding.nodes if not node.isdecimal()},
-        {node for host in past.hosts for node in (*past.others(host), host.own)},
-        storage=storages(past.of(*row.STORAGE_SILENT)),
-        file={tally.path for tally in past.logs.tallies} - {"-"},
+def _collect_pseudonyms(diagnosis: Diagnosis) -> dict[str, str]:
+    """Return a pseudonym for each node, storage, and file name that can appear in the report."""
+    history = diagnosis.history
+    texts = [entry.text for host in history.hosts for entry in host.entries if entry.process.startswith("pve-ha")]
+    texts += [line for output in history.get_outputs(CommandErrorOutput) for line in output.lines.values()]
+    names = {host.name for host in history.hosts} | {*history.names.values(), *history.addresses}
+    names |= {name for text in texts for name in _NODE_NAME.findall(text)} | {output.host for output in history.outputs}
+    return assign_pseudonyms(
+        names | {node for finding in diagnosis.findings for node in finding.nodes if not node.isdecimal()},
+        {node for host in history.hosts for node in (*history.get_peer_ids(host), host.local_id)},
+        storage=extract_storage_names(history.iter_entries(*catalog.STORAGE_SILENT)),
+        file={stats.path for stats in history.logs.file_stats} - {"-"},
     )
 
 
-def _data(account: Account, told: str) -> dict[str, object]:
-    findings = [_as_data(account, one) for one in account.events]
-    if account.verdict:
-        findings.append(as_found(account.verdict, (), "", told))
+def _build_json_fields(diagnosis: Diagnosis, summary: str) -> dict[str, object]:
+    findings = [_finding_to_json(diagnosis, finding) for finding in diagnosis.events]
+    if diagnosis.verdict:
+        findings.append(make_json_finding(diagnosis.verdict, (), "", summary))
     return {
-        "verdict": account.state.name.lower(),
+        "verdict": diagnosis.health.name.lower(),
         "findings": findings,
-        "recipes": [name for one in _advised(account) for name in find_runbooks(get_texts(one).advice)],
-        "node_names": account.history.names,
+        "recipes": [
+            name for finding in _select_actionable(diagnosis) for name in find_runbooks(get_texts(finding).advice)
+        ],
+        "node_names": diagnosis.history.names,
         "lines": {
-            tally.path: {"read": tally.lines, "known": tally.known, "unknown": tally.unknown}
-            for tally in account.history.logs.tallies
+            stats.path: {"read": stats.lines, "known": stats.known, "unknown": stats.unknown}
+            for stats in diagnosis.history.logs.file_stats
         },
     }
 
 
-def _as_data(account: Account, finding: Finding) -> dict[str, object]:
-    at = iso(finding.first.stamp, finding.time_ns, finding.earlier_ms) if finding.first is not None else ""
-    return as_found(
-        finding.kind, finding.nodes, at, render_finding(get_texts(finding).template, finding, account.history)
+def _finding_to_json(diagnosis: Diagnosis, finding: Finding) -> dict[str, object]:
+    at = (
+        format_iso_time(finding.first_entry.stamp, finding.time_ns, finding.earlier_ms)
+        if finding.first_entry is not None
+        else ""
+    )
+    return make_json_finding(
+        finding.kind, finding.nodes, at, render_finding(get_texts(finding).template, finding, diagnosis.history)
     )
 
 
-# ------------------------------------------------------------------------------------------------- one line alone
+# Individual log messages
 
 
-def alone(account: Account) -> tuple[str, str]:
-    """What the only kind of line means, if no finding tells it, and what would tell more; "" if there is more."""
-    logs, events = account.history.logs, account.events
-    is_more = account.history.outputs or any(tally.unknown or tally.whole or tally.journal for tally in logs.tallies)
-    if is_more or len({entry.template for entry in logs.entries}) != 1:
+def explain_single_message(diagnosis: Diagnosis) -> tuple[str, str]:
+    """Explain input that consists of only one kind of log message.
+
+    Returns:
+        The meaning of the message, and what to look for next. The meaning is "" if a serious finding already covers the
+        message. Both are "" if the input contains anything else.
+    """
+    logs, events = diagnosis.history.logs, diagnosis.events
+    has_more_input = diagnosis.history.outputs or any(
+        stats.unknown or stats.is_unfiltered or stats.is_empty_journal for stats in logs.file_stats
+    )
+    if has_more_input or len({entry.template for entry in logs.entries}) != 1:
         return "", ""
-    reading = read(logs.entries[0].process, logs.entries[0].text)
-    follows = next((get_texts(one).next_lines for one in events if get_texts(one).next_lines), "")
-    if reading is None or any(KINDS[one.kind].weight is not Weight.HARMLESS for one in events):
-        return "", follows if reading is not None else ""
-    so = " Alone it is harmless." if reading.meaning.harmless else ""
-    return f"{reading.meaning.text}{so}", follows
+    match = match_line(logs.entries[0].process, logs.entries[0].text)
+    follows = next((get_texts(finding).next_lines for finding in events if get_texts(finding).next_lines), "")
+    if match is None or any(FINDING_TYPES[finding.kind].weight is not FindingCategory.HARMLESS for finding in events):
+        return "", follows if match is not None else ""
+    reassurance = " Alone it is harmless." if match.template.harmless else ""
+    return f"{match.template.text}{reassurance}", follows
 
 
-def _meanings(account: Account) -> tuple[str, ...]:
-    """What the other lines of the cluster's daemons mean, one of each kind."""
-    told = {entry.template for finding in account.events for entry in finding.evidence}
-    of_ha = () if told else ("pve-ha-crm", "pve-ha-lrm")
-    found: dict[str, str] = {}
-    worry: set[str] = set()
-    for entry in account.history.logs.entries:
-        is_ours = entry.process in (COROSYNC, PMXCFS, *of_ha) or entry.text.startswith("watchdog: ")
-        if entry.template in told or entry.template in found or not is_ours or entry.text.endswith("?"):
-            continue  # a title that quotes a line: no daemon asks
-        if (reading := read(entry.process, entry.text)) is not None:
-            found[entry.template] = f"{entry.text.rstrip('. ')}: {reading.meaning.text}"
-            worry |= {entry.template} if _WORRIES.search(entry.text) else set()
-    return tuple(found[one] for one in sorted(found, key=lambda one: one not in worry))[:MEANINGS]
+def _explain_other_lines(diagnosis: Diagnosis) -> tuple[str, ...]:
+    """Explain one line of each kind that a cluster daemon logged and that no finding covers."""
+    covered = {entry.template for finding in diagnosis.events for entry in finding.evidence}
+    ha_daemons = () if covered else ("pve-ha-crm", "pve-ha-lrm")
+    explanations: dict[str, str] = {}
+    alarming: set[str] = set()
+    for entry in diagnosis.history.logs.entries:
+        is_cluster_line = entry.process in (COROSYNC, PMXCFS, *ha_daemons) or entry.text.startswith("watchdog: ")
+        if (
+            entry.template in covered
+            or entry.template in explanations
+            or not is_cluster_line
+            or entry.text.endswith("?")
+        ):
+            continue  # A line that ends with a question mark is a forum title that quotes a message.
+        if (match := match_line(entry.process, entry.text)) is not None:
+            explanations[entry.template] = f"{entry.text.rstrip('. ')}: {match.template.text}"
+            alarming |= {entry.template} if _ALARMING_WORDS.search(entry.text) else set()
+    return tuple(
+        explanations[template] for template in sorted(explanations, key=lambda template: template not in alarming)
+    )[:MAX_EXPLAINED_LINES]
 
 
-# ------------------------------------------------------------------------------------------------- how we know
+# Evidence
 
 
-def groups_of(account: Account) -> list[list[Finding]]:
-    """Findings of one kind at one time: of the same nodes, seen by several, or of several nodes."""
+def group_findings(diagnosis: Diagnosis) -> list[list[Finding]]:
+    """Group the events of a diagnosis that have the same kind and case and occurred at about the same time."""
     groups: list[list[Finding]] = []
-    for finding in account.events:
+    for finding in diagnosis.events:
         for group in reversed(groups[-20:]):
             apart_ns = abs(finding.time_ns - group[-1].time_ns)
-            is_near = apart_ns <= (TOGETHER_NS if finding.nodes == group[-1].nodes else LATER_NS)
+            is_near = apart_ns <= (SAME_EVENT_NS if finding.nodes == group[-1].nodes else CLEARLY_LATER_NS)
             if (group[0].kind, group[0].case) == (finding.kind, finding.case) and is_near:
                 group.append(finding)
                 break
@@ -187,184 +235,231 @@ def groups_of(account: Account) -> list[list[Finding]]:
     return groups
 
 
-def worth_telling(groups: list[list[Finding]]) -> list[list[Finding]]:
-    """The worst ones, in their order, from just before the trouble began."""
-    kinds = [KINDS[group[0].kind] for group in groups]
-    begins = next((at for at, kind in enumerate(kinds) if not kind.everyday), 0)
-    while begins and NO_TIME < groups[begins][0].time_ns <= groups[begins - 1][-1].time_ns + TOGETHER_NS:
-        begins -= 1
-    last = [(kind.weight is Weight.HARMLESS, kind.is_sign, kind.weight is Weight.CAUSE) for kind in kinds]
-    ranked = sorted(range(begins, len(groups)), key=last.__getitem__)
-    told = [groups[index] for index in sorted(ranked[:STATEMENTS])]
-    if any(group[0].time_ns == NO_TIME for group in told):
-        return told
-    return sorted(told, key=lambda group: (group[0].is_now, group[0].began_ns))
+def select_key_findings(groups: list[list[Finding]]) -> list[list[Finding]]:
+    """Choose the groups of findings that the report lists.
+
+    Routine findings before the incident are dropped, unless they lead up to it in steps of at most `SAME_EVENT_NS`. If
+    more than `MAX_KEY_FINDINGS` groups remain, failures are kept first, then causes, symptoms, and harmless findings.
+
+    Args:
+        groups: Non-empty groups in time order, as returned by `group_findings`.
+
+    Returns:
+        The groups by start time, with those about the current state last. If a group has no timestamp, the input order
+        is kept.
+    """
+    kinds = [FINDING_TYPES[group[0].kind] for group in groups]
+    start = next((index for index, kind in enumerate(kinds) if not kind.everyday), 0)
+    while start and NO_TIME < groups[start][0].time_ns <= groups[start - 1][-1].time_ns + SAME_EVENT_NS:
+        start -= 1
+    priorities = [
+        (kind.weight is FindingCategory.HARMLESS, kind.is_sign, kind.weight is FindingCategory.CAUSE) for kind in kinds
+    ]
+    ranked = sorted(range(start, len(groups)), key=priorities.__getitem__)
+    selected = [groups[index] for index in sorted(ranked[:MAX_KEY_FINDINGS])]
+    if any(group[0].time_ns == NO_TIME for group in selected):
+        return selected
+    return sorted(selected, key=lambda group: (group[0].is_current, group[0].began_ns))
 
 
-def _about_times(account: Account, told: Sequence[list[Finding]]) -> dict[int, str]:
-    """Behind which statements to say, once each, why its lines bear another time."""
+def _explain_time_differences(diagnosis: Diagnosis, groups: Sequence[list[Finding]]) -> dict[int, str]:
+    """Return notes, by group index, that explain why a reported time differs from the quoted lines.
+
+    Each explanation is given only once.
+    """
     notes: dict[int, str] = defaultdict(str)
-    for at, group in enumerate(told):
+    for index, group in enumerate(groups):
         later_ms = group[0].earlier_ms
-        if later_ms >= SHOWN_MS and later_ms not in group[0].values.values():  # else it tells so itself
-            how = f"corosync wrote this {format_duration_ms(later_ms)} later, after its timeouts"
-            if group[0].evidence[0].way == CAPTURED:
-                how = f"the packets show it {format_duration_ms(later_ms)} later, after corosync's timeouts"
-            notes[at] = f" The time is reckoned: {how}."
+        # Otherwise, the finding's text already mentions the delay.
+        if later_ms >= TIME_RESOLUTION_MS and later_ms not in group[0].values.values():
+            explanation = f"corosync wrote this {format_duration_ms(later_ms)} later, after its timeouts"
+            if group[0].evidence[0].channel == CAPTURE_CHANNEL:
+                explanation = f"the packets show it {format_duration_ms(later_ms)} later, after corosync's timeouts"
+            notes[index] = f" The time is reckoned: {explanation}."
             break
-    for node, off in _clocks(account.history).items():
-        if not _are_own_times(account.history) and (first := _first_quoted(told, node)) is not None:
-            notes[first] += f" {as_sentence(f'{off}, and its lines are stamped so')}"
+    for node, skew in _describe_clock_skews(diagnosis.history).items():
+        if not _uses_local_times(diagnosis.history) and (first := _find_first_group_quoting(groups, node)) is not None:
+            notes[first] += f" {format_sentence(f'{skew}, and its lines are stamped so')}"
     return notes
 
 
-def _first_quoted(told: Sequence[list[Finding]], node: str) -> int | None:
-    """The first statement below which a line of this node stands."""
-    places = (at for at, group in enumerate(told) if any(one.node == node for one in _quoted(group).values()))
-    return next(places, None)
+def _find_first_group_quoting(groups: Sequence[list[Finding]], node: str) -> int | None:
+    """Return the index of the first group that quotes a line from the node, or None."""
+    indexes = (
+        index
+        for index, group in enumerate(groups)
+        if any(entry.node == node for entry in _select_quoted_lines(group).values())
+    )
+    return next(indexes, None)
 
 
-def _quoted(group: Sequence[Finding]) -> dict[str, LogEntry]:
-    """The few lines that stand below a statement."""
-    lines = {line(entry): entry for finding in group[:2] for entry in _telling(finding)}
-    return dict([*lines.items()][:LINES])
+def _select_quoted_lines(group: Sequence[Finding]) -> dict[str, LogEntry]:
+    """Return the log entries to quote for a group of findings, keyed by their formatted text."""
+    lines = {format_log_entry(entry): entry for finding in group[:2] for entry in _select_key_evidence(finding)}
+    return dict([*lines.items()][:MAX_QUOTED_LINES])
 
 
-def _statement(account: Account, group: list[Finding], dates: bool, about_time: str) -> Item:
-    one, first = merged(account, group), group[0].first
+def _build_evidence_item(diagnosis: Diagnosis, group: list[Finding], dates: bool, time_note: str) -> ReportItem:
+    finding, first = merge_findings(diagnosis, group), group[0].first_entry
     time = ""
     if first is not None and first.time_ns != NO_TIME:
         time = (
             f"{format_date(first) if dates else ''} {format_time(first, group[0].earlier_ms).partition('.')[0]}".strip()
         )
-    text = sentence(account.history, render_finding(get_texts(one).template, one, account.history, dates=dates))
-    return Item(f"{text}{about_time}", time, tuple(_quoted(group)))
+    text = finish_sentence(
+        diagnosis.history, render_finding(get_texts(finding).template, finding, diagnosis.history, dates=dates)
+    )
+    return ReportItem(f"{text}{time_note}", time, tuple(_select_quoted_lines(group)))
 
 
-def _how_we_know(statements: tuple[Item, ...], first: str) -> ReportSection:
-    """What is said already is not said again: then its lines stand alone."""
-    if len(statements) == 1 and statements[0].text in first:
+def _build_evidence_section(statements: tuple[ReportItem, ...], summary: str) -> ReportSection:
+    """Build the evidence section. If the summary already states the only finding, list only its lines."""
+    if len(statements) == 1 and statements[0].text in summary:
         return ReportSection("How we know", table=statements[0].lines, is_evidence=True)
     return ReportSection("How we know", statements)
 
 
-def _key_lines(told: Sequence[list[Finding]]) -> Iterator[str]:
-    """The few lines that show it to somebody who knows such logs."""
-    worst = sorted(told, key=lambda group: (_ORDER[KINDS[group[0].kind].weight], KINDS[group[0].kind].rank))
-    for group in told:
-        if group in worst[:KEY_GROUPS]:
-            yield from (line(entry) for entry in _telling(group[0])[:KEY_LINES])
+def _select_forum_lines(groups: Sequence[list[Finding]]) -> Iterator[str]:
+    """Yield the few log lines that show the problem to an experienced reader."""
+    worst = sorted(
+        groups,
+        key=lambda group: (_CATEGORY_ORDER[FINDING_TYPES[group[0].kind].weight], FINDING_TYPES[group[0].kind].rank),
+    )
+    for group in groups:
+        if group in worst[:MAX_FORUM_GROUPS]:
+            yield from (format_log_entry(entry) for entry in _select_key_evidence(group[0])[:MAX_FORUM_LINES_PER_GROUP])
 
 
-def _telling(finding: Finding) -> Sequence[LogEntry]:
-    """A few of the lines: of a ring's lines the ones that name it and who is gone."""
-    named = [entry for entry in finding.evidence if "membership" in entry.template or "leave message" in entry.template]
-    return (named or finding.evidence)[:LINES]
+def _select_key_evidence(finding: Finding) -> Sequence[LogEntry]:
+    """Return a finding's most informative lines, preferring those that name a membership and who left."""
+    membership_lines = [
+        entry for entry in finding.evidence if "membership" in entry.template or "leave message" in entry.template
+    ]
+    return (membership_lines or finding.evidence)[:MAX_QUOTED_LINES]
 
 
-def line(entry: LogEntry) -> str:
-    """An entry as a line of the journal, whatever form it came in; what a command printed stays as it is."""
-    if entry.way in (SHOWN, RECORDED):
+def format_log_entry(entry: LogEntry) -> str:
+    """Format a log entry as a journal line, whatever its source. Command output is returned unchanged."""
+    if entry.channel in (STATUS_CHANNEL, RECORD_CHANNEL):
         return entry.text
-    if entry.way == CAPTURED:
+    if entry.channel == CAPTURE_CHANNEL:
         return f"{entry.stamp.partition('T')[2]} {entry.text}"
     pid = f"[{entry.pid}]" if entry.pid else ""
-    of_other = entry.process == "systemd" and entry.tag  # whoever is none of the cluster's own
-    process = entry.tag if of_other else entry.process
+    # Lines from services outside the cluster stack are filed under systemd.
+    is_other_service = entry.process == "systemd" and entry.tag
+    process = entry.tag if is_other_service else entry.process
     tag = f"[{entry.tag}] " if entry.tag and entry.tag != process else ""
     if not (entry.stamp or entry.node or entry.pid):
-        return f"{tag}{entry.text}"  # it came without a head
+        return f"{tag}{entry.text}"  # The original line had no prefix.
     head = " ".join(part for part in (entry.stamp, entry.node, f"{process}{pid}:") if part)
-    times = f"  ({entry.times} times)" if entry.times > 1 else ""
+    times = f"  ({entry.count} times)" if entry.count > 1 else ""
     return f"{head} {tag}{entry.text}{times}"
 
 
-# ---------------------------------------------------------------------------------- what to do, what is missing
+# Advice and limitations
 
 
-def _to_do(account: Account) -> Iterator[str]:
-    """About what is wrong in a file, then about what was found."""
-    yield from account.faults
-    if (conf := account.history.conf) is not None:
-        yield from (f"In corosync.conf: {one.text}" for one in all_advice(conf) if one.weight is Severity.DANGER)
-    yield from (render_finding(get_texts(one).advice, one, account.history) for one in _advised(account))
-    for node, ahead_ns in account.history.logs.ahead_ns.items():
-        if abs(ahead_ns) > LATER_NS and not zone_h(ahead_ns):
+def _collect_advice(diagnosis: Diagnosis) -> Iterator[str]:
+    """Yield advice about errors in corosync.conf, followed by advice about the findings."""
+    yield from diagnosis.conf_errors
+    if (conf := diagnosis.history.conf) is not None:
+        yield from (
+            f"In corosync.conf: {advice.text}" for advice in lint_conf(conf) if advice.severity is Severity.DANGER
+        )
+    yield from (render_finding(get_texts(one).advice, one, diagnosis.history) for one in _select_actionable(diagnosis))
+    for node, ahead_ns in diagnosis.history.logs.ahead_ns.items():
+        if abs(ahead_ns) > CLEARLY_LATER_NS and not to_time_zone_hours(ahead_ns):
             yield f"`chronyc tracking` on {node} shows whether its clock follows a time server."
 
 
-def _advised(account: Account) -> list[Finding]:
-    """What there is to do something about: what is wrong now, causes, then what broke, the worst first.
+def _select_actionable(diagnosis: Diagnosis) -> list[Finding]:
+    """Return the findings to give advice about: current problems, then causes, then failures by rank.
 
-    Nothing is advised about what comes of something else that is told.
+    Findings that are resolved, superseded, or explained by another finding are left out.
     """
-    events = [one for one in account.events if not (one.is_over or account.told_by(one) or account.comes_of(one))]
-    if any(KINDS[one.kind].weight is not Weight.HARMLESS for one in events):  # nobody looks at these beside worse
-        events = [one for one in events if KINDS[one.kind].weight is not Weight.HARMLESS]
+    events = [
+        finding
+        for finding in diagnosis.events
+        if not (finding.is_resolved or diagnosis.find_superseding(finding) or diagnosis.find_origin(finding))
+    ]
+    # Harmless findings would distract from the serious ones.
+    if any(FINDING_TYPES[finding.kind].weight is not FindingCategory.HARMLESS for finding in events):
+        events = [finding for finding in events if FINDING_TYPES[finding.kind].weight is not FindingCategory.HARMLESS]
     groups: dict[tuple[str, str], list[Finding]] = {}
-    for one in events:
-        groups.setdefault((one.kind, one.case), []).append(one)
+    for finding in events:
+        groups.setdefault((finding.kind, finding.case), []).append(finding)
 
-    def first(group: list[Finding]) -> tuple[bool, int, int]:
-        kind, is_now = KINDS[group[0].kind], any(one.is_now for one in group)
-        return not is_now, 0 if is_now else _ORDER[kind.weight], kind.rank
+    def get_priority(group: list[Finding]) -> tuple[bool, int, int]:
+        kind, is_current = FINDING_TYPES[group[0].kind], any(finding.is_current for finding in group)
+        return not is_current, 0 if is_current else _CATEGORY_ORDER[kind.weight], kind.rank
 
-    every = (merged(account, group) for group in sorted(groups.values(), key=first))
-    return [one for one in every if render_finding(get_texts(one).advice, one, account.history)][:ADVICE]
+    combined = (merge_findings(diagnosis, group) for group in sorted(groups.values(), key=get_priority))
+    return [finding for finding in combined if render_finding(get_texts(finding).advice, finding, diagnosis.history)][
+        :MAX_ADVICE_ITEMS
+    ]
 
 
-def _not_shown(account: Account, told: Sequence[list[Finding]]) -> Iterator[str]:
-    """What these files cannot tell, and which one would."""
-    past = account.history
-    yield from (render_finding(get_texts(one).template, one, past) for one in account.of(Weight.GAP)[1:])
-    broke = account.of(Weight.BROKE)
-    if silent := _without_log(account, broke):
-        yield f"there is no log of {format_nodes(past, silent)}: journalctl --since DATE there tells the other side"
-    if account.verdict == OUTSIDE:
-        logged = {host.name for host in past.hosts} | {host.own for host in past.hosts if host.own}
-        whole = bool(past.hosts) and all(host.own and host.peers <= logged for host in past.hosts)
-        untold = [one for one in broke if not one.says_why and account.told_by(one) is None]
-        yield from (
-            render_finding(get_texts(one).more_evidence, one, past)
-            for one in untold[:LINES]
-            if get_texts(one).more_evidence and not whole
+def _list_limitations(diagnosis: Diagnosis, groups: Sequence[list[Finding]]) -> Iterator[str]:
+    """Yield what the input files don't show, and which other file would show it."""
+    history = diagnosis.history
+    yield from (
+        render_finding(get_texts(finding).template, finding, history)
+        for finding in diagnosis.filter_by_category(FindingCategory.GAP)[1:]
+    )
+    failures = diagnosis.filter_by_category(FindingCategory.BROKE)
+    if without_log := _find_nodes_without_log(diagnosis, failures):
+        yield f"there is no log of {format_nodes(history, without_log)}: journalctl --since DATE there tells the other side"
+    if diagnosis.verdict == CAUSE_NOT_LOGGED:
+        logged = {host.name for host in history.hosts} | {host.local_id for host in history.hosts if host.local_id}
+        has_all_logs = bool(history.hosts) and all(
+            host.local_id and host.mentioned_ids <= logged for host in history.hosts
         )
-    for node, off in _clocks(past).items():
-        if _are_own_times(past):
-            yield f"{off} of the others', or theirs is wrong: each time above is that of its own node"
-        elif _first_quoted(told, node) is None:
-            yield f"{off}; its times are set right above"
-    if unknown := sum(tally.unknown for tally in past.logs.tallies):
-        yield f"{plural(unknown, 'line')} of corosync and pmxcfs not understood, and not used"
-    yield from (warning for tally in past.logs.tallies for warning in tally.warnings)
+        unexplained = [
+            finding for finding in failures if not finding.is_explained and diagnosis.find_superseding(finding) is None
+        ]
+        yield from (
+            render_finding(get_texts(finding).more_evidence, finding, history)
+            for finding in unexplained[:MAX_QUOTED_LINES]
+            if get_texts(finding).more_evidence and not has_all_logs
+        )
+    for node, skew in _describe_clock_skews(history).items():
+        if _uses_local_times(history):
+            yield f"{skew} of the others', or theirs is wrong: each time above is that of its own node"
+        elif _find_first_group_quoting(groups, node) is None:
+            yield f"{skew}; its times are set right above"
+    if unknown := sum(stats.unknown for stats in history.logs.file_stats):
+        yield f"{format_count(unknown, 'line')} of corosync and pmxcfs not understood, and not used"
+    yield from (warning for stats in history.logs.file_stats for warning in stats.warnings)
 
 
-def _clocks(past: History) -> dict[str, str]:
-    """By how much the clocks of some nodes were off."""
-    found = {}
-    for node, ahead_ns in past.logs.ahead_ns.items():
-        side, zone = "ahead" if ahead_ns > 0 else "behind", abs(zone_h(ahead_ns))
-        off = f"log of {node} is in another time zone, {zone:g} h" if zone else ""
-        found[node] = f"the {off or f'clock of {node} is {abs(ahead_ns) / SECOND:.1f} s'} {side}"
-    return found
+def _describe_clock_skews(history: LogHistory) -> dict[str, str]:
+    """Return a description of the clock skew of each node whose clock was off, by node name."""
+    descriptions = {}
+    for node, ahead_ns in history.logs.ahead_ns.items():
+        side, zone = "ahead" if ahead_ns > 0 else "behind", abs(to_time_zone_hours(ahead_ns))
+        zone_text = f"log of {node} is in another time zone, {zone:g} h" if zone else ""
+        descriptions[node] = f"the {zone_text or f'clock of {node} is {abs(ahead_ns) / SECOND:.1f} s'} {side}"
+    return descriptions
 
 
-def _are_own_times(past: History) -> bool:
-    """Does nobody know whose clock was right, so that all times are told as each node saw them?"""
-    return any(entry.shown_ns for entry in past.logs.entries)
+def _uses_local_times(history: LogHistory) -> bool:
+    """Return whether each node's times are reported unadjusted, because the correct clock is unknown."""
+    return any(entry.display_offset_ns for entry in history.logs.entries)
 
 
-def _without_log(account: Account, broke: Sequence[Finding]) -> frozenset[str]:
-    """Nodes to which something happened, and whose own log is not here."""
-    past: History = account.history
-    if not past.logs.tallies:
+def _find_nodes_without_log(diagnosis: Diagnosis, failures: Sequence[Finding]) -> frozenset[str]:
+    """Return the nodes that are affected by a failure and whose own log isn't among the inputs."""
+    history: LogHistory = diagnosis.history
+    if not history.logs.file_stats:
         return frozenset()
-    logged = account.names(host.name for host in past.hosts) | account.names(host.own for host in past.hosts)
-    silent = frozenset().union(*(account.names(one.nodes) for one in broke)) - logged
-    for host in past.hosts:
-        if not host.own:  # it may be any of these
-            silent -= candidates(host) if host.rings else silent - host.peers
-    return silent
+    logged = diagnosis.resolve_names(host.name for host in history.hosts) | diagnosis.resolve_names(
+        host.local_id for host in history.hosts
+    )
+    missing = frozenset().union(*(diagnosis.resolve_names(finding.nodes) for finding in failures)) - logged
+    for host in history.hosts:
+        if not host.local_id:  # This log could belong to any of the candidates.
+            missing -= find_candidate_ids(host) if host.rings else missing - host.mentioned_ids
+    return missing
 
 
-assert set(_ORDER) == set(EVENTS)
+assert set(_CATEGORY_ORDER) == set(EVENT_CATEGORIES)

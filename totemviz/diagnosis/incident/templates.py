@@ -37,11 +37,11 @@ from collections.abc import Collection, Iterable, Mapping
 from functools import cache
 from typing import Any
 
-from totemviz.diagnosis.incident.finding import TABLES, Finding, Page, Value
-from totemviz.diagnosis.runbooks import told, with_own
-from totemviz.narration.formatting import listed, plural
+from totemviz.diagnosis.incident.finding import FINDING_TABLES, Finding, FindingText, FindingValue
+from totemviz.diagnosis.runbooks import fill_placeholders, render_runbook
+from totemviz.narration.formatting import format_count, join_with_and
 from totemviz.replay.logs import NO_TIME, LogEntry
-from totemviz.replay.logs.history import Before, History
+from totemviz.replay.logs.history import LogHistory, TimeBeforeEntry
 from totemviz.templating import TemplateEngine
 from totemviz.units import SECOND
 
@@ -56,11 +56,11 @@ _SPACE_BEFORE_PUNCTUATION = re.compile(r" +([,.;:)])(?= |$)")
 
 
 @cache
-def load_finding_texts() -> dict[tuple[str, str], Page]:
+def load_finding_texts() -> dict[tuple[str, str], FindingText]:
     """Return the templates of all findings by `(kind, case)`. The default templates of a kind have the case ""."""
     texts = {}
-    for kind, table in TABLES.items():
-        defaults = {key: source for key, source in table.items() if key in Page._fields}
+    for kind, table in FINDING_TABLES.items():
+        defaults = {key: source for key, source in table.items() if key in FindingText._fields}
         texts[kind, ""] = _build_texts(defaults)
         for case, overrides in table.items():
             if isinstance(overrides, dict):
@@ -69,17 +69,17 @@ def load_finding_texts() -> dict[tuple[str, str], Page]:
     return texts
 
 
-def _build_texts(sources: Mapping[str, str]) -> Page:
-    return Page(**{key: " ".join(source.split()) for key, source in sources.items()})
+def _build_texts(sources: Mapping[str, str]) -> FindingText:
+    return FindingText(**{key: " ".join(source.split()) for key, source in sources.items()})
 
 
-def get_texts(finding: Finding) -> Page:
+def get_texts(finding: Finding) -> FindingText:
     """Return the templates for the case of a finding, or the default templates of its kind."""
     texts = load_finding_texts()
     return texts.get((finding.kind, finding.case)) or texts[finding.kind, ""]
 
 
-def render_finding(source: str, finding: Finding, history: History, *, dates: bool = False) -> str:
+def render_finding(source: str, finding: Finding, history: LogHistory, *, dates: bool = False) -> str:
     """Render one of the templates of a finding.
 
     Args:
@@ -93,14 +93,14 @@ def render_finding(source: str, finding: Finding, history: History, *, dates: bo
         **dict.fromkeys(ENGINE.find_variables(source)),
         **finding.values,
         "nodes": finding.nodes,
-        "many": not isinstance(subject, str | int | float | LogEntry | Before) and len(subject) > 1,
+        "many": not isinstance(subject, str | int | float | LogEntry | TimeBeforeEntry) and len(subject) > 1,
         "args": [finding.values.get(str(index)) for index in range(_MAX_ARGS)],
         "journal_command": _build_journal_command(finding),
         "_history": history,
         "_dates": dates,
     }
     placeholders = {name: str(value) for name, value in finding.values.items() if name.isupper()}
-    text = with_own(ENGINE.render(source, variables), placeholders)
+    text = fill_placeholders(ENGINE.render(source, variables), placeholders)
     return _SPACE_BEFORE_PUNCTUATION.sub(r"\1", " ".join(text.split()))
 
 
@@ -114,12 +114,12 @@ def find_runbooks(source: str) -> list[str]:
     return ENGINE.find_arguments(source, "runbook")
 
 
-def _format_value(variables: Mapping[str, Any], value: Value | None) -> str:
+def _format_value(variables: Mapping[str, Any], value: FindingValue | None) -> str:
     """Format the result of a `{{ ... }}` expression according to its type."""
     if value is None:
         return "?"
-    if isinstance(value, LogEntry | Before):
-        entry, earlier_ms = value if isinstance(value, Before) else (value, 0.0)
+    if isinstance(value, LogEntry | TimeBeforeEntry):
+        entry, earlier_ms = value if isinstance(value, TimeBeforeEntry) else (value, 0.0)
         time_of_day = format_time(entry, earlier_ms)
         return f"{format_date(entry)} {time_of_day}" if variables["_dates"] else time_of_day
     if isinstance(value, float):
@@ -131,7 +131,7 @@ def _format_value(variables: Mapping[str, Any], value: Value | None) -> str:
 
 def _build_journal_command(finding: Finding) -> str:
     """Return the command that shows the journal around a finding, or of the previous boot if the time is unknown."""
-    entry = finding.first
+    entry = finding.first_entry
     if entry is None or finding.time_ns == NO_TIME or entry.stamp.startswith("["):
         return "journalctl -b -1"
     since, until = (
@@ -146,7 +146,7 @@ def sort_nodes(nodes: Iterable[str]) -> list[str]:
     return sorted(nodes, key=lambda node: (not node.isdecimal(), int(node) if node.isdecimal() else 0, node))
 
 
-def format_nodes(history: History, nodes: Collection[str]) -> str:
+def format_nodes(history: LogHistory, nodes: Collection[str]) -> str:
     """Format node IDs or host names as a list for use in a sentence, such as "pve1 and node 3".
 
     IDs are replaced by host names where the logs reveal them. An empty collection or name becomes "this node".
@@ -157,8 +157,8 @@ def format_nodes(history: History, nodes: Collection[str]) -> str:
     if len(names) > _MAX_LISTED_NAMES + 1:
         names = [*names[:_MAX_LISTED_NAMES], f"{len(names) - _MAX_LISTED_NAMES} more"]
     if nodeids:
-        names.append(f"{'node' if len(nodeids) == 1 else 'nodes'} {listed(nodeids)}")
-    return listed(name or "this node" for name in names or [""])
+        names.append(f"{'node' if len(nodeids) == 1 else 'nodes'} {join_with_and(nodeids)}")
+    return join_with_and(name or "this node" for name in names or [""])
 
 
 def format_time(entry: LogEntry, earlier_ms: float = 0.0) -> str:
@@ -169,7 +169,7 @@ def format_time(entry: LogEntry, earlier_ms: float = 0.0) -> str:
     """
     if entry.time_ns == NO_TIME:
         return "?"
-    time_ns = entry.time_ns + entry.shown_ns - round(earlier_ms * 1e6)
+    time_ns = entry.time_ns + entry.display_offset_ns - round(earlier_ms * 1e6)
     if entry.stamp.startswith("["):
         return f"[{time_ns // SECOND}]"
     seconds, tenths = divmod(time_ns // (SECOND // 10), 10)
@@ -200,8 +200,8 @@ def format_frequency(count: int) -> str:
 ENGINE = TemplateEngine(
     filters={
         "frequency": lambda count: None if count is None else format_frequency(count),
-        "quantity": lambda count, noun: None if count is None else plural(count, noun),
+        "quantity": lambda count, noun: None if count is None else format_count(count, noun),
     },
-    globals={"runbook": told},
+    globals={"runbook": render_runbook},
     finalize=_format_value,
 )

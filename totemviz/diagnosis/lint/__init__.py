@@ -1,7 +1,7 @@
-"""A corosync.conf explained to its admin.
+"""The corosync.conf linter.
 
-report                   everything that is known of it, in words
-advice, quorum, links    one trap a rule
-changes                  what to change, as data: applied by tests to real clusters, and told in words
-verdict                  who may fail: read off runs of the very cluster
+- `report`: builds the report, including effective timeouts and votes.
+- `rules`, `quorum_rules`, and `link_rules`: each rule checks for one common mistake.
+- `fixes`: suggested edits, which can be both described and applied.
+- `fault_tolerance`: simulates the cluster to find out which failures it survives.
 """

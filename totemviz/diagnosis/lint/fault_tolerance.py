@@ -1,8 +1,7 @@
-"""What a cluster stands, in sentences: who may fail or be cut off, and who goes on then.
+"""Finds out which node failures and partitions a cluster survives.
 
-It is read off runs, not off rules of thumb: two_node, auto_tie_breaker, wait_for_all and a quorum device change each
-other in ways that only votequorum itself knows. So the very cluster is started, nodes are cut off, and each is asked
-for its quorum.
+`two_node`, `auto_tie_breaker`, `wait_for_all`, and a QDevice interact in ways that rules of thumb don't capture. This
+module therefore simulates the configured cluster, isolates nodes, and checks which side has quorum.
 """
 
 from __future__ import annotations
@@ -12,40 +11,46 @@ from collections.abc import Iterable, Iterator, Sequence
 import msgspec
 
 from totemviz.corosync.conf import CorosyncConf
-from totemviz.corosync.conf_schema import either
-from totemviz.diagnosis.lint.quorum_rules import quorum_arithmetic
+from totemviz.corosync.conf_schema import format_alternatives
+from totemviz.diagnosis.lint.quorum_rules import calculate_votes
 from totemviz.diagnosis.lint.rules import is_proxmox
-from totemviz.narration.formatting import plural
-from totemviz.sim.host.qdevice import heartbeat_ns
-from totemviz.sim.interventions import Cut, Heal, QuorumDevice
+from totemviz.narration.formatting import format_count
+from totemviz.sim.host.qdevice import get_heartbeat_interval_ns
+from totemviz.sim.interventions import CutLinks, RestoreLinks, SetQdevicePower
 from totemviz.sim.scenario import Scenario, StartSpec
 from totemviz.sim.world import World
 from totemviz.units import MS, SECOND, Duration
 
-DEVICE = 0
-"""The quorum device among the nodes that are gone."""
+QDEVICE_ID = 0
+"""The ID that represents the QDevice in `FailureTrial.isolated`."""
 
-WORK_MAX = 30_000
-"""Above it a run takes longer than a person waits for an answer: all nodes to the power of three (one trial each, in
-which all talk to all) times the seconds of a trial. Ten nodes with corosync's own timeouts are just below."""
+MAX_SIMULATION_COST = 30_000
+"""The cost above which a simulation would take too long.
+
+The cost is the cube of the node count (one trial per node, with traffic between all pairs) times the seconds per trial.
+Ten nodes with corosync's default timeouts are just below the limit.
+"""
 
 _NEVER = Duration(10**6 * SECOND)
 
 
-class Trial(msgspec.Struct, frozen=True):
-    """What came of cutting ``gone`` off from the others: which side had quorum.
+class FailureTrial(msgspec.Struct, frozen=True):
+    """The result of isolating some nodes from the rest: which side had quorum.
 
-    Whether the nodes that are gone live on behind the cut or are dead makes no difference to the others.
+    For the remaining nodes, it makes no difference whether the isolated nodes are still running.
     """
 
-    gone: tuple[int, ...]
-    gone_quorate: bool
+    isolated: tuple[int, ...]
+    isolated_quorate: bool
     others_quorate: bool
 
 
-def verdicts(conf: CorosyncConf) -> Iterator[str]:
-    """The answer to "what may fail?", the worst first. Where runs take too long it is the arithmetic of votes."""
-    trials = rehearse(conf)
+def describe_fault_tolerance(conf: CorosyncConf) -> Iterator[str]:
+    """Yield sentences that say which failures the cluster survives, starting with the worst problem.
+
+    If the cluster is too large to simulate, the answer is calculated from the votes.
+    """
+    trials = simulate_failures(conf)
     if not conf.has_quorum:
         yield (
             "There is no quorum provider: corosync runs without quorum, every node and every part of the cluster goes "
@@ -53,128 +58,144 @@ def verdicts(conf: CorosyncConf) -> Iterator[str]:
             "section with 'provider: corosync_votequorum'."
         )
     elif not trials:
-        yield from _by_arithmetic(conf)
+        yield from _describe_from_votes(conf)
     else:
-        yield from _by_trials({node.nodeid: node.name for node in conf.nodes}, trials)
+        yield from _describe_from_trials({node.nodeid: node.name for node in conf.nodes}, trials)
 
 
-def _by_arithmetic(conf: CorosyncConf) -> Iterator[str]:
-    votes = quorum_arithmetic(conf)
+def _describe_from_votes(conf: CorosyncConf) -> Iterator[str]:
+    votes = calculate_votes(conf)
     if votes.total < votes.quorum:
         yield f"Never quorate: quorum is {votes.quorum}, and there are {votes.total} votes."
     elif len(conf.nodes) > 1:
-        yield f"{plural(votes.may_fail, 'node')} of {len(conf.nodes)} may fail at once, whichever."
+        yield f"{format_count(votes.may_fail, 'node')} of {len(conf.nodes)} may fail at once, whichever."
 
 
-def _by_trials(names: dict[int, str], trials: Sequence[Trial]) -> Iterator[str]:
-    whole = next(trial for trial in trials if not trial.gone)
-    if not whole.others_quorate:
+def _describe_from_trials(names: dict[int, str], trials: Sequence[FailureTrial]) -> Iterator[str]:
+    baseline = next(trial for trial in trials if not trial.isolated)
+    if not baseline.others_quorate:
         yield "Never quorate: even with all nodes up the votes do not reach the quorum."
         return
-    single = [trial for trial in trials if len(trial.gone) == 1 and DEVICE not in trial.gone]
-    both = [trial for trial in trials if trial.gone_quorate and trial.others_quorate]
-    if both and len(names) > 2:
-        who = either([names[trial.gone[0]] for trial in both if len(trial.gone) == 1]) or "one half"
-        yield f"Split brain: if {who} is cut off, both sides have quorum and go on, each for itself."
+    single = [trial for trial in trials if len(trial.isolated) == 1 and QDEVICE_ID not in trial.isolated]
+    split_brains = [trial for trial in trials if trial.isolated_quorate and trial.others_quorate]
+    if split_brains and len(names) > 2:
+        node_names = (
+            format_alternatives([names[trial.isolated[0]] for trial in split_brains if len(trial.isolated) == 1])
+            or "one half"
+        )
+        yield f"Split brain: if {node_names} is cut off, both sides have quorum and go on, each for itself."
     elif len(names) > 1:
-        yield from _who_may_fail(names, single, trials)
-        if both:
+        yield from _describe_tolerated_failures(names, single, trials)
+        if split_brains:
             yield "But if only the network between them fails, both have quorum and go on: split brain."
-    device = next((trial for trial in trials if trial.gone == (DEVICE,)), None)
+    device = next((trial for trial in trials if trial.isolated == (QDEVICE_ID,)), None)
     if device and not device.others_quorate:
         yield "If the quorum device is away, nobody has quorum, even with all nodes up."
 
 
-def _who_may_fail(names: dict[int, str], single: Sequence[Trial], trials: Sequence[Trial]) -> Iterator[str]:
-    fatal = [names[trial.gone[0]] for trial in single if not trial.others_quorate]
-    harmless = [names[trial.gone[0]] for trial in single if trial.others_quorate]
+def _describe_tolerated_failures(
+    names: dict[int, str], single: Sequence[FailureTrial], trials: Sequence[FailureTrial]
+) -> Iterator[str]:
+    fatal = [names[trial.isolated[0]] for trial in single if not trial.others_quorate]
+    harmless = [names[trial.isolated[0]] for trial in single if trial.others_quorate]
     if not harmless:
         yield f"No node may fail: without it the other{'s lose' if len(names) > 2 else ' loses'} quorum."
         return
     if fatal:
         rest, stops = ("the other goes on", "the other stops") if len(names) == 2 else ("the others go on", "they stop")
-        yield f"If {either(harmless)} fails, {rest}. If {either(fatal)} fails, {stops}."
+        yield f"If {format_alternatives(harmless)} fails, {rest}. If {format_alternatives(fatal)} fails, {stops}."
         return
-    most = max(len(trial.gone) for trial in trials if trial.others_quorate and DEVICE not in trial.gone)
-    rest = "the others go on" if len(names) - most > 1 else "the other goes on"
-    if any(DEVICE in trial.gone[:-1] and not trial.others_quorate for trial in trials):
+    max_failures = max(
+        len(trial.isolated) for trial in trials if trial.others_quorate and QDEVICE_ID not in trial.isolated
+    )
+    rest = "the others go on" if len(names) - max_failures > 1 else "the other goes on"
+    if any(QDEVICE_ID in trial.isolated[:-1] and not trial.others_quorate for trial in trials):
         rest += ", unless the quorum device is off, too"
-    yield f"{plural(most, 'node')} of {len(names)} may fail{' at once' if most > 1 else ''}, whichever: {rest}."
-    half = next((trial for trial in trials if 2 * len(trial.gone) == len(names) > 2), None)
+    yield f"{format_count(max_failures, 'node')} of {len(names)} may fail{' at once' if max_failures > 1 else ''}, whichever: {rest}."
+    half = next((trial for trial in trials if 2 * len(trial.isolated) == len(names) > 2), None)
     if half and not half.others_quorate:
-        if half.gone_quorate:
-            yield f"Cut in halves, the one with {names[half.gone[0]]} goes on."
+        if half.isolated_quorate:
+            yield f"Cut in halves, the one with {names[half.isolated[0]]} goes on."
         else:
             yield "Cut in halves, neither goes on."
 
 
-def rehearse(conf: CorosyncConf) -> tuple[Trial, ...]:
-    """What became of the cluster without each node, without more and more of them, and without its quorum device.
+def simulate_failures(conf: CorosyncConf) -> tuple[FailureTrial, ...]:
+    """Simulate the loss of each node, of growing groups of nodes, and of the QDevice.
 
-    Every trial begins with all nodes together. Empty if there is no quorum, or if it takes too long.
+    The first trial is a baseline with all nodes online. The result is empty if the file has no quorum provider or the
+    simulation would take too long.
     """
-    quick = msgspec.structs.replace(conf.quorum, device_timeout_ms=1000)  # who wins does not depend on it
-    conf = msgspec.structs.replace(conf, quorum=quick)
-    if not conf.has_quorum or len(conf.nodes) ** 3 * _settle_ns(conf) / SECOND > WORK_MAX:
+    # This speeds up the simulation and doesn't affect which side wins.
+    fast_quorum = msgspec.structs.replace(conf.quorum, device_timeout_ms=1000)
+    conf = msgspec.structs.replace(conf, quorum=fast_quorum)
+    if not conf.has_quorum or len(conf.nodes) ** 3 * _estimate_settle_time_ns(conf) / SECOND > MAX_SIMULATION_COST:
         return ()
     scenario = Scenario(start=StartSpec(pmxcfs_after=_NEVER))
-    return tuple(_Rehearsal(World(scenario, conf)).trials())
+    return tuple(_FailureSimulator(World(scenario, conf)).run_trials())
 
 
-def _settle_ns(conf: CorosyncConf) -> int:
-    """After so long the nodes that are left have a ring of their own; a first try may fail.
+def _estimate_settle_time_ns(conf: CorosyncConf) -> int:
+    """Return how long the remaining nodes need to form a new ring, allowing for one failed attempt.
 
-    A quorum device and its nodes notice within two heartbeats that they do not hear each other.
+    A QDevice and its nodes notice a lost connection within two heartbeats.
     """
-    device_ns = 0 if conf.quorum.device is None else 2 * heartbeat_ns(conf)
-    return (conf.totem.silent_death_ms + conf.totem.token_ms) * MS + device_ns + 2 * SECOND
+    device_ns = 0 if conf.quorum.device is None else 2 * get_heartbeat_interval_ns(conf)
+    return (conf.totem.failure_detection_ms + conf.totem.token_ms) * MS + device_ns + 2 * SECOND
 
 
-class _Rehearsal:
+class _FailureSimulator:
     def __init__(self, world: World) -> None:
         self.world = world
         self.conf = world.conf
-        self.settle_ns = _settle_ns(self.conf)
+        self.settle_ns = _estimate_settle_time_ns(self.conf)
 
-    def trials(self) -> Iterator[Trial]:
-        """One after the other, in one run."""
-        everybody = tuple(self.world.hosts)
+    def run_trials(self) -> Iterator[FailureTrial]:
+        """Yield the result of each trial. All trials run one after another in the same simulation."""
+        all_nodes = tuple(self.world.hosts)
         self._wait()
-        yield Trial((), False, self._quorate(everybody))
-        order = self._worst_first()  # more than half of the nodes only a device can make good
-        more = range(2, len(order) if self.conf.quorum.device else len(order) // 2 + 1)
-        each = ((node,) for node in everybody if len(order) > 1)
-        found = [self._without(gone) for gone in (*each, *(order[:count] for count in more))]
-        yield from found
+        yield FailureTrial((), False, self._has_quorum(all_nodes))
+        # Only a cluster with a QDevice can survive the loss of more than half of its nodes.
+        order = self._sort_by_importance()
+        group_sizes = range(2, len(order) if self.conf.quorum.device else len(order) // 2 + 1)
+        single_nodes = ((node,) for node in all_nodes if len(order) > 1)
+        trials = [self._isolate(isolated) for isolated in (*single_nodes, *(order[:count] for count in group_sizes))]
+        yield from trials
         if self.conf.quorum.device:
-            self.world.intervene(QuorumDevice())
+            self.world.intervene(SetQdevicePower())
             self._wait()
-            yield Trial((DEVICE,), False, self._quorate(everybody))
-            most = max((len(trial.gone) for trial in found if trial.others_quorate), default=1)
-            yield msgspec.structs.replace(self._without(order[:most]), gone=(DEVICE, *order[:most]))
+            yield FailureTrial((QDEVICE_ID,), False, self._has_quorum(all_nodes))
+            max_failures = max((len(trial.isolated) for trial in trials if trial.others_quorate), default=1)
+            yield msgspec.structs.replace(
+                self._isolate(order[:max_failures]), isolated=(QDEVICE_ID, *order[:max_failures])
+            )
 
-    def _worst_first(self) -> tuple[int, ...]:
-        decides = self.conf.quorum.auto_tie_breaker_node
-        sign = -1 if decides == "highest" else 1
-        first = {int(nodeid): place for place, nodeid in enumerate(decides.split()) if nodeid.isdigit()}
+    def _sort_by_importance(self) -> tuple[int, ...]:
+        tie_breaker = self.conf.quorum.auto_tie_breaker_node
+        sign = -1 if tie_breaker == "highest" else 1
+        tie_breaker_rank = {int(nodeid): rank for rank, nodeid in enumerate(tie_breaker.split()) if nodeid.isdigit()}
         order = sorted(
             self.conf.nodes,
-            key=lambda node: (-node.votes, first.get(node.nodeid, len(first)), sign * node.nodeid),
+            key=lambda node: (
+                -node.votes,
+                tie_breaker_rank.get(node.nodeid, len(tie_breaker_rank)),
+                sign * node.nodeid,
+            ),
         )
         return tuple(node.nodeid for node in order)
 
-    def _without(self, gone: tuple[int, ...]) -> Trial:
-        world, others = self.world, [node for node in self.world.hosts if node not in gone]
-        world.intervene(Cut(nodes=gone))  # the device stays with the others
+    def _isolate(self, isolated: tuple[int, ...]) -> FailureTrial:
+        world, others = self.world, [node for node in self.world.hosts if node not in isolated]
+        world.intervene(CutLinks(nodes=isolated))  # The QDevice stays connected to the remaining nodes.
         self._wait()
-        trial = Trial(gone, self._quorate(gone), self._quorate(others))
-        world.intervene(Heal())
+        trial = FailureTrial(isolated, self._has_quorum(isolated), self._has_quorum(others))
+        world.intervene(RestoreLinks())
         self._wait()
         return trial
 
     def _wait(self) -> None:
         self.world.run_until(self.world.now_ns + self.settle_ns)
 
-    def _quorate(self, nodes: Iterable[int]) -> bool:
+    def _has_quorum(self, nodes: Iterable[int]) -> bool:
         daemons = [self.world.hosts[node].daemon for node in nodes]
         return any(daemon is not None and daemon.votequorum.quorate for daemon in daemons)

@@ -1,6 +1,6 @@
-"""What is to be changed in a corosync.conf: data that can be applied to the file, and the sentence made of it.
+"""Suggested edits to a corosync.conf, which can be applied to the file or described in words.
 
-``tests/interop`` gives files so changed to real corosync daemons.
+`tests/interop` checks that real corosync daemons accept the edited files.
 """
 
 from __future__ import annotations
@@ -11,79 +11,87 @@ from collections.abc import Iterable, Sequence
 import msgspec
 
 from totemviz.corosync.conf import ConfError, CorosyncConf, parse
-from totemviz.corosync.conf_parser import write_tree
-from totemviz.narration.formatting import listed
+from totemviz.corosync.conf_parser import format_tree
+from totemviz.narration.formatting import join_with_and
 
-DEVICE = "quorum.device"
+QDEVICE_SECTION = "quorum.device"
 
 
-class Change(msgspec.Struct, frozen=True):
-    """A key, named as in ``Section.changed``, gets another value, or goes if there is none.
+class ConfEdit(msgspec.Struct, frozen=True):
+    """An edit that sets, renames, or removes one key of a corosync.conf.
 
-    A value in capitals is for the admin to know. ``instead_of``: the key of the same section whose place it takes.
+    Attributes:
+        key: The dotted path of the key, in the form that `ConfSection.changed` takes.
+        value: The new value, or "" to remove the key. An uppercase value is a placeholder for the admin to fill in.
+        replaces: The name of a key in the same section that this key replaces, if any.
     """
 
     key: str
     value: str = ""
-    instead_of: str = ""
+    replaces: str = ""
 
 
-def keys(changes: Iterable[Change]) -> dict[str, str]:
-    """Every key that is not as it was, with its new value."""
-    found: dict[str, str] = {}
-    for change in changes:
-        if change.instead_of:
-            found[f"{change.key.rpartition('.')[0]}.{change.instead_of}"] = ""
-        found[change.key] = change.value
-    return found
+def flatten_edits(edits: Iterable[ConfEdit]) -> dict[str, str]:
+    """Return the new value of each key that the edits affect. A removed key has the value ""."""
+    values: dict[str, str] = {}
+    for edit in edits:
+        if edit.replaces:
+            values[f"{edit.key.rpartition('.')[0]}.{edit.replaces}"] = ""
+        values[edit.key] = edit.value
+    return values
 
 
-def changed(conf: CorosyncConf, changes: Iterable[Change], faults: list[ConfError] | None = None) -> CorosyncConf:
-    """The file with them. Raises ConfError if corosync would refuse it; with ``faults`` as ``parse`` does."""
+def apply_edits(conf: CorosyncConf, edits: Iterable[ConfEdit], errors: list[ConfError] | None = None) -> CorosyncConf:
+    """Return a copy of the configuration with the edits applied.
+
+    Raises:
+        ConfError: corosync would reject the result. If `errors` is given, recoverable errors are appended to it
+            instead.
+    """
     tree = conf.tree
-    for key, value in keys(changes).items():
-        tree = tree.changed(key, value)
-    return parse(write_tree(tree), conf.path, faults)
+    for key, value in flatten_edits(edits).items():
+        tree = tree.with_value(key, value)
+    return parse(format_tree(tree), conf.path, errors)
 
 
-def is_accepted(conf: CorosyncConf, *changes: Change) -> bool:
-    """Would corosync start with them? If it does not without them, either: is nothing new in its way?"""
+def can_apply_edits(conf: CorosyncConf, *edits: ConfEdit) -> bool:
+    """Return whether the edits can be applied without adding errors that corosync would reject."""
     before: list[ConfError] = []
     after: list[ConfError] = []
     try:
-        changed(conf, (), before)
-        changed(conf, changes, after)
+        apply_edits(conf, (), before)
+        apply_edits(conf, edits, after)
     except ConfError:
         return False
     return len(after) <= len(before)
 
 
-def told(conf: CorosyncConf, changes: Sequence[Change]) -> str:
-    """Remove `two_node`. Set `quorum_votes: 1` for pve4 and pve5."""
-    gone = dict.fromkeys(_called(change.key) for change in changes if not change.value)
-    sentences = [f"Remove {listed(gone)}."] if gone else []
-    whose: defaultdict[str, list[str]] = defaultdict(list)
-    for change in changes:
-        name = change.key.rpartition(".")[2]
-        if change.instead_of:
-            whose[f"Write `{name}` instead of `{change.instead_of}`"] += []
-        elif change.value:
-            whose[f"Set `{name}: {change.value}`"] += _whose(conf, change.key)
-    for what, places in whose.items():
-        who = "every node" if len(places) == len(conf.nodes) > 1 else listed(places)
-        sentences.append(f"{what} for {who}." if places else f"{what}.")
+def describe_edits(conf: CorosyncConf, edits: Sequence[ConfEdit]) -> str:
+    """Describe edits as instructions, such as "Remove `two_node`. Set `quorum_votes: 1` for pve4"."""
+    removed = dict.fromkeys(_describe_key(edit.key) for edit in edits if not edit.value)
+    sentences = [f"Remove {join_with_and(removed)}."] if removed else []
+    targets_by_action: defaultdict[str, list[str]] = defaultdict(list)
+    for edit in edits:
+        name = edit.key.rpartition(".")[2]
+        if edit.replaces:
+            targets_by_action[f"Write `{name}` instead of `{edit.replaces}`"] += []
+        elif edit.value:
+            targets_by_action[f"Set `{name}: {edit.value}`"] += _describe_target(conf, edit.key)
+    for action, targets in targets_by_action.items():
+        target_text = "every node" if len(targets) == len(conf.nodes) > 1 else join_with_and(targets)
+        sentences.append(f"{action} for {target_text}." if targets else f"{action}.")
     return " ".join(sentences)
 
 
-def _called(key: str) -> str:
+def _describe_key(key: str) -> str:
     name = key.rpartition(".")[2]
     if name.isdecimal():
         return "the interface section of a ring that the nodelist does not have"
-    return "the quorum device" if key == DEVICE else f"`{name}`"
+    return "the quorum device" if key == QDEVICE_SECTION else f"`{name}`"
 
 
-def _whose(conf: CorosyncConf, key: str) -> Iterable[str]:
-    """What the key is for, where its name does not tell."""
+def _describe_target(conf: CorosyncConf, key: str) -> Iterable[str]:
+    """Yield the node or section that a key belongs to, if the key's name doesn't make that clear."""
     match key.split("."):
         case "nodelist", "node", number, _:
             yield conf.nodes[int(number)].name

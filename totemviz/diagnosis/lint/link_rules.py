@@ -1,4 +1,4 @@
-"""The links of a corosync.conf: which port each uses, which one carries the traffic, and what people expect of them."""
+"""Lint rules for the links, addresses, ports, and node names in a corosync.conf."""
 
 from __future__ import annotations
 
@@ -7,192 +7,221 @@ from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 
 import msgspec
 
-from totemviz.corosync.conf import CorosyncConf, counted_twice
+from totemviz.corosync.conf import CorosyncConf, count_address_only_nodes
 from totemviz.corosync.log_messages import PORT
-from totemviz.diagnosis.lint.fixes import Change
-from totemviz.diagnosis.lint.rules import Advice, is_proxmox, own_ids, page
+from totemviz.diagnosis.lint.fixes import ConfEdit
+from totemviz.diagnosis.lint.rules import LintWarning, add_node_ids, is_proxmox, make_warning
 from totemviz.totem.config import Transport
 
-_PREFIX = {4: 24, 6: 64}
-"""A file does not say how large a network is: what rests on this says so."""
+_ASSUMED_PREFIX_LENGTH = {4: 24, 6: 64}
+"""The assumed network prefix length by IP version. The file has no netmasks, so the advice mentions this."""
 
-_TOOK_ITS_PLACE = {"rrp_mode": "link_mode", "ringnumber": "linknumber"}
+_COROSYNC_3_KEYS = {"rrp_mode": "link_mode", "ringnumber": "linknumber"}
 
 
-class LinkUse(msgspec.Struct, frozen=True):
-    """One link: its port, its priority, and whether it carries the ring's traffic while it is up.
+class LinkSettings(msgspec.Struct, frozen=True):
+    """The effective settings of one corosync link.
 
-    ``protocol`` is UDP, or SCTP if knet is told so.
+    Attributes:
+        is_active: Whether the link carries the cluster traffic while it is up.
+        addresses: The address of each node on this link.
+        protocol: `UDP` or `SCTP`.
     """
 
     link: int
     port: int
     priority: int
-    carries: bool
+    is_active: bool
     addresses: tuple[str, ...]
     protocol: str = "UDP"
 
 
-def links_in_use(conf: CorosyncConf) -> tuple[LinkUse, ...]:
-    """All links. Under link_mode passive one carries everything: the highest priority, then the lowest number."""
-    first, mode = conf.best_link(conf.links), conf.tree.merged("totem").text("link_mode", "passive")
-    uses = []
-    for place, link in enumerate(conf.links):
-        found, addresses = conf.interface(link), tuple(node.addresses[place] for node in conf.nodes)
-        is_sctp = conf.transport is Transport.KNET and found.text("knet_transport") == "sctp"
-        port, carries = found.integer("mcastport", PORT + link), link == first or mode != "passive"
+def list_link_settings(conf: CorosyncConf) -> tuple[LinkSettings, ...]:
+    """Return the effective settings of each link.
+
+    With `link_mode: passive`, only one link is active: the one with the highest priority, and then the lowest number.
+    """
+    preferred, mode = conf.best_link(conf.links), conf.tree.merged("totem").get_text("link_mode", "passive")
+    settings = []
+    for index, link in enumerate(conf.links):
+        interface, addresses = conf.interface_section(link), tuple(node.addresses[index] for node in conf.nodes)
+        is_sctp = conf.transport is Transport.KNET and interface.get_text("knet_transport") == "sctp"
+        port, is_active = interface.get_int("mcastport", PORT + link), link == preferred or mode != "passive"
         priority, protocol = conf.link_priority(link), "SCTP" if is_sctp else "UDP"
-        uses.append(LinkUse(link, port, priority, carries, addresses, protocol))
-    return tuple(uses)
+        settings.append(LinkSettings(link, port, priority, is_active, addresses, protocol))
+    return tuple(settings)
 
 
-def advise_on_links(conf: CorosyncConf) -> Iterator[Advice]:
-    """What a file says of links, ports, addresses and names that does not do what it seems to."""
-    uses = links_in_use(conf)
-    yield from _carrier(conf, uses)
-    yield from _without_numbers(conf, uses)
-    yield from _networks(conf, uses)
-    yield from _sctp(conf, uses)
-    yield from _names(conf)
-    yield from _for_corosync_2(conf)
-    yield from _without_effect(conf)
+def check_links(conf: CorosyncConf) -> Iterator[LintWarning]:
+    """Yield warnings about links, ports, addresses, and names that don't work as they appear to."""
+    links = list_link_settings(conf)
+    yield from _check_link_priority(conf, links)
+    yield from _check_link_numbers(conf, links)
+    yield from _check_addresses(conf, links)
+    yield from _check_sctp(conf, links)
+    yield from _check_names_and_ids(conf)
+    yield from _check_corosync_2_keys(conf)
+    yield from _check_ineffective_keys(conf)
 
 
-def _carrier(conf: CorosyncConf, uses: tuple[LinkUse, ...]) -> Iterator[Advice]:
-    priorities = {use.priority for use in uses}
-    carrier = next(use for use in uses if use.carries)
-    if len(priorities) > 1 and not all(use.carries for use in uses):
-        line = conf.interface(carrier.link).get("knet_link_priority")
-        yield page(conf, "link_priority", line.line if line else 0, link=carrier.link, priority=carrier.priority)
+def _check_link_priority(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator[LintWarning]:
+    priorities = {settings.priority for settings in links}
+    active = next(settings for settings in links if settings.is_active)
+    if len(priorities) > 1 and not all(settings.is_active for settings in links):
+        line = conf.interface_section(active.link).get("knet_link_priority")
+        yield make_warning(conf, "link_priority", line.line if line else 0, link=active.link, priority=active.priority)
 
 
-def _without_numbers(conf: CorosyncConf, uses: tuple[LinkUse, ...]) -> Iterator[Advice]:
-    """Interface sections without linknumber; files of corosync 2 number them by ringnumber."""
-    sections = [section for totem in conf.tree.named("totem") for section in totem.named("interface")]
-    lost = [section for section in sections if not section.get("linknumber")]
-    old = [section for section in lost if section.get("ringnumber")]
+def _check_link_numbers(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator[LintWarning]:
+    """Check for interface sections without `linknumber`. Files for corosync 2 use `ringnumber` instead."""
+    sections = [section for totem in conf.tree.find_sections("totem") for section in totem.find_sections("interface")]
+    unnumbered = [section for section in sections if not section.get("linknumber")]
+    old = [section for section in unnumbered if section.get("ringnumber")]
     misread = [section for section in old if (entry := section.get("ringnumber")) and entry.value != "0"]
-    misread = misread or (lost[1:] if not old else [])
+    misread = misread or (unnumbered[1:] if not old else [])
     if misread:
-        rated = len({use.priority for use in uses}) > 1
+        has_priorities = len({settings.priority for settings in links}) > 1
         ports = " and ".join(
-            f"link {use.link} uses port {use.port}{f' with priority {use.priority}' if rated else ''}" for use in uses
+            f"link {settings.link} uses port {settings.port}{f' with priority {settings.priority}' if has_priorities else ''}"
+            for settings in links
         )
-        every = "both interface sections are" if len(lost) == 2 else "every such interface section is"
-        why = "ringnumber is ignored" if old else "There is no linknumber"
-        numbers = {place: one.text("ringnumber", str(place)) for place, one in enumerate(sections) if one in lost}
-        rings = {place: number for place, number in numbers.items() if int(number) in conf.links}
-        changes = [
-            Change(f"totem.interface.{place}.linknumber", rings[place], "ringnumber" if old else "") for place in rings
+        every = "both interface sections are" if len(unnumbered) == 2 else "every such interface section is"
+        reason = "ringnumber is ignored" if old else "There is no linknumber"
+        numbers = {
+            index: section.get_text("ringnumber", str(index))
+            for index, section in enumerate(sections)
+            if section in unnumbered
+        }
+        rings = {index: number for index, number in numbers.items() if int(number) in conf.links}
+        edits = [
+            ConfEdit(f"totem.interface.{index}.linknumber", rings[index], "ringnumber" if old else "")
+            for index in rings
         ]
-        changes += [Change(f"totem.interface.{place}") for place in reversed(numbers) if place not in rings]
-        yield page(conf, "ringnumber", misread[0].line, *changes, why=why, every=every, ports=ports)
+        edits += [ConfEdit(f"totem.interface.{index}") for index in reversed(numbers) if index not in rings]
+        yield make_warning(conf, "ringnumber", misread[0].line, *edits, why=reason, every=every, ports=ports)
 
 
-def _networks(conf: CorosyncConf, uses: tuple[LinkUse, ...]) -> Iterator[Advice]:
-    """Two links in one network fail together, and two nodes with one address never."""
+def _check_addresses(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator[LintWarning]:
+    """Check for duplicate and loopback addresses, routed links, and links that share a network."""
     line = conf.nodes[0].line
     owners: dict[str, str] = {}
     for node in conf.nodes:
         if taken := [address for address in node.addresses if owners.setdefault(address, node.name) != node.name]:
             other = owners[taken[0]]
-            yield page(conf, "shared_address", node.line, node=node.name, other=other, address=taken[0])
+            yield make_warning(conf, "shared_address", node.line, node=node.name, other=other, address=taken[0])
     for node in conf.nodes:
-        if own := [address for address in node.addresses if (literal := _literal(address)) and literal.is_loopback]:
-            yield page(conf, "loopback", node.line, node=node.name, address=own[0])
+        if loopbacks := [
+            address for address in node.addresses if (literal := _parse_ip_address(address)) and literal.is_loopback
+        ]:
+            yield make_warning(conf, "loopback", node.line, node=node.name, address=loopbacks[0])
             break
     for node in conf.nodes:
         if len(set(node.addresses)) < len(node.addresses):
-            yield page(conf, "same_address", node.line, node=node.name)
+            yield make_warning(conf, "same_address", node.line, node=node.name)
             return
     seen: dict[str, int] = {}
-    for use in uses:
-        networks = {_network(address) for address in use.addresses}
+    for settings in links:
+        networks = {_guess_network(address) for address in settings.addresses}
         if len(networks) > 1 and "" not in networks:
-            odd = _only_one_elsewhere(conf, use.link)
-            node_name, address = odd or ("", "")
-            values = {"link": use.link, "count": len(networks), "network": min(networks)}
-            name = "routed_link.odd" if odd else "routed_link"
-            yield page(conf, name, line, node=node_name, address=address, **values)
+            outlier = _find_network_outlier(conf, settings.link)
+            node_name, address = outlier or ("", "")
+            values = {"link": settings.link, "count": len(networks), "network": min(networks)}
+            name = "routed_link.odd" if outlier else "routed_link"
+            yield make_warning(conf, name, line, node=node_name, address=address, **values)
         network = networks.pop() if len(networks) == 1 else ""
         if network and network in seen:
-            yield page(conf, "same_network", line, other=seen[network], link=use.link, network=network)
-        seen.setdefault(network, use.link)
+            yield make_warning(conf, "same_network", line, other=seen[network], link=settings.link, network=network)
+        seen.setdefault(network, settings.link)
 
 
-def _only_one_elsewhere(conf: CorosyncConf, link: int) -> tuple[str, str] | None:
-    """The name and address of the node whose network nobody shares, if all others have one: it is most likely wrong."""
+def _find_network_outlier(conf: CorosyncConf, link: int) -> tuple[str, str] | None:
+    """Return (name, address) of the only node that is in a different network than all others, or None."""
     by_network: dict[str, list[tuple[str, str]]] = {}
     for node in conf.nodes:
         address = node.addresses[conf.links.index(link)]
-        by_network.setdefault(_network(address), []).append((node.name, address))
+        by_network.setdefault(_guess_network(address), []).append((node.name, address))
     fewest, *rest = sorted(by_network.values(), key=len)
     return fewest[0] if len(fewest) == len(rest) == 1 < len(rest[0]) else None
 
 
-def _names(conf: CorosyncConf) -> Iterator[Advice]:
-    named = [node for node in conf.nodes if any(_literal(address) is None for address in node.addresses)]
+def _check_names_and_ids(conf: CorosyncConf) -> Iterator[LintWarning]:
+    named = [node for node in conf.nodes if any(_parse_ip_address(address) is None for address in node.addresses)]
     if named:
-        address = next(address for address in named[0].addresses if _literal(address) is None)
-        yield page(conf, "name_as_address", named[0].line, address=address)
+        address = next(address for address in named[0].addresses if _parse_ip_address(address) is None)
+        yield make_warning(conf, "name_as_address", named[0].line, address=address)
     lines: dict[str, int] = {}
     for node in conf.nodes:
         if node.name in lines:
-            yield page(conf, "same_name", node.line, node=node.name, other=lines[node.name])
+            yield make_warning(conf, "same_name", node.line, node=node.name, other=lines[node.name])
         lines.setdefault(node.name, node.line)
-    made = [node for node in conf.nodes if node.nodeid_made]
-    if made:
-        known = [f"{node.name} {int(literal)}" for node in made if (literal := _literal(node.addresses[0]))]
-        ids, twice = f": {', '.join(known)}" if known else "", counted_twice(conf.tree)
-        sums = {"token_ms": conf.totem.token_ms, "count": len(conf.nodes) + twice}
+    without_id = [node for node in conf.nodes if node.nodeid_generated]
+    if without_id:
+        known = [
+            f"{node.name} {int(literal)}" for node in without_id if (literal := _parse_ip_address(node.addresses[0]))
+        ]
+        ids, twice = f": {', '.join(known)}" if known else "", count_address_only_nodes(conf.tree)
+        values = {"token_ms": conf.totem.token_ms, "count": len(conf.nodes) + twice}
         name = "nodeid_missing.counted_twice" if twice else "nodeid_missing"
-        yield page(conf, name, made[0].line, *own_ids(conf), ids=ids, **sums)
+        yield make_warning(conf, name, without_id[0].line, *add_node_ids(conf), ids=ids, **values)
 
 
-def _sctp(conf: CorosyncConf, uses: tuple[LinkUse, ...]) -> Iterator[Advice]:
-    entries = (conf.interface(use.link).get("knet_transport") for use in uses if use.protocol == "SCTP")
+def _check_sctp(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator[LintWarning]:
+    entries = (
+        conf.interface_section(settings.link).get("knet_transport") for settings in links if settings.protocol == "SCTP"
+    )
     if entry := next(entries, None):
-        yield page(conf, "sctp", entry.line)
+        yield make_warning(conf, "sctp", entry.line)
 
 
-def _for_corosync_2(conf: CorosyncConf) -> Iterator[Advice]:
-    """Both versions are in use, and judge one file differently."""
-    interfaces = [section for totem in conf.tree.named("totem") for section in totem.named("interface")]
-    places = [conf.tree.effective("totem", "rrp_mode"), *(section.get("ringnumber") for section in interfaces)]
-    if place := next(filter(None, places), None):
+def _check_corosync_2_keys(conf: CorosyncConf) -> Iterator[LintWarning]:
+    """Check for keys of corosync 2, which is still in use and reads the same file differently."""
+    interfaces = [section for totem in conf.tree.find_sections("totem") for section in totem.find_sections("interface")]
+    entries = [conf.tree.effective_entry("totem", "rrp_mode"), *(section.get("ringnumber") for section in interfaces)]
+    if entry := next(filter(None, entries), None):
         older = "corosync 2 (Proxmox VE 4 and 5)" if is_proxmox(conf) else "corosync 2"
-        yield page(conf, "corosync_2", place.line, key=place.key, new=_TOOK_ITS_PLACE[place.key], older=older)
+        yield make_warning(conf, "corosync_2", entry.line, key=entry.key, new=_COROSYNC_3_KEYS[entry.key], older=older)
 
 
-def _without_effect(conf: CorosyncConf) -> Iterator[Advice]:
-    """Keys that corosync reads, and that do nothing here."""
-    if entry := conf.tree.effective("totem", "nodeid"):
-        yield page(conf, "nodeid", entry.line, Change("totem.nodeid"))
-    keys = {entry.key: entry for link in conf.links for entry in conf.interface(link).entries}
+def _check_ineffective_keys(conf: CorosyncConf) -> Iterator[LintWarning]:
+    """Check for keys that corosync accepts but that have no effect in this configuration."""
+    if entry := conf.tree.effective_entry("totem", "nodeid"):
+        yield make_warning(conf, "nodeid", entry.line, ConfEdit("totem.nodeid"))
+    keys = {entry.key: entry for link in conf.links for entry in conf.interface_section(link).entries}
     if bind := keys.get("bindnetaddr"):
-        yield page(conf, "bindnetaddr", bind.line, *_without(conf, "bindnetaddr"), given=bind.value)
+        yield make_warning(
+            conf, "bindnetaddr", bind.line, *_remove_from_interfaces(conf, "bindnetaddr"), given=bind.value
+        )
     group = keys.get("mcastaddr")
     if conf.transport is Transport.UDP:
-        port, to = links_in_use(conf)[0].port, group.value if group else "an address made of cluster_name"
-        yield page(conf, "multicast", group.line if group else 0, group=to, port=port, below=port - 1)
+        port, group_address = (
+            list_link_settings(conf)[0].port,
+            group.value if group else "an address made of cluster_name",
+        )
+        yield make_warning(
+            conf, "multicast", group.line if group else 0, group=group_address, port=port, below=port - 1
+        )
     elif group:
-        yield page(conf, "mcastaddr", group.line, *_without(conf, "mcastaddr"), transport=conf.transport)
+        yield make_warning(
+            conf, "mcastaddr", group.line, *_remove_from_interfaces(conf, "mcastaddr"), transport=conf.transport
+        )
 
 
-def _without(conf: CorosyncConf, key: str) -> Iterator[Change]:
-    """Take a key out of all interface sections."""
-    sections = enumerate(section for totem in conf.tree.named("totem") for section in totem.named("interface"))
-    return (Change(f"totem.interface.{place}.{key}") for place, section in sections if section.get(key))
+def _remove_from_interfaces(conf: CorosyncConf, key: str) -> Iterator[ConfEdit]:
+    """Return the edits that remove a key from all interface sections."""
+    sections = enumerate(
+        section for totem in conf.tree.find_sections("totem") for section in totem.find_sections("interface")
+    )
+    return (ConfEdit(f"totem.interface.{index}.{key}") for index, section in sections if section.get(key))
 
 
-def _literal(address: str) -> IPv4Address | IPv6Address | None:
+def _parse_ip_address(address: str) -> IPv4Address | IPv6Address | None:
     try:
         return ip_address(address)
     except ValueError:
         return None
 
 
-def _network(address: str) -> str:
-    """The network an address is most likely in; empty for a name."""
-    literal = _literal(address)
-    return str(ip_network((literal, _PREFIX[literal.version]), strict=False)) if literal else ""
+def _guess_network(address: str) -> str:
+    """Return the network that an address is probably in, or "" if it is a host name."""
+    literal = _parse_ip_address(address)
+    return str(ip_network((literal, _ASSUMED_PREFIX_LENGTH[literal.version]), strict=False)) if literal else ""

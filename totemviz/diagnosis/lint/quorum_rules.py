@@ -1,4 +1,4 @@
-"""Votes: what quorum is, how many nodes may fail, and advice about the quorum section of a corosync.conf."""
+"""Vote arithmetic, and lint rules for the quorum section of a corosync.conf."""
 
 from __future__ import annotations
 
@@ -8,17 +8,19 @@ from itertools import takewhile
 import msgspec
 
 from totemviz.corosync.conf import CorosyncConf
-from totemviz.corosync.conf_parser import Section
+from totemviz.corosync.conf_parser import ConfSection
 from totemviz.corosync.vote_table import majority
-from totemviz.diagnosis.lint.fixes import DEVICE, Change, is_accepted, told
-from totemviz.diagnosis.lint.rules import Advice, is_proxmox, page
+from totemviz.diagnosis.lint.fixes import QDEVICE_SECTION, ConfEdit, can_apply_edits, describe_edits
+from totemviz.diagnosis.lint.rules import LintWarning, is_proxmox, make_warning
 
 
-class Votes(msgspec.Struct, frozen=True):
-    """Votes of a cluster with all nodes up.
+class VoteSummary(msgspec.Struct, frozen=True):
+    """The votes of a cluster when all nodes are online.
 
-    ``may_fail`` nodes may fail at once, whichever they are. ``splits_in_half``: it can fall into two parts with equal
-    votes, so that neither has a majority.
+    Attributes:
+        may_fail: The number of arbitrary nodes that can fail at the same time without loss of quorum.
+        splits_in_half: Whether the cluster can split into two partitions with equal votes, so that neither has a
+            majority.
     """
 
     total: int
@@ -28,192 +30,222 @@ class Votes(msgspec.Struct, frozen=True):
     splits_in_half: bool
 
 
-def quorum_arithmetic(conf: CorosyncConf) -> Votes:
-    """Count, as votequorum does when everybody is there (``votequorum.c: calculate_quorum``)."""
+def calculate_votes(conf: CorosyncConf) -> VoteSummary:
+    """Calculate the votes and quorum with all nodes online (`votequorum.c: calculate_quorum`)."""
     node_votes = sorted((node.votes for node in conf.nodes), reverse=True)
     device = conf.quorum.device or 0
-    votes = [*node_votes, 0 if conf.device_mends else device]
+    votes = [*node_votes, 0 if conf.qdevice_fixes else device]
     total = sum(votes)
     expected = max(conf.expected_votes, sum(node_votes) + device)
-    few = 2 if conf.quorum.two_node else 0  # of so many nodes one vote is enough
-    quorum = 1 if len(conf.nodes) <= few else majority(expected)
-    left = (
-        total if len(node_votes) - gone <= few else total - sum(node_votes[:gone]) for gone in range(1, len(node_votes))
+    two_node_limit = 2 if conf.quorum.two_node else 0  # With at most this many nodes, one vote is enough.
+    quorum = 1 if len(conf.nodes) <= two_node_limit else majority(expected)
+    remaining_votes = (
+        total if len(node_votes) - failed <= two_node_limit else total - sum(node_votes[:failed])
+        for failed in range(1, len(node_votes))
     )
-    halves = {0}
+    subset_sums = {0}
     for count in votes:
-        halves |= {before + count for before in halves}
-    return Votes(
+        subset_sums |= {subtotal + count for subtotal in subset_sums}
+    return VoteSummary(
         total=total,
         expected=expected,
         quorum=quorum,
-        may_fail=len([*takewhile(lambda rest: rest >= quorum, left)]),
-        splits_in_half=total % 2 == 0 and total // 2 in halves,
+        may_fail=len([*takewhile(lambda rest: rest >= quorum, remaining_votes)]),
+        splits_in_half=total % 2 == 0 and total // 2 in subset_sums,
     )
 
 
-def advise_on_quorum(conf: CorosyncConf) -> Iterator[Advice]:
-    """All advice on quorum, in the order of ``RULES``; none without a quorum provider, where its keys mean nothing."""
+def check_quorum(conf: CorosyncConf) -> Iterator[LintWarning]:
+    """Yield the warnings of all quorum rules. Yields nothing if the file has no quorum provider."""
     if conf.has_quorum:
-        yield from filter(None, (rule(conf) for rule in RULES))
+        yield from filter(None, (rule(conf) for rule in QUORUM_RULES))
 
 
-def _two_nodes(conf: CorosyncConf) -> Advice | None:
+def _check_two_node_cluster(conf: CorosyncConf) -> LintWarning | None:
     options = conf.quorum
     if len(conf.nodes) != 2 or options.device is not None or options.two_node or options.auto_tie_breaker:
         return None
-    votes = quorum_arithmetic(conf)
-    single = [node.name for node in conf.nodes if votes.total >= votes.quorum > votes.total - node.votes]
-    if not single:
+    votes = calculate_votes(conf)
+    critical = [node.name for node in conf.nodes if votes.total >= votes.quorum > votes.total - node.votes]
+    if not critical:
         return None
-    who = "either node" if len(single) == 2 else single[0]
-    lost = "/etc/pve becomes read-only on the other" if is_proxmox(conf) else "the other has no quorum"
-    uneven = _one_vote_each(conf) if len({node.votes for node in conf.nodes}) > 1 else ()
-    changes = (*uneven, *_new_device(conf))
-    return page(conf, "two_nodes", 0, *changes, who=who, lost=lost, uneven=told(conf, uneven), device=_a_device(conf))
+    node_text = "either node" if len(critical) == 2 else critical[0]
+    consequence = "/etc/pve becomes read-only on the other" if is_proxmox(conf) else "the other has no quorum"
+    uneven = _reset_node_votes(conf) if len({node.votes for node in conf.nodes}) > 1 else ()
+    edits = (*uneven, *_add_qdevice(conf))
+    return make_warning(
+        conf,
+        "two_nodes",
+        0,
+        *edits,
+        who=node_text,
+        lost=consequence,
+        uneven=describe_edits(conf, uneven),
+        device=_describe_qdevice(conf),
+    )
 
 
-def _two_node_option(conf: CorosyncConf) -> Advice | None:
+def _check_two_node_option(conf: CorosyncConf) -> LintWarning | None:
     options = conf.quorum
-    place = conf.tree.effective("quorum", "two_node")
-    if place is not None and int(place.value) and options.auto_tie_breaker:
-        return page(conf, "two_node.off", place.line, _NO_TWO_NODE)
-    if not options.two_node or place is None or len(conf.nodes) < 2:
+    entry = conf.tree.effective_entry("quorum", "two_node")
+    if entry is not None and int(entry.value) and options.auto_tie_breaker:
+        return make_warning(conf, "two_node.off", entry.line, _REMOVE_TWO_NODE)
+    if not options.two_node or entry is None or len(conf.nodes) < 2:
         return None
     if len(conf.nodes) > 2:
         waits = "wait_for_all is on with it: after a start all nodes must have been there once."
         waits = waits if options.wait_for_all_implied else ""
-        return page(conf, "two_node.many", place.line, _NO_TWO_NODE, count=len(conf.nodes), wait_for_all=waits)
-    if heavy := [node.name for node in conf.nodes if 2 * node.votes > sum(node.votes for node in conf.nodes)]:
-        return page(conf, "two_node.heavy", place.line, _NO_TWO_NODE, node=heavy[0])
-    better = f"Better is a third vote: {_a_device(conf)}." if is_proxmox(conf) else ""
+        return make_warning(
+            conf, "two_node.many", entry.line, _REMOVE_TWO_NODE, count=len(conf.nodes), wait_for_all=waits
+        )
+    if dominant := [node.name for node in conf.nodes if 2 * node.votes > sum(node.votes for node in conf.nodes)]:
+        return make_warning(conf, "two_node.heavy", entry.line, _REMOVE_TWO_NODE, node=dominant[0])
+    better = f"Better is a third vote: {_describe_qdevice(conf)}." if is_proxmox(conf) else ""
     if not options.wait_for_all:
-        return page(conf, "two_node.at_once", place.line, Change("quorum.wait_for_all", "1"), better=better)
+        return make_warning(conf, "two_node.at_once", entry.line, ConfEdit("quorum.wait_for_all", "1"), better=better)
     expected = options.expected_votes
     if (expected or 2) <= min(node.votes for node in conf.nodes):
-        return page(conf, "two_node.undone", place.line, _NOT_EXPECTED, expected=expected, better=better)
-    return page(conf, "two_node", place.line, better=better)
+        return make_warning(
+            conf, "two_node.undone", entry.line, _REMOVE_EXPECTED_VOTES, expected=expected, better=better
+        )
+    return make_warning(conf, "two_node", entry.line, better=better)
 
 
-_NO_TWO_NODE, _NOT_EXPECTED = Change("quorum.two_node"), Change("quorum.expected_votes")
-_ALONE = "two_node", "last_man_standing", "auto_tie_breaker", "allow_downscale", "expected_votes"
-"""A quorum device stands beside none of them; what is expected must count its vote."""
+_REMOVE_TWO_NODE, _REMOVE_EXPECTED_VOTES = ConfEdit("quorum.two_node"), ConfEdit("quorum.expected_votes")
+_KEYS_INCOMPATIBLE_WITH_QDEVICE = (
+    "two_node",
+    "last_man_standing",
+    "auto_tie_breaker",
+    "allow_downscale",
+    "expected_votes",
+)
+"""Keys to remove when adding a QDevice. `expected_votes` is included because it wouldn't count the new vote."""
 
 
-def _new_device(conf: CorosyncConf) -> tuple[Change, ...]:
-    """What ``pvecm qdevice setup`` writes for an even number of nodes, and what corosync does not take beside it."""
+def _add_qdevice(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
+    """Return the edits that add a QDevice as `pvecm qdevice setup` does for an even number of nodes."""
     written = {"model": "net", "votes": "1", "net.host": "ADDRESS", "net.algorithm": "ffsplit"}
-    gone = [Change(f"quorum.{key}") for key in _ALONE if conf.tree.effective("quorum", key)]
-    return *gone, *(Change(f"{DEVICE}.{key}", value) for key, value in written.items())
+    removals = [
+        ConfEdit(f"quorum.{key}") for key in _KEYS_INCOMPATIBLE_WITH_QDEVICE if conf.tree.effective_entry("quorum", key)
+    ]
+    return *removals, *(ConfEdit(f"{QDEVICE_SECTION}.{key}", value) for key, value in written.items())
 
 
-def _one_vote_each(conf: CorosyncConf) -> tuple[Change, ...]:
+def _reset_node_votes(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
     nodes = enumerate(conf.nodes)
-    return tuple(Change(f"nodelist.node.{place}.quorum_votes", "1") for place, node in nodes if node.votes != 1)
+    return tuple(ConfEdit(f"nodelist.node.{index}.quorum_votes", "1") for index, node in nodes if node.votes != 1)
 
 
-def _even_votes(conf: CorosyncConf) -> Advice | None:
-    votes, options = quorum_arithmetic(conf), conf.quorum
-    if len(conf.nodes) < 3 or not votes.splits_in_half or options.auto_tie_breaker or conf.device_mends:
+def _check_even_votes(conf: CorosyncConf) -> LintWarning | None:
+    votes, options = calculate_votes(conf), conf.quorum
+    if len(conf.nodes) < 3 or not votes.splits_in_half or options.auto_tie_breaker or conf.qdevice_fixes:
         return None
-    nodes, uneven = len(conf.nodes), _one_vote_each(conf)
-    changes: tuple[Change, ...] = uneven
+    nodes, uneven = len(conf.nodes), _reset_node_votes(conf)
+    edits: tuple[ConfEdit, ...] = uneven
     if uneven and (nodes + (options.device or 0)) % 2:
-        mend = told(conf, uneven)
+        fix = describe_edits(conf, uneven)
         if not (options.device or options.expected_votes):
-            mend += f" Then any {nodes // 2} of {nodes} nodes may fail."
+            fix += f" Then any {nodes // 2} of {nodes} nodes may fail."
     elif options.device is None:
-        changes, mend = _new_device(conf), f"One node more, or {_a_device(conf)}, makes the sum odd."
+        edits, fix = _add_qdevice(conf), f"One node more, or {_describe_qdevice(conf)}, makes the sum odd."
     else:
-        changes = (Change(DEVICE) if nodes % 2 else Change(f"{DEVICE}.votes", "1"),)
-        mend = told(conf, changes)
-    return page(
-        conf, "even_votes", 0, *changes, votes=votes.total, half=votes.total // 2, quorum=votes.quorum, mend=mend
+        edits = (ConfEdit(QDEVICE_SECTION) if nodes % 2 else ConfEdit(f"{QDEVICE_SECTION}.votes", "1"),)
+        fix = describe_edits(conf, edits)
+    return make_warning(
+        conf, "even_votes", 0, *edits, votes=votes.total, half=votes.total // 2, quorum=votes.quorum, mend=fix
     )
 
 
-def _expected_votes(conf: CorosyncConf) -> Advice | None:
-    entry = conf.tree.effective("quorum", "expected_votes")
-    votes = quorum_arithmetic(conf)
+def _check_expected_votes(conf: CorosyncConf) -> LintWarning | None:
+    entry = conf.tree.effective_entry("quorum", "expected_votes")
+    votes = calculate_votes(conf)
     if entry is None or conf.quorum.expected_votes in (None, votes.total):
         return None
-    sums = {"given": int(entry.value), "votes": votes.total, "quorum": votes.quorum}
+    values = {"given": int(entry.value), "votes": votes.total, "quorum": votes.quorum}
     if int(entry.value) < votes.total:
-        return page(conf, "expected_votes.below", entry.line, _NOT_EXPECTED, **sums)
-    return page(conf, "expected_votes.never" if votes.quorum > votes.total else "expected_votes", entry.line, **sums)
+        return make_warning(conf, "expected_votes.below", entry.line, _REMOVE_EXPECTED_VOTES, **values)
+    return make_warning(
+        conf, "expected_votes.never" if votes.quorum > votes.total else "expected_votes", entry.line, **values
+    )
 
 
-def _wait_for_all(conf: CorosyncConf) -> Advice | None:
-    entry = conf.tree.effective("quorum", "wait_for_all")
+def _check_wait_for_all(conf: CorosyncConf) -> LintWarning | None:
+    entry = conf.tree.effective_entry("quorum", "wait_for_all")
     if entry is None or not conf.quorum.wait_for_all or len(conf.nodes) < 3:
         return None
-    return page(conf, "wait_for_all", entry.line)
+    return make_warning(conf, "wait_for_all", entry.line)
 
 
-def _last_man_standing(conf: CorosyncConf) -> Advice | None:
-    entry = conf.tree.effective("quorum", "last_man_standing")
+def _check_last_man_standing(conf: CorosyncConf) -> LintWarning | None:
+    entry = conf.tree.effective_entry("quorum", "last_man_standing")
     if entry is None or not conf.quorum.last_man_standing:
         return None
     if all(node.votes == 1 for node in conf.nodes):
-        return page(conf, "last_man_standing", entry.line, window=f"{conf.quorum.last_man_standing_window_ms / 1000:g}")
-    changes = _one_vote_each(conf)
-    if not is_accepted(conf, *changes):  # a tie breaker with an odd sum
-        changes = (*changes, Change("quorum.wait_for_all", "1"))
-    return page(conf, "last_man_standing.uneven", entry.line, *changes)
+        return make_warning(
+            conf, "last_man_standing", entry.line, window=f"{conf.quorum.last_man_standing_window_ms / 1000:g}"
+        )
+    edits = _reset_node_votes(conf)
+    # corosync rejects `auto_tie_breaker` with an odd total unless `wait_for_all` is set.
+    if not can_apply_edits(conf, *edits):
+        edits = (*edits, ConfEdit("quorum.wait_for_all", "1"))
+    return make_warning(conf, "last_man_standing.uneven", entry.line, *edits)
 
 
-def _device(conf: CorosyncConf) -> Advice | None:
-    device, nodes, line = conf.quorum.device, len(conf.nodes), _device_section(conf).line
+def _check_qdevice(conf: CorosyncConf) -> LintWarning | None:
+    device, nodes, line = conf.quorum.device, len(conf.nodes), _find_qdevice_section(conf).line
     if device is None and line:
-        return page(conf, "device.without_model", line, *_new_device(conf))
-    if device is None or (nodes == 2 and device == 1):  # what a device is made for
+        return make_warning(conf, "device.without_model", line, *_add_qdevice(conf))
+    if device is None or (nodes == 2 and device == 1):  # This is the setup that a QDevice is designed for.
         return None
-    one_vote = Change(f"{DEVICE}.votes", "1")
+    one_vote = ConfEdit(f"{QDEVICE_SECTION}.votes", "1")
     if device == 0:
-        return page(conf, "device.no_vote", line, Change(DEVICE) if nodes % 2 else one_vote)
-    votes = quorum_arithmetic(conf)
+        return make_warning(conf, "device.no_vote", line, ConfEdit(QDEVICE_SECTION) if nodes % 2 else one_vote)
+    votes = calculate_votes(conf)
     if nodes == 1:
-        return page(conf, "device.one_node", line, Change(DEVICE), votes=votes.total, quorum=votes.quorum)
-    alone = votes.total - device
+        return make_warning(
+            conf, "device.one_node", line, ConfEdit(QDEVICE_SECTION), votes=votes.total, quorum=votes.quorum
+        )
+    node_votes = votes.total - device
     odd = "It is discouraged for an odd number of nodes"
     odd += ": pvecm qdevice setup refuses that without --force." if is_proxmox(conf) else "."
     odd = odd if nodes % 2 else ""
-    if alone - max(node.votes for node in conf.nodes) >= votes.quorum:
-        return page(conf, "device", line, odd=odd) if odd else None
-    if alone >= votes.quorum:
-        is_any = alone - min(node.votes for node in conf.nodes) < votes.quorum
+    if node_votes - max(node.votes for node in conf.nodes) >= votes.quorum:
+        return make_warning(conf, "device", line, odd=odd) if odd else None
+    if node_votes >= votes.quorum:
+        is_any = node_votes - min(node.votes for node in conf.nodes) < votes.quorum
         lost = "any node costs" if is_any else "a single node can cost"
-        return page(conf, "device.spare" if device == 1 else "device.many_votes", line, lost=lost, odd=odd)
-    return None if device == 1 else page(conf, "device.decides", line, one_vote)  # else expected_votes asks too much
+        return make_warning(conf, "device.spare" if device == 1 else "device.many_votes", line, lost=lost, odd=odd)
+    # With one vote, the real problem is that `expected_votes` is too high.
+    return None if device == 1 else make_warning(conf, "device.decides", line, one_vote)
 
 
-def _a_device(conf: CorosyncConf) -> str:
+def _describe_qdevice(conf: CorosyncConf) -> str:
     return "a quorum device (pvecm qdevice setup ADDRESS)" if is_proxmox(conf) else "a quorum device"
 
 
-def _device_algorithm(conf: CorosyncConf) -> Advice | None:
-    """How many votes each algorithm needs (``man corosync-qdevice``)."""
-    section = _device_section(conf)
-    line = (section.effective("net", "algorithm") or section).line
-    if mends := [Change(key, value) for key, value in conf.device_mends.items()]:
-        return page(conf, "device_votes", line, *mends)
+def _check_qdevice_algorithm(conf: CorosyncConf) -> LintWarning | None:
+    """Check that the QDevice has the votes that its algorithm requires (`man corosync-qdevice`)."""
+    section = _find_qdevice_section(conf)
+    line = (section.effective_entry("net", "algorithm") or section).line
+    if edits := [ConfEdit(key, value) for key, value in conf.qdevice_fixes.items()]:
+        return make_warning(conf, "device_votes", line, *edits)
     if conf.quorum.device_algorithm == "lms" and conf.quorum.device not in (None, len(conf.nodes) - 1):
-        return page(conf, "device_votes.lms", line, Change(f"{DEVICE}.votes"))
+        return make_warning(conf, "device_votes.lms", line, ConfEdit(f"{QDEVICE_SECTION}.votes"))
     return None
 
 
-def _device_section(conf: CorosyncConf) -> Section:
-    found = [device for quorum in conf.tree.named("quorum") for device in quorum.named("device")]
-    return found[0] if found else Section("device", 0)
+def _find_qdevice_section(conf: CorosyncConf) -> ConfSection:
+    sections = [device for quorum in conf.tree.find_sections("quorum") for device in quorum.find_sections("device")]
+    return sections[0] if sections else ConfSection("device", 0)
 
 
-RULES = (
-    _two_nodes,
-    _two_node_option,
-    _even_votes,
-    _expected_votes,
-    _wait_for_all,
-    _last_man_standing,
-    _device,
-    _device_algorithm,
+QUORUM_RULES = (
+    _check_two_node_cluster,
+    _check_two_node_option,
+    _check_even_votes,
+    _check_expected_votes,
+    _check_wait_for_all,
+    _check_last_man_standing,
+    _check_qdevice,
+    _check_qdevice_algorithm,
 )

@@ -1,6 +1,6 @@
-"""What a corosync.conf means in practice: who may fail, effective timeouts, votes, and advice.
+"""Builds the report on a corosync.conf: fault tolerance, effective timeouts, votes, and warnings.
 
-Every number is one of corosync's formulae and is shown with the numbers filled in, so that an admin can follow it.
+Each number comes from one of corosync's formulas, and the report shows the calculation so that an admin can follow it.
 """
 
 from __future__ import annotations
@@ -11,117 +11,139 @@ from contextlib import suppress
 
 import msgspec
 
-from totemviz.corosync.conf import ConfError, CorosyncConf, counted_twice
-from totemviz.diagnosis.lint.fault_tolerance import verdicts
-from totemviz.diagnosis.lint.fixes import keys
-from totemviz.diagnosis.lint.link_rules import advise_on_links, links_in_use
-from totemviz.diagnosis.lint.quorum_rules import Votes, advise_on_quorum, quorum_arithmetic
-from totemviz.diagnosis.lint.rules import WATCHDOG_MS, Advice, Severity, advise, is_proxmox
-from totemviz.diagnosis.report import Item, Report, ReportSection, as_found, plain, private
-from totemviz.diagnosis.runbooks import told
-from totemviz.narration.formatting import plural
-from totemviz.totem.config import COEFFICIENTS_MS, KEYS, TotemConfig, Transport
+from totemviz.corosync.conf import ConfError, CorosyncConf, count_address_only_nodes
+from totemviz.diagnosis.lint.fault_tolerance import describe_fault_tolerance
+from totemviz.diagnosis.lint.fixes import flatten_edits
+from totemviz.diagnosis.lint.link_rules import check_links, list_link_settings
+from totemviz.diagnosis.lint.quorum_rules import VoteSummary, calculate_votes, check_quorum
+from totemviz.diagnosis.lint.rules import WATCHDOG_MS, LintWarning, Severity, check_general_rules, is_proxmox
+from totemviz.diagnosis.report import (
+    Report,
+    ReportItem,
+    ReportSection,
+    assign_pseudonyms,
+    make_bullet_section,
+    make_json_finding,
+)
+from totemviz.diagnosis.runbooks import render_runbook
+from totemviz.narration.formatting import format_count
+from totemviz.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS, TOTEM_KEYS, TotemConfig, Transport
 
-PONG_COUNT = 2
-SHORT = 4
-"""So many advices are enough in a forum."""
-SIZES_SHOWN = (3, 5, 8, 12, 16, 20, 24, 32)
-_INGREDIENTS = ("token", "token_warning")
-"""What the file sets for these is part of the formula, not the value."""
+DEFAULT_PONG_COUNT = 2
+MAX_FORUM_WARNINGS = 4
+"""Maximum number of warnings in the abridged report."""
+TABLE_CLUSTER_SIZES = (3, 5, 8, 12, 16, 20, 24, 32)
+_FORMULA_INPUT_KEYS = ("token", "token_warning")
+"""Keys whose configured value is an input to a formula rather than the effective value."""
 
 
-def all_advice(conf: CorosyncConf) -> list[Advice]:
-    """What to mend in a checked file, the worst first."""
-    advice = [*advise(conf), *advise_on_quorum(conf), *advise_on_links(conf)]
-    return sorted(advice, key=lambda one: list(Severity).index(one.weight))
+def lint_conf(conf: CorosyncConf) -> list[LintWarning]:
+    """Run all lint rules on a configuration and return their warnings, most severe first."""
+    warnings = [*check_general_rules(conf), *check_quorum(conf), *check_links(conf)]
+    return sorted(warnings, key=lambda warning: list(Severity).index(warning.severity))
 
 
-def report(conf: CorosyncConf, faults: Sequence[ConfError] = ()) -> Report:
-    """In words: first what an admin asks (does it start, who may fail, how long does it take), then what to mend.
+def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> Report:
+    """Build the report on a corosync.conf.
 
-    ``faults``: why corosync does not start with the file; the rest then holds for the file as it was meant.
+    Args:
+        conf: The parsed file. If the file has errors, this is what its author probably intended.
+        errors: The errors for which corosync would refuse to start.
     """
-    advice, refused, totem = all_advice(conf), tuple(_grouped(faults)), conf.totem
-    votes, timeouts = quorum_arithmetic(conf), tuple(timeouts_of(conf))
-    sizes = {coefficient: _by_size(conf, coefficient) for coefficient in COEFFICIENTS_MS}
-    answers = [*verdicts(conf)]
+    warnings, rejections, totem = lint_conf(conf), tuple(_group_errors(errors)), conf.totem
+    votes, timeouts = calculate_votes(conf), tuple(list_timeouts(conf))
+    sizes = {coefficient: _calculate_recovery_times(conf, coefficient) for coefficient in DEFAULT_TOKEN_COEFFICIENTS_MS}
+    answers = [*describe_fault_tolerance(conf)]
     if len(conf.nodes) > 1 and conf.has_quorum:
-        act = "write to /etc/pve" if is_proxmox(conf) else "send a message"
+        action = "write to /etc/pve" if is_proxmox(conf) else "send a message"
         answers.append(
-            f"A node that dies silently is out after {totem.silent_death_ms / 1000:.1f} s; until then nobody can {act}."
+            f"A node that dies silently is out after {totem.failure_detection_ms / 1000:.1f} s; until then nobody can {action}."
         )
-    meant = ", which was written for corosync 2" if any(one.topic == "corosync_2" for one in advice) else ""
-    if refused:  # first things first; and a link that one node lacks is no missing link
-        lacks = any("_addr, which others have" in why for why in refused)
-        advice = [one for one in advice if one.weight is not Severity.NOTE and not (lacks and one.topic == "one_link")]
-    to_mend = [Item(f"line {one.line}: {one.text}" if one.line else one.text, f"{one.weight}:") for one in advice]
-    if advice and not refused:
-        how = told("change-conf" if is_proxmox(conf) else "change-conf-elsewhere")
-        to_mend.append(Item(f"To change the file: {how}"))
-    found = [as_found("refused", (), f"line {fault.line}", fault.message) for fault in faults]
-    found += [
-        as_found(one.topic, (), f"line {one.line}" if one.line else "", one.text)
-        | {"weight": one.weight, "changes": keys(one.changes)}
-        for one in advice
+    version_note = (
+        ", which was written for corosync 2" if any(warning.topic == "corosync_2" for warning in warnings) else ""
+    )
+    if rejections:  # Errors come first. A link that only one node lacks isn't reported as a missing redundant link.
+        lacks_address = any("_addr, which others have" in reason for reason in rejections)
+        warnings = [
+            warning
+            for warning in warnings
+            if warning.severity is not Severity.NOTE and not (lacks_address and warning.topic == "one_link")
+        ]
+    fixes = [
+        ReportItem(f"line {warning.line}: {warning.text}" if warning.line else warning.text, f"{warning.severity}:")
+        for warning in warnings
     ]
-    nothing = () if refused else (Item("Nothing risky found."),)
-    how_to_mend = [told("mend-typo")] if refused and is_proxmox(conf) else ()
-    why = plain("Why", refused), plain("How to mend it", how_to_mend)
+    if warnings and not rejections:
+        explanation = render_runbook("change-conf" if is_proxmox(conf) else "change-conf-elsewhere")
+        fixes.append(ReportItem(f"To change the file: {explanation}"))
+    findings = [make_json_finding("refused", (), f"line {error.line}", error.message) for error in errors]
+    findings += [
+        make_json_finding(warning.topic, (), f"line {warning.line}" if warning.line else "", warning.text)
+        | {"weight": warning.severity, "changes": flatten_edits(warning.edits)}
+        for warning in warnings
+    ]
+    nothing = () if rejections else (ReportItem("Nothing risky found."),)
+    repair_steps = [render_runbook("mend-typo")] if rejections and is_proxmox(conf) else ()
+    error_sections = make_bullet_section("Why", rejections), make_bullet_section("How to mend it", repair_steps)
     return Report(
-        headline=f"corosync 3 does not start with this file{meant}." if refused else " ".join(answers),
+        headline=f"corosync 3 does not start with this file{version_note}." if rejections else " ".join(answers),
         sections=(
-            *why,
-            plain("With that mended", answers if refused else ()),
-            ReportSection("What to mend", tuple(to_mend) or nothing),
-            plain("To break it on the screen", () if refused else ("`totemviz run --conf FILE`",)),
-            plain(
+            *error_sections,
+            make_bullet_section("With that mended", answers if rejections else ()),
+            ReportSection("What to mend", tuple(fixes) or nothing),
+            make_bullet_section("To break it on the screen", () if rejections else ("`totemviz run --conf FILE`",)),
+            make_bullet_section(
                 "corosync ignores, or reads otherwise than it looks",
                 (f"line {warning.removeprefix(f'{conf.path}:')}" for warning in conf.warnings),
             ),
-            ReportSection("The file", table=tuple(_about(conf))),
-            ReportSection("Links", table=tuple(_links(conf))),
-            ReportSection("Votes", table=tuple(_votes(conf, votes)) if conf.has_quorum else ()),
-            ReportSection("Timeouts in effect", table=tuple(f"{k:<22}{ms:>7} ms  {how}" for k, ms, how in timeouts)),
-            ReportSection("Seconds until a dead node is out, by size", table=tuple(_sizes(sizes))),
+            ReportSection("The file", table=tuple(_format_overview(conf))),
+            ReportSection("Links", table=tuple(_format_link_table(conf))),
+            ReportSection("Votes", table=tuple(_format_vote_table(conf, votes)) if conf.has_quorum else ()),
+            ReportSection(
+                "Timeouts in effect",
+                table=tuple(f"{key:<22}{ms:>7} ms  {explanation}" for key, ms, explanation in timeouts),
+            ),
+            ReportSection("Seconds until a dead node is out, by size", table=tuple(_format_recovery_table(sizes))),
         ),
-        short=(
-            *why,
-            ReportSection("What to mend", tuple(to_mend[:SHORT]) or nothing),
+        short_sections=(
+            *error_sections,
+            ReportSection("What to mend", tuple(fixes[:MAX_FORUM_WARNINGS]) or nothing),
         ),
-        data={
-            "findings": found,
+        json_fields={
+            "findings": findings,
             "verdicts": answers,
             "timeouts_ms": {name: ms for name, ms, _ in timeouts},
-            "dead_node_out_ms": totem.silent_death_ms,
+            "dead_node_out_ms": totem.failure_detection_ms,
             "dead_node_out_ms_by_coefficient_and_size": sizes,
             "quorum": msgspec.to_builtins(votes),
         },
-        private=private((node.name for node in conf.nodes), file=[conf.path])
+        pseudonyms=assign_pseudonyms((node.name for node in conf.nodes), file=[conf.path])
         | ({conf.cluster_name: "cluster"} if conf.cluster_name else {}),
     )
 
 
-def _grouped(faults: Sequence[ConfError]) -> Iterator[str]:
-    """Why corosync refuses the file, with all lines that one thing is wrong with."""
-    lines: dict[str, list[ConfError]] = {}
-    for fault in faults:
-        why = re.split(r": (?=[^']*\Z)", fault.message)[-1]  # without the key before it; the mend may quote a line
-        lines.setdefault(why, []).append(fault)
-    for why, found in lines.items():
-        if len(found) == 1:
-            yield f"line {found[0].line}: {found[0].message}"
+def _group_errors(errors: Sequence[ConfError]) -> Iterator[str]:
+    """Yield one message for each distinct error, listing all lines on which it occurs."""
+    by_reason: dict[str, list[ConfError]] = {}
+    for error in errors:
+        # Strip the key before the message. The suggested fix can quote a line that contains a colon.
+        reason = re.split(r": (?=[^']*\Z)", error.message)[-1]
+        by_reason.setdefault(reason, []).append(error)
+    for reason, group in by_reason.items():
+        if len(group) == 1:
+            yield f"line {group[0].line}: {group[0].message}"
         else:
-            yield f"lines {', '.join(str(fault.line) for fault in found)}: {why}"
+            yield f"lines {', '.join(str(error.line) for error in group)}: {reason}"
 
 
-def timeouts_of(conf: CorosyncConf) -> Iterator[tuple[str, int, str]]:
-    """Name as in corosync.conf, milliseconds, and how they come about, in the order in which corosync computes them."""
-    totem, nodes = conf.totem, len(conf.nodes) + counted_twice(conf.tree)
+def list_timeouts(conf: CorosyncConf) -> Iterator[tuple[str, int, str]]:
+    """Yield (name, milliseconds, formula) for each effective timeout, in corosync's order of calculation."""
+    totem, nodes = conf.totem, len(conf.nodes) + count_address_only_nodes(conf.tree)
     token = totem.token_ms
-    how = f"{totem.token_base_ms} + ({nodes} - 2) x {totem.token_coefficient_ms}"
-    how = how if nodes > 2 else "no coefficient up to 2 nodes"
+    explanation = f"{totem.token_base_ms} + ({nodes} - 2) x {totem.token_coefficient_ms}"
+    explanation = explanation if nodes > 2 else "no coefficient up to 2 nodes"
     computed = {
-        "token": (token, how if 0 in conf.links else "no coefficient without ring0_addr"),
+        "token": (token, explanation if 0 in conf.links else "no coefficient without ring0_addr"),
         "token_warning": (totem.token_warning_ms, f"{totem.token_warning_percent} % of {token}"),
         "token_retransmit": (
             totem.token_retransmit_ms,
@@ -132,68 +154,73 @@ def timeouts_of(conf: CorosyncConf) -> Iterator[tuple[str, int, str]]:
         "consensus": (totem.consensus_ms, f"1.2 x {token}"),
     }
     for key, (ms, formula) in computed.items():
-        entry = conf.tree.effective("totem", key)
-        if entry is None or (int(entry.value) == 0 and KEYS[key].zero_is_default):
+        entry = conf.tree.effective_entry("totem", key)
+        if entry is None or (int(entry.value) == 0 and TOTEM_KEYS[key].zero_is_default):
             yield key, ms, formula
         else:
-            yield key, ms, f"{formula if key in _INGREDIENTS else 'as set'} (line {entry.line})"
+            yield key, ms, f"{formula if key in _FORMULA_INPUT_KEYS else 'as set'} (line {entry.line})"
     for link in conf.links if conf.transport is Transport.KNET else ():
-        keys = {entry.key: entry for entry in conf.interface(link).entries if entry.value.strip("+0")}
-        pongs = int(keys["knet_pong_count"].value) if "knet_pong_count" in keys else PONG_COUNT
+        keys = {entry.key: entry for entry in conf.interface_section(link).entries if entry.value.strip("+0")}
+        pongs = int(keys["knet_pong_count"].value) if "knet_pong_count" in keys else DEFAULT_PONG_COUNT
         if entry := keys.get("knet_ping_timeout"):
             yield f"link {link} is down after", int(entry.value), f"as set (line {entry.line})"
         else:
             yield f"link {link} is down after", token // pongs, f"{token} / {pongs}"
     watchdog = f"; the watchdog waits {WATCHDOG_MS}" if is_proxmox(conf) else ""
-    yield "a dead node is out", totem.silent_death_ms, f"{token} + {totem.consensus_ms}{watchdog}"
+    yield "a dead node is out", totem.failure_detection_ms, f"{token} + {totem.consensus_ms}{watchdog}"
 
 
-def _by_size(conf: CorosyncConf, coefficient: int) -> dict[int, int]:
-    """Token + consensus in ms for 3 to 32 nodes, all else as in the file; without sizes that corosync would refuse."""
-    given = {key: int(entry.value) for key in KEYS if (entry := conf.tree.effective("totem", key))}
-    found = {}
+def _calculate_recovery_times(conf: CorosyncConf, coefficient: int) -> dict[int, int]:
+    """Return token plus consensus in milliseconds for 3 to 32 nodes, by node count.
+
+    All other settings come from the file. Sizes that corosync would reject are left out.
+    """
+    configured = {key: int(entry.value) for key in TOTEM_KEYS if (entry := conf.tree.effective_entry("totem", key))}
+    times_ms = {}
     for nodes in range(3, 33):
         with suppress(ValueError):
-            found[nodes] = TotemConfig.derive(nodes, given | {"token_coefficient": coefficient}).silent_death_ms
-    return found
+            times_ms[nodes] = TotemConfig.derive(
+                nodes, configured | {"token_coefficient": coefficient}
+            ).failure_detection_ms
+    return times_ms
 
 
-def _sizes(sizes: dict[int, dict[int, int]]) -> Iterator[str]:
-    yield f"{'nodes':<22}" + "".join(f"{nodes:>6}" for nodes in SIZES_SHOWN)
-    for coefficient, found in sizes.items():
-        times = (f"{found[nodes] / 1000:.1f}" if nodes in found else "-" for nodes in SIZES_SHOWN)
+def _format_recovery_table(sizes: dict[int, dict[int, int]]) -> Iterator[str]:
+    yield f"{'nodes':<22}" + "".join(f"{nodes:>6}" for nodes in TABLE_CLUSTER_SIZES)
+    for coefficient, times_ms in sizes.items():
+        times = (f"{times_ms[nodes] / 1000:.1f}" if nodes in times_ms else "-" for nodes in TABLE_CLUSTER_SIZES)
         yield f"token_coefficient {coefficient:<4}" + "".join(f"{time:>6}" for time in times)
-    if any(ms >= WATCHDOG_MS for found in sizes.values() for ms in found.values()):
+    if any(ms >= WATCHDOG_MS for times_ms in sizes.values() for ms in times_ms.values()):
         yield f"From {WATCHDOG_MS // 1000} s on the watchdog of a Proxmox VE node with HA is faster."
 
 
-def _about(conf: CorosyncConf) -> Iterator[str]:
+def _format_overview(conf: CorosyncConf) -> Iterator[str]:
     name = conf.cluster_name or "(no cluster_name)"
     encrypted = "encrypted" if conf.encrypted else "not encrypted"
     yield f"{conf.path}: cluster {name}, config_version {conf.config_version}"
-    yield f"{plural(len(conf.nodes), 'node')}, {conf.transport.value}, {plural(len(conf.links), 'link')}, {encrypted}"
+    yield f"{format_count(len(conf.nodes), 'node')}, {conf.transport.value}, {format_count(len(conf.links), 'link')}, {encrypted}"
     yield f"judged as corosync 3 reads it{', that of Proxmox VE 6 and later' if is_proxmox(conf) else ''}"
 
 
-def _links(conf: CorosyncConf) -> Iterator[str]:
-    for use in links_in_use(conf):
-        role = "carries the traffic" if use.carries else "is the spare"
-        yield f"link {use.link}  {use.addresses[0]}: {use.protocol} port {use.port}, priority {use.priority}, {role}"
+def _format_link_table(conf: CorosyncConf) -> Iterator[str]:
+    for settings in list_link_settings(conf):
+        role = "carries the traffic" if settings.is_active else "is the spare"
+        yield f"link {settings.link}  {settings.addresses[0]}: {settings.protocol} port {settings.port}, priority {settings.priority}, {role}"
     if len(conf.nodes) > 1:
         yield "What else is on this network? Storage and backups belong on another one."
         yield "On an LACP bond? Set bond-lacp-rate fast, and the same on the switch."
 
 
-def _votes(conf: CorosyncConf, votes: Votes) -> Iterator[str]:
+def _format_vote_table(conf: CorosyncConf, votes: VoteSummary) -> Iterator[str]:
     device = [("-", "quorum device", conf.quorum.device)] if conf.quorum.device is not None else []
     voters = [
-        *((f"node {'?' if node.nodeid_made else node.nodeid}", node.name, node.votes) for node in conf.nodes),
+        *((f"node {'?' if node.nodeid_generated else node.nodeid}", node.name, node.votes) for node in conf.nodes),
         *device,
     ]
     width = max(len(name) for _, name, _ in voters)
-    for who, name, count in voters:
-        yield f"{who:<11} {name:<{width}}{count:>5}"
-    how = "two_node" if votes.quorum == 1 and votes.expected > 1 else f"{votes.expected} / 2 + 1"
-    yield f"{votes.total} of {votes.expected} expected; quorum is {votes.quorum} ({how})"
+    for label, name, count in voters:
+        yield f"{label:<11} {name:<{width}}{count:>5}"
+    explanation = "two_node" if votes.quorum == 1 and votes.expected > 1 else f"{votes.expected} / 2 + 1"
+    yield f"{votes.total} of {votes.expected} expected; quorum is {votes.quorum} ({explanation})"
     if conf.quorum.two_node and votes.quorum > 1:
         yield "and 1 where no more than two nodes see each other (two_node)"

@@ -1,8 +1,8 @@
-"""Advice about a corosync.conf: each rule looks at one trap of the protocol and says what will happen, and the mend.
+"""The general lint rules for corosync.conf, and the types that all rules share.
 
-A rule is a function from a checked file to one piece of advice or None; ``RULES`` is their order in the report, and
-``advice.toml`` has the words.
-What concerns quorum is in ``quorum``, addresses and ports in ``links``.
+A rule is a function that takes a parsed file and returns a `LintWarning` or None. Each rule checks for one common
+mistake, and its text in `rules.toml` explains the consequence and the fix. More rules are in `quorum_rules` and
+`link_rules`.
 """
 
 from __future__ import annotations
@@ -17,242 +17,272 @@ from pathlib import Path
 
 import msgspec
 
-from totemviz.corosync.conf import KEYS, CorosyncConf
-from totemviz.corosync.conf_parser import Section
-from totemviz.diagnosis.lint.fixes import Change, changed, is_accepted, told
-from totemviz.diagnosis.runbooks import filled
+from totemviz.corosync.conf import CONF_SCHEMA, CorosyncConf
+from totemviz.corosync.conf_parser import ConfSection
+from totemviz.diagnosis.lint.fixes import ConfEdit, apply_edits, can_apply_edits, describe_edits
+from totemviz.diagnosis.runbooks import expand_runbooks
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S
-from totemviz.replay.logs.mixed_text import SOME_NODE
-from totemviz.totem.config import COEFFICIENTS_MS, Transport, usual_consensus_ms
+from totemviz.replay.logs.mixed_text import FILLER_NODE_PREFIX
+from totemviz.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS, Transport, default_consensus_ms
 
 WATCHDOG_MS = 1000 * CLIENT_TIMEOUT_S
-"""Proxmox VE resets a node with an active HA resource when its lock could not be renewed for this long."""
+"""How long a node with active HA resources can fail to renew its lock before it is fenced."""
 
 
 class Severity(StrEnum):
-    """How much it matters."""
+    """How serious a lint warning is."""
 
     DANGER = "danger"
     WARNING = "warning"
     NOTE = "note"
 
 
-class Advice(msgspec.Struct, frozen=True):
-    """``topic`` is a stable word for programs; ``text`` says what will happen and what to do; ``line`` 0 = no line.
+class LintWarning(msgspec.Struct, frozen=True):
+    """A problem that a lint rule found in a corosync.conf.
 
-    ``changes``: what to do, as data.
+    Attributes:
+        topic: A stable identifier for JSON output.
+        text: An explanation of the consequence and the fix.
+        line: The line number in the file, or 0 if no single line is concerned.
+        edits: The fix, in a form that can be applied to the file.
     """
 
     topic: str
-    weight: Severity
+    severity: Severity
     text: str
     line: int = 0
-    changes: tuple[Change, ...] = ()
+    edits: tuple[ConfEdit, ...] = ()
 
 
-_PAGES = tomllib.loads(Path(__file__).with_name("rules.toml").read_text(encoding="utf-8"))
+_WARNING_TEXTS = tomllib.loads(Path(__file__).with_name("rules.toml").read_text(encoding="utf-8"))
 
 
-def page(conf: CorosyncConf, name: str, line: int = 0, *changes: Change, **values: object) -> Advice:
-    """The advice of a topic, or of ``topic.case``, in the words of ``advice.toml`` with these values."""
+def make_warning(conf: CorosyncConf, name: str, line: int = 0, *edits: ConfEdit, **values: object) -> LintWarning:
+    """Create a warning from its text in `rules.toml`.
+
+    Args:
+        conf: The file that is being checked.
+        name: The name of the TOML table, as `topic` or `topic.case`.
+        line: The line number, or 0 for none.
+        *edits: The suggested fix.
+        **values: The values that the text refers to.
+    """
     topic, _, case = name.partition(".")
-    words = _PAGES[topic][case] if case else _PAGES[topic]
-    values["changes"] = told(conf, changes)
-    text = filled(words["template"], values)
-    return Advice(topic, Severity(words["weight"]), " ".join(text.split()), line, changes)
+    table = _WARNING_TEXTS[topic][case] if case else _WARNING_TEXTS[topic]
+    values["changes"] = describe_edits(conf, edits)
+    text = expand_runbooks(table["template"], values)
+    return LintWarning(topic, Severity(table["weight"]), " ".join(text.split()), line, edits)
 
 
 def is_proxmox(conf: CorosyncConf) -> bool:
-    """Whether Proxmox VE's tools wrote the file: they number each version of it, and hardly anybody else does."""
+    """Return whether Proxmox VE probably wrote the file. Few other tools set `config_version`."""
     return conf.config_version > 0
 
 
-def advise(conf: CorosyncConf) -> Iterator[Advice]:
-    """All advice for this file, misspelt keys first, then in the order of ``RULES``."""
-    yield from _misspelt(conf)
-    yield from filter(None, (rule(conf) for rule in RULES))
+def check_general_rules(conf: CorosyncConf) -> Iterator[LintWarning]:
+    """Yield warnings about misspelled keys, followed by the warnings of `GENERAL_RULES` in order."""
+    yield from _check_misspelled_keys(conf)
+    yield from filter(None, (rule(conf) for rule in GENERAL_RULES))
 
 
-# ------------------------------------------------------------------------------------------------------------ timeouts
+# Timeouts
 
 
-def _watchdog(conf: CorosyncConf) -> Advice | None:
-    """Nobody can write while the ring is broken, so nobody renews a lock."""
-    out_ms, token_ms = conf.totem.silent_death_ms, conf.totem.token_ms
+def _check_watchdog_margin(conf: CorosyncConf) -> LintWarning | None:
+    """Check that a new membership forms before the watchdog expires. Until then, no HA lock is renewed."""
+    out_ms, token_ms = conf.totem.failure_detection_ms, conf.totem.token_ms
     if not is_proxmox(conf) or out_ms + token_ms < WATCHDOG_MS:
         return None
     name = "watchdog" if out_ms >= WATCHDOG_MS else "watchdog.second_try"
-    return page(conf, name, _line(conf, *_SLOW), *_sooner(conf), out=_s(out_ms), token=_s(token_ms))
+    return make_warning(
+        conf,
+        name,
+        _find_totem_line(conf, *_TIMEOUT_KEYS),
+        *_shorten_timeouts(conf),
+        out=_format_seconds(out_ms),
+        token=_format_seconds(token_ms),
+    )
 
 
-_SLOW = "token", "token_coefficient", "consensus"
+_TIMEOUT_KEYS = "token", "token_coefficient", "consensus"
 
 
-def _sooner(conf: CorosyncConf) -> tuple[Change, ...]:
-    """As few timeouts as possible back to the usual ones, until a second try is in time."""
-    usual = [Change(f"totem.{key}") for key in ("token", "consensus") if conf.tree.effective("totem", key)]
-    usual.insert(0, Change("totem.token_coefficient", str(COEFFICIENTS_MS[1])))
-    for changes in (*([one] for one in usual), usual[1:], usual):
-        if is_accepted(conf, *changes):
-            totem = changed(conf, changes, []).totem
-            if totem.silent_death_ms + totem.token_ms < WATCHDOG_MS:
+def _shorten_timeouts(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
+    """Return the fewest edits that restore default timeouts so that a second attempt beats the watchdog."""
+    resets = [ConfEdit(f"totem.{key}") for key in ("token", "consensus") if conf.tree.effective_entry("totem", key)]
+    resets.insert(0, ConfEdit("totem.token_coefficient", str(DEFAULT_TOKEN_COEFFICIENTS_MS[1])))
+    for edits in (*([edit] for edit in resets), resets[1:], resets):
+        if can_apply_edits(conf, *edits):
+            totem = apply_edits(conf, edits, []).totem
+            if totem.failure_detection_ms + totem.token_ms < WATCHDOG_MS:
                 break
-    return tuple(changes)
+    return tuple(edits)
 
 
-def _token_is_not_the_timeout(conf: CorosyncConf) -> Advice | None:
+def _check_effective_token_timeout(conf: CorosyncConf) -> LintWarning | None:
     totem = conf.totem
-    entry = conf.tree.effective("totem", "token")
+    entry = conf.tree.effective_entry("totem", "token")
     if entry is None or int(entry.value) == 0 or totem.token_ms == totem.token_base_ms:
         return None
-    return page(conf, "token", entry.line, given=entry.value, token_ms=totem.token_ms)
+    return make_warning(conf, "token", entry.line, given=entry.value, token_ms=totem.token_ms)
 
 
-def _short_token(conf: CorosyncConf) -> Advice | None:
+def _check_short_token(conf: CorosyncConf) -> LintWarning | None:
     token_ms = conf.totem.token_ms
     if token_ms >= 3000:
         return None
-    given = [Change(f"totem.{key}") for key in ("token", "consensus") if conf.tree.effective("totem", key)]
-    return page(conf, "short_token", _line(conf, "token"), *given, token=_s(token_ms))
+    removals = [ConfEdit(f"totem.{key}") for key in ("token", "consensus") if conf.tree.effective_entry("totem", key)]
+    return make_warning(
+        conf, "short_token", _find_totem_line(conf, "token"), *removals, token=_format_seconds(token_ms)
+    )
 
 
-def _fixed_consensus(conf: CorosyncConf) -> Advice | None:
+def _check_fixed_consensus(conf: CorosyncConf) -> LintWarning | None:
     totem = conf.totem
-    usual_ms = usual_consensus_ms(totem.token_ms)
-    entry = conf.tree.effective("totem", "consensus")
+    usual_ms = default_consensus_ms(totem.token_ms)
+    entry = conf.tree.effective_entry("totem", "consensus")
     if entry is None or int(entry.value) == 0 or totem.consensus_ms == usual_ms:
         return None
     times = {"consensus_ms": totem.consensus_ms, "token_ms": totem.token_ms, "usual_ms": usual_ms}
     if totem.consensus_ms < totem.token_ms:
-        return page(conf, "consensus.below", entry.line, Change("totem.consensus"), **times)
-    return page(conf, "consensus", entry.line, **times)
+        return make_warning(conf, "consensus.below", entry.line, ConfEdit("totem.consensus"), **times)
+    return make_warning(conf, "consensus", entry.line, **times)
 
 
-# ------------------------------------------------------------------------------------------------------------- network
+# Network
 
 
-def _one_link(conf: CorosyncConf) -> Advice | None:
+def _check_redundant_link(conf: CorosyncConf) -> LintWarning | None:
     if len(conf.nodes) < 2 or len(conf.links) > 1:
         return None
     spare = int(conf.links[0] == 0)
-    changes: tuple[Change, ...] = ()
-    mend = "Only knet has more links."
+    edits: tuple[ConfEdit, ...] = ()
+    fix = "Only knet has more links."
     if conf.transport is Transport.KNET:
-        own = (Change(f"nodelist.node.{place}.ring{spare}_addr", "ADDRESS") for place in range(len(conf.nodes)))
-        changes = (*_links_listed(conf, spare), *_named(conf), *own)
-        straight = "a cable straight between the two (a USB network adapter each will do), with addresses of its own"
-        way = straight if len(conf.nodes) == 2 else "over another switch"
-        mend = f"Give corosync a second one, {way}. {told(conf, changes)}"
+        addresses = (ConfEdit(f"nodelist.node.{index}.ring{spare}_addr", "ADDRESS") for index in range(len(conf.nodes)))
+        edits = (*_add_interface_sections(conf, spare), *_add_node_names(conf), *addresses)
+        direct_cable = (
+            "a cable straight between the two (a USB network adapter each will do), with addresses of its own"
+        )
+        cabling = direct_cable if len(conf.nodes) == 2 else "over another switch"
+        fix = f"Give corosync a second one, {cabling}. {describe_edits(conf, edits)}"
     name = "one_link" if is_proxmox(conf) else "one_link.elsewhere"
-    return page(conf, name, conf.nodes[0].line, *changes, mend=mend)
+    return make_warning(conf, name, conf.nodes[0].line, *edits, mend=fix)
 
 
-def _named(conf: CorosyncConf) -> tuple[Change, ...]:
-    """With more than one link corosync finds itself in the list by its name."""
-    nodes = enumerate(node for part in conf.tree.named("nodelist") for node in part.named("node"))
-    return tuple(Change(f"nodelist.node.{place}.name", "NAME") for place, node in nodes if not node.get("name"))
+def _add_node_names(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
+    """Return edits that name all nodes. With several links, corosync finds its own entry by name."""
+    nodes = enumerate(
+        node for nodelist in conf.tree.find_sections("nodelist") for node in nodelist.find_sections("node")
+    )
+    return tuple(ConfEdit(f"nodelist.node.{index}.name", "NAME") for index, node in nodes if not node.get("name"))
 
 
-def _links_listed(conf: CorosyncConf, *more: int) -> tuple[Change, ...]:
-    """Interface sections that pvecm misses: if there is one, it wants one for each link (``PVE/Corosync.pm``)."""
-    listed = [section for totem in conf.tree.named("totem") for section in totem.named("interface")]
-    missing = {*conf.links, *more} - {
-        section.integer("linknumber", section.integer("ringnumber")) for section in listed
+def _add_interface_sections(conf: CorosyncConf, *new_links: int) -> tuple[ConfEdit, ...]:
+    """Return edits that add the interface sections that `pvecm` requires.
+
+    If the file has any interface section, `pvecm` requires one for each link (`PVE/Corosync.pm`).
+    """
+    interfaces = [section for totem in conf.tree.find_sections("totem") for section in totem.find_sections("interface")]
+    missing = {*conf.links, *new_links} - {
+        section.get_int("linknumber", section.get_int("ringnumber")) for section in interfaces
     }
-    if not listed or not is_proxmox(conf):
+    if not interfaces or not is_proxmox(conf):
         return ()
-    places = enumerate(sorted(missing), len(listed))
-    return tuple(Change(f"totem.interface.{place}.linknumber", str(link)) for place, link in places)
+    numbered = enumerate(sorted(missing), len(interfaces))
+    return tuple(ConfEdit(f"totem.interface.{index}.linknumber", str(link)) for index, link in numbered)
 
 
-def _without_interface(conf: CorosyncConf) -> Advice | None:
-    missing = _links_listed(conf)
-    return page(conf, "interface_missing", _line(conf, "version"), *missing) if missing else None
+def _check_interface_sections(conf: CorosyncConf) -> LintWarning | None:
+    missing = _add_interface_sections(conf)
+    return make_warning(conf, "interface_missing", _find_totem_line(conf, "version"), *missing) if missing else None
 
 
-def _not_encrypted(conf: CorosyncConf) -> Advice | None:
+def _check_encryption(conf: CorosyncConf) -> LintWarning | None:
     if conf.encrypted:
         return None
     keys = "secauth", "crypto_cipher", "crypto_hash", "transport"
-    given = {key: entry.value for key in keys if (entry := conf.tree.effective("totem", key))}
-    line = _line(conf, "crypto_cipher", "secauth", "transport")
-    is_knet, digest = conf.transport is Transport.KNET, given.get("crypto_hash", "none")
+    configured = {key: entry.value for key in keys if (entry := conf.tree.effective_entry("totem", key))}
+    line = _find_totem_line(conf, "crypto_cipher", "secauth", "transport")
+    is_knet, digest = conf.transport is Transport.KNET, configured.get("crypto_hash", "none")
     if is_knet and digest != "none":
-        return page(conf, "encryption.signed", line, Change("totem.crypto_cipher", "aes256"), digest=digest)
-    why = "." if is_knet else f": only knet can do that, not {conf.transport}."
-    if given.get("secauth") == "on" and is_knet:
-        why = ": crypto_cipher: none overrules secauth: on."
-    elif given.get("secauth", "off") not in ("on", "off"):
-        why = f": secauth: {given['secauth']} counts as off."
+        return make_warning(conf, "encryption.signed", line, ConfEdit("totem.crypto_cipher", "aes256"), digest=digest)
+    reason = "." if is_knet else f": only knet can do that, not {conf.transport}."
+    if configured.get("secauth") == "on" and is_knet:
+        reason = ": crypto_cipher: none overrules secauth: on."
+    elif configured.get("secauth", "off") not in ("on", "off"):
+        reason = f": secauth: {configured['secauth']} counts as off."
     key = "It needs a key, the same on every node: /etc/corosync/authkey (corosync-keygen)."
-    in_the_way = ("crypto_cipher", "crypto_hash") if is_knet else ("crypto_cipher", "crypto_hash", "transport")
-    gone = [key for key in in_the_way if key in given]
-    changes = [*(Change(f"totem.{key}") for key in gone), Change("totem.secauth", "on"), *own_ids(conf)]
+    conflicting = ("crypto_cipher", "crypto_hash") if is_knet else ("crypto_cipher", "crypto_hash", "transport")
+    to_remove = [key for key in conflicting if key in configured]
+    edits = [*(ConfEdit(f"totem.{key}") for key in to_remove), ConfEdit("totem.secauth", "on"), *add_node_ids(conf)]
     name = "encryption.without_knet" if is_proxmox(conf) and not is_knet else "encryption"
-    return page(conf, name, line, *changes, why=why, key="" if is_proxmox(conf) else key)
+    return make_warning(conf, name, line, *edits, why=reason, key="" if is_proxmox(conf) else key)
 
 
-def own_ids(conf: CorosyncConf) -> tuple[Change, ...]:
-    """Ids for the nodes that have none."""
-    made = enumerate(conf.nodes)
-    return tuple(Change(f"nodelist.node.{place}.nodeid", str(one.nodeid)) for place, one in made if one.nodeid_made)
+def add_node_ids(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
+    """Return edits that set an explicit `nodeid` for each node that has none."""
+    nodes = enumerate(conf.nodes)
+    return tuple(
+        ConfEdit(f"nodelist.node.{index}.nodeid", str(node.nodeid)) for index, node in nodes if node.nodeid_generated
+    )
 
 
-def _misspelt(conf: CorosyncConf) -> Iterator[Advice]:
-    """Unknown keys that are nearly a known one; those of rings are told elsewhere.
+def _check_misspelled_keys(conf: CorosyncConf) -> Iterator[LintWarning]:
+    """Check for unknown keys that resemble a known key. `ringX_addr` keys are checked elsewhere.
 
-    What Proxmox VE's files do not have in the quorum section they do not need, under its right name either.
+    In a Proxmox VE file, a misspelled quorum option is removed rather than corrected, because it isn't needed.
     """
-    for path, section in _sections(conf):
-        known = KEYS.get(re.sub(r"\.\d+", "", path), {})
+    for path, section in _iter_key_sections(conf):
+        known = CONF_SCHEMA.get(re.sub(r"\.\d+", "", path), {})
         for entry in section.entries:
             if entry.key in known or entry.key.startswith("ring"):
                 continue
             if close := get_close_matches(entry.key, known, 1, 0.8):
-                change = Change(f"{path}.{close[0]}", entry.value, entry.key)
+                edit = ConfEdit(f"{path}.{close[0]}", entry.value, entry.key)
                 is_needed = path != "quorum" or close[0] == "provider" or not is_proxmox(conf)
-                if not (is_needed and is_accepted(conf, change)):
-                    change = Change(f"{path}.{entry.key}")
-                name = "misspelt.two_node" if change.key == "quorum.two_node" else "misspelt"
-                yield page(conf, name, entry.line, change, key=entry.key)
+                if not (is_needed and can_apply_edits(conf, edit)):
+                    edit = ConfEdit(f"{path}.{entry.key}")
+                name = "misspelt.two_node" if edit.key == "quorum.two_node" else "misspelt"
+                yield make_warning(conf, name, entry.line, edit, key=entry.key)
 
 
-def _sections(conf: CorosyncConf) -> Iterator[tuple[str, Section]]:
-    """The sections in which a slip costs most, by their names in ``Change.key``."""
+def _iter_key_sections(conf: CorosyncConf) -> Iterator[tuple[str, ConfSection]]:
+    """Yield (path, section) for the sections in which a typo matters most. Paths are as in `ConfEdit.key`."""
     for name in ("totem", "quorum", "nodelist"):
-        inside: Counter[str] = Counter()
-        for part in conf.tree.named(name):
-            yield name, part
-            for inner in part.sections:
+        counts: Counter[str] = Counter()
+        for section in conf.tree.find_sections(name):
+            yield name, section
+            for inner in section.sections:
                 path = f"{name}.{inner.name}"
-                yield f"{path}.{inside[path]}" if inner.name in ("node", "interface") else path, inner
-                inside[path] += 1
+                yield f"{path}.{counts[path]}" if inner.name in ("node", "interface") else path, inner
+                counts[path] += 1
 
 
-def _no_nodes_shown(conf: CorosyncConf) -> Advice | None:
-    """A piece of a file is judged, too; what it does not show may matter."""
-    if not conf.nodes[0].name.startswith(SOME_NODE):
+def _check_partial_file(conf: CorosyncConf) -> LintWarning | None:
+    """Warn that the input is an excerpt without a nodelist, so the missing parts might matter."""
+    if not conf.nodes[0].name.startswith(FILLER_NODE_PREFIX):
         return None
-    return page(conf, "piece", count=len(conf.nodes))
+    return make_warning(conf, "piece", count=len(conf.nodes))
 
 
-RULES = (
-    _no_nodes_shown,
-    _watchdog,
-    _token_is_not_the_timeout,
-    _short_token,
-    _fixed_consensus,
-    _one_link,
-    _without_interface,
-    _not_encrypted,
+GENERAL_RULES = (
+    _check_partial_file,
+    _check_watchdog_margin,
+    _check_effective_token_timeout,
+    _check_short_token,
+    _check_fixed_consensus,
+    _check_redundant_link,
+    _check_interface_sections,
+    _check_encryption,
 )
 
 
-def _line(conf: CorosyncConf, *keys: str) -> int:
-    """Of the first of these totem keys that the file sets."""
-    return next((entry.line for key in keys if (entry := conf.tree.effective("totem", key))), 0)
+def _find_totem_line(conf: CorosyncConf, *keys: str) -> int:
+    """Return the line number of the first of these totem keys that the file sets, or 0."""
+    return next((entry.line for key in keys if (entry := conf.tree.effective_entry("totem", key))), 0)
 
 
-def _s(milliseconds: int) -> str:
-    """Milliseconds as seconds, for people."""
+def _format_seconds(milliseconds: int) -> str:
+    """Format a duration in milliseconds as seconds, such as `1.5 s`."""
     return f"{milliseconds / 1000:g} s"

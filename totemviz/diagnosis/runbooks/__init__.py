@@ -1,25 +1,24 @@
-"""What an admin is told to do to a cluster stands here, once, and has been done on real daemons.
+"""Runbooks: the repair procedures that reports recommend. All of them are tested on real daemons.
 
-Each file has the recipes of one subject. To correct one no Python is needed:
+Each TOML file holds the runbooks for one subject. A runbook's name must contain a hyphen. Each line is one step, and an
+indented line continues the previous step:
 
-    [forget-node]                            its name: with a hyphen
-    title = "Take out a node that is dead for good"
+    [forget-node]
+    title = "Remove a node that has failed permanently"
     steps = '''
-    Switch it off for good. Then, on a node that stays: `one# pvecm delnode NODE`.
-    Never start it again in this network
-      with its old installation.             (a step goes on where a line is indented)
+    Power off the node. Then, on a remaining node, run `one# pvecm delnode NODE`.
+    Don't start the node on this network again
+      with its old installation.
     '''
 
-Between backticks stands what is typed, behind the place where: ``one#`` any node that has quorum, ``all#`` every node
-of the cluster, one after the other, ``NODE#`` the one that it is about. A word in capitals is the admin's own.
-Readers do not see the places, so the sentence says them, too.
+A command is enclosed in backticks and starts with where to run it: `one#` for any quorate node, `all#` for each node in
+turn, or `NODE#` for the affected node. Readers don't see this prefix, so the sentence must also say where to run the
+command. An uppercase word is a placeholder that the admin fills in.
 
-Advice templates include a runbook with `{{ runbook("disarm-ha") }}`. The steps of a runbook are a Jinja2 template too.
-There, `{{ runbook("name") }}` includes another runbook in the current step, and `{{ runbook_steps("name") }}` on a line
-of its own includes it as separate steps.
+Any text, including another runbook, can include a runbook by its name in braces, such as `{disarm-ha}`.
 
-``tests/interop`` plays what stands between the backticks, on real corosync, pmxcfs and HA daemons, and keeps what came
-of it. The ordinary tests fail if a recipe was changed and not played again.
+`tests/interop` runs the commands on real corosync, pmxcfs, and HA daemons and records the results. The regular tests
+fail if a runbook has changed since it was last run.
 """
 
 from __future__ import annotations
@@ -36,60 +35,72 @@ from totemviz.templating import TemplateEngine
 _COMMAND = re.compile(r"`(\S+)# ([^`]+)`")
 
 
-class Recipe(NamedTuple):
-    """``steps``: as in the file, but with the recipes that are named in them."""
+class Runbook(NamedTuple):
+    """A repair procedure. In `steps`, references to other runbooks are already expanded."""
 
     title: str
     steps: tuple[str, ...]
 
-    def commands(self) -> list[tuple[str, str]]:
-        """Where, and what is typed there, in order."""
+    def list_commands(self) -> list[tuple[str, str]]:
+        """Return (where to run it, command) for each command in the runbook, in order."""
         return [(where, command) for step in self.steps for where, command in _COMMAND.findall(step)]
 
 
 @cache
-def recipe(name: str) -> Recipe:
-    """Raises KeyError if there is none of that name."""
-    found = _files()[name]
-    steps = re.split(r"\n(?! )", _STEPS_ENGINE.render(found["steps"].strip()))
-    return Recipe(found["title"], tuple(" ".join(step.split()) for step in steps))
-
-
-def names() -> list[str]:
-    """Of all recipes, by subject."""
-    return list(_files())
-
-
-def told(name: str, **own: str) -> str:
-    """A recipe as one paragraph. ``own``: the admin's words, as ``NODE="pve3"``. Raises KeyError as ``recipe`` does."""
-    return with_own(_COMMAND.sub(r"`\2`", " ".join(recipe(name).steps)), own)
-
-
-def with_own(text: str, own: Mapping[str, str]) -> str:
-    """A text or a command with the admin's own words in the place of those in capitals."""
-    return re.sub("|".join(rf"\b{word}\b" for word in own), lambda word: own[word[0]], text) if own else text
-
-
-def filled(source: str, variables: Mapping[str, object] | None = None) -> str:
-    """Render one of the package's own Jinja2 templates, in which `runbook("name")` includes a runbook as a paragraph.
+def load_runbook(name: str) -> Runbook:
+    """Return the runbook with the given name.
 
     Raises:
-        KeyError: The template names a runbook that doesn't exist.
+        KeyError: There is no such runbook.
+    """
+    table = _load_tables()[name]
+    steps = re.split(r"\n(?! )", _STEPS_ENGINE.render(table["steps"].strip()))
+    return Runbook(table["title"], tuple(" ".join(step.split()) for step in steps))
+
+
+def list_runbooks() -> list[str]:
+    """Return the names of all runbooks, grouped by subject."""
+    return list(_load_tables())
+
+
+def render_runbook(name: str, **placeholders: str) -> str:
+    """Return a runbook as one paragraph, with placeholders filled in, as in `NODE="pve3"`.
+
+    Raises:
+        KeyError: There is no such runbook.
+    """
+    return fill_placeholders(_COMMAND.sub(r"`\2`", " ".join(load_runbook(name).steps)), placeholders)
+
+
+def fill_placeholders(text: str, placeholders: Mapping[str, str]) -> str:
+    """Replace the uppercase placeholders in a text or command with the given values."""
+    return (
+        re.sub("|".join(rf"\b{word}\b" for word in placeholders), lambda word: placeholders[word[0]], text)
+        if placeholders
+        else text
+    )
+
+
+def expand_runbooks(source: str, variables: Mapping[str, object] | None = None) -> str:
+    """Replace each `{runbook-name}` in a text with that runbook's steps.
+
+    Raises:
+        KeyError: The text refers to a runbook that doesn't exist.
     """
     return ADVICE_ENGINE.render(source, variables)
 
 
 @cache
-def _files() -> dict[str, dict[str, str]]:
+def _load_tables() -> dict[str, dict[str, str]]:
     files = sorted(Path(__file__).parent.glob("*.toml"))
-    return {name: found for file in files for name, found in tomllib.loads(file.read_text(encoding="utf-8")).items()}
+    return {name: table for file in files for name, table in tomllib.loads(file.read_text(encoding="utf-8")).items()}
 
 
-ADVICE_ENGINE = TemplateEngine(globals={"runbook": told})
+ADVICE_ENGINE = TemplateEngine(globals={"runbook": render_runbook})
 _STEPS_ENGINE = TemplateEngine(
     globals={
-        "runbook": lambda name: " ".join(recipe(name).steps),
-        "runbook_steps": lambda name: "\n".join(recipe(name).steps),
+        "runbook": lambda name: " ".join(load_runbook(name).steps),
+        "runbook_steps": lambda name: "\n".join(load_runbook(name).steps),
     },
     join_lines=False,
 )

@@ -1,15 +1,17 @@
-"""What can be claimed of a moment: a class for each claim. Facts first, words last.
+"""Statements about the state of the cluster, from which the status line is built.
 
-The fields of a claim say what is so, ``told`` puts it into words, and nobody reads those but people: whoever chooses
-among claims, or looks for the event behind one, asks for its class and its fields. A test holds the fields of every
-claim against the simulated machines (``tests/narration/test_statements.py``).
+Each statement is a class whose fields hold the facts, and `render` turns it into text. Code that chooses among
+statements must use their classes and fields, never their text. `tests/narration/test_statements.py` checks the fields
+against the simulated daemons.
 
-    ring      the token, the messages, and how a ring comes to be
-    nodes     who stands still, is gone, cannot write; disks and links
-    watchdog  who is about to be reset
-    guests    who is off, who runs again
+The statements are grouped by subject:
 
-``trace.headline`` says which of them matter now.
+- `ring`: the token, messages, and the forming of a membership.
+- `nodes`: nodes that are blocked, down, or without quorum, and their disks and links.
+- `watchdog`: nodes that are about to be fenced.
+- `guests`: guests that are down or have recovered.
+
+`totemviz.narration.headline` selects the statements to show.
 """
 
 from __future__ import annotations
@@ -18,31 +20,38 @@ import re
 
 import msgspec
 
-from totemviz.narration.event_text import sentence
-from totemviz.narration.formatting import as_sentence, who
+from totemviz.narration.event_text import describe_event
+from totemviz.narration.formatting import format_node, format_sentence
 from totemviz.narration.templates import load_templates, render_template
-from totemviz.state.cluster import ClusterView
+from totemviz.state.cluster import ClusterState
 from totemviz.trace.events import Event
 
-TEXTS = {name: table["template"] for name, table in load_templates("statements").items()}
+STATEMENT_TEMPLATES = {name: table["template"] for name, table in load_templates("statements").items()}
 
 
-class Claim(msgspec.Struct, frozen=True):
-    """Something that is so at a moment."""
+class Statement(msgspec.Struct, frozen=True):
+    """A fact about the cluster at one point in time."""
 
-    def told(self, view: ClusterView) -> str:
-        """In whole sentences, as ``claims.toml`` has them; the view gives the names of nodes."""
-        return re.sub(r"(^|[.] )node (?=\d)", r"\1Node ", render_template(TEXTS[type(self).__name__], self, view))
+    def render(self, state: ClusterState) -> str:
+        """Return the statement as complete sentences. `state` supplies the node labels.
+
+        By default, this renders the template in `statements.toml` that is named after the class.
+        """
+        return re.sub(
+            r"(^|[.] )node (?=\d)", r"\1Node ", render_template(STATEMENT_TEMPLATES[type(self).__name__], self, state)
+        )
 
 
-class NothingYet(Claim, frozen=True):
-    """The run has not begun."""
+class RunNotStarted(Statement, frozen=True):
+    """The run hasn't started yet."""
 
 
-class Happened(Claim, frozen=True):
-    """The latest event, which is the news itself."""
+class EventOccurred(Statement, frozen=True):
+    """An event that is important enough to be shown with its own description."""
 
     event: Event
 
-    def told(self, view: ClusterView) -> str:
-        return as_sentence(sentence(self.event, view), [who(view, nodeid) for nodeid in view.nodes])
+    def render(self, state: ClusterState) -> str:
+        return format_sentence(
+            describe_event(self.event, state), [format_node(state, nodeid) for nodeid in state.nodes]
+        )

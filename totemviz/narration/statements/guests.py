@@ -1,61 +1,74 @@
-"""Claims about guests under high availability: who is off, and who runs again."""
+"""Statements about HA-managed guests that are down or have recovered."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from totemviz.narration.guest_status import waits_for
-from totemviz.narration.statements import Claim
+from totemviz.narration.guest_status import explain_guest_wait
+from totemviz.narration.statements import Statement
 from totemviz.narration.templates import format_guests
-from totemviz.state.cluster import ClusterView
-from totemviz.state.node import GuestView
+from totemviz.state.cluster import ClusterState
+from totemviz.state.node import GuestSnapshot
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
-TOLD_BACK_NS = 300 * SECOND
-"""So long it is told that a guest runs again: who plays at 20 times the speed has to see it, too."""
+SHOW_RECOVERY_NS = 300 * SECOND
+"""How long a guest's recovery is reported. This is long enough to read at 20 times normal speed."""
 
 
-class Off(Claim, frozen=True):
-    """Guests that are off though they should run, since the first and the last of these moments; ``why``: a clause."""
+class GuestsDown(Statement, frozen=True):
+    """Guests that should be running are down for the same reason.
+
+    `first_ns` and `last_ns` are the times at which the first and the last of them stopped. `reason` is a clause.
+    """
 
     guests: tuple[str, ...]
     first_ns: int
     last_ns: int
     now_ns: int
-    why: str
+    reason: str
 
-    def told(self, view: ClusterView) -> str:
-        off_s = (self.now_ns - self.first_ns) // SECOND
-        off = f" (off for {'up to ' if self.last_ns - self.first_ns >= SECOND else ''}{off_s} s)" if off_s else ""
-        return f"{format_guests(self.guests)} {'waits' if len(self.guests) == 1 else 'wait'}{off}: {self.why}."
+    def render(self, state: ClusterState) -> str:
+        downtime_s = (self.now_ns - self.first_ns) // SECOND
+        downtime = (
+            f" (off for {'up to ' if self.last_ns - self.first_ns >= SECOND else ''}{downtime_s} s)"
+            if downtime_s
+            else ""
+        )
+        return f"{format_guests(self.guests)} {'waits' if len(self.guests) == 1 else 'wait'}{downtime}: {self.reason}."
 
 
-class Back(Claim, frozen=True):
-    """Guests that run again on these nodes, after at most so long."""
+class GuestsRecovered(Statement, frozen=True):
+    """Guests are running again on `nodes`. `off_ns` is the longest downtime among them."""
 
     guests: tuple[str, ...]
     nodes: tuple[int, ...]
     off_ns: int
 
 
-def off(view: ClusterView, now_ns: int) -> Iterator[Claim]:
-    """Guests that are off though they should run, and what for; one reason is told once."""
-    if view.last is not None and isinstance(view.last.body, ev.Intervened):
-        return  # nothing has come of it yet
-    waiting: dict[str, list[GuestView]] = {}
-    for guest in view.guests.values():
-        if reason := waits_for(view, guest, now_ns):
-            waiting.setdefault(str(reason), []).append(guest)
-    for why, guests in waiting.items():
-        since = [guest.off_ns for guest in guests]
-        yield Off(tuple(guest.name for guest in guests), min(since), max(since), now_ns, why)
+def report_guests_down(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield one statement for each reason why guests that should be running are down."""
+    if state.last_event is not None and isinstance(state.last_event.body, ev.Intervened):
+        return  # The intervention hasn't had any effect yet.
+    waiting: dict[str, list[GuestSnapshot]] = {}
+    for guest in state.guests.values():
+        if wait := explain_guest_wait(state, guest, now_ns):
+            waiting.setdefault(str(wait), []).append(guest)
+    for reason, guests in waiting.items():
+        stop_times = [guest.down_since_ns for guest in guests]
+        yield GuestsDown(tuple(guest.name for guest in guests), min(stop_times), max(stop_times), now_ns, reason)
 
 
-def back(view: ClusterView, now_ns: int) -> Iterator[Claim]:
-    """Guests that run again, where, and how long they were off."""
-    found = [guest for guest in view.guests.values() if guest.back_ns >= 0 and now_ns - guest.back_ns < TOLD_BACK_NS]
-    found = [guest for guest in found if guest.last_off_ns >= SECOND and len(guest.runs_on) == 1]
-    if found:
-        where = tuple(sorted({guest.runs_on[0] for guest in found}))
-        yield Back(tuple(guest.name for guest in found), where, max(guest.last_off_ns for guest in found))
+def report_recovered_guests(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement about the guests that recently started again after an outage, if there are any."""
+    recovered = [
+        guest
+        for guest in state.guests.values()
+        if guest.recovered_ns >= 0 and now_ns - guest.recovered_ns < SHOW_RECOVERY_NS
+    ]
+    recovered = [guest for guest in recovered if guest.last_downtime_ns >= SECOND and len(guest.runs_on) == 1]
+    if recovered:
+        nodeids = tuple(sorted({guest.runs_on[0] for guest in recovered}))
+        yield GuestsRecovered(
+            tuple(guest.name for guest in recovered), nodeids, max(guest.last_downtime_ns for guest in recovered)
+        )

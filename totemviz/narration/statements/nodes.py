@@ -1,4 +1,4 @@
-"""Claims about nodes: who stands still, is gone, or cannot write; and about their disks and links."""
+"""Statements about nodes that are blocked, down, or without quorum, and about their disks and links."""
 
 from __future__ import annotations
 
@@ -6,30 +6,35 @@ from collections.abc import Iterator
 from itertools import accumulate
 
 from totemviz.corosync.vote_table import QDEVICE_NODEID
-from totemviz.narration.formatting import names, span, who
-from totemviz.narration.guest_status import awaits_device, device_votes, votes_left
-from totemviz.narration.statements import Claim
-from totemviz.narration.statements.ring import counted_by, is_living
-from totemviz.state.cluster import GOODBYE, OUT, ClusterView
-from totemviz.state.node import NodeView
-from totemviz.state.watchdog import danger, until_reset_ns, waits_for_hung_disk
+from totemviz.narration.formatting import format_duration, format_node, format_nodes
+from totemviz.narration.guest_status import count_qdevice_votes, count_reachable_votes, is_awaiting_qdevice_vote
+from totemviz.narration.statements import Statement
+from totemviz.narration.statements.ring import find_peers_listing_node, is_corosync_running
+from totemviz.state.cluster import LEFT_CLEANLY, REMOVED, ClusterState
+from totemviz.state.node import NodeSnapshot
+from totemviz.state.watchdog import get_time_until_reset_ns, get_watchdog_countdown, is_waiting_for_hung_disk
 from totemviz.totem.effects import RingId
 from totemviz.units import MS, SECOND
 
-SHORT_WAIT_NS = 20 * MS
-"""A wait of pmxcfs that is no news: any disk makes it wait so long now and then, and nobody else does."""
+MIN_REPORTED_WAIT_NS = 20 * MS
+"""Shorter waits of pmxcfs aren't reported. They happen with any disk and affect no other node."""
 
-MISSED_FOR_NS = 60 * SECOND
-"""So long a save that got lost is told of."""
-
-
-# ------------------------------------------------------------------------------------------------------ standing still
+SHOW_LOST_WRITE_NS = 60 * SECOND
+"""How long a lost write is reported."""
 
 
-class Blocked(Claim, frozen=True):
-    """These processes of a node (none: all) do nothing for so long, waiting for the disk (``fsync``) or for ``why``.
+# Blocked nodes
 
-    ``token``: what that is to the ring: none (it does not wait), held, waiting, or away; ``given_up`` by whom.
+
+class NodeBlocked(Statement, frozen=True):
+    """Processes on a node are blocked.
+
+    Attributes:
+        processes: The blocked processes. Empty if the whole node is blocked.
+        for_ns: How long they have been blocked.
+        fsync: Whether they are waiting for an fsync. If not, `why` gives the reason.
+        token: The effect on the token: `none` (corosync isn't blocked), `held`, `waiting` (in the socket), or `away`.
+        given_up: The nodes that have stopped waiting for the token and entered gather.
     """
 
     node: int
@@ -42,20 +47,22 @@ class Blocked(Claim, frozen=True):
 
     @property
     def waits(self) -> str:
-        """What it does instead."""
+        """A phrase that says what the node is waiting for, and for how long."""
         if self.fsync:
-            return f"waiting for its disk (fsync {span(self.for_ns)} so far)"
-        return f"blocked for {span(self.for_ns)} so far: {self.why}"
+            return f"waiting for its disk (fsync {format_duration(self.for_ns)} so far)"
+        return f"blocked for {format_duration(self.for_ns)} so far: {self.why}"
 
 
-class LeftBehind(Blocked, frozen=True):
-    """The others went on: a blocked node they no longer count is a side remark."""
+class BlockedNodeRemoved(NodeBlocked, frozen=True):
+    """A node is still blocked, but the other nodes have formed a membership without it."""
 
 
-class Frozen(Claim, frozen=True):
-    """A node's pmxcfs waits for a disk that hangs, and nobody will reset it. ``alone``: the others have HA.
+class PmxcfsHung(Statement, frozen=True):
+    """A node's pmxcfs is waiting for a hung disk, and no watchdog will reset the node.
 
-    ``is_first``: the first change after its start, which is always synced.
+    Attributes:
+        alone: Whether other nodes use HA while this node doesn't.
+        is_first: Whether this is the first change since pmxcfs started, which is always synced.
     """
 
     node: int
@@ -64,59 +71,66 @@ class Frozen(Claim, frozen=True):
     is_first: bool
 
 
-def is_left_behind(view: ClusterView, nodeid: int) -> bool:
-    """Blocked, and others have gone on without it: no trouble of theirs any more."""
-    up = [peer.members for other, peer in view.nodes.items() if other != nodeid and peer.state == "OPERATIONAL"]
-    is_out = not counted_by(view, nodeid) or any(nodeid not in members for members in up)
-    return view.nodes[nodeid].is_blocked and is_out
+def is_blocked_and_removed(state: ClusterState, nodeid: int) -> bool:
+    """Return whether a node is blocked and the other nodes have formed a membership without it."""
+    memberships = [
+        peer.members for other, peer in state.nodes.items() if other != nodeid and peer.state == "OPERATIONAL"
+    ]
+    is_removed = not find_peers_listing_node(state, nodeid) or any(nodeid not in members for members in memberships)
+    return state.nodes[nodeid].is_blocked and is_removed
 
 
-def _standing(view: ClusterView, nodeid: int, now_ns: int) -> tuple[int, tuple[str, ...], int, bool, str]:
-    """The first fields of a ``Blocked``."""
-    node = view.nodes[nodeid]
+def _get_blocked_fields(state: ClusterState, nodeid: int, now_ns: int) -> tuple[int, tuple[str, ...], int, bool, str]:
+    """Return the values of the first five fields of `NodeBlocked` for a node."""
+    node = state.nodes[nodeid]
     fsync = node.fsync_since_ns >= 0
     since_ns = node.fsync_since_ns if fsync else node.blocked_since_ns
-    return nodeid, node.blocked_processes, now_ns - since_ns, fsync, node.blocked_why
+    return nodeid, node.blocked_processes, now_ns - since_ns, fsync, node.blocked_reason
 
 
-def blocked(view: ClusterView, now_ns: int) -> Iterator[Claim]:
-    """The first node that stands still and matters to others."""
-    for nodeid, node in view.nodes.items():
-        if not node.is_blocked or (len(view.nodes) > 1 and is_left_behind(view, nodeid)):
+def report_blocked_node(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement about the first blocked node that is still in the membership, if there is one."""
+    for nodeid, node in state.nodes.items():
+        if not node.is_blocked or (len(state.nodes) > 1 and is_blocked_and_removed(state, nodeid)):
             continue
-        standing = _standing(view, nodeid, now_ns)
+        fields = _get_blocked_fields(state, nodeid, now_ns)
         if node.blocked_processes and not any("corosync" in process for process in node.blocked_processes):
-            if waits_for_hung_disk(node, now_ns):
-                if danger(node, now_ns):
-                    continue  # that is told already
-                has_ha = any(peer.lrm_state for peer in view.nodes.values())
-                is_first = node.fsync_since_ns >= 0 and node.only_head_written
-                yield Frozen(nodeid, now_ns - node.blocked_since_ns, has_ha and not node.lrm_state, is_first)
+            if is_waiting_for_hung_disk(node, now_ns):
+                if get_watchdog_countdown(node, now_ns):
+                    continue  # The watchdog warning already covers this node.
+                has_ha = any(peer.lrm_state for peer in state.nodes.values())
+                is_first = node.fsync_since_ns >= 0 and node.only_wal_header_written
+                yield PmxcfsHung(nodeid, now_ns - node.blocked_since_ns, has_ha and not node.lrm_state, is_first)
                 return
-            if now_ns - node.blocked_since_ns < SHORT_WAIT_NS:
+            if now_ns - node.blocked_since_ns < MIN_REPORTED_WAIT_NS:
                 continue
-            yield Blocked(*standing, "none")
-        elif view.token.node == nodeid and view.token.how in ("at", "held", "waiting"):
-            searching = tuple(other for other, peer in view.nodes.items() if peer.state == "GATHER" and other != nodeid)
-            yield Blocked(*standing, "waiting" if view.token.how == "waiting" else "held", searching)
+            yield NodeBlocked(*fields, "none")
+        elif state.token.node == nodeid and state.token.status in ("at", "held", "waiting"):
+            gathering = tuple(
+                other for other, peer in state.nodes.items() if peer.state == "GATHER" and other != nodeid
+            )
+            yield NodeBlocked(*fields, "waiting" if state.token.status == "waiting" else "held", gathering)
         else:
-            yield Blocked(*standing, "away")
+            yield NodeBlocked(*fields, "away")
         return
 
 
-def left_behind(view: ClusterView, now_ns: int) -> Iterator[Claim]:
-    """The first of them."""
-    behind = (nodeid for nodeid in view.nodes if is_left_behind(view, nodeid))
-    yield from (LeftBehind(*_standing(view, nodeid, now_ns), "left") for nodeid in [*behind][:1])
+def report_removed_blocked_node(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement about the first blocked node that was removed from the membership, if any."""
+    removed = (nodeid for nodeid in state.nodes if is_blocked_and_removed(state, nodeid))
+    yield from (BlockedNodeRemoved(*_get_blocked_fields(state, nodeid, now_ns), "left") for nodeid in [*removed][:1])
 
 
-# ---------------------------------------------------------------------------------------------------------------- gone
+# Offline nodes
 
 
-class Gone(Claim, frozen=True):
-    """A node is not there. ``how``: dead or goodbye (of which nobody has heard), goodbye_heard, reset, old_conf, out.
+class NodeOffline(Statement, frozen=True):
+    """A node is down or was removed from the membership.
 
-    ``ago_ns``: since when; ``has_token``: the token is on its way to it.
+    Attributes:
+        how: The cause, which selects the wording in `statements.toml`.
+        ago_ns: How long ago the node went offline.
+        has_token: Whether the token is in flight to the node.
     """
 
     node: int
@@ -125,95 +139,112 @@ class Gone(Claim, frozen=True):
     has_token: bool = False
 
 
-class NoneRuns(Claim, frozen=True):
-    """No node is left to tell of; these were reset."""
+class AllNodesDown(Statement, frozen=True):
+    """All nodes are down. `reset` lists those that were fenced."""
 
     reset: tuple[int, ...]
 
 
-def _unheard(node: NodeView) -> str:
-    """How a node went which the others still count."""
-    return "goodbye" if node.state_text == "signal" else "dead"  # why its corosync ended
+def _classify_unnoticed_exit(node: NodeSnapshot) -> str:
+    """Return the `NodeOffline` cause for a node whose exit the other nodes haven't noticed yet."""
+    # `state_text` holds the reason why corosync exited.
+    return "goodbye" if node.state_text == "signal" else "dead"
 
 
-def gone(view: ClusterView, now_ns: int) -> Iterator[Claim]:
-    """A node that keeps itself out, or was reset, which nobody would guess."""
-    living = [nodeid for nodeid, node in view.nodes.items() if is_living(node)]
-    for nodeid, node in view.nodes.items():
-        how, since_ns = "", node.state_since_ns
-        if node.state == "DOWN" and node.old_conf:
-            how = "old_conf"
-        elif node.is_reset:
-            how, since_ns = "reset", node.fenced_ns
-        elif node.state == "DOWN" and len(counted_by(view, nodeid)) == len(living) > 0:
-            how = _unheard(node)
+def report_offline_node(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement about the first offline node whose cause isn't obvious, such as a fenced node."""
+    running = [nodeid for nodeid, node in state.nodes.items() if is_corosync_running(node)]
+    for nodeid, node in state.nodes.items():
+        cause, since_ns = "", node.state_since_ns
+        if node.state == "DOWN" and node.has_outdated_conf:
+            cause = "old_conf"
+        elif node.is_fenced:
+            cause, since_ns = "reset", node.fenced_ns
+        elif node.state == "DOWN" and len(find_peers_listing_node(state, nodeid)) == len(running) > 0:
+            cause = _classify_unnoticed_exit(node)
         elif not node.state:
-            how = {OUT: "out", GOODBYE: "goodbye_heard"}.get(node.state_text, "")
-        if how:
-            yield Gone(nodeid, how, now_ns - since_ns)
+            cause = {REMOVED: "out", LEFT_CLEANLY: "goodbye_heard"}.get(node.state_text, "")
+        if cause:
+            yield NodeOffline(nodeid, cause, now_ns - since_ns)
             return
 
 
-def dead(view: ClusterView, now_ns: int) -> Iterator[Claim]:
-    """A dead node to which the token is on its way."""
-    for nodeid, node in view.nodes.items():
-        is_missed = any(nodeid in peer.members for other, peer in view.nodes.items() if other != nodeid)
-        if node.state == "DOWN" and is_missed and (view.token.how, view.token.target) == ("flying", nodeid):
-            yield Gone(nodeid, _unheard(node), now_ns - node.state_since_ns, has_token=True)
+def report_token_sent_to_down_node(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement if the token is in flight to a node that is down but still in the membership."""
+    for nodeid, node in state.nodes.items():
+        is_still_member = any(nodeid in peer.members for other, peer in state.nodes.items() if other != nodeid)
+        if node.state == "DOWN" and is_still_member and (state.token.status, state.token.target) == ("flying", nodeid):
+            yield NodeOffline(nodeid, _classify_unnoticed_exit(node), now_ns - node.state_since_ns, has_token=True)
 
 
-def none_runs(view: ClusterView, _now_ns: int) -> Iterator[Claim]:
-    """Nobody else is there to tell of."""
-    if all(node.state == "DOWN" for node in view.nodes.values()):
-        reset = tuple(nodeid for nodeid, node in view.nodes.items() if node.is_reset)
-        yield NoneRuns(reset)
-        coming = sum(view.nodes[nodeid].info.votes for nodeid in reset)
-        coming += device_votes(view) if view.device is not None and view.device.powered else 0
-        yield from to_start(view, max(node.quorum for node in view.nodes.values()) - coming)
+def report_all_nodes_down(state: ClusterState, _now_ns: int) -> Iterator[Statement]:
+    """If all nodes are down, yield a statement that says so, and advice on which nodes to start."""
+    if all(node.state == "DOWN" for node in state.nodes.values()):
+        fenced = tuple(nodeid for nodeid, node in state.nodes.items() if node.is_fenced)
+        yield AllNodesDown(fenced)
+        returning_votes = sum(state.nodes[nodeid].info.votes for nodeid in fenced)
+        returning_votes += count_qdevice_votes(state) if state.qdevice is not None and state.qdevice.powered else 0
+        yield from suggest_nodes_to_start(state, max(node.quorum for node in state.nodes.values()) - returning_votes)
 
 
-# ---------------------------------------------------------------------------------------------------- who cannot write
+# Partitions and quorum
 
 
-class InParts(Claim, frozen=True):
-    """Several rings at once, each with a token of its own; ``writers``: those with quorum (None: not known)."""
+class ClusterPartitioned(Statement, frozen=True):
+    """The cluster is split into several rings, each with its own token.
 
-    parts: tuple[tuple[int, ...], ...]
-    writers: tuple[tuple[int, ...], ...] | None
+    Attributes:
+        partitions: The node IDs in each partition.
+        quorate_partitions: The partitions that have quorum, or None if that isn't known yet.
+    """
 
-    def told(self, view: ClusterView) -> str:
-        told = f"The cluster is in {len(self.parts)} parts: {' │ '.join(names(view, part) for part in self.parts)}"
-        if self.writers is None:
-            return f"{told}."
-        if not self.writers:
-            return f"{told}. None has quorum: /etc/pve is read-only everywhere."
-        if len(self.writers) == 1:
-            return f"{told}. Only {names(view, self.writers[0])} may write to /etc/pve."
-        writers = "both" if len(self.writers) == len(self.parts) == 2 else f"{len(self.writers)} of them"
-        return f"{told}, and {writers} may write to /etc/pve. When they meet again, only one side's files remain."
+    partitions: tuple[tuple[int, ...], ...]
+    quorate_partitions: tuple[tuple[int, ...], ...] | None
+
+    def render(self, state: ClusterState) -> str:
+        text = f"The cluster is in {len(self.partitions)} parts: {' │ '.join(format_nodes(state, partition) for partition in self.partitions)}"
+        if self.quorate_partitions is None:
+            return f"{text}."
+        if not self.quorate_partitions:
+            return f"{text}. None has quorum: /etc/pve is read-only everywhere."
+        if len(self.quorate_partitions) == 1:
+            return f"{text}. Only {format_nodes(state, self.quorate_partitions[0])} may write to /etc/pve."
+        writers = (
+            "both"
+            if len(self.quorate_partitions) == len(self.partitions) == 2
+            else f"{len(self.quorate_partitions)} of them"
+        )
+        return f"{text}, and {writers} may write to /etc/pve. When they meet again, only one side's files remain."
 
 
-class ReadOnly(Claim, frozen=True):
-    """Who cannot write: the first thing an admin notices.
+class NodesWithoutQuorum(Statement, frozen=True):
+    """Some nodes have no quorum, so /etc/pve is read-only on them.
 
-    ``awaited``: nobody has to do anything, the quorum device is about to vote.
+    `awaited` is true if no action is needed because the QDevice is about to vote.
     """
 
     nodes: tuple[int, ...]
     awaited: bool = False
 
 
-class Start(Claim, frozen=True):
-    """Any of these that are off would bring quorum back, or all ``together`` (0: the quorum device)."""
+class NodesToStart(Statement, frozen=True):
+    """Starting offline nodes would restore quorum.
+
+    If `together` is true, all nodes in `off` are needed. Otherwise, any one is enough. Node ID 0 is the QDevice.
+    """
 
     off: tuple[int, ...]
     together: bool
 
 
-class LosesQuorum(Claim, frozen=True):
-    """These do not know yet that they are too few; those ``keeping`` quorum are enough.
+class QuorumLossPredicted(Statement, frozen=True):
+    """Some nodes still report quorum but will lose it at the next membership change.
 
-    In ``left_ns`` the watchdog begins to ``reset`` nodes.
+    Attributes:
+        nodes: The nodes that will lose quorum.
+        keeping: The nodes that will keep quorum.
+        reset: The nodes that will lose quorum and have an armed watchdog.
+        left_ns: The time until the first of them is fenced, or 0 if none will be.
     """
 
     nodes: tuple[int, ...]
@@ -222,90 +253,113 @@ class LosesQuorum(Claim, frozen=True):
     left_ns: int
 
 
-class SaveLost(Claim, frozen=True):
-    """Saves that were done, and that no node has any more: nobody else will say so."""
+class WritesLost(Statement, frozen=True):
+    """Writes that succeeded are no longer on any node. The real cluster doesn't report this.
+
+    `paths` lists the newest write first, and `node` is the node on which that write was made.
+    """
 
     paths: tuple[str, ...]
     node: int
 
-    def told(self, view: ClusterView) -> str:
+    def render(self, state: ClusterState) -> str:
         if len(self.paths) > 1:
             return f"{self.paths[0]} and {len(self.paths) - 1} more that were saved are gone from every node."
-        return f"{self.paths[0]}, saved on {who(view, self.node)}, is gone from every node."
+        return f"{self.paths[0]}, saved on {format_node(state, self.node)}, is gone from every node."
 
 
-def in_parts(view: ClusterView) -> Iterator[Claim]:
-    """Who is with whom, and who may write. Who is a member of a newer ring, and has not told it yet, is with that."""
-    nodes = {one: node for one, node in view.nodes.items() if node.state == "OPERATIONAL" and not node.is_blocked}
-    known = [(node.ring_id, node.members) for node in nodes.values() if node.ring_id is not None]
+def report_partitions(state: ClusterState) -> Iterator[Statement]:
+    """Yield a statement if the cluster is partitioned.
+
+    A node that is listed in a newer ring counts as a member of that ring, even if it hasn't reported the ring yet.
+    """
+    nodes = {
+        nodeid: node for nodeid, node in state.nodes.items() if node.state == "OPERATIONAL" and not node.is_blocked
+    }
+    memberships = [(node.ring_id, node.members) for node in nodes.values() if node.ring_id is not None]
     rings: dict[RingId, tuple[int, ...]] = {}
     for nodeid, node in nodes.items():
         if node.ring_id is not None:
-            newer = [ring for ring, members in known if nodeid in members and ring.seq > node.ring_id.seq]
-            ring = max(newer, key=lambda one: one.seq, default=node.ring_id)
+            newer = [ring for ring, members in memberships if nodeid in members and ring.seq > node.ring_id.seq]
+            ring = max(newer, key=lambda ring_id: ring_id.seq, default=node.ring_id)
             rings[ring] = (*rings.get(ring, ()), nodeid)
     if len(rings) > 1:
-        parts = tuple(rings.values())
-        writers = tuple(part for part in parts if any(view.nodes[nodeid].quorate for nodeid in part))
-        is_known = any(node.quorate is not None for node in view.nodes.values())
-        is_known &= not any(node.quorate and node.device_vote == "asked" for node in view.nodes.values())
-        yield InParts(parts, writers if is_known else None)
+        partitions = tuple(rings.values())
+        quorate = tuple(
+            partition for partition in partitions if any(state.nodes[nodeid].quorate for nodeid in partition)
+        )
+        is_known = any(node.quorate is not None for node in state.nodes.values())
+        is_known &= not any(node.quorate and node.qdevice_vote == "asked" for node in state.nodes.values())
+        yield ClusterPartitioned(partitions, quorate if is_known else None)
 
 
-def read_only(view: ClusterView) -> Iterator[Claim]:
-    """Nodes without quorum."""
-    nodes = view.nodes.items()
-    if without := tuple(one for one, node in nodes if node.quorate is False and node.state == "OPERATIONAL"):
-        awaited = any(awaits_device(view, one) for one in without)
-        yield ReadOnly(without, awaited)
+def report_nodes_without_quorum(state: ClusterState) -> Iterator[Statement]:
+    """Yield a statement about nodes without quorum. If no node has quorum, add which nodes to start."""
+    nodes = state.nodes.items()
+    if inquorate := tuple(nodeid for nodeid, node in nodes if node.quorate is False and node.state == "OPERATIONAL"):
+        awaited = any(is_awaiting_qdevice_vote(state, nodeid) for nodeid in inquorate)
+        yield NodesWithoutQuorum(inquorate, awaited)
         if not awaited and not any(node.quorate for _, node in nodes):
-            yield from to_start(view, min(view.nodes[one].quorum - view.nodes[one].votes for one in without))
+            yield from suggest_nodes_to_start(
+                state, min(state.nodes[nodeid].quorum - state.nodes[nodeid].votes for nodeid in inquorate)
+            )
 
 
-def to_start(view: ClusterView, missing: int) -> Iterator[Claim]:
-    """Whom to start for so many votes, the fewest; who was reset boots by itself."""
-    votes = {one: node.info.votes for one, node in view.nodes.items() if node.state == "DOWN" and not node.is_reset}
-    if view.device is not None and not view.device.powered:
-        votes[QDEVICE_NODEID] = device_votes(view)
-    if view.simulated and 0 < missing <= sum(votes.values()):
-        enough = tuple(one for one, count in votes.items() if count >= missing)
-        first = sorted(votes, key=votes.__getitem__, reverse=True)
-        count = 1 + sum(total < missing for total in accumulate(votes[one] for one in first))
-        yield Start(enough or tuple(first[:count]), together=not enough)
+def suggest_nodes_to_start(state: ClusterState, missing_votes: int) -> Iterator[Statement]:
+    """Yield the fewest offline nodes that would supply the missing votes. Only for simulations.
+
+    Fenced nodes are left out, because they reboot automatically.
+    """
+    votes = {
+        nodeid: node.info.votes for nodeid, node in state.nodes.items() if node.state == "DOWN" and not node.is_fenced
+    }
+    if state.qdevice is not None and not state.qdevice.powered:
+        votes[QDEVICE_NODEID] = count_qdevice_votes(state)
+    if state.is_simulated and 0 < missing_votes <= sum(votes.values()):
+        enough = tuple(nodeid for nodeid, count in votes.items() if count >= missing_votes)
+        by_votes = sorted(votes, key=votes.__getitem__, reverse=True)
+        count = 1 + sum(total < missing_votes for total in accumulate(votes[nodeid] for nodeid in by_votes))
+        yield NodesToStart(enough or tuple(by_votes[:count]), together=not enough)
 
 
-def loses_quorum(view: ClusterView, now_ns: int) -> Iterator[Claim]:
-    """What will come of a failure, from its first moment on: no HA lock is renewed any more."""
-    quorate = [nodeid for nodeid, node in view.nodes.items() if node.quorate and node.state != "DOWN"]
-    losing = tuple(nodeid for nodeid in quorate if votes_left(view, nodeid) < view.nodes[nodeid].quorum)
-    left_ns = {nodeid: until_reset_ns(view.nodes[nodeid], now_ns) for nodeid in losing}
+def predict_quorum_loss(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a warning if a quorate node can no longer reach enough votes. Only for simulations.
+
+    HA locks can't be renewed from the moment of the failure, so the warning includes the time until fencing.
+    """
+    quorate = [nodeid for nodeid, node in state.nodes.items() if node.quorate and node.state != "DOWN"]
+    losing = tuple(nodeid for nodeid in quorate if count_reachable_votes(state, nodeid) < state.nodes[nodeid].quorum)
+    left_ns = {nodeid: get_time_until_reset_ns(state.nodes[nodeid], now_ns) for nodeid in losing}
     reset = tuple(nodeid for nodeid in losing if left_ns[nodeid] >= 0)
-    if losing and view.simulated:
+    if losing and state.is_simulated:
         keeping = tuple(nodeid for nodeid in quorate if nodeid not in losing)
-        yield LosesQuorum(losing, keeping, reset, min((left_ns[nodeid] for nodeid in reset), default=0))
+        yield QuorumLossPredicted(losing, keeping, reset, min((left_ns[nodeid] for nodeid in reset), default=0))
 
 
-def lost_saves(view: ClusterView, now_ns: int) -> Iterator[Claim]:
-    """The latest first."""
+def report_lost_writes(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement about successful writes that recently disappeared from every node, if any."""
     lost = []
-    for number in sorted(view.writes, reverse=True):
-        write = view.writes[number]
+    for number in sorted(state.writes, reverse=True):
+        write = state.writes[number]
         change = write.changes[-1] if write.changes else None
         if number < 0 or change is None or write.failed or change.applied or not change.lost:
             continue
-        if now_ns - max(change.lost.values()) < MISSED_FOR_NS:
+        if now_ns - max(change.lost.values()) < SHOW_LOST_WRITE_NS:
             lost.append(write)
     if lost:
-        yield SaveLost(tuple(write.path for write in lost), lost[0].node)
+        yield WritesLost(tuple(write.path for write in lost), lost[0].node)
 
 
-# ----------------------------------------------------------------------------------------------------- disks and links
+# Disks and links
 
 
-class IdleDisk(Claim, frozen=True):
-    """A disk in trouble that hurts nobody yet: a fault's name, or ``hangs``, ``backup``, ``vm-io``; it goes on so long.
+class LatentDiskProblem(Statement, frozen=True):
+    """A node's disk has a problem, but no process is waiting for the disk yet.
 
-    ``ring_waits``: in this host model the token waits for a disk, too.
+    Attributes:
+        trouble: The name of a disk fault, or `hangs`, `backup`, or `vm-io`.
+        left_ns: The remaining duration of a `backup` or `vm-io` load.
+        ring_waits: Whether the run uses the host model in which the token also waits for the disk.
     """
 
     node: int
@@ -314,8 +368,11 @@ class IdleDisk(Claim, frozen=True):
     ring_waits: bool = False
 
 
-class LinkDown(Claim, frozen=True):
-    """A link of knet to a host in the ring of its node; ``other``: the one that does its work, -1 if there is none."""
+class KnetLinkDown(Statement, frozen=True):
+    """A knet link from `node` to the ring member `host` is down.
+
+    `other` is the number of the link that carries the traffic instead, or -1 if there is none.
+    """
 
     node: int
     host: int
@@ -323,42 +380,44 @@ class LinkDown(Claim, frozen=True):
     other: int
 
 
-def idle_disk(view: ClusterView, now_ns: int) -> Iterator[Claim]:
-    """A disk that hangs, is busy or broken, and nobody is hurt: why, and what would change that."""
-    for nodeid, node in view.nodes.items():
+def report_latent_disk_problem(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement about the first hung, faulty, or busy disk that isn't blocking its node yet."""
+    for nodeid, node in state.nodes.items():
         if node.is_blocked or node.state != "OPERATIONAL":
             continue
-        if node.disk_hangs(now_ns):
-            yield IdleDisk(nodeid, "hangs", ring_waits=view.run is not None and view.run.host_model == "article")
-        elif node.disk_trouble:
-            yield IdleDisk(nodeid, node.disk_trouble)
+        if node.is_disk_hung(now_ns):
+            yield LatentDiskProblem(
+                nodeid, "hangs", ring_waits=state.run is not None and state.run.host_model == "article"
+            )
+        elif node.disk_fault:
+            yield LatentDiskProblem(nodeid, node.disk_fault)
         elif node.loaded_until_ns > now_ns:
-            yield IdleDisk(nodeid, node.loaded_by, node.loaded_until_ns - now_ns)
+            yield LatentDiskProblem(nodeid, node.loaded_by, node.loaded_until_ns - now_ns)
         else:
             continue
         return
 
 
-def link_down(view: ClusterView) -> Iterator[Claim]:
-    """A link of knet that is down, though its host is in the ring."""
-    down = {place for place, event in view.host_links.items() if getattr(event.body, "change", "") == "down"}
+def report_link_down(state: ClusterState) -> Iterator[Statement]:
+    """Yield a statement about the first knet link that is down while its peer is still a member."""
+    down = {link_key for link_key, event in state.host_links.items() if getattr(event.body, "change", "") == "down"}
     for nodeid, host, link in sorted(down):
-        if host in view.nodes[nodeid].members:
-            known = {*view.host_links, *((*pair, best) for pair, best in view.best_links.items())}
+        if host in state.nodes[nodeid].members:
+            known = {*state.host_links, *((*pair, best) for pair, best in state.best_links.items())}
             up = [other for *pair, other in sorted(known - down) if pair == [nodeid, host]]
-            yield LinkDown(nodeid, host, link, up[0] if up else -1)
+            yield KnetLinkDown(nodeid, host, link, up[0] if up else -1)
             return
 
 
-class DeviceMissed(Claim, frozen=True):
-    """These have quorum without the quorum device, and not one vote more than they need."""
+class QdeviceUnreachable(Statement, frozen=True):
+    """Some nodes can't reach the QDevice and have exactly as many votes as they need for quorum."""
 
     nodes: tuple[int, ...]
 
 
-def device_missed(view: ClusterView) -> Iterator[Claim]:
-    """Nobody sees it until it is too late."""
-    hears = view.device.nodes if view.device is not None else (*view.nodes,)
-    alone = [(nodeid, node) for nodeid, node in view.nodes.items() if node.quorate and nodeid not in hears]
-    if alone and all(votes_left(view, nodeid) == node.quorum for nodeid, node in alone):
-        yield DeviceMissed(tuple(nodeid for nodeid, _ in alone))
+def report_unreachable_qdevice(state: ClusterState) -> Iterator[Statement]:
+    """Yield a warning if quorate nodes have lost the QDevice and can't tolerate another failure."""
+    connected = state.qdevice.nodes if state.qdevice is not None else (*state.nodes,)
+    disconnected = [(nodeid, node) for nodeid, node in state.nodes.items() if node.quorate and nodeid not in connected]
+    if disconnected and all(count_reachable_votes(state, nodeid) == node.quorum for nodeid, node in disconnected):
+        yield QdeviceUnreachable(tuple(nodeid for nodeid, _ in disconnected))

@@ -1,63 +1,75 @@
-"""Claims about the token, the messages, and how a ring comes to be."""
+"""Statements about the token, messages, and the forming of a membership."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from totemviz.narration.formatting import GATHER_WORDS, names, span, who
-from totemviz.narration.statements import TEXTS, Claim, Happened
+from totemviz.narration.formatting import GATHER_REASONS, format_duration, format_node, format_nodes
+from totemviz.narration.statements import STATEMENT_TEMPLATES, EventOccurred, Statement
 from totemviz.narration.templates import render_template
-from totemviz.state.cluster import ClusterView
-from totemviz.state.node import NodeView
-from totemviz.state.token import TokenPlace
+from totemviz.state.cluster import ClusterState
+from totemviz.state.node import NodeSnapshot
+from totemviz.state.token import TokenPosition
 from totemviz.totem import effects as totem
-from totemviz.totem.states import Gather
+from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
 from totemviz.units import MS
 
-YOUNG_NS = 100 * MS
-"""So long a ring is new: it has found its members, its votes and its files by then."""
+NEW_RING_NS = 100 * MS
+"""How long a ring counts as new. By then, it has calculated quorum and synchronized its files."""
 
 
-class NoRing(Claim, frozen=True):
-    """No node has ever been in a ring."""
+class NoRingYet(Statement, frozen=True):
+    """No node has been in a ring yet."""
 
 
-class Forming(Claim, frozen=True):
-    """Rings that are being made, each with those who have come to this state (COMMIT or RECOVERY)."""
+class RingsForming(Statement, frozen=True):
+    """New rings are forming.
+
+    `state` is `COMMIT` or `RECOVERY`. `rings` pairs each ring ID with the nodes that have reached that state.
+    """
 
     state: str
     rings: tuple[tuple[totem.RingId, tuple[int, ...]], ...]
 
-    def told(self, view: ClusterView) -> str:
-        one, many, meaning = {
+    def render(self, state: ClusterState) -> str:
+        singular, plural, meaning = {
             "COMMIT": ("has agreed on", "have agreed on", "the commit token goes round twice"),
             "RECOVERY": ("forms", "form", "what some missed is sent again"),
         }[self.state]
-        each = (f"{names(view, nodes)} {many if len(nodes) > 1 else one} ring {ring}" for ring, nodes in self.rings)
-        return f"{', '.join(each)}: {meaning}."
+        clauses = (
+            f"{format_nodes(state, nodes)} {plural if len(nodes) > 1 else singular} ring {ring}"
+            for ring, nodes in self.rings
+        )
+        return f"{', '.join(clauses)}: {meaning}."
 
 
-def forming(view: ClusterView, _now_ns: int) -> Iterator[Claim]:
-    """Who makes a ring; not beside the news that somebody has one."""
-    if view.last is not None and isinstance(view.last.body, totem.MembershipInstalled):
+def report_forming_rings(cluster: ClusterState, _now_ns: int) -> Iterator[Statement]:
+    """Yield a statement about rings in commit or recovery, or that no ring exists yet.
+
+    Yields nothing directly after a membership was installed, because that event is more important.
+    """
+    if cluster.last_event is not None and isinstance(cluster.last_event.body, totem.MembershipInstalled):
         return
     for state in ("COMMIT", "RECOVERY"):
         rings: dict[totem.RingId, tuple[int, ...]] = {}
-        for nodeid, node in view.nodes.items():
+        for nodeid, node in cluster.nodes.items():
             if node.state == state and node.ring_id is not None:
                 rings[node.ring_id] = (*rings.get(node.ring_id, ()), nodeid)
         if rings:
-            yield Forming(state, tuple(rings.items()))
+            yield RingsForming(state, tuple(rings.items()))
             return
-    if all(node.state in ("", "STARTING") for node in view.nodes.values()):
-        yield NoRing()
+    if all(node.state in ("", "STARTING") for node in cluster.nodes.values()):
+        yield NoRingYet()
 
 
-class Gathering(Claim, frozen=True):
-    """A node looks for members, for the reason that corosync gives (``states.Gather``).
+class NodeGathering(Statement, frozen=True):
+    """A node is in the gather state.
 
-    It has given up on those who ``failed``, and on those who are ``silent`` it will in ``left_ns``.
+    Attributes:
+        reason: The reason that corosync logs, which is the text of a `GatherReason` member.
+        failed: The nodes that this node considers failed.
+        silent: The nodes that haven't answered yet. They will be considered failed in `left_ns`.
     """
 
     node: int
@@ -67,58 +79,62 @@ class Gathering(Claim, frozen=True):
     silent: tuple[int, ...]
     left_ns: int
 
-    def told(self, view: ClusterView) -> str:
-        name = who(view, self.node)
-        if self.reason == Gather.TOKEN_LOST_OPERATIONAL.text:
-            told = f"{name} heard nothing of the token for {span(self.token_ms * MS)} and looks for members."
-        elif self.reason == Gather.CONSENSUS_TIMEOUT.text:
-            told = f"{name} gives up on {names(view, self.failed)} and looks for a ring without."
+    def render(self, state: ClusterState) -> str:
+        name = format_node(state, self.node)
+        if self.reason == GatherReason.TOKEN_LOST_OPERATIONAL.text:
+            text = f"{name} heard nothing of the token for {format_duration(self.token_ms * MS)} and looks for members."
+        elif self.reason == GatherReason.CONSENSUS_TIMEOUT.text:
+            text = f"{name} gives up on {format_nodes(state, self.failed)} and looks for a ring without."
         else:
-            told = f"{name} looks for members: {GATHER_WORDS.get(self.reason, self.reason)}."
+            text = f"{name} looks for members: {GATHER_REASONS.get(self.reason, self.reason)}."
         if not self.silent:
-            return told
+            return text
         has = "has" if len(self.silent) == 1 else "have"
-        return f"{told} {names(view, self.silent)} {has} {span(self.left_ns)} left to answer."
+        return f"{text} {format_nodes(state, self.silent)} {has} {format_duration(self.left_ns)} left to answer."
 
 
-def gathering(view: ClusterView, now_ns: int, nodeids: list[int]) -> Iterator[Claim]:
-    """Of those who look for members the one that began last."""
+def report_gathering_node(state: ClusterState, now_ns: int, nodeids: list[int]) -> Iterator[Statement]:
+    """Yield a statement about the node in `nodeids` that entered gather most recently.
+
+    In a recording, this is preceded by the event that shows where the token stopped.
+    """
     if not nodeids:
         return
-    latest = max(nodeids, key=lambda nodeid: view.nodes[nodeid].state_since_ns)
-    node = view.nodes[latest]
-    if view.silent is not None:
-        yield Happened(view.silent)
-    left_ns = node.state_since_ns + view.timeout_ms(latest, "consensus") * MS - now_ns
+    latest = max(nodeids, key=lambda nodeid: state.nodes[nodeid].state_since_ns)
+    node = state.nodes[latest]
+    if state.silence_event is not None:
+        yield EventOccurred(state.silence_event)
+    left_ns = node.state_since_ns + state.get_timeout_ms(latest, "consensus") * MS - now_ns
     heard = (*nodeids, *node.failed, *node.answered)
-    asked = [nodeid for nodeid in node.proc if nodeid in view.nodes and nodeid not in heard]
-    silent = tuple(asked) if left_ns > 0 else ()
-    yield Gathering(latest, node.state_text, node.token_ms, node.failed, silent, left_ns)
+    unanswered = [nodeid for nodeid in node.proc if nodeid in state.nodes and nodeid not in heard]
+    silent = tuple(unanswered) if left_ns > 0 else ()
+    yield NodeGathering(latest, node.state_text, node.token_ms, node.failed, silent, left_ns)
 
 
-class NewRing(Claim, frozen=True):
-    """A ring has just come up."""
+class RingFormed(Statement, frozen=True):
+    """A new ring has just become operational."""
 
     members: tuple[int, ...]
 
-    def told(self, view: ClusterView) -> str:
-        missing = [nodeid for nodeid in view.nodes if nodeid not in self.members]
-        without = f", without {names(view, missing)}" if missing else ""
-        return f"{names(view, self.members)} {'has' if len(self.members) == 1 else 'have'} a new ring{without}."
+    def render(self, state: ClusterState) -> str:
+        missing = [nodeid for nodeid in state.nodes if nodeid not in self.members]
+        without = f", without {format_nodes(state, missing)}" if missing else ""
+        return f"{format_nodes(state, self.members)} {'has' if len(self.members) == 1 else 'have'} a new ring{without}."
 
 
-def new_ring(view: ClusterView, now_ns: int) -> Iterator[Claim]:
-    """A ring that has just come up is the news, not its first rounds."""
-    young = [node for node in view.nodes.values() if node.state == "OPERATIONAL" and node.ring_id is not None]
-    young = [node for node in young if 0 < now_ns - node.state_since_ns < YOUNG_NS]
-    if young and view.simulated and view.token.how in ("flying", "waiting"):
-        yield NewRing(max(young, key=lambda node: node.state_since_ns).members)
+def report_new_ring(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement if a simulated ring has just formed. This replaces its first token rotations."""
+    recent = [node for node in state.nodes.values() if node.state == "OPERATIONAL" and node.ring_id is not None]
+    recent = [node for node in recent if 0 < now_ns - node.state_since_ns < NEW_RING_NS]
+    if recent and state.is_simulated and state.token.status in ("flying", "waiting"):
+        yield RingFormed(max(recent, key=lambda node: node.state_since_ns).members)
 
 
-class TokenLost(Claim, frozen=True):
-    """The token was lost on its way, and its sender repeats it every ``again_ms`` (0: not known).
+class TokenLost(Statement, frozen=True):
+    """The token was lost between `node` and `target`.
 
-    Without a target it died with its holder, and others still wait for it.
+    The sender retransmits it every `again_ms` (0 if unknown). If `target` is 0, the token was lost because its holder
+    went down, and the other nodes are still waiting for it.
     """
 
     node: int
@@ -127,101 +143,111 @@ class TokenLost(Claim, frozen=True):
     again_ms: int = 0
 
 
-def lost_token(view: ClusterView, now_ns: int) -> Iterator[Claim]:
-    """That the token is lost, where, and who repeats it."""
-    place = view.token
-    if place.how != "lost":
+def report_lost_token(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement if the token is lost and some node is still waiting for it."""
+    position = state.token
+    if position.status != "lost":
         return
-    node = view.nodes.get(place.node)
-    if node is not None and node.state == "STARTING" and node.state_since_ns > place.since_ns:
-        return  # it was started since, and has no copy
-    if place.target and (node is None or node.corosync_alive):
-        again_ms = view.timeout_ms(place.node, "token_retransmit")
-        yield TokenLost(place.node, place.target, now_ns - place.since_ns, again_ms)
-    elif any(peer.state != "DOWN" and place.node in peer.members for peer in view.nodes.values()):
-        yield TokenLost(place.node, 0, now_ns - place.since_ns)
+    node = state.nodes.get(position.node)
+    if node is not None and node.state == "STARTING" and node.state_since_ns > position.since_ns:
+        return  # The node has restarted since then, so it has no copy of the token to retransmit.
+    if position.target and (node is None or node.corosync_alive):
+        again_ms = state.get_timeout_ms(position.node, "token_retransmit")
+        yield TokenLost(position.node, position.target, now_ns - position.since_ns, again_ms)
+    elif any(peer.state != "DOWN" and position.node in peer.members for peer in state.nodes.values()):
+        yield TokenLost(position.node, 0, now_ns - position.since_ns)
 
 
-class OfToken(Claim, frozen=True):
-    """Where the token is and what it says: routine, left out for who sees that."""
+class TokenStatement(Statement, frozen=True):
+    """Base class for statements about routine token movement, which views that draw the token omit."""
 
 
-class Place(OfToken, frozen=True):
-    """Where it is. ``is_new``: it has just arrived at its target, or waits for the first round of a new ring."""
+class TokenLocated(TokenStatement, frozen=True):
+    """The token's current position.
 
-    place: TokenPlace
+    `is_new` is true if the token has just reached its target, or is waiting for the first rotation of a new ring.
+    """
+
+    place: TokenPosition
     is_new: bool = False
 
-    def told(self, view: ClusterView) -> str:
-        if self.place.how == "none" and not view.simulated:
+    def render(self, state: ClusterState) -> str:
+        if self.place.status == "none" and not state.is_simulated:
             return "No token is seen here now."
-        return super().told(view)
+        return super().render(state)
 
 
-class HeldUntil(OfToken, frozen=True):
-    """An idle token is not lost: its holder passes it on after a while."""
+class TokenHoldRemaining(TokenStatement, frozen=True):
+    """The holder of an idle ring's token will pass it on in `left_ns`."""
 
     left_ns: int
 
 
-class Reached(OfToken, frozen=True):
-    """Every living member has all messages up to ``seq`` but those still ``open``; these are ``asked`` for."""
+class MessagesReceived(TokenStatement, frozen=True):
+    """Every running member has all messages up to `seq`, except those in `open`.
+
+    `asked` lists the sequence numbers whose retransmission the token requests.
+    """
 
     seq: int
     open: tuple[int, ...]
     asked: tuple[int, ...]
 
 
-class Stage(OfToken, frozen=True):
-    """What a node has just done with the token, as its machine says: one of the four stages of a visit."""
+class TokenStageCompleted(TokenStatement, frozen=True):
+    """A node has completed one of the four stages of a token visit. `done` is that stage's event body."""
 
     node: int
     done: totem.TokenReceived | totem.RetransmitChecked | totem.MessagesMulticast | totem.TokenPassed
 
-    def told(self, view: ClusterView) -> str:
-        return render_template(TEXTS[type(self.done).__name__], self.done, view, node=who(view, self.node))
+    def render(self, state: ClusterState) -> str:
+        return render_template(
+            STATEMENT_TEMPLATES[type(self.done).__name__], self.done, state, node=format_node(state, self.node)
+        )
 
 
-def of_token(view: ClusterView) -> Iterator[Claim]:
-    """Where the token is, and what is done with it there."""
-    place, visit, last = view.token, view.visit, view.last
-    late = view.silent
-    if late is not None and isinstance(late.body, ev.NodeSilent) and late.body.lasts(view.time_ns):
-        yield Happened(late)
+def report_token(state: ClusterState) -> Iterator[Statement]:
+    """Yield statements about the token's position, or about the stage that its holder just completed."""
+    position, visit, last = state.token, state.visit, state.last_event
+    silence = state.silence_event
+    if silence is not None and isinstance(silence.body, ev.NodeSilent) and silence.body.is_ongoing_at(state.time_ns):
+        yield EventOccurred(silence)
         return
-    if place.how == "at" and visit is not None:
+    if position.status == "at" and visit is not None:
         if done := visit.passed or visit.multicast or visit.checked or visit.received:
-            yield Stage(visit.node, done)
-    elif place.how == "flying" and last is not None:
-        is_there = isinstance(last.body, ev.DatagramReceived) and last.body.kind == "orf_token"
-        yield Place(place, is_new=is_there and last.node == place.target)
-        yield from _of_messages(view)
+            yield TokenStageCompleted(visit.node, done)
+    elif position.status == "flying" and last is not None:
+        has_arrived = isinstance(last.body, ev.DatagramReceived) and last.body.kind == "orf_token"
+        yield TokenLocated(position, is_new=has_arrived and last.node == position.target)
+        yield from _report_received_messages(state)
     else:
-        yield Place(place, is_new=place.how == "waiting" and not counted_by(view, place.node))
+        yield TokenLocated(
+            position, is_new=position.status == "waiting" and not find_peers_listing_node(state, position.node)
+        )
 
 
-def held_until(view: ClusterView, now_ns: int) -> Iterator[Claim]:
-    """How long an idle token is held."""
-    left_ns = view.timeout_ms(view.token.node, "hold") * MS - (now_ns - view.token.since_ns)
-    if view.token.how == "held" and left_ns > 0 and not view.token.callers:
-        yield HeldUntil(left_ns)
+def report_token_hold(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield the remaining hold time if the token is held and no node has asked for it."""
+    left_ns = state.get_timeout_ms(state.token.node, "hold") * MS - (now_ns - state.token.since_ns)
+    if state.token.status == "held" and left_ns > 0 and not state.token.hold_cancelers:
+        yield TokenHoldRemaining(left_ns)
 
 
-def _of_messages(view: ClusterView) -> Iterator[Claim]:
-    visit = view.visit
+def _report_received_messages(state: ClusterState) -> Iterator[Statement]:
+    visit = state.visit
     if visit is None or visit.passed is None or visit.received is None or visit.passed.seq == 0:
         return
-    arus = [view.messages.aru(nodeid, visit.received.ring_id) for nodeid in view.messages.shelves]
+    arus = [state.multicasts.get_aru(nodeid, visit.received.ring_id) for nodeid in state.multicasts.receive_states]
     aru, seq = min([visit.passed.aru, *(aru for aru in arus if aru != ev.UNKNOWN)]), visit.passed.seq
-    yield Reached(seq, tuple(range(aru + 1, seq + 1)), visit.passed.rtr)
+    yield MessagesReceived(seq, tuple(range(aru + 1, seq + 1)), visit.passed.rtr)
 
 
-def counted_by(view: ClusterView, nodeid: int) -> list[int]:
-    """The other living nodes that have this one in their ring, or do not yet know better."""
-    others = ((other, node) for other, node in view.nodes.items() if other != nodeid)
-    return [other for other, node in others if is_living(node) and nodeid in node.members]
+def find_peers_listing_node(state: ClusterState, nodeid: int) -> list[int]:
+    """Return the other running nodes whose membership still includes the given node."""
+    others = ((other, node) for other, node in state.nodes.items() if other != nodeid)
+    return [other for other, node in others if is_corosync_running(node) and nodeid in node.members]
 
 
-def is_living(node: NodeView) -> bool:
-    """Whether its corosync runs, as far as is known."""
+def is_corosync_running(node: NodeSnapshot) -> bool:
+    """Return whether the node's corosync is known to be running."""
     return node.state not in ("DOWN", "")

@@ -1,32 +1,37 @@
-"""Claims about watchdogs: who is about to be reset, who just was, and what that is there to prevent."""
+"""Statements about nodes that are about to be fenced or were fenced, and guests that run twice."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from totemviz.narration.formatting import guest_name, names
-from totemviz.narration.statements import Claim
-from totemviz.narration.statements.ring import counted_by
-from totemviz.state.cluster import ClusterView
-from totemviz.state.watchdog import danger, waits_for_hung_disk
+from totemviz.narration.formatting import format_guest, format_nodes
+from totemviz.narration.statements import Statement
+from totemviz.narration.statements.ring import find_peers_listing_node
+from totemviz.state.cluster import ClusterState
+from totemviz.state.watchdog import get_watchdog_countdown, is_waiting_for_hung_disk
 from totemviz.units import SECOND
 
-URGENT_NS = 50 * SECOND
-"""So long before a reset it comes first, and at once without quorum. A renewal that is only late is over by then."""
+URGENT_COUNTDOWN_NS = 50 * SECOND
+"""A countdown is shown once less than this time remains. A renewal that is merely late has arrived by then."""
 
 
-class RunTwice(Claim, frozen=True):
-    """Guests that run on more than one node."""
+class GuestsRunningTwice(Statement, frozen=True):
+    """Some guests run on more than one node. `guests` pairs each service ID with those nodes."""
 
     guests: tuple[tuple[str, tuple[int, ...]], ...]
 
-    def told(self, view: ClusterView) -> str:
-        each = (f"{guest_name(guest)} runs on {names(view, nodes)} at once" for guest, nodes in self.guests)
-        return f"{', '.join(each)}: both write to one disk."
+    def render(self, state: ClusterState) -> str:
+        clauses = (
+            f"{format_guest(guest)} runs on {format_nodes(state, nodes)} at once" for guest, nodes in self.guests
+        )
+        return f"{', '.join(clauses)}: both write to one disk."
 
 
-class Threat(Claim, frozen=True):
-    """The watchdog resets these nodes, the first of them in ``left_ns``; ``why`` and ``unless`` as in ``danger``."""
+class FencingPredicted(Statement, frozen=True):
+    """The watchdog will reset these nodes, the first of them in `left_ns`.
+
+    `why` and `unless` are the clauses from `WatchdogCountdown`.
+    """
 
     left_ns: int
     nodes: tuple[int, ...]
@@ -34,33 +39,39 @@ class Threat(Claim, frozen=True):
     unless: str
 
 
-class KeepsLock(Claim, frozen=True):
-    """Why a node without guests under HA is reset, too."""
+class IdleNodeHoldsLock(Statement, frozen=True):
+    """A node will be fenced although it has no HA-managed guests, because it still holds its HA lock."""
 
     node: int
 
 
-class WereReset(Claim, frozen=True):
+class NodesFenced(Statement, frozen=True):
     """The watchdog has reset these nodes."""
 
     nodes: tuple[int, ...]
 
 
-def threats(view: ClusterView, now_ns: int) -> Iterator[Claim]:
-    """What matters more than anything else. One reason is told once."""
-    twice = tuple((guest.name, guest.runs_on) for guest in view.guests.values() if len(guest.runs_on) > 1)
-    if twice:
-        yield RunTwice(twice)
-    found: dict[tuple[str, str], list[tuple[int, int]]] = {}
-    for nodeid, node in view.nodes.items():
-        for_good = node.quorate is False and now_ns - node.state_since_ns > SECOND
-        for_good |= waits_for_hung_disk(node, now_ns)
-        if (threat := danger(node, now_ns)) and (threat.left_ns < URGENT_NS or for_good):
-            found.setdefault((threat.unless, threat.why), []).append((threat.left_ns, nodeid))
-    protected = [guest.home for guest in view.guests.values() if guest.state != "ignored"]
-    for (unless, why), nodes in sorted(found.items(), key=lambda item: min(item[1])):
-        yield Threat(min(nodes)[0], tuple(nodeid for _, nodeid in nodes), why, unless)
-        yield from (KeepsLock(nodeid) for _, nodeid in nodes if view.guests and nodeid not in protected)
-    reset = [nodeid for nodeid, node in view.nodes.items() if node.is_reset]
-    if unknown := tuple(nodeid for nodeid in reset if counted_by(view, nodeid)):
-        yield WereReset(unknown)
+def report_fencing(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield the most urgent statements: guests that run twice, and pending or completed fencing.
+
+    Nodes that will be fenced for the same reason share one statement. The countdown is shown immediately for a node
+    that has no quorum or whose disk hangs.
+    """
+    duplicates = tuple((guest.name, guest.runs_on) for guest in state.guests.values() if len(guest.runs_on) > 1)
+    if duplicates:
+        yield GuestsRunningTwice(duplicates)
+    by_reason: dict[tuple[str, str], list[tuple[int, int]]] = {}
+    for nodeid, node in state.nodes.items():
+        is_lasting = node.quorate is False and now_ns - node.state_since_ns > SECOND
+        is_lasting |= is_waiting_for_hung_disk(node, now_ns)
+        if (countdown := get_watchdog_countdown(node, now_ns)) and (
+            countdown.left_ns < URGENT_COUNTDOWN_NS or is_lasting
+        ):
+            by_reason.setdefault((countdown.unless, countdown.reason), []).append((countdown.left_ns, nodeid))
+    ha_nodes = [guest.home for guest in state.guests.values() if guest.state != "ignored"]
+    for (unless, reason), nodes in sorted(by_reason.items(), key=lambda item: min(item[1])):
+        yield FencingPredicted(min(nodes)[0], tuple(nodeid for _, nodeid in nodes), reason, unless)
+        yield from (IdleNodeHoldsLock(nodeid) for _, nodeid in nodes if state.guests and nodeid not in ha_nodes)
+    fenced = [nodeid for nodeid, node in state.nodes.items() if node.is_fenced]
+    if unnoticed := tuple(nodeid for nodeid in fenced if find_peers_listing_node(state, nodeid)):
+        yield NodesFenced(unnoticed)

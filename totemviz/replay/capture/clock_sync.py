@@ -1,8 +1,8 @@
-"""One clock for the captures of several nodes.
+"""Clock synchronization between captures from several nodes.
 
-A datagram that two captures have left one node and reached the other. By a right clock it arrives after it was sent,
-whichever way it went: that leaves a choice of some microseconds for what lies between the two clocks. Where no choice
-is left any more a clock was set, or has drifted, and another difference begins.
+A datagram that appears in two captures left one node and arrived at the other. With correct clocks, it arrives after it
+was sent, in either direction. This constraint bounds the offset between the two clocks to within microseconds. If no
+single offset satisfies all datagrams, a clock was set or has drifted, and a new segment with its own offset begins.
 """
 
 from __future__ import annotations
@@ -15,160 +15,199 @@ from pathlib import Path
 from typing import NamedTuple
 from zlib import crc32
 
-from totemviz.fileio.streams import Source
-from totemviz.narration.formatting import time_of_day
-from totemviz.replay.capture.pcap import AheadSince, Capture
+from totemviz.fileio.streams import InputSource
+from totemviz.narration.formatting import format_time_of_day
+from totemviz.replay.capture.pcap import Capture, ClockOffset
 from totemviz.units import MS, SECOND, US
 
-SLACK_NS = 100 * US
-"""A busy machine stamps frames so much too late."""
+TIMESTAMP_JITTER_NS = 100 * US
+"""How late a busy host can timestamp a frame."""
 
-AGAIN_NS = 20 * MS
-"""What comes again later than this is another datagram with the same bytes."""
+DUPLICATE_WINDOW_NS = 20 * MS
+"""Identical bytes that recur after more than this time belong to a different datagram."""
 
-TOLD_NS = 100 * MS
-"""No more lies between clocks that are kept right."""
+MAX_NORMAL_OFFSET_NS = 100 * MS
+"""Largest offset expected between synchronized clocks. Larger offsets produce a warning."""
 
-SURE = 4
-"""So many datagrams are no accident."""
+MIN_SEGMENT_DATAGRAMS = 4
+"""Minimum number of shared datagrams that establish an offset."""
 
-EACH_BYTES = 8 << 20
-"""Of a file of so many bytes every datagram is compared, of larger ones fewer."""
+SAMPLING_THRESHOLD_BYTES = 8 << 20
+"""File size above which only a sample of the datagrams is compared."""
 
-_NEVER_NS = 1 << 62
+_UNBOUNDED_NS = 1 << 62
 
 
-class _Shared(NamedTuple):
-    """A datagram that two files have: its frame in the second, how much later that has it, and if it arrives there."""
+class _SharedDatagram(NamedTuple):
+    """A datagram that appears in two captures.
+
+    Attributes:
+        frame: Its frame number in the capture that is being corrected.
+        offset_ns: Its timestamp in that capture minus its timestamp in the other capture.
+        is_incoming: Whether that capture saw it arrive, as opposed to leave.
+    """
 
     frame: int
-    later_ns: int
-    arrives: bool
+    offset_ns: int
+    is_incoming: bool
 
 
-class _File:
-    """The datagrams of a capture by their bytes, and the times of all its frames, as its own clock ``shows`` them."""
+class _CaptureIndex:
+    """The timestamps of all frames in a capture, and an index of its datagrams by content."""
 
-    def __init__(self, capture: Capture, shows: Sequence[AheadSince] = (AheadSince(0, 0),)) -> None:
+    def __init__(self, capture: Capture, offsets: Sequence[ClockOffset] = (ClockOffset(0, 0),)) -> None:
         self.capture = capture
         self.times_ns = array("q")
         self._seen: dict[int, tuple[int, str, str]] = {}
-        source = Source.of(capture.source)
-        again, each = set(), 1 + source.size // EACH_BYTES
-        read = Capture(Source(source.path, source.name, source.written_s, source.content))  # without its progress
-        read.ahead = shows
-        for one in read.datagrams():
-            self.times_ns.extend([one.time_ns] * (one.frame + 1 - len(self.times_ns)))
-            if crc32(one.payload) % each == 0:
-                key = hash((one.payload, one.source_ip, one.target_ip))
-                first = self._seen.setdefault(key, (one.frame, one.source_ip, one.target_ip))
-                if one.time_ns - self.times_ns[first[0]] > AGAIN_NS:
-                    again.add(key)
-        for key in again:
+        source = InputSource.coerce(capture.source)
+        repeated, sample_interval = set(), 1 + source.size // SAMPLING_THRESHOLD_BYTES
+        # A separate source, so that this pass reports no progress.
+        reader = Capture(InputSource(source.path, source.name, source.mtime_s, source.content))
+        reader.clock_offsets = offsets
+        for datagram in reader.iter_datagrams():
+            self.times_ns.extend([datagram.time_ns] * (datagram.frame + 1 - len(self.times_ns)))
+            if crc32(datagram.payload) % sample_interval == 0:
+                key = hash((datagram.payload, datagram.source_ip, datagram.target_ip))
+                first = self._seen.setdefault(key, (datagram.frame, datagram.source_ip, datagram.target_ip))
+                if datagram.time_ns - self.times_ns[first[0]] > DUPLICATE_WINDOW_NS:
+                    repeated.add(key)
+        for key in repeated:
             del self._seen[key]
 
-    def ahead_of(self, other: _File) -> list[AheadSince]:
-        """How far this clock is ahead of another one, and from which frame on; nothing if they share no datagram."""
-        both = sorted(
-            (frame, self.times_ns[frame] - other.times_ns[there[0]], source, target)
+    def measure_offsets(self, other: _CaptureIndex) -> list[ClockOffset]:
+        """Return the offsets of this clock from another, or an empty list if they share no datagrams.
+
+        As a side effect, set `local_address` on both captures.
+        """
+        matches = sorted(
+            (frame, self.times_ns[frame] - other.times_ns[other_entry[0]], source, target)
             for key, (frame, source, target) in self._seen.items()
-            if (there := other._seen.get(key)) is not None
+            if (other_entry := other._seen.get(key)) is not None
         )
         arriving: Counter[tuple[str, str]] = Counter()
         last_ns: dict[tuple[str, str], int] = {}
-        for _, later_ns, source, target in both:  # what arrives here is later here than what was sent from here
-            back_ns = last_ns.get((target, source), later_ns)
-            arriving[source, target] += (later_ns > back_ns) - (later_ns < back_ns)
-            last_ns[source, target] = later_ns
+        for _, offset_ns, source, target in matches:  # Incoming datagrams have a larger offset than outgoing ones.
+            back_ns = last_ns.get((target, source), offset_ns)
+            arriving[source, target] += (offset_ns > back_ns) - (offset_ns < back_ns)
+            last_ns[source, target] = offset_ns
         if arriving:
-            other.capture.made_at, self.capture.made_at = max(arriving, key=arriving.__getitem__)
-        shared = [_Shared(frame, ns, arriving[a, b] > arriving[b, a]) for frame, ns, a, b in both]
-        return [*self._steps([part for part in _parts(shared) if len(part) >= SURE])]
+            other.capture.local_address, self.capture.local_address = max(arriving, key=arriving.__getitem__)
+        shared = [_SharedDatagram(frame, ns, arriving[a, b] > arriving[b, a]) for frame, ns, a, b in matches]
+        return [
+            *self._iter_offsets(
+                [segment for segment in _split_by_offset(shared) if len(segment) >= MIN_SEGMENT_DATAGRAMS]
+            )
+        ]
 
-    def _steps(self, parts: Sequence[Sequence[_Shared]]) -> Iterator[AheadSince]:
-        before: Sequence[_Shared] = ()
-        for part in parts:
-            ahead_ns, since = _between(part), 0
-            if before:  # what goes the way of the first that does not fit was still stamped by the old clock
-                last = max((one.frame for one in before if one.arrives == part[0].arrives), default=before[0].frame)
-                since = self._set_at(last, part[0].frame, ahead_ns - _between(before))
-            yield AheadSince(since, ahead_ns)
-            before = part
+    def _iter_offsets(self, segments: Sequence[Sequence[_SharedDatagram]]) -> Iterator[ClockOffset]:
+        previous: Sequence[_SharedDatagram] = ()
+        for segment in segments:
+            ahead_ns, since = _estimate_offset(segment), 0
+            if previous:  # Earlier datagrams in the same direction as the first outlier still had the old offset.
+                last = max(
+                    (datagram.frame for datagram in previous if datagram.is_incoming == segment[0].is_incoming),
+                    default=previous[0].frame,
+                )
+                since = self._find_clock_step(last, segment[0].frame, ahead_ns - _estimate_offset(previous))
+            yield ClockOffset(since, ahead_ns)
+            previous = segment
 
-    def _set_at(self, last: int, first: int, by_ns: int) -> int:
-        """The frame before which the clock was set: there its own times jump."""
+    def _find_clock_step(self, last: int, first: int, by_ns: int) -> int:
+        """Return the frame after `last`, up to `first`, whose timestamp jumps most in the direction of `by_ns`."""
         sign = 1 if by_ns > 0 else -1
-        return max(range(last + 1, first + 1), key=lambda frame: sign * self._passed_ns(frame))
+        return max(range(last + 1, first + 1), key=lambda frame: sign * self._get_frame_interval_ns(frame))
 
     @property
     def was_set_back(self) -> bool:
-        """Whether its own times go back."""
-        return any(self._passed_ns(frame) < -SECOND for frame in range(1, len(self.times_ns)))
+        """Whether the timestamps jump backward by more than a second."""
+        return any(self._get_frame_interval_ns(frame) < -SECOND for frame in range(1, len(self.times_ns)))
 
-    def _passed_ns(self, frame: int) -> int:
+    def _get_frame_interval_ns(self, frame: int) -> int:
         return self.times_ns[frame] - self.times_ns[frame - 1]
 
-    def disagrees(self, others: Sequence[_File]) -> tuple[int, int]:
-        """How often the clock was set here, as the others show, and how many of them have another time."""
+    def count_disagreements(self, others: Sequence[_CaptureIndex]) -> tuple[int, int]:
+        """Return (steps of this clock that others reveal, number of other clocks that differ from it)."""
         was_set = differs = 0
         for other in others:
-            steps = other.ahead_of(self)
-            differs += any(abs(step.ahead_ns) > TOLD_NS for step in steps)
+            steps = other.measure_offsets(self)
+            differs += any(abs(step.ahead_ns) > MAX_NORMAL_OFFSET_NS for step in steps)
             for before, step in pairwise(steps):
                 by_ns = step.ahead_ns - before.ahead_ns
-                was_set += abs(by_ns) > TOLD_NS and abs(other._passed_ns(step.frame)) < abs(by_ns) // 2
+                was_set += (
+                    abs(by_ns) > MAX_NORMAL_OFFSET_NS
+                    and abs(other._get_frame_interval_ns(step.frame)) < abs(by_ns) // 2
+                )
         return was_set, differs
 
-    def set_right(self, steps: Sequence[AheadSince]) -> None:
-        """Bring its times, and those of its datagrams when they are read, to another clock."""
-        self.capture.ahead = steps
+    def apply_offsets(self, steps: Sequence[ClockOffset]) -> None:
+        """Correct the indexed timestamps, and those of the datagrams that the capture yields later."""
+        self.capture.clock_offsets = steps
         ends = [*(step.frame for step in steps[1:]), len(self.times_ns)]
         for step, end in zip(steps, ends, strict=True):
             for frame in range(step.frame, end):
                 self.times_ns[frame] -= step.ahead_ns
 
 
-def set_right(captures: Sequence[Capture]) -> Iterator[str]:
-    """Bring captures of several nodes to one clock: the one that most of them share. Says whose clock was wrong.
+def synchronize_clocks(captures: Sequence[Capture]) -> Iterator[str]:
+    """Align the captures to the clock that most of them share, and yield a warning for each bad clock.
 
-    A pipe can be read once, so nothing is known of its clock.
+    Nothing happens until the result is iterated. If any capture is a pipe, no clock is corrected, because a pipe can be
+    read only once.
     """
-    if len({capture.place for capture in captures}) < 2 or not all(Source.of(one.source).size for one in captures):
+    if len({capture.capture_point for capture in captures}) < 2 or not all(
+        InputSource.coerce(candidate.source).size for candidate in captures
+    ):
         return
-    waiting = sorted(map(_File, captures), key=lambda file: file.capture.file)
-    first = min(waiting, key=lambda file: file.disagrees([other for other in waiting if other is not file]))
-    waiting.remove(first)
-    right = [_File(first.capture, ()) if first.was_set_back else first]
-    while found := next(((one, steps) for one in waiting for other in right if (steps := one.ahead_of(other))), None):
-        file, steps = found
+    waiting = sorted(map(_CaptureIndex, captures), key=lambda file: file.capture.file)
+    reference = min(
+        waiting, key=lambda file: file.count_disagreements([other for other in waiting if other is not file])
+    )
+    waiting.remove(reference)
+    synchronized = [_CaptureIndex(reference.capture, ()) if reference.was_set_back else reference]
+    while match := next(
+        (
+            (candidate, steps)
+            for candidate in waiting
+            for other in synchronized
+            if (steps := candidate.measure_offsets(other))
+        ),
+        None,
+    ):
+        file, steps = match
         waiting.remove(file)
-        right.append(file)
-        file.set_right(steps)
-        ends = [*(f" until {time_of_day(file.times_ns[step.frame])}" for step in steps[1:]), ""]
+        synchronized.append(file)
+        file.apply_offsets(steps)
+        ends = [*(f" until {format_time_of_day(file.times_ns[step.frame])}" for step in steps[1:]), ""]
         for (_, ahead_ns), until in zip(steps, ends, strict=True):
-            if abs(ahead_ns) > TOLD_NS:
-                so = f"{abs(ahead_ns) / SECOND:.1f} s {'ahead of' if ahead_ns > 0 else 'behind'}"
-                other = Path(first.capture.file).name
-                yield f"{file.capture.file}: its clock is {so} that of {other}{until}; its times are set right"
+            if abs(ahead_ns) > MAX_NORMAL_OFFSET_NS:
+                difference = f"{abs(ahead_ns) / SECOND:.1f} s {'ahead of' if ahead_ns > 0 else 'behind'}"
+                other = Path(reference.capture.file).name
+                yield f"{file.capture.file}: its clock is {difference} that of {other}{until}; its times are set right"
 
 
-def _parts(shared: Sequence[_Shared]) -> Iterator[list[_Shared]]:
-    """The datagrams that one difference explains, then those that the next one does."""
-    part: list[_Shared] = []
-    low_ns, high_ns = -_NEVER_NS, _NEVER_NS
-    for one in shared:
-        low_ns, high_ns = (low_ns, min(high_ns, one.later_ns)) if one.arrives else (max(low_ns, one.later_ns), high_ns)
-        if low_ns - high_ns > SLACK_NS:
-            yield part
-            part = []
-            low_ns, high_ns = (-_NEVER_NS, one.later_ns) if one.arrives else (one.later_ns, _NEVER_NS)
-        part.append(one)
-    yield part
+def _split_by_offset(shared: Sequence[_SharedDatagram]) -> Iterator[list[_SharedDatagram]]:
+    """Split the shared datagrams into consecutive segments that each fit a single clock offset."""
+    segment: list[_SharedDatagram] = []
+    low_ns, high_ns = -_UNBOUNDED_NS, _UNBOUNDED_NS
+    for datagram in shared:
+        low_ns, high_ns = (
+            (low_ns, min(high_ns, datagram.offset_ns))
+            if datagram.is_incoming
+            else (max(low_ns, datagram.offset_ns), high_ns)
+        )
+        if low_ns - high_ns > TIMESTAMP_JITTER_NS:
+            yield segment
+            segment = []
+            low_ns, high_ns = (
+                (-_UNBOUNDED_NS, datagram.offset_ns) if datagram.is_incoming else (datagram.offset_ns, _UNBOUNDED_NS)
+            )
+        segment.append(datagram)
+    yield segment
 
 
-def _between(part: Sequence[_Shared]) -> int:
-    """The difference that leaves both ways the same time; none if the clocks are as equal as the network can tell."""
-    high_ns = min((one.later_ns for one in part if one.arrives), default=_NEVER_NS)
-    low_ns = max((one.later_ns for one in part if not one.arrives), default=high_ns)
-    high_ns = min(high_ns, low_ns) if high_ns == _NEVER_NS else high_ns
-    return 0 if low_ns - SLACK_NS <= 0 <= high_ns + SLACK_NS else (high_ns + low_ns) // 2
+def _estimate_offset(segment: Sequence[_SharedDatagram]) -> int:
+    """Return the offset that equalizes the latency in both directions, or 0 if it is within jitter."""
+    high_ns = min((datagram.offset_ns for datagram in segment if datagram.is_incoming), default=_UNBOUNDED_NS)
+    low_ns = max((datagram.offset_ns for datagram in segment if not datagram.is_incoming), default=high_ns)
+    high_ns = min(high_ns, low_ns) if high_ns == _UNBOUNDED_NS else high_ns
+    return 0 if low_ns - TIMESTAMP_JITTER_NS <= 0 <= high_ns + TIMESTAMP_JITTER_NS else (high_ns + low_ns) // 2

@@ -1,8 +1,11 @@
-"""What knet encrypted, opened with the cluster's key (``/etc/corosync/authkey``).
+"""Decryption of knet packets with the cluster's key, `/etc/corosync/authkey`.
 
-A datagram is a salt, the knet packet in AES-CBC, and an HMAC over both (libknet: ``crypto.c``, ``nsscrypto.c``); both
-models of libknet make the same bytes. The AES key is the beginning of the file, the HMAC key is all of it. Nothing in a
-datagram tells cipher, hash or key: the HMAC is the proof. The key stays here: no event, title or message has any of it.
+A datagram consists of a salt, the knet packet encrypted with AES-CBC, and an HMAC over both (libknet: `crypto.c`,
+`nsscrypto.c`). Both of libknet's crypto models produce the same bytes. The AES key is the start of the key file, and
+the HMAC key is the entire file. A datagram doesn't identify its cipher, hash, or key, so each combination is tried
+until the HMAC matches.
+
+The key never leaves this module. No event, title, or message contains any part of it.
 """
 
 from __future__ import annotations
@@ -14,92 +17,109 @@ from itertools import product
 from pathlib import Path
 
 from totemviz.errors import UserError
-from totemviz.fileio.filetypes import KEY_MAX, KEY_MIN
+from totemviz.fileio.filetypes import MAX_KEY_BYTES, MIN_KEY_BYTES
 from totemviz.replay.capture.knet import HASH_SIZES, is_knet
 
-CIPHERS = {"aes256": 32, "aes192": 24, "aes128": 16, "none": 0}
-"""Bytes of the file that are the AES key."""
+CIPHER_KEY_SIZES = {"aes256": 32, "aes192": 24, "aes128": 16, "none": 0}
+"""The AES key size of each cipher, in bytes."""
 
-_BLOCK = 16
-
-
-def decryptor(key: bytes) -> Callable[[bytes], bytes]:
-    """Decrypts AES in CBC mode, datagram after datagram, as if they were one. A page puts its own in this place."""
-    from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes  # noqa: PLC0415 - only with a key
-
-    return Cipher(algorithms.AES(key), modes.CBC(bytes(_BLOCK))).decryptor().update
+_AES_BLOCK_SIZE = 16
 
 
-class _Way:
-    """One key with one hash and one cipher."""
+def create_decryptor(key: bytes) -> Callable[[bytes], bytes]:
+    """Return a function that decrypts successive datagrams as one AES-CBC stream.
+
+    The browser build replaces this function with its own implementation.
+    """
+    from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes  # noqa: PLC0415 - only needed with a key
+
+    return Cipher(algorithms.AES(key), modes.CBC(bytes(_AES_BLOCK_SIZE))).decryptor().update
+
+
+class _CipherSuite:
+    """One combination of a key, a hash, and a cipher."""
 
     def __init__(self, key: bytes, digest: str, cipher: str) -> None:
-        self._key, self._cipher, self.encrypts = key, cipher, CIPHERS[cipher] > 0
+        self._key, self._cipher, self.encrypts = key, cipher, CIPHER_KEY_SIZES[cipher] > 0
         self._hash, self._signature_size = getattr(hashlib, digest), HASH_SIZES[digest]
-        room = self._hash().block_size
-        secret = (key if len(key) <= room else self._hash(key).digest()).ljust(room, b"\0")
+        block_size = self._hash().block_size
+        secret = (key if len(key) <= block_size else self._hash(key).digest()).ljust(block_size, b"\0")
         self._inner, self._outer = (bytes(byte ^ pad for byte in secret) for pad in (0x36, 0x5C))
 
-    def open(self, datagram: bytes) -> bytes | None:
-        """The knet packet, None if it is not signed and encrypted in this way.
+    def verify_and_decrypt(self, datagram: bytes) -> bytes | None:
+        """Return the knet packet in a datagram, or None if the datagram doesn't match this suite.
 
-        The HMAC is made by hand: one of the library's takes longer than all else here.
+        The HMAC is computed directly, because the `hmac` module would dominate the run time.
         """
         signed = datagram[: -self._signature_size]
         signature = self._hash(self._outer + self._hash(self._inner + signed).digest()).digest()
         if signature != datagram[-self._signature_size :]:
             return None
-        packet = self.decrypted(datagram) if self.encrypts else signed
+        packet = self.decrypt(datagram) if self.encrypts else signed
         return packet if is_knet(packet) else None
 
-    def decrypted(self, datagram: bytes) -> bytes:
-        """What is behind the salt, which is the first block, without its padding, whose last byte is its size.
+    def decrypt(self, datagram: bytes) -> bytes:
+        """Decrypt a datagram without verifying it, and strip the salt and the padding.
 
-        Each block needs the one before, and the salt needs none: so one context serves all datagrams.
+        The salt is the first block, and the last byte gives the length of the padding. In CBC mode, each block depends
+        only on the previous one and the salt is discarded, so one cipher context can serve all datagrams.
         """
-        if (len(datagram) - self._signature_size) % _BLOCK:
+        if (len(datagram) - self._signature_size) % _AES_BLOCK_SIZE:
             return b""
-        plain = self._decryptor(datagram[: -self._signature_size])
-        return plain[_BLOCK : -plain[-1]] if plain else b""
+        plaintext = self._decryptor(datagram[: -self._signature_size])
+        return plaintext[_AES_BLOCK_SIZE : -plaintext[-1]] if plaintext else b""
 
     @cached_property
     def _decryptor(self) -> Callable[[bytes], bytes]:
-        return decryptor(self._key[: CIPHERS[self._cipher]])
+        return create_decryptor(self._key[: CIPHER_KEY_SIZES[self._cipher]])
 
 
-class Keys:
-    """What opens encrypted traffic: one key, or several if it was changed."""
+class Keyring:
+    """The keys that decrypt a cluster's traffic. There are several if the key was changed."""
 
     def __init__(self, keys: Sequence[bytes]) -> None:
-        self._fits = False
-        self._ways = [_Way(key[:KEY_MAX], *way) for way in product(HASH_SIZES, CIPHERS) for key in keys]
+        self._has_matching_cipher = False
+        self._suites = [
+            _CipherSuite(key[:MAX_KEY_BYTES], *algorithms)
+            for algorithms in product(HASH_SIZES, CIPHER_KEY_SIZES)
+            for key in keys
+        ]
 
     @classmethod
-    def load(cls, paths: Sequence[Path | str]) -> Keys:
-        """Read key files. Raises UserError if one cannot be a key of corosync, OSError if it cannot be read."""
+    def load(cls, paths: Sequence[Path | str]) -> Keyring:
+        """Read corosync key files.
+
+        Raises:
+            UserError: A file isn't a corosync key.
+            OSError: A file can't be read.
+        """
         keys = []
         for path in paths:
             with open(path, "rb") as file:
-                key = file.read(KEY_MAX)
-            if key.startswith(b"-----BEGIN") or len(key) < KEY_MIN:
+                key = file.read(MAX_KEY_BYTES)
+            if key.startswith(b"-----BEGIN") or len(key) < MIN_KEY_BYTES:
                 raise UserError(f"{path}: not corosync's key; copy /etc/corosync/authkey of a node")
             keys.append(key)
         return cls(keys)
 
-    def open(self, datagram: bytes) -> bytes | None:
-        """The knet packet in a datagram, or the datagram itself if it is in the clear; None if no key fits."""
-        for place, way in enumerate(self._ways):
-            if (packet := way.open(datagram)) is not None:
-                self._ways.insert(0, self._ways.pop(place))  # the next one is most likely signed so, too
-                self._fits = way.encrypts
+    def decrypt(self, datagram: bytes) -> bytes | None:
+        """Verify a datagram and return its knet packet, or None if no key matches.
+
+        An unencrypted knet packet is returned unchanged.
+        """
+        for index, suite in enumerate(self._suites):
+            if (packet := suite.verify_and_decrypt(datagram)) is not None:
+                self._suites.insert(0, self._suites.pop(index))  # The next datagram probably uses the same suite.
+                self._has_matching_cipher = suite.encrypts
                 return packet
         return datagram if is_knet(datagram) else None
 
-    def look(self, datagram: bytes) -> bytes | None:
-        """As ``open``, in half the time: that a key fits shows, too, as no other makes a packet of it.
+    def decrypt_unverified(self, datagram: bytes) -> bytes | None:
+        """Return the knet packet in a datagram like `decrypt`, but skip the HMAC check if possible.
 
-        But damage does not show: ``open`` it before something new is believed.
+        This is twice as fast. A wrong key is still detected, because it doesn't produce a valid knet header, but
+        corruption isn't. Call `decrypt` before you rely on new information in the packet.
         """
-        if self._fits and is_knet(packet := self._ways[0].decrypted(datagram)):
+        if self._has_matching_cipher and is_knet(packet := self._suites[0].decrypt(datagram)):
             return packet
-        return self.open(datagram)
+        return self.decrypt(datagram)

@@ -1,44 +1,51 @@
-"""A capture once more, in the clear: the same datagrams between the same addresses, without what knet encrypted."""
+"""Export of a capture with the same datagrams and addresses, but without knet's encryption."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from totemviz.export.pcapng import in_words, packet
-from totemviz.fileio.streams import Source
+from totemviz.export.pcapng import describe_totem_message, encode_packet_block
+from totemviz.fileio.streams import InputSource
 from totemviz.replay.capture import knet
-from totemviz.replay.capture.clock_sync import set_right
-from totemviz.replay.capture.crypto import Keys
-from totemviz.replay.capture.pcap import Capture, in_order
+from totemviz.replay.capture.clock_sync import synchronize_clocks
+from totemviz.replay.capture.crypto import Keyring
+from totemviz.replay.capture.pcap import Capture, merge_captures
 
-DISSECTOR = Path(__file__).with_name("corosync3.lua")
-"""Teaches Wireshark what is in such a file: the fields of every message, to filter and to plot."""
+DISSECTOR_PATH = Path(__file__).with_name("corosync3.lua")
+"""The Wireshark dissector that makes the fields of each message available for filters and plots."""
 
 
-def plain_packets(
-    paths: Sequence[Path | str | Source], keys: Keys | None, since_ns: int = 0, until_ns: int = 1 << 62
+def iter_decrypted_packets(
+    paths: Sequence[Path | str | InputSource], keys: Keyring | None, since_ns: int = 0, until_ns: int = 1 << 62
 ) -> Iterator[bytes]:
-    """For ``trace.pcap.write_capture``: all files in order of time. What no key opens stays as it is."""
+    """Yield the decrypted datagrams of all files, in time order, as blocks for `write_capture`.
+
+    `since_ns` and `until_ns` are inclusive Unix times. Datagrams that no key decrypts are unchanged.
+    """
     captures = [Capture(path) for path in paths]
-    [*set_right(captures)]
-    for _, datagram in in_order(captures):
+    [*synchronize_clocks(captures)]
+    for _, datagram in merge_captures(captures):
         if not since_ns <= datagram.time_ns <= until_ns:
             continue
         data = datagram.payload
         if keys is not None:
-            data = keys.open(data) or data
+            data = keys.decrypt(data) or data
         ports = datagram.source_port, datagram.target_port
-        yield packet(datagram.time_ns, datagram.source_ip, datagram.target_ip, ports, data, _comment(data))
+        yield encode_packet_block(
+            datagram.time_ns, datagram.source_ip, datagram.target_ip, ports, data, _describe_payload(data)
+        )
 
 
-def _comment(data: bytes) -> str:
+def _describe_payload(data: bytes) -> str:
     if not knet.is_knet(data):
-        return in_words(data)
+        return describe_totem_message(data)
     try:
-        part = knet.unpack(data)
+        knet_packet = knet.decode_knet_packet(data)
     except knet.KnetError as error:
         return str(error)
-    return part.link or (
-        in_words(part.data) if part.slices == 1 else f"part {part.slice} of {part.slices} of message {part.seq}"
+    return knet_packet.control_type or (
+        describe_totem_message(knet_packet.data)
+        if knet_packet.fragment_count == 1
+        else f"part {knet_packet.fragment_number} of {knet_packet.fragment_count} of message {knet_packet.seq}"
     )

@@ -1,6 +1,6 @@
-"""From a captured frame to the UDP datagram in it: link layers, VLAN tags, IPv4 and IPv6.
+"""Extraction of UDP datagrams from captured frames.
 
-An IPv4 datagram that was divided on the way is put together again.
+This module handles link layers, VLAN tags, IPv4, and IPv6, and reassembles IPv4 fragments.
 """
 
 from __future__ import annotations
@@ -10,97 +10,122 @@ from functools import lru_cache
 from socket import AF_INET, AF_INET6, inet_ntop
 from typing import TypeAlias
 
-_PROTOCOL_AT = {1: 12, 113: 14, 276: 0}
-_PACKET_AT = {1: 14, 113: 16, 276: 20, 0: 4, 108: 4, 12: 0, 14: 0, 101: 0, 228: 0, 229: 0}
-"""By link type (Ethernet, Linux cooked 1 and 2, loopback, raw IP): where the protocol stands, and the packet begins."""
+_ETHERTYPE_OFFSETS = {1: 12, 113: 14, 276: 0}
+"""The offset of the EtherType field, by link type (Ethernet, and Linux cooked v1 and v2)."""
+_IP_HEADER_OFFSETS = {1: 14, 113: 16, 276: 20, 0: 4, 108: 4, 12: 0, 14: 0, 101: 0, 228: 0, 229: 0}
+"""The offset of the IP header, by link type (Ethernet, Linux cooked, loopback, and raw IP)."""
 
-_TAGS = (b"\x81\x00", b"\x88\xa8", b"\x91\x00")
-"""802.1Q, 802.1ad and its predecessor; tags may be stacked."""
+_VLAN_ETHERTYPES = (b"\x81\x00", b"\x88\xa8", b"\x91\x00")
+"""The EtherTypes of 802.1Q, 802.1ad, and the older QinQ. Tags can be stacked."""
 
 _IPV4, _IPV6 = struct.Struct(">BxHHHxB2x4s4s"), struct.Struct(">6xBx16s16s")
 _PORTS = struct.Struct(">HH4x")
-_MORE, _OFFSET, _UDP = 0x2000, 0x1FFF, 17
-_KNOWN_MAX = 4096
-_WAITING_MAX = 64
+_MORE_FRAGMENTS, _FRAGMENT_OFFSET_MASK, _UDP = 0x2000, 0x1FFF, 17
+_MAX_CACHED_HEADERS = 4096
+_MAX_INCOMPLETE_DATAGRAMS = 64
 
 
-class Fragments:
-    """Puts together what IP divided: the fragments of some datagrams, by where they belong."""
+class IpReassembler:
+    """A reassembler for fragmented IPv4 datagrams."""
 
     def __init__(self) -> None:
-        self._waiting: dict[tuple[bytes, bytes, int], dict[int, tuple[bytes, int]]] = {}
+        self._incomplete: dict[tuple[bytes, bytes, int], dict[int, tuple[bytes, int]]] = {}
 
-    def add(self, key: tuple[bytes, bytes, int], place: int, data: bytes) -> bytes | None:
-        """The whole datagram if this one completes it; ``place`` is from its header. The oldest give way to many."""
-        parts = self._waiting.setdefault(key, {})
-        parts.setdefault((place & _OFFSET) * 8, (data, place & _MORE))  # what is seen again is nothing new
-        whole, more = b"", _MORE
-        while more and len(whole) in parts:
-            data, more = parts.pop(len(whole))
-            whole += data
+    def add(self, key: tuple[bytes, bytes, int], fragment_field: int, data: bytes) -> bytes | None:
+        """Add a fragment, and return the datagram if it is now complete.
+
+        If too many datagrams are incomplete, the oldest is dropped.
+
+        Args:
+            key: The source address, target address, and identification from the IP header.
+            fragment_field: The flags and fragment offset from the IP header.
+            data: The payload of the fragment.
+        """
+        fragments = self._incomplete.setdefault(key, {})
+        fragments.setdefault(
+            (fragment_field & _FRAGMENT_OFFSET_MASK) * 8, (data, fragment_field & _MORE_FRAGMENTS)
+        )  # Ignore duplicate fragments.
+        assembled, more = b"", _MORE_FRAGMENTS
+        while more and len(assembled) in fragments:
+            data, more = fragments.pop(len(assembled))
+            assembled += data
         if not more:
-            del self._waiting[key]
-            return whole
-        if whole:
-            parts[0] = whole, _MORE
-        if len(self._waiting) > _WAITING_MAX or len(parts) > _WAITING_MAX:
-            del self._waiting[next(iter(self._waiting))]
+            del self._incomplete[key]
+            return assembled
+        if assembled:
+            fragments[0] = assembled, _MORE_FRAGMENTS
+        if len(self._incomplete) > _MAX_INCOMPLETE_DATAGRAMS or len(fragments) > _MAX_INCOMPLETE_DATAGRAMS:
+            del self._incomplete[next(iter(self._incomplete))]
         return None
 
 
-Way: TypeAlias = tuple[str, int, str, int]
-"""Where a datagram comes from and goes to: address and port."""
+Endpoints: TypeAlias = tuple[str, int, str, int]
+"""The (source address, source port, target address, target port) of a datagram."""
 
 
-class Frames:
-    """Finds the UDP datagrams in frames. Most begin like many before, whose addresses and ports are known."""
+class FrameDecoder:
+    """A decoder that finds the UDP datagram in each frame, and caches the endpoints of known headers."""
 
     def __init__(self) -> None:
-        self._fragments = Fragments()
-        self._known: dict[bytes, Way] = {}
+        self._fragments = IpReassembler()
+        self._endpoint_cache: dict[bytes, Endpoints] = {}
 
-    def udp_in(self, link_type: int, frame: bytes) -> tuple[Way, bytes, int] | None:
-        """The way of a datagram, the bytes it is in, and where it begins there; None if there is none, or no end."""
-        at = _PACKET_AT.get(link_type)
-        if at is None:
+    def extract_udp(self, link_type: int, frame: bytes) -> tuple[Endpoints, bytes, int] | None:
+        """Find the UDP datagram in a captured frame, reassembling IPv4 fragments.
+
+        Args:
+            link_type: The LINKTYPE_* number from the capture file.
+            frame: The frame, starting with its link-layer header.
+
+        Returns:
+            A tuple of (endpoints, buffer, offset of the UDP header in the buffer), or None if the link type is
+            unsupported, the frame isn't UDP, or fragments are still missing.
+        """
+        offset = _IP_HEADER_OFFSETS.get(link_type)
+        if offset is None:
             return None
-        head = frame[at + 6 : at + 10] + frame[at + 12 : at + 24]  # of IPv4: flags, protocol, addresses, ports
-        if (way := self._known.get(head)) is not None:
-            return way, frame, at + _IPV4.size
-        found = _packet_in(link_type, at, frame, self._fragments)
-        if found is None or len(found[2]) < _PORTS.size:
+        # The IPv4 flags, protocol, addresses, and ports.
+        cache_key = frame[offset + 6 : offset + 10] + frame[offset + 12 : offset + 24]
+        if (endpoints := self._endpoint_cache.get(cache_key)) is not None:
+            return endpoints, frame, offset + _IPV4.size
+        packet = _parse_ip_packet(link_type, offset, frame, self._fragments)
+        if packet is None or len(packet[2]) < _PORTS.size:
             return None
-        source, target, data = found
+        source, target, data = packet
         source_port, target_port = _PORTS.unpack_from(data)
-        way = source, source_port, target, target_port
-        if len(frame) - len(data) == at + _IPV4.size and len(self._known) < _KNOWN_MAX:
-            self._known[head] = way  # it is in one piece, and has neither tags nor options
-        return way, data, 0
+        endpoints = source, source_port, target, target_port
+        if len(frame) - len(data) == offset + _IPV4.size and len(self._endpoint_cache) < _MAX_CACHED_HEADERS:
+            self._endpoint_cache[cache_key] = (
+                endpoints  # Only cache unfragmented packets without VLAN tags or IP options.
+            )
+        return endpoints, data, 0
 
 
-def _packet_in(link_type: int, at: int, frame: bytes, fragments: Fragments) -> tuple[str, str, bytes] | None:
-    """Source, target and all that is behind the IP header of a UDP datagram."""
-    if link_type in _PROTOCOL_AT:
-        protocol = frame[_PROTOCOL_AT[link_type] :][:2]
-        while protocol in _TAGS:
-            protocol, at = frame[at + 2 : at + 4], at + 4
-    version = frame[at] >> 4 if len(frame) >= at + _IPV4.size else 0
+def _parse_ip_packet(
+    link_type: int, offset: int, frame: bytes, fragments: IpReassembler
+) -> tuple[str, str, bytes] | None:
+    """Return (source address, target address, IP payload) for a complete UDP packet, or None."""
+    if link_type in _ETHERTYPE_OFFSETS:
+        protocol = frame[_ETHERTYPE_OFFSETS[link_type] :][:2]
+        while protocol in _VLAN_ETHERTYPES:
+            protocol, offset = frame[offset + 2 : offset + 4], offset + 4
+    version = frame[offset] >> 4 if len(frame) >= offset + _IPV4.size else 0
     if version == 4:
-        first, size, ident, place, protocol_number, source, target = _IPV4.unpack_from(frame, at)
+        first, size, ident, fragment_field, protocol_number, source, target = _IPV4.unpack_from(frame, offset)
         header = (first & 15) * 4
         if protocol_number != _UDP or header < _IPV4.size:
             return None
-        data: bytes | None = frame[at + header :]
-        if place & (_MORE | _OFFSET):
-            data = fragments.add((source, target, ident), place, frame[at + header : at + size])
-        return (_text(source), _text(target), data) if data is not None else None
-    if version == 6 and len(frame) >= at + _IPV6.size:
-        protocol_number, source, target = _IPV6.unpack_from(frame, at)
+        data: bytes | None = frame[offset + header :]
+        if fragment_field & (_MORE_FRAGMENTS | _FRAGMENT_OFFSET_MASK):
+            data = fragments.add((source, target, ident), fragment_field, frame[offset + header : offset + size])
+        return (_format_address(source), _format_address(target), data) if data is not None else None
+    if version == 6 and len(frame) >= offset + _IPV6.size:
+        protocol_number, source, target = _IPV6.unpack_from(frame, offset)
         if protocol_number == _UDP:
-            return _text(source), _text(target), frame[at + _IPV6.size :]
+            return _format_address(source), _format_address(target), frame[offset + _IPV6.size :]
     return None
 
 
 @lru_cache(maxsize=4096)
-def _text(address: bytes) -> str:
+def _format_address(address: bytes) -> str:
     return inet_ntop(AF_INET if len(address) == 4 else AF_INET6, address)

@@ -1,4 +1,4 @@
-"""knet packets: the header in front of a totemsrp message, its slices and compression (libknet: ``onwire.h``)."""
+"""Decoding of knet packets: the header, fragmentation, and compression (libknet: `onwire.h`)."""
 
 from __future__ import annotations
 
@@ -9,83 +9,107 @@ import msgspec
 
 VERSION = 1
 DATA = 0
-LINK_TYPES = {0x81: "ping", 0x82: "pong", 0x83: "pmtud", 0x84: "pmtud_reply"}
-"""What the link layer says to itself; nothing of it reaches Totem."""
+CONTROL_TYPES = {0x81: "ping", 0x82: "pong", 0x83: "pmtud", 0x84: "pmtud_reply"}
+"""The names of knet's own control packets, by packet type. They never reach Totem."""
 
-DATA_HEAD, WHOLE = bytes((VERSION, DATA)), (bytes((0, 0, 0, 1, 0, 0)), bytes((0, 0, 1, 1, 0, 0)))
-"""How a packet with a message begins, and how its header ends if that is neither compressed nor in slices, to one node
-or to all.
+DATA_PREFIX, UNFRAGMENTED_HEADER_TAILS = bytes((VERSION, DATA)), (bytes((0, 0, 0, 1, 0, 0)), bytes((0, 0, 1, 1, 0, 0)))
+"""The first bytes of a data packet, and the header endings of an uncompressed, unfragmented one.
+
+The two endings are for unicast and broadcast packets.
 """
 _DATA_HEADER = struct.Struct(">BBHBBHBBBBBb")
-_LINK_SIZE_MIN = 9
+_MIN_PACKET_SIZE = 9
 PING = 0x81
-LINK_AT = 6
-"""Where a ping, or the answer to one, names its link."""
-_PINGS, _PING_SIZE = (PING, 0x82), 26
+LINK_ID_OFFSET = 6
+"""The offset of the link number in a ping or pong."""
+_HEARTBEAT_TYPES, _PING_SIZE = (PING, 0x82), 26
 
 HASH_SIZES = {"sha256": 32, "sha1": 20, "md5": 16, "sha384": 48, "sha512": 64}
-"""Bytes that ``crypto_hash`` adds to each packet."""
+"""The number of bytes that each `crypto_hash` adds to a packet."""
 
-MESSAGE_MAX = 1 << 16
-"""libknet has room for no larger message."""
+MAX_MESSAGE_SIZE = 1 << 16
+"""The largest message that libknet supports, in bytes."""
 
-HALF_MESSAGES = 32
-"""So many messages of one sender libknet keeps while slices of them are missing."""
+MAX_INCOMPLETE_MESSAGES = 32
+"""Maximum number of partly reassembled messages that libknet keeps for each sender."""
 
 
 class KnetError(ValueError):
-    """A packet that is knet, and cannot be unpacked: the reason in one line."""
+    """A knet packet can't be decoded. The message gives the reason in one line."""
 
 
-class Packet(msgspec.Struct, frozen=True, gc=False):
-    """One knet packet. ``link`` names a link-layer packet; otherwise ``data`` is the message or its slice.
+class KnetPacket(msgspec.Struct, frozen=True, gc=False):
+    """A decoded knet packet.
 
-    ``link_id``: the link a link-layer packet is about; ``model``: how the whole of slices is compressed, 0 if not.
+    Attributes:
+        host: The node ID of the sender.
+        control_type: The name of a control packet, such as `ping`, or empty for a data packet.
+        link_id: The link that a control packet refers to.
+        seq: The sequence number of the message.
+        fragment_count: The number of fragments of the message.
+        fragment_number: The number of this fragment, starting from 1.
+        data: The decompressed message, or one fragment of a message.
+        compression_model: The compression of the reassembled message, or 0 for none.
     """
 
     host: int
-    link: str = ""
+    control_type: str = ""
     link_id: int = 0
     seq: int = 0
-    slices: int = 1
-    slice: int = 0
+    fragment_count: int = 1
+    fragment_number: int = 0
     data: bytes = b""
-    model: int = 0
+    compression_model: int = 0
 
 
 def is_knet(payload: bytes) -> bool:
-    """Whether this is a knet packet in the clear. Encrypted data looks like one once in 2^32 times."""
-    if len(payload) < _LINK_SIZE_MIN or payload[0] != VERSION or payload[5]:
+    """Return whether a UDP payload is an unencrypted knet packet.
+
+    Encrypted data passes this check about once in 2^32 packets.
+    """
+    if len(payload) < _MIN_PACKET_SIZE or payload[0] != VERSION or payload[5]:
         return False
     kind = payload[1]
-    if kind in _PINGS:
+    if kind in _HEARTBEAT_TYPES:
         return len(payload) == _PING_SIZE
     if kind == DATA:
         return len(payload) > _DATA_HEADER.size and not payload[9] and not payload[13]
-    return kind in LINK_TYPES
+    return kind in CONTROL_TYPES
 
 
-def unpack(payload: bytes) -> Packet:
-    """Unpack a payload for which ``is_knet`` is true. Raises KnetError if its counts are wrong, or it is damaged."""
+def decode_knet_packet(payload: bytes) -> KnetPacket:
+    """Decode a payload for which `is_knet` is true.
+
+    Raises:
+        KnetError: The fragment numbers are invalid, or the compressed data is corrupt.
+    """
     if payload[1] != DATA:
-        return Packet(int.from_bytes(payload[2:4], "big"), LINK_TYPES[payload[1]], payload[LINK_AT])
-    _, _, host, _, _, seq, model, _, _, slices, number, _ = _DATA_HEADER.unpack_from(payload)
-    if slices == 0 or number > slices or (slices > 1 and number == 0):
-        raise KnetError(f"knet slice {number} of {slices} makes no sense")
+        return KnetPacket(int.from_bytes(payload[2:4], "big"), CONTROL_TYPES[payload[1]], payload[LINK_ID_OFFSET])
+    _, _, host, _, _, seq, model, _, _, fragment_count, number, _ = _DATA_HEADER.unpack_from(payload)
+    if fragment_count == 0 or number > fragment_count or (fragment_count > 1 and number == 0):
+        raise KnetError(f"knet slice {number} of {fragment_count} makes no sense")
     data = payload[_DATA_HEADER.size :]
-    return Packet(host, "", 0, seq, slices, number, data if slices > 1 else inflate(data, model), model)
+    return KnetPacket(
+        host, "", 0, seq, fragment_count, number, data if fragment_count > 1 else decompress(data, model), model
+    )
 
 
-def signature_size(payload: bytes) -> int:
-    """How long the signature behind a ping in the clear is (crypto_cipher none); 0 if this is no such ping."""
+def detect_signature_size(payload: bytes) -> int:
+    """Return the size of the HMAC after a signed but unencrypted ping or pong, or 0 for other packets.
+
+    Such packets occur with `crypto_cipher: none`.
+    """
     ping = payload[:1] == bytes([VERSION]) and payload[1:2] in (b"\x81", b"\x82") and not payload[5]
     return len(payload) - _PING_SIZE if ping and len(payload) - _PING_SIZE in HASH_SIZES.values() else 0
 
 
-def inflate(data: bytes, model: int) -> bytes:
-    """Undo ``knet_compression_model``, by its number in the packet. Raises KnetError if that cannot be done.
+def decompress(data: bytes, model: int) -> bytes:
+    """Decompress a message, given the number of its `knet_compression_model` (0 for none).
 
-    More than a message may have comes from damage, and is not made.
+    The output is limited to `MAX_MESSAGE_SIZE`, because only corrupt data can be larger.
+
+    Raises:
+        KnetError: The model is unknown, or the data is corrupt.
     """
     if model == 0:
         return data
@@ -96,37 +120,40 @@ def inflate(data: bytes, model: int) -> bytes:
         library = import_module(names[model])
         match model:
             case 1:
-                plain = library.decompressobj().decompress(data, MESSAGE_MAX)
+                decompressed = library.decompressobj().decompress(data, MAX_MESSAGE_SIZE)
             case 2 | 3:
-                plain = library.decompress(data, uncompressed_size=MESSAGE_MAX)
+                decompressed = library.decompress(data, uncompressed_size=MAX_MESSAGE_SIZE)
             case 4:
-                plain = library.LZOCompressor.decompress(data, MESSAGE_MAX)
+                decompressed = library.LZOCompressor.decompress(data, MAX_MESSAGE_SIZE)
             case 5:
-                plain = library.LZMADecompressor().decompress(data, MESSAGE_MAX)
+                decompressed = library.LZMADecompressor().decompress(data, MAX_MESSAGE_SIZE)
             case 6:
-                plain = library.BZ2Decompressor().decompress(data, MESSAGE_MAX)
+                decompressed = library.BZ2Decompressor().decompress(data, MAX_MESSAGE_SIZE)
             case _:
-                plain = library.ZstdDecompressor().decompress(data, max_output_size=MESSAGE_MAX)
-    except Exception as error:  # each library has errors of its own
+                decompressed = library.ZstdDecompressor().decompress(data, max_output_size=MAX_MESSAGE_SIZE)
+    except Exception as error:  # Each library raises its own exception types.
         raise KnetError(f"compressed by knet (model {model}), and damaged: {type(error).__name__}") from None
-    return bytes(plain)
+    return bytes(decompressed)
 
 
-class Slices:
-    """Puts the slices together that one node sent to one address."""
+class KnetReassembler:
+    """A reassembler for the knet fragments that one node sent to one address."""
 
     def __init__(self) -> None:
-        self._waiting: dict[int, dict[int, bytes]] = {}
+        self._incomplete: dict[int, dict[int, bytes]] = {}
 
-    def add(self, packet: Packet) -> bytes | None:
-        """The whole message if this slice completes it, else None. Only so many wait as libknet keeps."""
-        if packet.slices == 1:
+    def add(self, packet: KnetPacket) -> bytes | None:
+        """Add a packet, and return the decompressed message if it is now complete.
+
+        As in libknet, at most `MAX_INCOMPLETE_MESSAGES` messages wait for missing fragments.
+        """
+        if packet.fragment_count == 1:
             return packet.data
-        slices = self._waiting.setdefault(packet.seq, {})
-        slices[packet.slice] = packet.data
-        if len(slices) < packet.slices:
-            if len(self._waiting) > HALF_MESSAGES:
-                del self._waiting[next(iter(self._waiting))]
+        fragments = self._incomplete.setdefault(packet.seq, {})
+        fragments[packet.fragment_number] = packet.data
+        if len(fragments) < packet.fragment_count:
+            if len(self._incomplete) > MAX_INCOMPLETE_MESSAGES:
+                del self._incomplete[next(iter(self._incomplete))]
             return None
-        del self._waiting[packet.seq]
-        return inflate(b"".join(slices[number] for number in sorted(slices)), packet.model)
+        del self._incomplete[packet.seq]
+        return decompress(b"".join(fragments[number] for number in sorted(fragments)), packet.compression_model)

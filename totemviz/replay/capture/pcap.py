@@ -1,9 +1,11 @@
-"""Capture files: from the bytes of a pcap or pcapng file to UDP datagrams, and nothing about what they mean.
+"""Reading of UDP datagrams from pcap and pcapng files.
 
-Read are classic pcap (micro- and nanoseconds, both byte orders) and pcapng, plain or packed, from a file or through a
-pipe: datagrams are given as they come. What is in a frame is the business of ``frames``. Times stay integers. Damage
-never hides: a file that is no capture raises ``CaptureError``; one that ends in the middle keeps what came before and
-adds a line to ``warnings``; datagrams of which only the beginning was captured are counted.
+The reader supports classic pcap (microseconds or nanoseconds, in either byte order) and pcapng. The input can be
+compressed, and can be a file or a pipe. Datagrams are yielded as they are read, with integer timestamps. `frames`
+decodes the frames.
+
+Damage is always reported. A file that isn't a capture raises `CaptureError`. A truncated file yields the frames before
+the damage and adds a warning. Datagrams that were only partly captured are counted.
 """
 
 from __future__ import annotations
@@ -19,26 +21,29 @@ from typing import BinaryIO, NamedTuple, TypeAlias
 import msgspec
 
 from totemviz.errors import UserError
-from totemviz.fileio.filetypes import what_is
-from totemviz.fileio.streams import PackedError, Source
-from totemviz.replay.capture.frames import Frames
+from totemviz.fileio.filetypes import detect_file_type
+from totemviz.fileio.streams import DecompressionError, InputSource
+from totemviz.replay.capture.frames import FrameDecoder
 from totemviz.units import SECOND
 
-_Record: TypeAlias = tuple[int, int, bytes]  # time in nanoseconds, link type, the bytes of the frame
+_Record: TypeAlias = tuple[int, int, bytes]  # (time in nanoseconds, link type, frame bytes)
 
-_TIME_MAX_NS = 1 << 62  # the year 2116
-_RECORD_SIZE_MAX = 1 << 24  # no link has frames like that: the file is damaged
-_TELL_EVERY = 2048
-_TOLD_MAX = 5
-_HEADER_SIZE = 8  # of a UDP datagram
+_MAX_TIME_NS = 1 << 62  # The year 2116.
+_MAX_RECORD_SIZE = 1 << 24  # No link has larger frames, so a larger size means that the file is corrupt.
+_PROGRESS_INTERVAL_FRAMES = 2048
+_MAX_CLOCK_WARNINGS = 5
+_UDP_HEADER_SIZE = 8
 
 
 class CaptureError(UserError):
-    """A file that cannot be read as a capture: one line that names file, place and mend."""
+    """A file can't be read as a capture. The one-line message names the file, the problem, and the fix."""
 
 
-class Datagram(msgspec.Struct, frozen=True, gc=False):
-    """One whole UDP datagram. ``time_ns`` is the wall clock, ``frame`` counts the file's frames from 1."""
+class CapturedDatagram(msgspec.Struct, frozen=True, gc=False):
+    """A complete UDP datagram from a capture.
+
+    `time_ns` is Unix time, and `frame` is the frame number in `file`, starting from 1.
+    """
 
     time_ns: int
     source_ip: str
@@ -50,182 +55,197 @@ class Datagram(msgspec.Struct, frozen=True, gc=False):
     frame: int
 
 
-class AheadSince(NamedTuple):
-    """From a frame on the clock of a capture is so far ahead of the one that all are brought to."""
+class ClockOffset(NamedTuple):
+    """How far the clock of a capture is ahead of the reference clock, from a given frame onward."""
 
     frame: int
     ahead_ns: int
 
 
 class Capture:
-    """One capture, read once from beginning to end by ``datagrams``.
+    """A capture file or pipe, which `iter_datagrams` reads once from start to end.
 
-    ``cut`` counts the datagrams of which only the beginning was captured, by UDP port; ``cut_at``: so many bytes.
-    ``ahead``: by what its times are set right; ``made_at``: the address it was made at, if another capture shows it.
+    Attributes:
+        clock_offsets: The corrections to apply to the timestamps.
+        local_address: The IP address of the capturing host, if another capture reveals it.
+        frames: The number of frames read so far.
+        truncated: The number of partly captured datagrams, by target port.
+        snapshot_length: The size in bytes at which frames were truncated, or 0.
+        warnings: Messages about damage and clock jumps.
     """
 
-    ahead: Sequence[AheadSince] = ()
-    made_at = ""
+    clock_offsets: Sequence[ClockOffset] = ()
+    local_address = ""
 
-    def __init__(self, path: Path | str | Source) -> None:
+    def __init__(self, path: Path | str | InputSource) -> None:
         self.source = path
-        self.file = path.name if isinstance(path, Source) else str(path)
+        self.file = path.name if isinstance(path, InputSource) else str(path)
         self.frames = 0
-        self.cut: Counter[int] = Counter()
-        self.cut_at = 0
+        self.truncated: Counter[int] = Counter()
+        self.snapshot_length = 0
         self.warnings: list[str] = []
 
     @property
-    def place(self) -> str:
-        """Where it was captured: tcpdump -C numbers the parts of a ring buffer behind the name, and they are one."""
+    def capture_point(self) -> str:
+        """The file name without the number that `tcpdump -C` appends, so that rotated files share it."""
         return re.sub(r"(?<=cap)\d+", "", self.file)
 
-    def datagrams(self) -> Iterator[Datagram]:
-        """The UDP datagrams in the order of the file.
+    def iter_datagrams(self) -> Iterator[CapturedDatagram]:
+        """Yield the UDP datagrams in file order.
 
-        Raises CaptureError if the file cannot be opened, is empty, or is no capture.
+        Raises:
+            CaptureError: The file can't be opened, is empty, or isn't a capture.
         """
-        file, first_ns, last_ns, frames = self.file, 0, 0, Frames()
-        ahead_ns, steps = 0, [*self.ahead]
-        for shown_ns, link_type, frame in self._records():
+        file, first_ns, last_ns, decoder = self.file, 0, 0, FrameDecoder()
+        ahead_ns, steps = 0, [*self.clock_offsets]
+        for raw_time_ns, link_type, frame in self._read_records():
             self.frames += 1
-            if not self.frames % _TELL_EVERY:
-                self._open.report()
+            if not self.frames % _PROGRESS_INTERVAL_FRAMES:
+                self._open_source.report_progress()
             if steps and self.frames >= steps[0].frame:
                 ahead_ns = steps.pop(0).ahead_ns
-            if last_ns - (time_ns := shown_ns - ahead_ns) > SECOND and not self.ahead:
-                ahead_ns -= self._went_back(last_ns - time_ns, is_set=time_ns > first_ns)
-                time_ns = shown_ns - ahead_ns
+            if last_ns - (time_ns := raw_time_ns - ahead_ns) > SECOND and not self.clock_offsets:
+                ahead_ns -= self._handle_backward_jump(last_ns - time_ns, was_clock_set=time_ns > first_ns)
+                time_ns = raw_time_ns - ahead_ns
             first_ns, last_ns = first_ns or time_ns, time_ns
-            found = frames.udp_in(link_type, frame)
-            if found is None:
+            udp = decoder.extract_udp(link_type, frame)
+            if udp is None:
                 continue
-            (source, source_port, target, target_port), data, at = found
-            size = data[at + 4] << 8 | data[at + 5] or len(data) - at  # 0: segmentation offload
-            if at + size > len(data):
-                self.cut[target_port] += 1
-                self.cut_at = max(self.cut_at, len(frame))
+            (source, source_port, target, target_port), data, offset = udp
+            # The length is 0 with segmentation offload.
+            size = data[offset + 4] << 8 | data[offset + 5] or len(data) - offset
+            if offset + size > len(data):
+                self.truncated[target_port] += 1
+                self.snapshot_length = max(self.snapshot_length, len(frame))
                 continue
-            payload = data[at + _HEADER_SIZE : at + size]
-            yield Datagram(time_ns, source, source_port, target, target_port, payload, file, self.frames)
+            payload = data[offset + _UDP_HEADER_SIZE : offset + size]
+            yield CapturedDatagram(time_ns, source, source_port, target, target_port, payload, file, self.frames)
 
-    def _went_back(self, by_ns: int, *, is_set: bool) -> int:
-        """By how much the clock was set back; 0 if frames are in disorder, as in files that were joined."""
-        so = "the clock was set; its times go on" if is_set else "out of order; frames are taken by their times"
-        if len(self.warnings) < _TOLD_MAX:
+    def _handle_backward_jump(self, by_ns: int, *, was_clock_set: bool) -> int:
+        """Warn that the timestamps jumped backward, and return the correction to apply.
+
+        The correction is 0 if the frames are only out of order, as in concatenated files.
+        """
+        explanation = (
+            "the clock was set; its times go on" if was_clock_set else "out of order; frames are taken by their times"
+        )
+        if len(self.warnings) < _MAX_CLOCK_WARNINGS:
             back = f"the time goes back by {by_ns / SECOND:.3f} s"
-            self.warnings.append(f"{self.file}: frame {self.frames}: {back}: {so}")
-        return by_ns if is_set else 0
+            self.warnings.append(f"{self.file}: frame {self.frames}: {back}: {explanation}")
+        return by_ns if was_clock_set else 0
 
-    def _records(self) -> Iterator[_Record]:
+    def _read_records(self) -> Iterator[_Record]:
         try:
-            with Source.of(self.source) as self._open:
-                yield from self._parsed(self._open)
+            with InputSource.coerce(self.source) as self._open_source:
+                yield from self._parse_records(self._open_source)
         except OSError as error:
             raise CaptureError(f"{self.file}: {error.strerror}; check the path and its permissions") from None
 
-    def _parsed(self, source: Source) -> Iterator[_Record]:
+    def _parse_records(self, source: InputSource) -> Iterator[_Record]:
         try:
             start = source.file.peek(200)[:200]
-        except PackedError:
+        except DecompressionError:
             raise CaptureError(f"{self.file}: packed, and damaged from its beginning; copy it again") from None
-        if start[:4] not in (*_CLASSIC, _SECTION_MAGIC):
-            raise CaptureError(what_is(start).of(self.file))
+        if start[:4] not in (*_PCAP_FORMATS, _SECTION_MAGIC):
+            raise CaptureError(detect_file_type(start).format_mismatch(self.file))
         try:
-            yield from (_classic if start[:4] in _CLASSIC else _pcapng)(source.file)
-        except (_DamageError, PackedError, struct.error, IndexError) as error:
-            damage = str(error) if isinstance(error, _DamageError) else "the file is damaged"
+            yield from (_read_pcap if start[:4] in _PCAP_FORMATS else _read_pcapng)(source.file)
+        except (_CorruptCaptureError, DecompressionError, struct.error, IndexError) as error:
+            damage = str(error) if isinstance(error, _CorruptCaptureError) else "the file is damaged"
             self.warnings.append(
                 f"{self.file}: {damage} after frame {self.frames}; what comes before was read; copy the file again or"
                 " let tcpdump finish"
             )
 
 
-def in_order(captures: Sequence[Capture]) -> Iterator[tuple[int, Datagram]]:
-    """The datagrams of several files as they come, in order of time, each with the number of its place."""
-    places: dict[str, int] = {}
+def merge_captures(captures: Sequence[Capture]) -> Iterator[tuple[int, CapturedDatagram]]:
+    """Merge the datagrams of several captures lazily, in time order.
 
-    def placed(capture: Capture) -> Iterator[tuple[int, Datagram]]:
-        place = places.setdefault(capture.place, len(places))
-        return ((place, datagram) for datagram in capture.datagrams())
+    Each item is (capture point number, datagram). Capture points are numbered from 0.
+    """
+    point_numbers: dict[str, int] = {}
 
-    return merge(*map(placed, captures), key=lambda item: item[1].time_ns)
+    def tag_with_capture_point(capture: Capture) -> Iterator[tuple[int, CapturedDatagram]]:
+        point_number = point_numbers.setdefault(capture.capture_point, len(point_numbers))
+        return ((point_number, datagram) for datagram in capture.iter_datagrams())
+
+    return merge(*map(tag_with_capture_point, captures), key=lambda item: item[1].time_ns)
 
 
-class _DamageError(Exception):
-    """The file stops making sense where it was read last."""
+class _CorruptCaptureError(Exception):
+    """The capture file is corrupt or truncated at the current position."""
 
 
-def _take(file: BinaryIO, size: int, *, may_end: bool = False) -> bytes:
-    """So many bytes; nothing at the end of the file, if it may end here."""
-    if not 0 <= size <= _RECORD_SIZE_MAX:
-        raise _DamageError(f"impossible length {size}")
+def _read_exactly(file: BinaryIO, size: int, *, allow_eof: bool = False) -> bytes:
+    """Read exactly `size` bytes. If `allow_eof` is true, return no bytes at the end of the file."""
+    if not 0 <= size <= _MAX_RECORD_SIZE:
+        raise _CorruptCaptureError(f"impossible length {size}")
     data = file.read(size)
-    if len(data) < size and (data or not may_end):
-        raise _DamageError("the file is cut")
+    if len(data) < size and (data or not allow_eof):
+        raise _CorruptCaptureError("the file is cut")
     return data
 
 
-_CLASSIC = {
+_PCAP_FORMATS = {
     struct.pack(f"{order}I", magic): (order, tick_ns)
     for order in "<>"
     for magic, tick_ns in ((0xA1B2C3D4, 1000), (0xA1B23C4D, 1))
 }
-"""First four bytes of a classic file: its byte order, and what its times count."""
+"""The (byte order, nanoseconds per tick) of a classic pcap file, by its first four bytes."""
 
 
-def _classic(file: BinaryIO) -> Iterator[_Record]:
-    order, tick_ns = _CLASSIC[_take(file, 4)]
-    (network,) = struct.unpack(f"{order}16xI", _take(file, 20))
-    link_type = network & 0xFFFF  # above it: the length of a frame check sequence
+def _read_pcap(file: BinaryIO) -> Iterator[_Record]:
+    order, tick_ns = _PCAP_FORMATS[_read_exactly(file, 4)]
+    (network,) = struct.unpack(f"{order}16xI", _read_exactly(file, 20))
+    link_type = network & 0xFFFF  # The upper bits give the length of the frame check sequence.
     header = struct.Struct(f"{order}IIII")
-    while len(head := file.read(header.size)) == header.size:
-        seconds, ticks, size, _ = header.unpack(head)
-        if size > _RECORD_SIZE_MAX:
-            raise _DamageError(f"impossible length {size}")
+    while len(header_bytes := file.read(header.size)) == header.size:
+        seconds, ticks, size, _ = header.unpack(header_bytes)
+        if size > _MAX_RECORD_SIZE:
+            raise _CorruptCaptureError(f"impossible length {size}")
         if len(frame := file.read(size)) < size:
             break
         yield seconds * SECOND + ticks * tick_ns, link_type, frame
-    if head:
-        raise _DamageError("the file is cut")
+    if header_bytes:
+        raise _CorruptCaptureError("the file is cut")
 
 
 _SECTION_MAGIC = b"\x0a\x0d\x0d\x0a"
 _INTERFACE, _PACKET = 1, 6
 _RESOLUTION = 9
-_ORDERS = {b"\x4d\x3c\x2b\x1a": "<", b"\x1a\x2b\x3c\x4d": ">"}
+_BYTE_ORDERS = {b"\x4d\x3c\x2b\x1a": "<", b"\x1a\x2b\x3c\x4d": ">"}
 
 
-def _pcapng(file: BinaryIO) -> Iterator[_Record]:
-    """The packets of all sections and interfaces; each section has a byte order and interfaces of its own."""
+def _read_pcapng(file: BinaryIO) -> Iterator[_Record]:
+    """Yield the packets of a pcapng file. Each section has its own byte order and interfaces."""
     order = "<"
     interfaces: list[tuple[int, int]] = []
-    while head := _take(file, 8, may_end=True):
-        if head[:4] == _SECTION_MAGIC:
-            order, interfaces = _ORDERS.get(_take(file, 4), "<"), []
-            (size,) = struct.unpack(f"{order}4xI", head)
-            _take(file, size - 12)
+    while header_bytes := _read_exactly(file, 8, allow_eof=True):
+        if header_bytes[:4] == _SECTION_MAGIC:
+            order, interfaces = _BYTE_ORDERS.get(_read_exactly(file, 4), "<"), []
+            (size,) = struct.unpack(f"{order}4xI", header_bytes)
+            _read_exactly(file, size - 12)
             continue
-        kind, size = struct.unpack(f"{order}II", head)
-        body = _take(file, size - 8)
+        kind, size = struct.unpack(f"{order}II", header_bytes)
+        body = _read_exactly(file, size - 8)
         if kind == _INTERFACE:
-            interfaces.append(_interface(body, order))
+            interfaces.append(_parse_interface_block(body, order))
         elif kind == _PACKET:
             number, high, low, length = struct.unpack_from(f"{order}IIII", body)
             link_type, ticks_per_second = interfaces[number]
             time_ns = (high << 32 | low) * SECOND // ticks_per_second
-            if time_ns >= _TIME_MAX_NS or length > len(body) - 20:
-                raise _DamageError("damaged record")
+            if time_ns >= _MAX_TIME_NS or length > len(body) - 20:
+                raise _CorruptCaptureError("damaged record")
             yield time_ns, link_type, body[20 : 20 + length]
 
 
-def _interface(body: bytes, order: str) -> tuple[int, int]:
-    """Link type, and ticks per second."""
-    (link_type,), at = struct.unpack_from(f"{order}H", body), 8
-    while at + 4 <= len(body) - 4:
-        code, length = struct.unpack_from(f"{order}HH", body, at)
-        if code == _RESOLUTION:  # a power of ten, or of two if the top bit is set
-            exponent = body[at + 4]
+def _parse_interface_block(body: bytes, order: str) -> tuple[int, int]:
+    """Return the (link type, ticks per second) of an interface description block."""
+    (link_type,), offset = struct.unpack_from(f"{order}H", body), 8
+    while offset + 4 <= len(body) - 4:
+        code, length = struct.unpack_from(f"{order}HH", body, offset)
+        if code == _RESOLUTION:  # A power of ten, or a power of two if the top bit is set.
+            exponent = body[offset + 4]
             return link_type, 1 << (exponent & 0x7F) if exponent & 0x80 else int(10**exponent)
-        at += 4 + length + -length % 4
+        offset += 4 + length + -length % 4
     return link_type, 1_000_000

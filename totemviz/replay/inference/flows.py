@@ -1,7 +1,7 @@
-"""What captures hold of a cluster: every message in order of time, and what they tell about who is who.
+"""The first pass over a capture, which collects the messages and the evidence of node identities.
 
-Datagrams are taken as they come; of each message its bytes are kept, and a few numbers. Ports on which totemsrp was
-found are the cluster's, whatever else is on the network is not counted.
+Datagrams are processed as they arrive. For each message, only its bytes and a few numbers are stored. Ports on which
+totemsrp messages appear belong to the cluster, and all other traffic is ignored.
 """
 
 from __future__ import annotations
@@ -12,10 +12,10 @@ from copy import deepcopy
 import msgspec
 
 from totemviz.replay.capture import knet
-from totemviz.replay.capture.crypto import Keys
-from totemviz.replay.capture.pcap import Capture, CaptureError, Datagram
-from totemviz.replay.inference.message_table import Messages
-from totemviz.replay.inference.rings import Ring, RingFacts
+from totemviz.replay.capture.crypto import Keyring
+from totemviz.replay.capture.pcap import Capture, CapturedDatagram, CaptureError
+from totemviz.replay.inference.message_table import MessageTable
+from totemviz.replay.inference.rings import ObservedRing, RingFacts
 from totemviz.totem import wire
 from totemviz.trace.events import UNKNOWN
 from totemviz.units import MS
@@ -23,31 +23,36 @@ from totemviz.units import MS
 DEFAULT_PORT = 5405
 LINK_PORTS = range(DEFAULT_PORT, DEFAULT_PORT + 8)
 
-AGAIN_WITHIN_NS = 20 * MS
-"""The same bytes between the same addresses within this time are the same datagram, or a duplicate of it."""
+DUPLICATE_WINDOW_NS = 20 * MS
+"""Identical bytes between the same addresses within this time count as a duplicate."""
 
-UNDECODED_TOLD = 100
-_RECENT = 64
-_MENTIONED_MAX = 10_000  # damaged lists name nodes without end
-_NO_RTR = bytes(4)
-_SALTED = 32
-"""By so many bytes each packet of knet differs from all others of its time."""
-_PLAIN = (b"\x70\xc0\x03", b"\xc0\x70\x03")
-_ENCRYPTED = (
+MAX_REPORTED_DECODE_ERRORS = 100
+_RECENT_PAYLOAD_COUNT = 64
+_MAX_MENTIONED_NODES = 10_000  # Corrupt member lists can name any number of nodes.
+_EMPTY_RTR_LIST = bytes(4)
+_UNIQUE_PREFIX_SIZE = 32
+"""Number of leading bytes that are enough to distinguish knet packets from each other."""
+_TOTEM_MAGIC_PREFIXES = (b"\x70\xc0\x03", b"\xc0\x70\x03")
+_ENCRYPTED_ERROR = (
     "encrypted; give a copy of the cluster's key, /etc/corosync/authkey, together with it (what corosync 1 and 2 send"
     " is not read here; give the logs of the nodes)"
 )
-_OTHER_KEY = "the key does not fit: it opens no datagram; copy /etc/corosync/authkey of this cluster"
-_ONLY_LINKS = "nothing but knet's own pings: no link was up; capture longer, or on a node whose links are up"
-_NO_CLUSTER = (
+_WRONG_KEY_ERROR = "the key does not fit: it opens no datagram; copy /etc/corosync/authkey of this cluster"
+_ONLY_PINGS_ERROR = "nothing but knet's own pings: no link was up; capture longer, or on a node whose links are up"
+_NO_CLUSTER_ERROR = (
     f"no totemsrp message in it (UDP port {DEFAULT_PORT} by default); capture on a cluster link: tcpdump -s 0 -w"
 )
 
 
-class Port(msgspec.Struct):
-    """What was sent to one UDP port number; ``link``: the number of knet's link that uses it.
+class PortStats(msgspec.Struct):
+    """Statistics of the traffic to one UDP port.
 
-    ``failed`` of its ``frames`` are not understood; ``undecoded`` names the first of them, and says why.
+    Attributes:
+        messages: The number of totemsrp messages.
+        frames: The number of datagrams.
+        failed: The number of datagrams that couldn't be decoded.
+        undecoded: The location and reason of the first decoding failures.
+        link: The number of the knet link that uses the port, or `UNKNOWN`.
     """
 
     first_ns: int
@@ -60,55 +65,70 @@ class Port(msgspec.Struct):
 
 
 class Flow(msgspec.Struct):
-    """What one place of capture shows from one address to another, on one port. ``size``: messages, pings and pongs;
-    ``heard_ns``: when the last of them came; ``voices``: by what they say again and again.
+    """The traffic from one address to another on one port, as seen at one capture point.
 
-    ``tcpdump -i any`` sees what passes a bridge at the bridge and at its port; joined captures of several nodes have
-    each datagram where it left and where it arrived. In all of them *every* datagram comes several times. knet numbers
-    and salts its packets, so that no two of them are alike. In the clear a node sends the same twice now and then, one
-    message a thousand times if another node never gets it, and a network may duplicate it: so there it counts how many
-    different ones came ``again``.
+    A capture can contain every datagram several times. `tcpdump -i any` sees bridged traffic on both the bridge and its
+    port, and merged captures contain each datagram at both its sender and its receiver. knet numbers and salts its
+    packets, so identical knet packets are always capture artifacts. Without knet, repeats can be real: a node
+    retransmits a message (a thousand times, if another node never receives it), and the network can duplicate packets.
+    The flow therefore counts how many distinct datagrams were repeated.
+
+    Attributes:
+        message_count: The number of messages, pings, and pongs.
+        heard_ns: The time of the last datagram.
+        repeated_packets: The recurring packets, by the header bytes that they have in common.
+        distinct_count: The number of distinct datagrams.
+        duplicated_count: The number of distinct datagrams that were seen more than once.
+        recent_payloads: The time at which each recent payload was seen.
+        older_payloads: The previous generation of `recent_payloads`.
     """
 
     number: int
-    place: int
+    capture_point: int
     source_ip: str
     target_ip: str
-    port: Port
-    size: int = 0
+    port: PortStats
+    message_count: int = 0
     heard_ns: int = 0
-    pinged: bool = False
-    slices: knet.Slices = msgspec.field(default_factory=knet.Slices)
-    voices: dict[bytes, Voice] = msgspec.field(default_factory=dict)
-    once: int = 0
-    again: int = 0
-    young: dict[bytes, int] = msgspec.field(default_factory=dict)
-    old: dict[bytes, int] = msgspec.field(default_factory=dict)
+    has_pings: bool = False
+    reassembler: knet.KnetReassembler = msgspec.field(default_factory=knet.KnetReassembler)
+    repeated_packets: dict[bytes, RepeatedPacket] = msgspec.field(default_factory=dict)
+    distinct_count: int = 0
+    duplicated_count: int = 0
+    recent_payloads: dict[bytes, int] = msgspec.field(default_factory=dict)
+    older_payloads: dict[bytes, int] = msgspec.field(default_factory=dict)
 
     @property
-    def is_doubled(self) -> bool:
-        """Whether what comes again in the clear is only seen again."""
-        return 2 * self.again > self.once
+    def is_captured_twice(self) -> bool:
+        """Whether most datagrams are repeated, which means that the repeats are capture artifacts."""
+        return 2 * self.duplicated_count > self.distinct_count
 
-    def seen(self, payload: bytes, time_ns: int) -> bool:
-        """Whether just this came a moment ago."""
-        last_ns = self.young.get(payload) or self.old.get(payload)
-        if last_ns is not None and time_ns - abs(last_ns) <= AGAIN_WITHIN_NS:
-            if last_ns > 0:  # negative once it is counted
-                self.again += 1
-                (self.young if payload in self.young else self.old)[payload] = -last_ns
+    def check_duplicate(self, payload: bytes, time_ns: int) -> bool:
+        """Record a payload, and return whether the same payload was seen within the duplicate window."""
+        last_ns = self.recent_payloads.get(payload) or self.older_payloads.get(payload)
+        if last_ns is not None and time_ns - abs(last_ns) <= DUPLICATE_WINDOW_NS:
+            if last_ns > 0:  # The time is negated once the duplicate has been counted.
+                self.duplicated_count += 1
+                (self.recent_payloads if payload in self.recent_payloads else self.older_payloads)[payload] = -last_ns
             return True
-        if len(self.young) >= _RECENT:
-            self.old, self.young = self.young, {}
-        self.young[payload] = time_ns
-        self.once += 1
+        if len(self.recent_payloads) >= _RECENT_PAYLOAD_COUNT:
+            self.older_payloads, self.recent_payloads = self.recent_payloads, {}
+        self.recent_payloads[payload] = time_ns
+        self.distinct_count += 1
         return False
 
 
-class Voice(msgspec.Struct):
-    """What a flow says again and again: who sends it, to whom, who made it (0: that is not said), and in which ring.
+class RepeatedPacket(msgspec.Struct):
+    """A packet header that recurs in a flow, and the node IDs that it reveals.
 
-    It came ``count`` times, from when until when.
+    Attributes:
+        since_ns: The time of the first occurrence.
+        sender: The node that sent the packet, or 0 if the header doesn't say.
+        target: The node that the packet is addressed to, or 0.
+        originator: The node that first sent a multicast, or 0.
+        ring: The ring that the packet belongs to, if it names one.
+        until_ns: The time of the last occurrence.
+        count: The number of occurrences.
     """
 
     source_ip: str
@@ -116,141 +136,160 @@ class Voice(msgspec.Struct):
     since_ns: int
     sender: int
     target: int = 0
-    maker: int = 0
-    ring: Ring | None = None
+    originator: int = 0
+    ring: ObservedRing | None = None
     until_ns: int = 0
     count: int = 0
 
 
-_SAID = {wire.ORF_TOKEN: (13, 29, 41), wire.MCAST: (17, 25, 37), wire.MERGE_DETECT: (29, 0, 0), wire.JOIN: (17, 0, 0)}
-"""By type the bytes of a message that are alike in many: up to where its head names nodes, and where the ring is."""
+_FINGERPRINT_OFFSETS = {
+    wire.ORF_TOKEN: (13, 29, 41),
+    wire.MCAST: (17, 25, 37),
+    wire.MERGE_DETECT: (29, 0, 0),
+    wire.JOIN: (17, 0, 0),
+}
+"""The bytes that many messages of a type share: (end of the node IDs, ring ID start, ring ID end)."""
 
 
 class Traffic:
-    """Takes the datagrams of all files in order of time; ``keys`` open what is encrypted.
+    """The cluster traffic in a set of captures, collected from datagrams in time order.
 
-    ``token_ns``: when the token went on last, and was not only sent again.
+    Attributes:
+        messages: The decrypted messages that haven't been converted to events yet.
+        mentioned: The node IDs that appear in join messages and commit tokens.
+        type_counts: The number of messages of each totemsrp type.
+        last_token_ns: The time of the last token hop, not counting retransmissions.
     """
 
-    def __init__(self, keys: Keys | None = None) -> None:
+    def __init__(self, keys: Keyring | None = None) -> None:
         self._keys = keys
         self._signature_size = 0
-        self.messages = Messages()
+        self.messages = MessageTable()
         self.flows: list[Flow] = []
-        self.ports: dict[int, Port] = {}
+        self.ports: dict[int, PortStats] = {}
         self.facts = RingFacts()
-        self.voices: list[Voice] = []
+        self.repeated_packets: list[RepeatedPacket] = []
         self.mentioned: set[int] = set()
-        self.kinds: Counter[int] = Counter()
-        self.token_ns = 0
-        self._known: dict[tuple[int, str, str, int], Flow] = {}
+        self.type_counts: Counter[int] = Counter()
+        self.last_token_ns = 0
+        self._flows_by_key: dict[tuple[int, str, str, int], Flow] = {}
 
-    def copied(self) -> Traffic:
-        """The same up to now; what comes is its own."""
+    def copy(self) -> Traffic:
+        """Return an independent copy that shares only the keys."""
         return deepcopy(self, {id(self._keys): self._keys})
 
-    def take(self, place: int, datagram: Datagram) -> None:
-        """The next datagram."""
+    def add_datagram(self, capture_point: int, datagram: CapturedDatagram) -> None:
+        """Add the next datagram, which was seen at the given capture point."""
         time_ns, data = datagram.time_ns, datagram.payload
-        key = place, datagram.source_ip, datagram.target_ip, datagram.target_port
-        flow = self._known.get(key) or self._begun(key, time_ns)
+        key = capture_point, datagram.source_ip, datagram.target_ip, datagram.target_port
+        flow = self._flows_by_key.get(key) or self._add_flow(key, time_ns)
         port = flow.port
         if time_ns > port.last_ns:
             port.last_ns = time_ns
         elif time_ns < port.first_ns:
             port.first_ns = time_ns
-        is_plain = _is_plain(data)
-        again = flow.seen(data if is_plain else data[:_SALTED], time_ns)
-        if again and not is_plain:
+        is_bare = _is_bare_totem_message(data)
+        is_repeat = flow.check_duplicate(data if is_bare else data[:_UNIQUE_PREFIX_SIZE], time_ns)
+        if is_repeat and not is_bare:
             return
         port.frames += 1
         flow.heard_ns = time_ns
         try:
-            self._read(time_ns, flow, again, data if is_plain else self._opened(data), data)
+            self._add_packet(time_ns, flow, is_repeat, data if is_bare else self._decrypt(data), data)
         except (wire.WireError, knet.KnetError) as error:
             port.failed += 1
-            if len(port.undecoded) < UNDECODED_TOLD:
+            if len(port.undecoded) < MAX_REPORTED_DECODE_ERRORS:
                 port.undecoded.append(f"{datagram.file}: frame {datagram.frame}: {error}")
 
-    def _begun(self, key: tuple[int, str, str, int], time_ns: int) -> Flow:
-        place, source, target, number = key
-        port = self.ports.setdefault(number, Port(time_ns))
-        flow = self._known[key] = Flow(len(self.flows), place, source, target, port)
+    def _add_flow(self, key: tuple[int, str, str, int], time_ns: int) -> Flow:
+        capture_point, source, target, number = key
+        port = self.ports.setdefault(number, PortStats(time_ns))
+        flow = self._flows_by_key[key] = Flow(len(self.flows), capture_point, source, target, port)
         self.flows.append(flow)
         return flow
 
-    def _read(self, time_ns: int, flow: Flow, again: bool, packet: bytes, datagram: bytes) -> None:
-        """A message, or a part of it, or what knet says to itself; ``datagram``: as it was on the wire."""
+    def _add_packet(self, time_ns: int, flow: Flow, is_repeat: bool, packet: bytes, datagram: bytes) -> None:
+        """Add a decrypted message, fragment, or knet control packet.
+
+        `datagram` holds the original bytes from the wire.
+        """
         data, seq, host = packet, 0, 0
-        if packet[8:14] in knet.WHOLE and packet.startswith(knet.DATA_HEAD):
+        if packet[8:14] in knet.UNFRAGMENTED_HEADER_TAILS and packet.startswith(knet.DATA_PREFIX):
             data, seq, host = packet[14:], packet[6] << 8 | packet[7], packet[2] << 8 | packet[3]
         elif knet.is_knet(packet):
-            part = knet.unpack(packet)
-            if part.link:
-                self._linked(part, packet, flow, time_ns)
+            knet_packet = knet.decode_knet_packet(packet)
+            if knet_packet.control_type:
+                self._add_control_packet(knet_packet, packet, flow, time_ns)
                 return
-            whole = flow.slices.add(part)
-            if whole is None:
+            reassembled = flow.reassembler.add(knet_packet)
+            if reassembled is None:
                 return
-            data, seq, host = whole, part.seq, part.host
+            data, seq, host = reassembled, knet_packet.seq, knet_packet.host
         kind = data[3] if len(data) > 3 else UNKNOWN
-        head, ring, end = _SAID.get(kind, (13, 0, 0))
-        voice = flow.voices.get(said := data[:head] + data[ring:end])
+        header_end, ring, end = _FINGERPRINT_OFFSETS.get(kind, (13, 0, 0))
+        repeated = flow.repeated_packets.get(fingerprint := data[:header_end] + data[ring:end])
         if kind == wire.ORF_TOKEN:
-            is_known = len(data) == wire.TOKEN_SIZE and data.endswith(_NO_RTR)
+            is_known = len(data) == wire.TOKEN_SIZE and data.endswith(_EMPTY_RTR_LIST)
         else:
             is_known = kind == wire.MERGE_DETECT or (kind == wire.MCAST and len(data) >= wire.MCAST_SIZE)
-        if voice is None or not is_known:
-            if packet is not datagram and self._keys is not None and self._keys.open(datagram) is None:
+        if repeated is None or not is_known:
+            if packet is not datagram and self._keys is not None and self._keys.decrypt(datagram) is None:
                 raise knet.KnetError("damaged")
-            voice = self._hear(flow, said, self._learn(time_ns, wire.decode(data, flow.source_ip), flow, host))
-        voice.until_ns = time_ns
-        voice.count += 1
-        if kind == wire.ORF_TOKEN and voice.ring and voice.ring.turned(flow.target_ip, wire.token_place(data)[0]):
-            self.token_ns = time_ns
+            repeated = self._register_repeated_packet(
+                flow, fingerprint, self._extract_identities(time_ns, wire.decode(data, flow.source_ip), flow, host)
+            )
+        repeated.until_ns = time_ns
+        repeated.count += 1
+        if (
+            kind == wire.ORF_TOKEN
+            and repeated.ring
+            and repeated.ring.record_token(flow.target_ip, wire.peek_token_identity(data)[0])
+        ):
+            self.last_token_ns = time_ns
         flow.port.messages += 1
-        flow.size += 1
-        self.kinds[kind] += 1
-        self.messages.append(time_ns, flow.number, seq, again, data)
+        flow.message_count += 1
+        self.type_counts[kind] += 1
+        self.messages.append(time_ns, flow.number, seq, is_repeat, data)
 
-    def _hear(self, flow: Flow, said: bytes, voice: Voice) -> Voice:
-        """The voice that says this in a flow, from now on."""
-        if (known := flow.voices.setdefault(said, voice)) is voice:
-            self.voices.append(voice)
+    def _register_repeated_packet(self, flow: Flow, fingerprint: bytes, repeated: RepeatedPacket) -> RepeatedPacket:
+        """Store `repeated` unless the flow already has this fingerprint, and return the stored packet."""
+        if (known := flow.repeated_packets.setdefault(fingerprint, repeated)) is repeated:
+            self.repeated_packets.append(repeated)
         return known
 
-    def _opened(self, data: bytes) -> bytes:
-        """The knet packet in a datagram. Without a key, signatures behind packets in the clear are cut off."""
+    def _decrypt(self, data: bytes) -> bytes:
+        """Return the knet packet in a datagram. Without keys, only strip the HMAC of unencrypted packets."""
         if self._keys is not None:
-            packet = self._keys.look(data)
+            packet = self._keys.decrypt_unverified(data)
             if packet is None:
                 raise knet.KnetError("encrypted with another key; give each key with --authkey")
             return packet
-        self._signature_size = knet.signature_size(data) or self._signature_size
+        self._signature_size = knet.detect_signature_size(data) or self._signature_size
         return data[: -self._signature_size] if self._signature_size and data[0] == knet.VERSION else data
 
-    def _linked(self, packet: knet.Packet, data: bytes, flow: Flow, time_ns: int) -> None:
-        """What knet says to itself: all that some addresses ever send, those of links that stand by."""
-        voice = flow.voices.get(data[2:4]) or self._hear(
-            flow, data[2:4], Voice(flow.source_ip, flow.target_ip, time_ns, packet.host)
+    def _add_control_packet(self, packet: knet.KnetPacket, data: bytes, flow: Flow, time_ns: int) -> None:
+        """Add a knet control packet. These are the only packets on standby links."""
+        repeated = flow.repeated_packets.get(data[2:4]) or self._register_repeated_packet(
+            flow, data[2:4], RepeatedPacket(flow.source_ip, flow.target_ip, time_ns, packet.host)
         )
-        voice.until_ns = time_ns
-        voice.count += 1
-        if packet.link in ("ping", "pong"):
+        repeated.until_ns = time_ns
+        repeated.count += 1
+        if packet.control_type in ("ping", "pong"):
             flow.port.link = packet.link_id
-            flow.pinged |= packet.link == "ping"
-            flow.size += 1
+            flow.has_pings |= packet.control_type == "ping"
+            flow.message_count += 1
             self.messages.append(time_ns, flow.number, 0, False, data)
 
-    def _learn(self, time_ns: int, message: wire.Message, flow: Flow, host: int) -> Voice:
-        """Find out which node has an address.
+    def _extract_identities(self, time_ns: int, message: wire.TotemMessage, flow: Flow, host: int) -> RepeatedPacket:
+        """Return the node IDs that a message reveals, and update the ring facts.
 
-        An mcast says who made it, but any node may resend it, so it counts only for an address that sends nothing else.
-        The target ids in the header count with knet only: they are not initialised on UDPU.
+        A multicast names its originator, but any node can retransmit it, so the originator only identifies an address
+        that sends nothing else. The target ID in the header is used only with knet, because UDPU leaves it
+        uninitialized.
         """
-        target = maker = 0
+        target = originator = 0
         match message:
-            case wire.Mcast(system_from=maker):
+            case wire.Mcast(system_from=originator):
                 sender = host
             case wire.Join(system_from=sender) | wire.MergeDetect(system_from=sender):
                 pass
@@ -258,35 +297,42 @@ class Traffic:
                 pass
             case _:
                 sender, target = message.nodeid, message.target if host else 0
-        if len(self.mentioned) <= _MENTIONED_MAX:
+        if len(self.mentioned) <= _MAX_MENTIONED_NODES:
             if isinstance(message, wire.Join):
                 self.mentioned.update(message.proc, message.failed)
             elif isinstance(message, wire.CommitToken):
                 self.mentioned.update(message.addr)
-        ring = self.facts.learn(time_ns, message, flow.source_ip, flow.target_ip)
-        return Voice(flow.source_ip, flow.target_ip, time_ns, sender, target, maker, ring)
+        ring = self.facts.add_message(time_ns, message, flow.source_ip, flow.target_ip)
+        return RepeatedPacket(flow.source_ip, flow.target_ip, time_ns, sender, target, originator, ring)
 
     @property
-    def chosen(self) -> dict[int, Port]:
-        """The cluster's ports: those with messages, and those of links that only stand by."""
+    def cluster_ports(self) -> dict[int, PortStats]:
+        """The ports that carry totemsrp messages or belong to a standby knet link, by port number."""
         return {number: port for number, port in self.ports.items() if port.messages or port.link != UNKNOWN}
 
-    def check(self, captures: list[Capture]) -> None:
-        """Raises CaptureError, with one line that has the mend, if there was no message of a cluster in these files."""
-        if self.kinds:
+    def check_has_messages(self, captures: list[Capture]) -> None:
+        """Check that the captures contained at least one totemsrp message.
+
+        Raises:
+            CaptureError: There was none. The message gives the likely reason and the fix.
+        """
+        if self.type_counts:
             return
         port = next((self.ports[number] for number in LINK_PORTS if number in self.ports), None)
-        if cut := next((capture for capture in captures if capture.cut), None):
-            reason = f"all that is of interest is cut at {cut.cut_at} bytes; capture with tcpdump -s 0"
+        if truncated := next((capture for capture in captures if capture.truncated), None):
+            reason = f"all that is of interest is cut at {truncated.snapshot_length} bytes; capture with tcpdump -s 0"
         elif port is None:
-            reason = _NO_CLUSTER
+            reason = _NO_CLUSTER_ERROR
         elif port.link != UNKNOWN:
-            reason = _ONLY_LINKS
+            reason = _ONLY_PINGS_ERROR
         else:
-            reason = _ENCRYPTED if self._keys is None else _OTHER_KEY
+            reason = _ENCRYPTED_ERROR if self._keys is None else _WRONG_KEY_ERROR
         raise CaptureError(f"{', '.join(capture.file for capture in captures)}: {reason}")
 
 
-def _is_plain(data: bytes) -> bool:
-    """Whether this is a totemsrp message as it is. The magic alone begins one of 32,768 encrypted datagrams, too."""
-    return data[:3] in _PLAIN and data[3] < len(wire.TYPE_NAMES) and data[4] <= wire.ORDINARY
+def _is_bare_totem_message(data: bytes) -> bool:
+    """Return whether the data is a totemsrp message without a knet header.
+
+    The magic number alone isn't enough, because 1 in 32,768 encrypted datagrams starts with it.
+    """
+    return data[:3] in _TOTEM_MAGIC_PREFIXES and data[3] < len(wire.TYPE_NAMES) and data[4] <= wire.ORDINARY

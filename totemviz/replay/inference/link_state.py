@@ -1,113 +1,123 @@
-"""knet's links as one recorded node sees them: up and down, how long the way is, and which one the traffic takes.
+"""Inference of a recorded node's knet links: their state, their latency, and the active link.
 
-The rules are libknet's (``threads_heartbeat.c``): a link is up after three pongs, and down when none came for the ping
-timeout, which is longer at first. That one is down shows at the next ping or pong of any link, so it is told some
-tenths of a second late.
+The rules follow libknet (`threads_heartbeat.c`). A link comes up after three pongs. It goes down if no pong arrives
+within the ping timeout, which is longer for a new link. A link failure is detected at the next ping or pong on any
+link, so its event is a few tenths of a second late.
 """
 
 from __future__ import annotations
 
 import msgspec
 
-from totemviz.replay.inference.pending_events import Drafts
+from totemviz.replay.inference.pending_events import PendingEvents
 from totemviz.trace.events import UNKNOWN, HostLinkChanged
 from totemviz.units import MS, SECOND
 
-PONGS = 3
-"""Pongs that bring a link up: one more than pong_count."""
+PONGS_TO_LINK_UP = 3
+"""Number of pongs that bring a link up, which is `pong_count` plus one."""
 
-BACKOFF = 10
-"""How many times the ping timeout a new link is given; one less with every second."""
+INITIAL_TIMEOUT_FACTOR = 10
+"""The multiple of the ping timeout that applies to a new link. It decreases by one every second."""
 
-RACE_NS = 5 * MS
-"""A pong that comes so soon after its link was taken down may have been too early to count: two threads decide it. Data
-that the node sends then tells.
+PONG_RACE_WINDOW_NS = 5 * MS
+"""A pong that arrives within this time after its link went down isn't counted.
+
+Two libknet threads race to decide this case. Data that the node sends afterward shows the outcome.
 """
 
 FOREVER_NS = 1 << 62
 
-CHANGED_TIMES, CHANGED_NS = 3, MS
-"""A latency is told again when it is so many times another one, and not by less than this."""
+LATENCY_CHANGE_FACTOR, MIN_LATENCY_CHANGE_NS = 3, MS
+"""A new latency is reported only if it changed by more than this factor and this amount."""
 
 
-def _given_up_ns(last_ns: int, begun_ns: int, timeout_ns: int) -> int:
-    """When a link goes down that got its last pong at ``last_ns``; its patience began to shrink at ``begun_ns``."""
-    patience = range(1, BACKOFF + 1)
-    return min(max(last_ns + times * timeout_ns, begun_ns + (BACKOFF - times) * SECOND) for times in patience)
+def _compute_link_down_ns(last_pong_ns: int, backoff_start_ns: int, timeout_ns: int) -> int:
+    """Return the time at which a link goes down if it receives no more pongs."""
+    factors = range(1, INITIAL_TIMEOUT_FACTOR + 1)
+    return min(
+        max(last_pong_ns + factor * timeout_ns, backoff_start_ns + (INITIAL_TIMEOUT_FACTOR - factor) * SECOND)
+        for factor in factors
+    )
 
 
-class _Link(msgspec.Struct):
-    """One link to a host, which knet began to ping at ``begun_ns``; ``told_ns`` is the latency that was told last."""
+class _HeartbeatState(msgspec.Struct):
+    """The heartbeat state of one knet link to one host.
 
-    begun_ns: int
+    `backoff_start_ns` is when knet began to ping the link, and `reported_latency_ns` is the latency in the last event.
+    """
+
+    backoff_start_ns: int
     down_ns: int = 0
     pongs: int = 0
     ping_ns: int = 0
     pong_ns: int = 0
     latency_ns: int = UNKNOWN
     up: bool = False
-    told_ns: int = UNKNOWN
+    reported_latency_ns: int = UNKNOWN
 
 
-class HostLinks:
-    """Follows the links of one node, datagram by datagram."""
+class LinkObserver:
+    """An observer that infers the state of one node's knet links from its packets."""
 
-    def __init__(self, node: int, drafts: Drafts, token_ms: int) -> None:
-        self._node, self._drafts = node, drafts
+    def __init__(self, node: int, pending: PendingEvents, token_ms: int) -> None:
+        self._node, self._pending = node, pending
         self._timeout_ns = token_ms * MS // 2
-        self._links: dict[tuple[int, int], _Link] = {}
-        self._best: dict[int, int] = {}
+        self._links: dict[tuple[int, int], _HeartbeatState] = {}
+        self._active_links: dict[int, int] = {}
 
-    def ping(self, time_ns: int, host: int, link: int) -> None:
-        """The node asked whether a host hears it."""
-        self._look(time_ns)
-        self._links.setdefault((host, link), _Link(time_ns)).ping_ns = time_ns
+    def handle_ping(self, time_ns: int, host: int, link: int) -> None:
+        """Record that the node sent a ping to `host`."""
+        self._expire_links(time_ns)
+        self._links.setdefault((host, link), _HeartbeatState(time_ns)).ping_ns = time_ns
 
-    def pong(self, time_ns: int, host: int, link: int) -> None:
-        """The host answered."""
-        self._look(time_ns)
-        known = self._links.setdefault((host, link), _Link(time_ns))
-        known.pong_ns = time_ns
-        known.pongs += time_ns - known.down_ns >= RACE_NS
-        known.latency_ns = time_ns - known.ping_ns if known.ping_ns else UNKNOWN
-        if known.up and _is_other(known.told_ns, known.latency_ns):
-            self._tell(time_ns, host, link, "latency")
-        elif not known.up and known.pongs >= PONGS:
-            self._tell(time_ns, host, link, "up")
+    def handle_pong(self, time_ns: int, host: int, link: int) -> None:
+        """Record that the node received a pong from `host`."""
+        self._expire_links(time_ns)
+        state = self._links.setdefault((host, link), _HeartbeatState(time_ns))
+        state.pong_ns = time_ns
+        state.pongs += time_ns - state.down_ns >= PONG_RACE_WINDOW_NS
+        state.latency_ns = time_ns - state.ping_ns if state.ping_ns else UNKNOWN
+        if state.up and _has_latency_changed(state.reported_latency_ns, state.latency_ns):
+            self._report_change(time_ns, host, link, "latency")
+        elif not state.up and state.pongs >= PONGS_TO_LINK_UP:
+            self._report_change(time_ns, host, link, "up")
 
-    def uses(self, host: int, link: int) -> bool:
-        """Whether this is the link that messages to a host take, as far as it was told."""
-        return link == UNKNOWN or self._best.get(host) == link
+    def is_active_link(self, host: int, link: int) -> bool:
+        """Return whether `link` is `UNKNOWN` or was last reported as the active link to `host`."""
+        return link == UNKNOWN or self._active_links.get(host) == link
 
-    def data(self, time_ns: int, host: int, link: int) -> None:
-        """The node sent a message to the host: that proves the link, also in a capture that begins in mid-life."""
-        if self.uses(host, link):
+    def handle_data(self, time_ns: int, host: int, link: int) -> None:
+        """Record that the node sent a message to `host` over `link`.
+
+        This proves that the link is up and active, even if the capture started after the link came up.
+        """
+        if self.is_active_link(host, link):
             return
-        self._best[host] = link
-        known = self._links.setdefault((host, link), _Link(time_ns))
-        if not known.up:
-            known.begun_ns = known.begun_ns if known.down_ns else -FOREVER_NS
-            known.pong_ns = max(known.pong_ns, time_ns)
-            self._tell(time_ns, host, link, "up")
-        self._tell(time_ns, host, link, "best")
+        self._active_links[host] = link
+        state = self._links.setdefault((host, link), _HeartbeatState(time_ns))
+        if not state.up:
+            state.backoff_start_ns = state.backoff_start_ns if state.down_ns else -FOREVER_NS
+            state.pong_ns = max(state.pong_ns, time_ns)
+            self._report_change(time_ns, host, link, "up")
+        self._report_change(time_ns, host, link, "best")
 
-    def _look(self, now_ns: int) -> None:
-        for (host, link), known in self._links.items():
-            if not known.up or known.pong_ns + self._timeout_ns >= now_ns:
+    def _expire_links(self, now_ns: int) -> None:
+        for (host, link), state in self._links.items():
+            if not state.up or state.pong_ns + self._timeout_ns >= now_ns:
                 continue
-            if _given_up_ns(known.pong_ns, known.begun_ns, self._timeout_ns) < now_ns:
-                known.pongs, known.begun_ns, known.down_ns, known.latency_ns = 0, now_ns, now_ns, UNKNOWN
-                if self._best.get(host) == link:
-                    del self._best[host]
-                self._tell(now_ns, host, link, "down")
+            if _compute_link_down_ns(state.pong_ns, state.backoff_start_ns, self._timeout_ns) < now_ns:
+                state.pongs, state.backoff_start_ns, state.down_ns, state.latency_ns = 0, now_ns, now_ns, UNKNOWN
+                if self._active_links.get(host) == link:
+                    del self._active_links[host]
+                self._report_change(now_ns, host, link, "down")
 
-    def _tell(self, time_ns: int, host: int, link: int, change: str) -> None:
-        known = self._links[host, link]
-        known.up, known.told_ns = change != "down", known.latency_ns
-        body = HostLinkChanged(host, link, change, known.latency_ns)
-        self._drafts.add(time_ns, self._node, body, inferred=True)
+    def _report_change(self, time_ns: int, host: int, link: int, change: str) -> None:
+        state = self._links[host, link]
+        state.up, state.reported_latency_ns = change != "down", state.latency_ns
+        body = HostLinkChanged(host, link, change, state.latency_ns)
+        self._pending.add(time_ns, self._node, body, inferred=True)
 
 
-def _is_other(told_ns: int, now_ns: int) -> bool:
-    low, high = sorted((told_ns, now_ns))
-    return high - low > CHANGED_NS and high > CHANGED_TIMES * low
+def _has_latency_changed(reported_ns: int, current_ns: int) -> bool:
+    low, high = sorted((reported_ns, current_ns))
+    return high - low > MIN_LATENCY_CHANGE_NS and high > LATENCY_CHANGE_FACTOR * low

@@ -1,4 +1,4 @@
-"""The messages of a recording as columns, and where among them all is well."""
+"""Column-oriented storage of captured messages, and detection of uneventful token runs."""
 
 from __future__ import annotations
 
@@ -12,40 +12,46 @@ from typing import Any
 from totemviz.totem import wire
 from totemviz.trace.events import UNKNOWN
 
-TURNS_MAX = 1024
-"""So many messages are looked at, and told, at once."""
+MAX_TOKEN_RUN_MESSAGES = 1024
+"""Maximum number of messages to scan for one token run."""
 
-_TOKEN, _NOTHING = struct.Struct("<13xII8x12s8x8s"), bytes(8)
-"""seq, token_seq, ring, and what it asks for: retrans_flg and the length of its rtr list."""
+_TOKEN, _NO_RETRANSMITS = struct.Struct("<13xII8x12s8x8s"), bytes(8)
+"""The token fields seq, token_seq, ring ID, and the retransmit fields (retrans_flg and rtr length)."""
 _MCAST, _ORDINARY = struct.Struct("<3x2s12xI4x12s"), bytes((wire.MCAST, wire.ORDINARY))
-"""Type and encapsulation, seq, ring."""
+"""The multicast fields type and encapsulation, seq, and ring ID."""
 
 
-class Messages:
-    """Messages and knet's pings as columns: when, in which flow, knet's number of the packet (0: none), whether just
-    this came a moment before, and the bytes.
+class MessageTable:
+    """Captured messages, pings, and pongs, stored as parallel columns.
+
+    Attributes:
+        times_ns: The Unix time of each message.
+        flows: The flow number.
+        seqs: The knet sequence number, or 0 if there is none.
+        repeats: Whether an identical datagram was seen just before.
+        data: The bytes of the message.
     """
 
     def __init__(self) -> None:
-        self.times_ns, self.flows, self.seqs, self.again = array("q"), array("I"), array("H"), array("B")
+        self.times_ns, self.flows, self.seqs, self.repeats = array("q"), array("I"), array("H"), array("B")
         self.data: list[bytes] = []
-        self._columns: tuple[MutableSequence[Any], ...] = self.times_ns, self.flows, self.seqs, self.again, self.data
+        self._columns: tuple[MutableSequence[Any], ...] = self.times_ns, self.flows, self.seqs, self.repeats, self.data
 
-    def append(self, time_ns: int, flow: int, seq: int, again: bool, data: bytes) -> None:
-        """Keep one."""
+    def append(self, time_ns: int, flow: int, seq: int, is_repeat: bool, data: bytes) -> None:
+        """Append one message."""
         self.times_ns.append(time_ns)
         self.flows.append(flow)
         self.seqs.append(seq)
-        self.again.append(again)
+        self.repeats.append(is_repeat)
         self.data.append(data)
 
-    def forget(self, count: int) -> None:
-        """The first of them are not needed any more."""
+    def discard_first(self, count: int) -> None:
+        """Discard the first `count` messages."""
         for column in self._columns:
             del column[:count]
 
     def sort(self) -> None:
-        """Bring them in order of time: the frames of a file may be in disorder."""
+        """Sort the messages by time, because the frames of a file can be out of order."""
         times = self.times_ns
         if not all(map(le, times, islice(times, 1, None))):
             rows = sorted(zip(*self._columns, strict=True), key=itemgetter(0))
@@ -53,41 +59,50 @@ class Messages:
                 del column[:]
                 column.extend(values)
 
-    def turns(self, at: int, end: int, node: int, sources: Sequence[int], within_ns: int) -> list[int]:
-        """From a token that comes to ``node`` on: the places of all that is the next in order, without the copies of a
-        message, up to the last token that the node passed on at once. Nothing was asked for, lost, or sent again.
+    def find_token_run(self, start: int, end: int, node: int, sources: Sequence[int], max_visit_ns: int) -> list[int]:
+        """Find the uneventful token visits at `node` that begin with the incoming token at `start`.
 
-        ``sources``: who sends in each flow, UNKNOWN where that does not show.
+        The run ends at the last token that the node forwarded before anything was requested, lost, or retransmitted.
+
+        Args:
+            start: The index of a token that arrives at the node.
+            end: The index at which to stop searching.
+            node: The capturing node.
+            sources: The sender of each flow, or `UNKNOWN`.
+            max_visit_ns: A visit that takes this long ends the run.
+
+        Returns:
+            The indexes of the messages in the run, with one copy of each multicast.
         """
         data, flows, times_ns = self.data, self.flows, self.times_ns
-        seq, number, ring, _ = _TOKEN.unpack_from(data[at])
-        found: list[int] = []
-        came_ns = whole = 0
+        seq, number, ring, _ = _TOKEN.unpack_from(data[start])
+        indexes: list[int] = []
+        arrived_ns = complete_count = 0
         number -= 1
-        for place in range(at, min(end, at + TURNS_MAX)):
-            one, source, last = data[place], sources[flows[place]], number
-            if source == UNKNOWN or self.again[place]:
+        for index in range(start, min(end, start + MAX_TOKEN_RUN_MESSAGES)):
+            message, source, last = data[index], sources[flows[index]], number
+            if source == UNKNOWN or self.repeats[index]:
                 break
-            if len(one) == _TOKEN.size and one[3] == wire.ORF_TOKEN:
-                token_seq, number, its_ring, asks = _TOKEN.unpack(one)
-                if its_ring != ring or asks != _NOTHING or token_seq != seq:
+            if len(message) == _TOKEN.size and message[3] == wire.ORF_TOKEN:
+                token_seq, number, message_ring, retransmit_fields = _TOKEN.unpack(message)
+                if message_ring != ring or retransmit_fields != _NO_RETRANSMITS or token_seq != seq:
                     break
                 if source != node:
-                    if came_ns or number <= last:
+                    if arrived_ns or number <= last:
                         break
-                    came_ns = times_ns[place]
-                elif not came_ns or number != last + 1 or times_ns[place] - came_ns >= within_ns:
+                    arrived_ns = times_ns[index]
+                elif not arrived_ns or number != last + 1 or times_ns[index] - arrived_ns >= max_visit_ns:
                     break
                 else:
-                    came_ns, whole = 0, len(found) + 1
-            elif len(one) >= _MCAST.size and (source == node) == (came_ns > 0):
-                kind, its_seq, its_ring = _MCAST.unpack_from(one)
-                if its_seq == seq and source == node and one == data[found[-1]]:
-                    continue  # to the next node
-                if kind != _ORDINARY or its_ring != ring or its_seq != seq + 1:
+                    arrived_ns, complete_count = 0, len(indexes) + 1
+            elif len(message) >= _MCAST.size and (source == node) == (arrived_ns > 0):
+                kind, message_seq, message_ring = _MCAST.unpack_from(message)
+                if message_seq == seq and source == node and message == data[indexes[-1]]:
+                    continue  # A copy of the same multicast for another node.
+                if kind != _ORDINARY or message_ring != ring or message_seq != seq + 1:
                     break
-                seq = its_seq
+                seq = message_seq
             else:
                 break
-            found.append(place)
-        return found[:whole]
+            indexes.append(index)
+        return indexes[:complete_count]

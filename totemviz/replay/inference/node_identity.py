@@ -1,4 +1,4 @@
-"""Who is who in a recording, by what the nodes say of themselves: whose an address is, and who made a capture."""
+"""Identification of the nodes in a capture: the owner of each address, and the capturing node."""
 
 from __future__ import annotations
 
@@ -14,105 +14,131 @@ from totemviz.replay.inference.flows import Traffic
 from totemviz.totem.config import PROCESSOR_COUNT_MAX
 from totemviz.trace.events import UNKNOWN
 
-_OWNERS_PART = 0.9
+_MIN_CAPTURING_NODE_FRACTION = 0.9
+"""Minimum fraction of the messages in a capture that its capturing node must send or receive."""
 
-SAID_OFTEN = 3
-"""So many messages that name a node are no accident."""
+MIN_IDENTIFYING_MESSAGES = 3
+"""Minimum number of messages that must name a node before it counts as the owner of an address."""
 
 
-class _Tenant(msgspec.Struct):
-    """A node that had an address, as so many messages said, from when until when."""
+class _AddressOwner(msgspec.Struct):
+    """A node that used an address during a period, and the number of messages that show it."""
 
     node: int
     since_ns: int
     until_ns: int = 0
-    said: int = 0
+    message_count: int = 0
 
 
-class Cluster:
-    """Who is who: node ids of addresses, and the node at each place of capture."""
+class NodeIdentities:
+    """The mapping from IP addresses to node IDs, and the node at each capture point.
+
+    Attributes:
+        nodes: The sorted IDs of all known nodes.
+        change_times_ns: The times at which an address got a new owner, starting with 0.
+        capturing_nodes: The nodes that made each capture, by capture point number.
+        last_sent_ns: The time of each node's last packet, by node ID.
+    """
 
     def __init__(self, traffic: Traffic, captures: Sequence[Capture]) -> None:
-        self._made_at = [*{capture.place: capture.made_at for capture in captures}.values()]
+        self._local_addresses = [*{capture.capture_point: capture.local_address for capture in captures}.values()]
         self.facts = traffic.facts
         self.flows = traffic.flows
-        said: defaultdict[str, dict[int, _Tenant]] = defaultdict(dict)
-        made: defaultdict[str, Counter[int]] = defaultdict(Counter)
-        for voice in traffic.voices:
-            if voice.maker:
-                made[voice.source_ip][voice.maker] += voice.count
-            for address, node in ((voice.source_ip, voice.sender), (voice.target_ip, voice.target)):
+        claimed: defaultdict[str, dict[int, _AddressOwner]] = defaultdict(dict)
+        originated: defaultdict[str, Counter[int]] = defaultdict(Counter)
+        for packet in traffic.repeated_packets:
+            if packet.originator:
+                originated[packet.source_ip][packet.originator] += packet.count
+            for address, node in ((packet.source_ip, packet.sender), (packet.target_ip, packet.target)):
                 if node:
-                    tenant = said[address].setdefault(node, _Tenant(node, voice.since_ns))
-                    tenant.said += voice.count
-                    tenant.until_ns = max(tenant.until_ns, voice.until_ns)
-        likely = {address: [_Tenant(votes.most_common(1)[0][0], 0)] for address, votes in made.items()}
-        self._tenants = likely | {address: _believable([*tenants.values()]) for address, tenants in said.items()}
+                    owner = claimed[address].setdefault(node, _AddressOwner(node, packet.since_ns))
+                    owner.message_count += packet.count
+                    owner.until_ns = max(owner.until_ns, packet.until_ns)
+        likely = {address: [_AddressOwner(votes.most_common(1)[0][0], 0)] for address, votes in originated.items()}
+        self._owners = likely | {
+            address: _filter_plausible_owners([*owners.values()]) for address, owners in claimed.items()
+        }
         self.facts.node_at = self.node_at
-        known = [one for tenants in self._tenants.values() for one in tenants]
-        self.moments = sorted({one.since_ns for one in known})  # from which on an address had another node
-        self.nodes = sorted({one.node for one in known} | traffic.mentioned - {0})
+        known = [owner for owners in self._owners.values() for owner in owners]
+        self.change_times_ns = sorted({owner.since_ns for owner in known})
+        self.nodes = sorted({owner.node for owner in known} | traffic.mentioned - {0})
         if len(self.nodes) > PROCESSOR_COUNT_MAX:
-            self._keep_who_says_most()
-        self.makers = {place: self._makers(place) for place in sorted({flow.place for flow in self.flows})}
+            self._keep_busiest_nodes()
+        self.capturing_nodes = {
+            capture_point: self._find_capturing_nodes(capture_point)
+            for capture_point in sorted({flow.capture_point for flow in self.flows})
+        }
         self.last_sent_ns: dict[int, int] = {}
-        for voice in traffic.voices:
-            node = voice.sender or self.node_at(voice.source_ip, voice.until_ns)
-            self.last_sent_ns[node] = max(voice.until_ns, self.last_sent_ns.get(node, 0))
+        for packet in traffic.repeated_packets:
+            node = packet.sender or self.node_at(packet.source_ip, packet.until_ns)
+            self.last_sent_ns[node] = max(packet.until_ns, self.last_sent_ns.get(node, 0))
 
-    def _keep_who_says_most(self) -> None:
-        """No ring has so many nodes: damaged messages name some that there are not, or several clusters are seen."""
-        said: Counter[int] = Counter()
+    def _keep_busiest_nodes(self) -> None:
+        """Limit the node list to the largest possible ring, keeping the nodes that sent the most.
+
+        Extra IDs come from corrupt messages, or from a capture of several clusters.
+        """
+        message_counts: Counter[int] = Counter()
         for flow in self.flows:
-            said[self.node_at(flow.source_ip)] += flow.size
-        self.nodes = sorted(sorted(self.nodes, key=lambda node: -said[node])[:PROCESSOR_COUNT_MAX])
+            message_counts[self.node_at(flow.source_ip)] += flow.message_count
+        self.nodes = sorted(sorted(self.nodes, key=lambda node: -message_counts[node])[:PROCESSOR_COUNT_MAX])
 
     def node_at(self, address: str, time_ns: int = 0) -> int:
-        """Node id of an address at a moment, at first if none is given; UNKNOWN for groups and strangers."""
-        tenants = reversed(self._tenants.get(address, ()))
-        node = next((one.node for one in tenants if one.since_ns <= time_ns), UNKNOWN)
+        """Return the ID of the node that had an address at `time_ns` (by default, its first owner).
+
+        Returns `UNKNOWN` for multicast groups and for hosts outside the cluster.
+        """
+        owners = reversed(self._owners.get(address, ()))
+        node = next((owner.node for owner in owners if owner.since_ns <= time_ns), UNKNOWN)
         return node if node in self.nodes else UNKNOWN
 
-    def present(self, time_ns: int) -> set[int]:
-        """The nodes that had an address at a moment."""
-        return {self.node_at(address, time_ns) for address in self._tenants} - {UNKNOWN}
+    def get_nodes_at(self, time_ns: int) -> set[int]:
+        """Return the IDs of the nodes that had an address at `time_ns`."""
+        return {self.node_at(address, time_ns) for address in self._owners} - {UNKNOWN}
 
-    def pinged(self) -> int:
-        """How many hosts knet knows: it also pings those that are down, whose node ids nobody tells."""
+    def count_knet_hosts(self) -> int:
+        """Return the number of hosts that knet pings, including offline hosts whose IDs are unknown."""
         hosts: dict[int, set[str]] = {}
         for flow in self.flows:
-            if flow.pinged:
+            if flow.has_pings:
                 hosts.setdefault(id(flow.port), set()).update((flow.source_ip, flow.target_ip))
         return max(map(len, hosts.values()), default=0)
 
-    def _makers(self, place: int) -> set[int]:
-        """The node that made a capture, and those that had its address later; none if nobody knows.
+    def _find_capturing_nodes(self, capture_point: int) -> set[int]:
+        """Return the node that made a capture and the later owners of its address, or an empty set.
 
-        It has a part in nearly all that is seen: a switch floods a few frames that are none of its own.
-        Of a link that only stands by there are no messages, but knet's pings.
+        The capturing node sends or receives almost every packet, apart from a few frames that a switch floods. Pings
+        count too, because a standby link carries nothing else.
         """
-        parts: Counter[int] = Counter()
+        message_counts: Counter[int] = Counter()
         total = 0
         for flow in self.flows:
-            if flow.place == place and flow.size and not ip_address(flow.target_ip).is_multicast:
-                total += flow.size
+            if (
+                flow.capture_point == capture_point
+                and flow.message_count
+                and not ip_address(flow.target_ip).is_multicast
+            ):
+                total += flow.message_count
                 nodes = {self.node_at(flow.source_ip), self.node_at(flow.target_ip)} - {UNKNOWN}
-                parts.update(dict.fromkeys(nodes, flow.size))
-        (first, most), (_, second) = (parts.most_common(2) + [(UNKNOWN, 0)] * 2)[:2]
-        if most == second and self._made_at[place]:
-            first, second = self.node_at(self._made_at[place]), 0  # two nodes: both have a part in everything
-        if most <= second or most < total * _OWNERS_PART:
+                message_counts.update(dict.fromkeys(nodes, flow.message_count))
+        (first, most), (_, second) = (message_counts.most_common(2) + [(UNKNOWN, 0)] * 2)[:2]
+        if most == second and self._local_addresses[capture_point]:
+            # With two nodes, both take part in every packet.
+            first, second = self.node_at(self._local_addresses[capture_point]), 0
+        if most <= second or most < total * _MIN_CAPTURING_NODE_FRACTION:
             return set()
-        return {one.node for tenants in self._tenants.values() if tenants[0].node == first for one in tenants}
+        return {owner.node for owners in self._owners.values() if owners[0].node == first for owner in owners}
 
 
-def _believable(tenants: list[_Tenant]) -> list[_Tenant]:
-    """The nodes that had an address, one after the other, without those that only a damaged message names.
+def _filter_plausible_owners(owners: list[_AddressOwner]) -> list[_AddressOwner]:
+    """Return the successive owners of an address, without nodes that only corrupt messages name.
 
-    Who comes and goes did not take over: then two have the address, and it is taken for that of who says more.
+    If the periods of two owners overlap, the address is assigned to the node with more messages.
     """
-    most = max(tenants, key=lambda one: one.said)
-    sure = [one for one in tenants if one.said >= min(SAID_OFTEN, most.said)]
-    if any(before.until_ns > one.since_ns for before, one in pairwise(sure)):
-        return [_Tenant(most.node, 0)]
-    return [_Tenant(sure[0].node, 0), *sure[1:]]
+    busiest = max(owners, key=lambda owner: owner.message_count)
+    confirmed = [
+        owner for owner in owners if owner.message_count >= min(MIN_IDENTIFYING_MESSAGES, busiest.message_count)
+    ]
+    if any(before.until_ns > owner.since_ns for before, owner in pairwise(confirmed)):
+        return [_AddressOwner(busiest.node, 0)]
+    return [_AddressOwner(confirmed[0].node, 0), *confirmed[1:]]

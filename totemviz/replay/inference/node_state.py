@@ -1,24 +1,25 @@
-"""What one recorded node must have done, inferred from the datagrams that left and reached it.
+"""Inference of one node's Totem state from the packets that it sent and received.
 
-A capture shows messages, not machines. But a Totem node tells almost everything about itself: its join says that it
-gathers, its first and second commit token that it is in COMMIT and RECOVERY (token_seq counts the hops, so the first
-round is token_seq 1..n), and a token that comes in and the next one that goes out differ exactly by the node's visit.
+A capture shows messages and not state machines, but the messages reveal almost everything. A join message means that
+the node is in GATHER. Its first and second commit tokens mean that it is in COMMIT and RECOVERY (token_seq counts the
+hops, so the first round is 1 to n). The difference between an incoming token and the next outgoing token is exactly
+what the node did during the visit.
 
-*When does it become OPERATIONAL?* Corosync's counters in RECOVERY (``message_handler_orf_token``) read nothing but
-the token as it leaves: retrans_flg, seq and aru after the node's own changes. So they are applied to the tokens the
-node sent; without recovery this is the 4th visit. Should frames be missing, its first ordinary mcast of the ring proves
-it too.
+The transition to OPERATIONAL depends on corosync's recovery counters (`totemsrp.c: message_handler_orf_token`). These
+counters read only the outgoing token's retrans_flg, seq, and aru, so they can be applied to the tokens that the node
+sent. If there is nothing to recover, the transition happens on the fourth visit. If frames are missing, the node's
+first ordinary multicast in the ring also proves the transition.
 
-Rings that were up before the capture began, and rings of one node (whose token never touches the wire), are known
-by ``RingFacts``. A node whose own capture is not there (``full`` false) shows its states, not its visits.
+`RingFacts` supplies the rings that formed before the capture began, and single-node rings, whose token never appears on
+the wire. For a node without its own capture, only state changes are inferred, and not token visits.
 """
 
 from __future__ import annotations
 
 import msgspec
 
-from totemviz.narration.formatting import AGAIN
-from totemviz.replay.inference.pending_events import Draft, Drafts
+from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
+from totemviz.replay.inference.pending_events import PendingEvent, PendingEvents
 from totemviz.replay.inference.rings import RingFacts
 from totemviz.totem import wire
 from totemviz.totem.effects import (
@@ -31,380 +32,414 @@ from totemviz.totem.effects import (
     TokenReceived,
     TokenReleased,
 )
-from totemviz.totem.seq import lte
-from totemviz.totem.states import Gather
-from totemviz.totem.token import carried
+from totemviz.totem.seq import seq_lte
+from totemviz.totem.states import GatherReason
+from totemviz.totem.token import token_event_fields
 from totemviz.trace.events import UNKNOWN, ProcessStarted
-from totemviz.trace.token_runs import stages
+from totemviz.trace.token_runs import infer_token_stages
 from totemviz.units import MS
 
-GATHER, COMMIT, RECOVERY, OPERATIONAL, GONE = "GATHER", "COMMIT", "RECOVERY", "OPERATIONAL", ""
+GATHER, COMMIT, RECOVERY, OPERATIONAL, NO_STATE = "GATHER", "COMMIT", "RECOVERY", "OPERATIONAL", ""
 
-WHY_GATHER = "it sends joins; the reason is not in the capture"
-JOINED = {
-    GATHER: Gather.MERGE_JOIN,
-    OPERATIONAL: Gather.MERGE_JOIN,
-    COMMIT: Gather.JOIN_COMMIT,
-    RECOVERY: Gather.JOIN_RECOVERY,
+GATHER_REASON = "it sends joins; the reason is not in the capture"
+JOIN_GATHER_REASONS = {
+    GATHER: GatherReason.MERGE_JOIN,
+    OPERATIONAL: GatherReason.MERGE_JOIN,
+    COMMIT: GatherReason.JOIN_COMMIT,
+    RECOVERY: GatherReason.JOIN_RECOVERY,
 }
-"""What a join does to a node in each state, if it tells of anybody new."""
+"""The reason for entering GATHER when a join message names a new node, by the current state."""
 
-WHY_COMMIT = "it passes the commit token on for the first time"
-WHY_RECOVERY = "it passes the commit token on for the second time"
-WHY_OPERATIONAL = "the recovery counters of the tokens it sent"
-WHY_ORDINARY = "it sends what only an operational member of the ring sends"
-WHY_NEIGHBOUR = "a neighbour sends what only members of an operational ring send"
-WHY_ALONE = "its line in a later commit token names this ring of its own"
-
-
-HANDLED_WITHIN_NS = 5 * MS
-"""So soon after what it heard a node sends the joins that come of it."""
+COMMIT_REASON = "it passes the commit token on for the first time"
+RECOVERY_REASON = "it passes the commit token on for the second time"
+RECOVERY_COUNTERS_REASON = "the recovery counters of the tokens it sent"
+OWN_MESSAGE_REASON = "it sends what only an operational member of the ring sends"
+PEER_MESSAGE_REASON = "a neighbour sends what only members of an operational ring send"
+SINGLE_NODE_RING_REASON = "its line in a later commit token names this ring of its own"
 
 
-class _Visit(msgspec.Struct):
-    """A token that came in and did not go out yet."""
+MAX_REACTION_NS = 5 * MS
+"""Maximum time between a received message and the join messages that it triggers."""
+
+
+class _OpenVisit(msgspec.Struct):
+    """A token visit in progress: the node has received the token but hasn't forwarded it."""
 
     token: wire.Token
-    start: Draft
-    sent: list[tuple[int, Draft]]
-    cancelled: Draft | None = None
+    start: PendingEvent
+    sent: list[tuple[int, PendingEvent]]
+    cancelled: PendingEvent | None = None
 
 
 class NodeObserver:
-    """Follows one node through the datagrams in order of time; writes what follows from them into ``drafts``."""
+    """An observer that infers one node's events from its packets, which must be given in time order.
 
-    def __init__(self, nodeid: int, drafts: Drafts, facts: RingFacts, hold_ns: int) -> None:
+    Attributes:
+        is_captured: Whether the capture contains all packets of the node.
+        last_heard_ns: The time of the node's last packet in the capture.
+    """
+
+    def __init__(self, nodeid: int, pending: PendingEvents, facts: RingFacts, hold_ns: int) -> None:
         self.nodeid = nodeid
-        self.full = False
-        self.last_sign_ns = 0
-        self._drafts = drafts
+        self.is_captured = False
+        self.last_heard_ns = 0
+        self._pending = pending
         self._facts = facts
         self._hold_ns = hold_ns
         self._appeared = False
-        self._announced: set[int] = set()
-        self._forget()
+        self._announced_leaves: set[int] = set()
+        self._reset()
 
-    def _forget(self) -> None:
-        """As after the start of the process."""
-        self._state = GONE
+    def _reset(self) -> None:
+        """Reset the state to that of a newly started process."""
+        self._state = NO_STATE
         self._ring: RingId | None = None
         self._installed: RingId | None = None
         self._members: tuple[int, ...] = ()
-        self._lists: tuple[int, tuple[int, ...], tuple[int, ...]] | None = None
+        self._last_join: tuple[int, tuple[int, ...], tuple[int, ...]] | None = None
         self._commit: wire.CommitToken | None = None
-        self._commit_received: Draft | None = None
-        self._gathered: Draft | None = None
-        self._heard: tuple[Gather, Draft] | None = None
-        self._follow(None)
+        self._commit_received: PendingEvent | None = None
+        self._gathered: PendingEvent | None = None
+        self._gather_trigger: tuple[GatherReason, PendingEvent] | None = None
+        self._switch_ring(None)
 
-    def began_anew(self) -> None:
-        """Whatever the node sends next comes from a new process."""
-        self._forget()
+    def handle_restart(self) -> None:
+        """Record that the node's next message comes from a new corosync process."""
+        self._reset()
         self._appeared = False
 
-    def _follow(self, ring: RingId | None) -> None:
+    def _switch_ring(self, ring: RingId | None) -> None:
         self._ring = ring
-        self._visit: _Visit | None = None
+        self._visit: _OpenVisit | None = None
         self._token_in = self._token_out = -1
-        self._passed: Draft | None = None
+        self._passed: PendingEvent | None = None
         self._clean_visits = self._rotations = self._install_seq = 0
 
     @property
-    def unfinished_since_ns(self) -> int | None:
-        """When the token came that the node still has: what it did with it is not written yet."""
+    def open_visit_since_ns(self) -> int | None:
+        """The arrival time of the token that the node still holds, or None if no visit is in progress."""
         return None if self._visit is None else self._visit.start.time_ns
 
-    def is_known(self, full: bool, last_sign_ns: int) -> None:
-        """Whether all its datagrams are in the capture, and when it was last heard of."""
-        self.full, self.last_sign_ns = full, last_sign_ns
-        if not full:
+    def set_visibility(self, is_captured: bool, last_heard_ns: int) -> None:
+        """Set whether the capture has all packets of the node, and when the node was last heard."""
+        self.is_captured, self.last_heard_ns = is_captured, last_heard_ns
+        if not is_captured:
             self._visit = None
 
-    def give_up(self, before_ns: int) -> None:
-        """Wait no longer for the end of a token visit that began before a moment."""
+    def abandon_visit(self, before_ns: int) -> None:
+        """Stop waiting for the end of the current token visit if it began before `before_ns`."""
         if self._visit is not None and self._visit.start.time_ns < before_ns:
             self._visit = None
 
-    # ------------------------------------------------------------------------------------------------ in and out
+    # Sent and received messages
 
-    def sent(self, message: wire.Message, draft: Draft, target: int) -> None:
-        """The node sent ``message`` (``draft`` is its DatagramSent) for the first time; copies are not told."""
+    def handle_sent(self, message: wire.TotemMessage, event: PendingEvent, target: int) -> None:
+        """Process a message that the node sent. `event` is its `DatagramSent`.
+
+        Call this once for each message, and not for each unicast copy.
+        """
         if not self._appeared:
             self._appeared = True
             if self._has_just_started(message):
-                self._before(draft, ProcessStarted("corosync", UNKNOWN))
+                self._add_before(event, ProcessStarted("corosync", UNKNOWN))
         match message:
             case wire.Token():
-                if self.full:
-                    self._token_sent(message, draft, target)
+                if self.is_captured:
+                    self._handle_token_sent(message, event, target)
             case wire.Mcast():
-                self._mcast_sent(message, draft)
+                self._handle_mcast_sent(message, event)
             case wire.Join():
-                self._join_sent(message, draft)
+                self._handle_join_sent(message, event)
             case wire.CommitToken():
-                self._commit_sent(message, draft)
+                self._handle_commit_sent(message, event)
             case wire.MergeDetect():
-                self._operates(message.ring_id, draft)
+                self._mark_operational(message.ring_id, event)
             case wire.HoldCancel():
-                self._hold_cancelled(message, draft)
+                self._handle_hold_cancel(message, event)
 
-    def _has_just_started(self, message: wire.Message) -> bool:
-        """Whether a new process says this: it knows nobody yet, or comes from no ring that was seen."""
+    def _has_just_started(self, message: wire.TotemMessage) -> bool:
+        """Return whether the message comes from a new process, which knows no peers or no observed ring."""
         if isinstance(message, wire.Join):
-            return message.proc == (self.nodeid,) or not self._facts.had_ring(message.ring_seq)
-        return isinstance(message, wire.CommitToken) or not self._facts.was_up(message.ring_id)
+            return message.proc == (self.nodeid,) or not self._facts.has_preexisting_ring(message.ring_seq)
+        return isinstance(message, wire.CommitToken) or not self._facts.predates_capture(message.ring_id)
 
-    def received(self, message: wire.Message, draft: Draft) -> None:
-        """``message`` reached the node (``draft`` is its DatagramReceived)."""
+    def handle_received(self, message: wire.TotemMessage, event: PendingEvent) -> None:
+        """Process a message that reached the node. `event` is its `DatagramReceived`."""
         match message:
             case wire.Token():
-                self._token_received(message, draft)
+                self._handle_token_received(message, event)
             case wire.CommitToken():
-                self._commit_received = draft
+                self._commit_received = event
             case wire.Join() if message.is_leave:
-                self._announced.add(message.system_from)
-            case wire.Join() if self._state in JOINED:
-                self._joined(message, draft)
+                self._announced_leaves.add(message.system_from)
+            case wire.Join() if self._state in JOIN_GATHER_REASONS:
+                self._handle_join_received(message, event)
             case wire.MergeDetect() if self._state == OPERATIONAL and message.ring_id != self._ring:
-                self._hears(Gather.MERGE_OPERATIONAL, draft)
+                self._note_gather_trigger(GatherReason.MERGE_OPERATIONAL, event)
             case wire.HoldCancel():
-                self._hold_cancelled(message, draft)
+                self._handle_hold_cancel(message, event)
             case wire.Mcast(encapsulated=wire.ORDINARY) | wire.MergeDetect():
-                if self._state == GONE and message.ring_id == self._ring:
-                    self._install(WHY_NEIGHBOUR, draft)
+                if self._state == NO_STATE and message.ring_id == self._ring:
+                    self._install_membership(PEER_MESSAGE_REASON, event)
 
-    def _hears(self, reason: Gather, draft: Draft) -> None:
-        """Something that may make it look for members: the first of what comes at once does."""
-        if self._heard is None or draft.time_ns - self._heard[1].time_ns > HANDLED_WITHIN_NS:
-            self._heard = reason, draft
+    def _note_gather_trigger(self, reason: GatherReason, event: PendingEvent) -> None:
+        """Remember a message that might make the node enter GATHER. The first of a burst is kept."""
+        if self._gather_trigger is None or event.time_ns - self._gather_trigger[1].time_ns > MAX_REACTION_NS:
+            self._gather_trigger = reason, event
 
-    def _before(self, main: Draft, body: Observation | ProcessStarted, cause: Draft | None = None) -> Draft:
-        return self._drafts.before(main, self.nodeid, body, cause)
+    def _add_before(
+        self, anchor: PendingEvent, body: Observation | ProcessStarted, cause: PendingEvent | None = None
+    ) -> PendingEvent:
+        return self._pending.add_before(anchor, self.nodeid, body, cause)
 
-    def _after(self, main: Draft, body: Observation, cause: Draft | None) -> Draft:
-        return self._drafts.after(main, self.nodeid, body, cause)
+    def _add_after(self, anchor: PendingEvent, body: Observation, cause: PendingEvent | None) -> PendingEvent:
+        return self._pending.add_after(anchor, self.nodeid, body, cause)
 
-    # ---------------------------------------------------------------------------------------------- token visits
+    # Token visits
 
-    def _token_received(self, token: wire.Token, draft: Draft) -> None:
+    def _handle_token_received(self, token: wire.Token, event: PendingEvent) -> None:
         if self._state in (GATHER, COMMIT):
-            self._after(draft, TokenIgnored(token.ring_id, token.token_seq, "gathering"), draft)
+            self._add_after(event, TokenIgnored(token.ring_id, token.token_seq, "gathering"), event)
             return
-        if draft.time_ns > self.last_sign_ns:
-            return  # nothing was heard of this node any more: nobody knows whether it still took the token
+        if event.time_ns > self.last_heard_ns:
+            return  # The node is never heard again, so it might not have accepted the token.
         if self._ring is None:
-            self._follow(token.ring_id)
+            self._switch_ring(token.ring_id)
         if token.ring_id != self._ring:
-            self._after(draft, TokenIgnored(token.ring_id, token.token_seq, "other ring"), draft)
-        elif lte(token.token_seq, self._token_in):
-            self._after(draft, TokenIgnored(token.ring_id, token.token_seq, "duplicate"), draft)
+            self._add_after(event, TokenIgnored(token.ring_id, token.token_seq, "other ring"), event)
+        elif seq_lte(token.token_seq, self._token_in):
+            self._add_after(event, TokenIgnored(token.ring_id, token.token_seq, "duplicate"), event)
         else:
-            self._token_in, self._facts.had_token_ns = token.token_seq, draft.time_ns
-            body = TokenReceived(token.ring_id, *carried(token), UNKNOWN, UNKNOWN)
-            self._visit = _Visit(token, self._after(draft, body, draft), [])
+            self._token_in, self._facts.last_token_received_ns = token.token_seq, event.time_ns
+            body = TokenReceived(token.ring_id, *token_event_fields(token), UNKNOWN, UNKNOWN)
+            self._visit = _OpenVisit(token, self._add_after(event, body, event), [])
 
-    def _token_sent(self, token: wire.Token, draft: Draft, target: int) -> None:
+    def _handle_token_sent(self, token: wire.Token, event: PendingEvent, target: int) -> None:
         if self._ring is None:
-            self._follow(token.ring_id)
+            self._switch_ring(token.ring_id)
         if token.ring_id != self._ring:
             return
-        if lte(token.token_seq, self._token_out):
-            self._passed = self._facts.passed = self._before(draft, TokenReleased(AGAIN, token.token_seq), self._passed)
-            draft.blame(self._passed)
+        if seq_lte(token.token_seq, self._token_out):
+            self._passed = self._facts.last_token_passed = self._add_before(
+                event, TokenReleased(RETRANSMIT_TIMEOUT, token.token_seq), self._passed
+            )
+            event.set_cause(self._passed)
             return
         self._token_out = token.token_seq
         visit, self._visit = self._visit, None
         if visit is not None and token.token_seq == visit.token.token_seq + 1 & 0xFFFFFFFF:
-            self._visited(visit, token, draft, target)
+            self._finish_visit(visit, token, event, target)
         elif token.token_seq == 0 and token.ring_id.rep == self.nodeid:
-            draft.blame(self._commit_received)  # the initial token: made, not passed on
+            # The representative creates the initial token instead of forwarding it.
+            event.set_cause(self._commit_received)
             return
         else:
-            self._passed = self._before(draft, TokenPassed(*carried(token), UNKNOWN, target, held=False))
-            draft.blame(self._passed)
-        self._facts.passed = self._passed
+            self._passed = self._add_before(event, TokenPassed(*token_event_fields(token), UNKNOWN, target, held=False))
+            event.set_cause(self._passed)
+        self._facts.last_token_passed = self._passed
         if self._state == RECOVERY:
-            self._count_recovery(token, draft)
+            self._count_recovery(token, event)
 
-    def _visited(self, visit: _Visit, out: wire.Token, draft: Draft, target: int) -> None:
-        """Stages 2 to 4, from the difference between the token that came and the one that goes."""
+    def _finish_visit(self, visit: _OpenVisit, outgoing: wire.Token, event: PendingEvent, target: int) -> None:
+        """Add the events for stages 2 to 4, inferred from the incoming and outgoing tokens."""
         token = visit.token
-        waited_ns = draft.time_ns - visit.start.time_ns
-        idle = not visit.sent and out.seq == token.seq and self._state != RECOVERY
+        waited_ns = event.time_ns - visit.start.time_ns
+        idle = not visit.sent and outgoing.seq == token.seq and self._state != RECOVERY
         held = idle and token.ring_id.rep == self.nodeid
         held = held and (waited_ns * 2 >= self._hold_ns or visit.cancelled is not None)
-        resent = tuple(seq for seq, _ in visit.sent if lte(seq, token.seq))
-        check, send, body = stages(token, out, self.nodeid, target, resent, held=held)
-        checked = self._after(visit.start, check, visit.start)
-        multicast = self._after(visit.start, send, checked)
+        resent = tuple(seq for seq, _ in visit.sent if seq_lte(seq, token.seq))
+        check, send, body = infer_token_stages(token, outgoing, self.nodeid, target, resent, held=held)
+        checked = self._add_after(visit.start, check, visit.start)
+        multicast = self._add_after(visit.start, send, checked)
         for seq, mcast in visit.sent:
-            mcast.blame(checked if lte(seq, token.seq) else multicast)
+            mcast.set_cause(checked if seq_lte(seq, token.seq) else multicast)
         if held:
-            self._passed = self._after(visit.start, body, multicast)
+            self._passed = self._add_after(visit.start, body, multicast)
             reason = "hold time over" if visit.cancelled is None else "hold cancelled"
             cause = visit.cancelled or self._passed
-            draft.blame(self._before(draft, TokenReleased(reason, out.token_seq), cause))
+            event.set_cause(self._add_before(event, TokenReleased(reason, outgoing.token_seq), cause))
         else:
-            self._passed = self._before(draft, body, multicast)
-            draft.blame(self._passed)
+            self._passed = self._add_before(event, body, multicast)
+            event.set_cause(self._passed)
 
-    def operates_in(self, ring: RingId) -> bool:
-        """Whether it is known to be a member of this ring."""
+    def is_operational_in(self, ring: RingId) -> bool:
+        """Return whether the node is known to be an operational member of `ring`."""
         return self._state == OPERATIONAL and self._ring == ring
 
-    def awaits(self, token: wire.Token) -> bool:
-        """Whether a visit of this token is nothing but the next one."""
-        is_ready = self._visit is None and self.operates_in(token.ring_id)
+    def is_expecting(self, token: wire.Token) -> bool:
+        """Return whether `token` would start the node's next ordinary visit."""
+        is_ready = self._visit is None and self.is_operational_in(token.ring_id)
         return is_ready and self._token_in < token.token_seq >= self._token_out
 
-    def turned(self, number: int, time_ns: int, draft: Draft) -> None:
-        """After many of them: the last token that came, and where it is told that it went on."""
-        self._token_in, self._token_out = number, number + 1
-        self._facts.had_token_ns, self._facts.passed, self._passed = time_ns, draft, draft
+    def handle_token_run(self, token_seq: int, time_ns: int, event: PendingEvent) -> None:
+        """Skip past a token run, given the token_seq and arrival time of its last incoming token."""
+        self._token_in, self._token_out = token_seq, token_seq + 1
+        self._facts.last_token_received_ns, self._facts.last_token_passed, self._passed = time_ns, event, event
 
-    def _count_recovery(self, out: wire.Token, draft: Draft) -> None:
-        """What ``message_handler_orf_token`` counts in RECOVERY."""
-        self._clean_visits = 0 if out.retrans_flg else self._clean_visits + 1
+    def _count_recovery(self, outgoing: wire.Token, event: PendingEvent) -> None:
+        """Update the recovery counters as `totemsrp.c: message_handler_orf_token` does."""
+        self._clean_visits = 0 if outgoing.retrans_flg else self._clean_visits + 1
         if self._clean_visits == 2:
-            self._install_seq = out.seq
-        if self._clean_visits >= 3 and lte(self._install_seq, out.aru):
+            self._install_seq = outgoing.seq
+        if self._clean_visits >= 3 and seq_lte(self._install_seq, outgoing.aru):
             self._rotations += 1
         else:
             self._rotations = 0
         if self._rotations == 2:
-            self._install(WHY_OPERATIONAL, draft, self._passed)
+            self._install_membership(RECOVERY_COUNTERS_REASON, event, self._passed)
 
-    def _hold_cancelled(self, message: wire.HoldCancel, draft: Draft) -> None:
+    def _handle_hold_cancel(self, message: wire.HoldCancel, event: PendingEvent) -> None:
         if self._visit is not None and message.ring_id == self._ring:
-            self._visit.cancelled = draft
+            self._visit.cancelled = event
 
-    # ------------------------------------------------------------------------------------------------- membership
+    # Membership
 
-    def _mcast_sent(self, mcast: wire.Mcast, draft: Draft) -> None:
+    def _handle_mcast_sent(self, mcast: wire.Mcast, event: PendingEvent) -> None:
         if self._visit is not None and mcast.ring_id == self._ring:
-            self._visit.sent.append((mcast.seq, draft))
+            self._visit.sent.append((mcast.seq, event))
         if mcast.encapsulated == wire.ORDINARY:
-            self._operates(mcast.ring_id, draft)
+            self._mark_operational(mcast.ring_id, event)
 
-    def _operates(self, ring: RingId, draft: Draft, why: str = WHY_ORDINARY) -> None:
-        """A message that only an operational member of ``ring`` sends."""
+    def _mark_operational(self, ring: RingId, event: PendingEvent, reason: str = OWN_MESSAGE_REASON) -> None:
+        """Record that the node is an operational member of `ring`, unless that is already known."""
         if self._state == OPERATIONAL and self._ring == ring:
             return
         if self._ring != ring:
-            self._follow(ring)
-        self._install(why, draft)
+            self._switch_ring(ring)
+        self._install_membership(reason, event)
 
-    def overheard(self, message: wire.Join | wire.MergeDetect, draft: Draft) -> None:
-        """Another node sent this to everybody: of a node that did not capture nobody sees it arrive."""
-        if not self.full and not (isinstance(message, wire.Join) and message.is_leave):
-            self.received(message, draft)
+    def handle_broadcast(self, message: wire.Join | wire.MergeDetect, event: PendingEvent) -> None:
+        """Process another node's broadcast, and assume that it arrived if this node wasn't captured."""
+        if not self.is_captured and not (isinstance(message, wire.Join) and message.is_leave):
+            self.handle_received(message, event)
 
-    def _joined(self, join: wire.Join, draft: Draft) -> None:
-        members = self._members or (self._facts.members(self._ring) if self._ring is not None else None) or ()
+    def _handle_join_received(self, join: wire.Join, event: PendingEvent) -> None:
+        members = self._members or (self._facts.get_members(self._ring) if self._ring is not None else None) or ()
         is_old = self._state == OPERATIONAL and not join.failed and set(join.proc) <= set(members)
-        self._hears(Gather.JOIN_OPERATIONAL if is_old else JOINED[self._state], draft)
+        self._note_gather_trigger(GatherReason.JOIN_OPERATIONAL if is_old else JOIN_GATHER_REASONS[self._state], event)
 
-    def _join_sent(self, join: wire.Join, draft: Draft) -> None:
+    def _handle_join_sent(self, join: wire.Join, event: PendingEvent) -> None:
         if join.is_leave:
-            self._forget()
-            self._appeared = False  # whatever it sends next comes from a new process
+            self._reset()
+            self._appeared = False  # The node's next message will come from a new process.
             return
         lists = (join.ring_seq, join.proc, join.failed)
-        if self._state == GATHER and lists == self._lists:
-            return  # the join timer: the same once more
+        if self._state == GATHER and lists == self._last_join:
+            return  # The join timer repeated the previous message.
         alone = join.proc == (self.nodeid,) and not join.failed
-        still_alone = self._members == (self.nodeid,) or (self._lists is not None and self._lists[1:] == lists[1:])
-        if alone and self._state != GONE and not still_alone:
-            self._forget()
-            self._before(draft, ProcessStarted("corosync", UNKNOWN))
-        self._was_alone(RingId(self.nodeid, join.ring_seq), draft)
-        reason, cause = self._why_gathering(join, draft)
-        self._state, self._lists, self._visit = GATHER, lists, None
+        still_alone = self._members == (self.nodeid,) or (
+            self._last_join is not None and self._last_join[1:] == lists[1:]
+        )
+        if alone and self._state != NO_STATE and not still_alone:
+            self._reset()
+            self._add_before(event, ProcessStarted("corosync", UNKNOWN))
+        self._add_missed_single_node_ring(RingId(self.nodeid, join.ring_seq), event)
+        reason, cause = self._infer_gather_reason(join, event)
+        self._state, self._last_join, self._visit = GATHER, lists, None
         ring = self._ring
         if ring is None or ring.seq != join.ring_seq:
-            known = self._facts.ring_of(self.nodeid, join.ring_seq)
+            known = self._facts.find_ring(self.nodeid, join.ring_seq)
             ring = known or RingId(self.nodeid if alone else 0, join.ring_seq)
-        number, text = (UNKNOWN, WHY_GATHER) if reason is None else (reason.value, reason.text)
-        self._gathered = self._before(draft, StateEntered(GATHER, number, text, ring, join.proc, join.failed), cause)
-        draft.blame(self._gathered)
+        number, text = (UNKNOWN, GATHER_REASON) if reason is None else (reason.value, reason.text)
+        self._gathered = self._add_before(
+            event, StateEntered(GATHER, number, text, ring, join.proc, join.failed), cause
+        )
+        event.set_cause(self._gathered)
 
-    def _why_gathering(self, join: wire.Join, draft: Draft) -> tuple[Gather | None, Draft | None]:
-        """What made it look for members: what it heard just before, or that it heard nothing."""
-        if self._heard is not None and draft.time_ns - self._heard[1].time_ns <= HANDLED_WITHIN_NS:
-            return self._heard
-        if self._state == GATHER and self._lists is not None and len(join.failed) > len(self._lists[2]):
-            return Gather.CONSENSUS_TIMEOUT, self._gathered
+    def _infer_gather_reason(
+        self, join: wire.Join, event: PendingEvent
+    ) -> tuple[GatherReason | None, PendingEvent | None]:
+        """Return the (reason, causing event) for entering GATHER, or (None, None) if it is unknown."""
+        if self._gather_trigger is not None and event.time_ns - self._gather_trigger[1].time_ns <= MAX_REACTION_NS:
+            return self._gather_trigger
+        if self._state == GATHER and self._last_join is not None and len(join.failed) > len(self._last_join[2]):
+            return GatherReason.CONSENSUS_TIMEOUT, self._gathered
         facts = self._facts
-        cause = facts.late if draft.time_ns <= facts.late_until_ns else facts.passed
-        is_same = self._ring is None or self._ring.seq == join.ring_seq  # else it had another one, which nobody saw
-        if self._state == OPERATIONAL and is_same and cause and draft.time_ns - facts.had_token_ns > 2 * self._hold_ns:
-            return Gather.TOKEN_LOST_OPERATIONAL, cause
+        cause = facts.token_delay if event.time_ns <= facts.token_delay_until_ns else facts.last_token_passed
+        # Otherwise, the node was in another ring that the capture doesn't show.
+        is_same = self._ring is None or self._ring.seq == join.ring_seq
+        if (
+            self._state == OPERATIONAL
+            and is_same
+            and cause
+            and event.time_ns - facts.last_token_received_ns > 2 * self._hold_ns
+        ):
+            return GatherReason.TOKEN_LOST_OPERATIONAL, cause
         return None, None
 
-    def _was_alone(self, ring: RingId | None, draft: Draft) -> None:
-        """Before it met the others it may have been a ring of one that sent nothing: told late, but told."""
-        if self.full and ring is not None and ring != self._installed and self._facts.was_alone(ring):
-            self._operates(ring, draft, WHY_ALONE)
+    def _add_missed_single_node_ring(self, ring: RingId | None, event: PendingEvent) -> None:
+        """Add the events, belatedly, for an earlier single-node ring that sent no packets."""
+        if (
+            self.is_captured
+            and ring is not None
+            and ring != self._installed
+            and self._facts.was_operational_alone(ring)
+        ):
+            self._mark_operational(ring, event, SINGLE_NODE_RING_REASON)
 
-    def _commit_sent(self, commit: wire.CommitToken, draft: Draft) -> None:
+    def _handle_commit_sent(self, commit: wire.CommitToken, event: PendingEvent) -> None:
         ring, first_round = commit.ring_id, commit.token_seq <= len(commit.addr)
         cause = self._commit_received
         if first_round and (self._state != COMMIT or self._ring != ring):
-            self._was_alone(_old_ring(commit, self.nodeid), draft)
-            self._follow(ring)
-            self._state, why = COMMIT, WHY_COMMIT
+            self._add_missed_single_node_ring(_get_previous_ring(commit, self.nodeid), event)
+            self._switch_ring(ring)
+            self._state, reason = COMMIT, COMMIT_REASON
             if ring.rep == self.nodeid:
-                cause = self._gathered  # and consensus, which a capture does not show
+                cause = self._gathered  # The direct cause is consensus, which a capture doesn't show.
         elif not first_round and (self._state != RECOVERY or self._ring != ring):
-            self._follow(ring)
-            self._state, why = RECOVERY, WHY_RECOVERY
+            self._switch_ring(ring)
+            self._state, reason = RECOVERY, RECOVERY_REASON
         else:
             return
         self._commit = commit
-        draft.blame(self._before(draft, StateEntered(self._state, UNKNOWN, why, ring, commit.addr, ()), cause))
+        event.set_cause(
+            self._add_before(event, StateEntered(self._state, UNKNOWN, reason, ring, commit.addr, ()), cause)
+        )
 
-    def _install(self, why: str, draft: Draft, cause: Draft | None = None) -> None:
+    def _install_membership(self, reason: str, event: PendingEvent, cause: PendingEvent | None = None) -> None:
         ring = self._ring
         assert ring is not None
-        members = self._facts.members(ring) or ()
-        if self.full and self._facts.kept_to_itself(ring, self.nodeid):
+        members = self._facts.get_members(ring) or ()
+        if self.is_captured and self._facts.is_single_node_ring(ring, self.nodeid):
             members = (self.nodeid,)
         self._state = OPERATIONAL
-        entered = self._before(draft, StateEntered(OPERATIONAL, UNKNOWN, why, ring, members, ()), cause)
-        if not (members and self.full):
+        entered = self._add_before(event, StateEntered(OPERATIONAL, UNKNOWN, reason, ring, members, ()), cause)
+        if not (members and self.is_captured):
             return
-        joined, left = self._changes(ring, members)
-        unannounced = tuple(node for node in left if node not in self._announced)
-        self._before(draft, MembershipInstalled(ring, members, joined, left, unannounced), entered)
+        joined, left = self._compute_membership_changes(ring, members)
+        unannounced = tuple(node for node in left if node not in self._announced_leaves)
+        self._add_before(event, MembershipInstalled(ring, members, joined, left, unannounced), entered)
         self._installed, self._members = ring, members
-        self._announced.clear()
+        self._announced_leaves.clear()
 
-    def _changes(self, ring: RingId, members: tuple[int, ...]) -> tuple[tuple[int, ...], tuple[int, ...]]:
-        """Who joined and who left, as corosync computes it from the old rings in the commit token."""
+    def _compute_membership_changes(
+        self, ring: RingId, members: tuple[int, ...]
+    ) -> tuple[tuple[int, ...], tuple[int, ...]]:
+        """Return the (joined, left) node IDs, as corosync derives them from the commit token."""
         commit = self._commit
         if commit is None or commit.ring_id != ring:
             if members != (self.nodeid,):
-                return (), ()  # it was up before the capture began
+                return (), ()  # The ring formed before the capture began.
             if self._installed is None:
                 return members, ()
             return (), tuple(node for node in self._members if node != self.nodeid)
-        old = _old_ring(commit, self.nodeid)
+        old = _get_previous_ring(commit, self.nodeid)
         old_rings = {node: entry.ring_id for node, entry in zip(commit.addr, commit.entries, strict=True)}
         same = {node for node in members if old_rings.get(node) == old}
         if old == self._installed:
             same &= set(self._members)
-        elif old is not None and self._installed is None and self._facts.kept_to_itself(old, self.nodeid):
-            same = set()  # a fresh process comes from no ring
+        elif old is not None and self._installed is None and self._facts.is_single_node_ring(old, self.nodeid):
+            same = set()  # A new process has no previous ring.
         joined = tuple(node for node in members if node not in same)
         if old == self._installed:
             left = tuple(node for node in self._members if node not in same)
-        else:  # a ring between was not seen: who is in neither was gone by then
+        else:  # An intermediate ring wasn't captured. Nodes that aren't in the new ring have left by now.
             left = tuple(node for node in self._members if node not in members)
         return joined, left
 
 
-def _old_ring(commit: wire.CommitToken, nodeid: int) -> RingId | None:
-    """The ring a member comes from, by its line in the commit token."""
+def _get_previous_ring(commit: wire.CommitToken, nodeid: int) -> RingId | None:
+    """Return a node's previous ring from its entry in the commit token, or None if it has no entry."""
     if nodeid not in commit.addr:
         return None
     return commit.entries[commit.addr.index(nodeid)].ring_id

@@ -1,7 +1,8 @@
-"""Events of a recording before they have their numbers.
+"""Events of a recording that haven't been assigned an ID yet.
 
-What a node did follows from what it sent *later*, but belongs *before* it on the timeline. So events are drafted in
-any order, each in its place next to the datagram it belongs to, and numbered when all before them is known.
+What a node did often follows from a packet that it sent later, but belongs before that packet in the timeline. Events
+are therefore created in any order, each positioned next to its packet, and get their IDs once all earlier events are
+known.
 """
 
 from __future__ import annotations
@@ -10,111 +11,129 @@ from bisect import bisect_left
 from operator import attrgetter
 
 from totemviz.totem.effects import MembershipInstalled, StateEntered
-from totemviz.totem.states import Gather
+from totemviz.totem.states import GatherReason
 from totemviz.trace.events import (
     NO_CAUSE,
     Body,
+    CaptureGap,
     DatagramReceived,
     Event,
     HostLinkChanged,
     NodeSilent,
-    NotRecorded,
     ProcessStarted,
     RunStarted,
 )
-from totemviz.trace.timeline import PackedTimeline
-from totemviz.trace.token_runs import Turns
+from totemviz.trace.timeline import CompressedTimeline
+from totemviz.trace.token_runs import TokenRun
 
-_NEWS = (RunStarted, ProcessStarted, MembershipInstalled, NodeSilent, NotRecorded)
+_NOTABLE_TYPES = (RunStarted, ProcessStarted, MembershipInstalled, NodeSilent, CaptureGap)
 
-_ROOM = 32  # places around a datagram: half before, half after
+_POSITIONS_PER_PACKET = 32  # Half come before the packet, and half after it.
 
 
-class Draft:
-    """An event to be. Ordered by time, then by place."""
+class PendingEvent:
+    """An event that isn't in the timeline yet. Pending events are sorted by time and then position."""
 
-    __slots__ = ("_after", "_before", "body", "cause", "inferred", "node", "number", "place", "time_ns")
+    __slots__ = (
+        "_count_after",
+        "_count_before",
+        "body",
+        "cause",
+        "event_id",
+        "inferred",
+        "node",
+        "position",
+        "time_ns",
+    )
 
-    def __init__(self, time_ns: int, place: int, node: int, body: Body | Turns, inferred: bool) -> None:
+    def __init__(self, time_ns: int, position: int, node: int, body: Body | TokenRun, inferred: bool) -> None:
         self.time_ns = time_ns
-        self.place = place
+        self.position = position
         self.node = node
         self.body = body
         self.inferred = inferred
-        self.cause: Draft | None = None
-        self.number = NO_CAUSE
-        self._before = 0
-        self._after = 0
+        self.cause: PendingEvent | None = None
+        self.event_id = NO_CAUSE
+        self._count_before = 0
+        self._count_after = 0
 
-    def blame(self, cause: Draft | None) -> None:
-        """Name the cause, unless the clocks of two captures put the effect first."""
-        if cause is not None and (cause.time_ns, cause.place) < (self.time_ns, self.place):
+    def set_cause(self, cause: PendingEvent | None) -> None:
+        """Set the cause, unless it is None or clock differences between captures put it after the effect."""
+        if cause is not None and (cause.time_ns, cause.position) < (self.time_ns, self.position):
             self.cause = cause
 
 
-class Drafts:
-    """The drafts of a recording that are not written yet; ``news`` are those that are, and that the daemons would log.
+class PendingEvents:
+    """A buffer that sorts pending events and appends them to a timeline.
 
-    Times in the timeline are relative to ``epoch_ns``.
+    Attributes:
+        notable_events: The flushed events that the daemons would have logged.
+        epoch_ns: The Unix time of time 0 in the timeline. Pending events use Unix time.
     """
 
-    def __init__(self, timeline: PackedTimeline, epoch_ns: int) -> None:
-        self.news: list[Event] = []
+    def __init__(self, timeline: CompressedTimeline, epoch_ns: int) -> None:
+        self.notable_events: list[Event] = []
         self._timeline = timeline
         self.epoch_ns = epoch_ns
-        self._drafts: list[Draft] = []
-        self._place = 0
+        self._events: list[PendingEvent] = []
+        self._position = 0
 
     def add(
-        self, time_ns: int, node: int, body: Body | Turns, cause: Draft | None = None, inferred: bool = False
-    ) -> Draft:
-        """An event seen in the capture, with room for what is inferred from it."""
-        self._place += _ROOM
-        return self._keep(Draft(time_ns, self._place, node, body, inferred), cause)
+        self, time_ns: int, node: int, body: Body | TokenRun, cause: PendingEvent | None = None, inferred: bool = False
+    ) -> PendingEvent:
+        """Add an event, and reserve positions around it for the events that are inferred from it."""
+        self._position += _POSITIONS_PER_PACKET
+        return self._store(PendingEvent(time_ns, self._position, node, body, inferred), cause)
 
-    def before(self, main: Draft, node: int, body: Body, cause: Draft | None = None) -> Draft:
-        """An inferred event right before ``main``, after what was put there earlier."""
-        main._before += 1
-        place = main.place - _ROOM // 2 + main._before
-        return self._keep(Draft(main.time_ns, place, node, body, inferred=True), cause)
+    def add_before(
+        self, anchor: PendingEvent, node: int, body: Body, cause: PendingEvent | None = None
+    ) -> PendingEvent:
+        """Add an inferred event directly before `anchor`, after any that were already added there."""
+        anchor._count_before += 1
+        position = anchor.position - _POSITIONS_PER_PACKET // 2 + anchor._count_before
+        return self._store(PendingEvent(anchor.time_ns, position, node, body, inferred=True), cause)
 
-    def after(self, main: Draft, node: int, body: Body, cause: Draft | None = None) -> Draft:
-        """An inferred event right after ``main`` and what was put there earlier."""
-        main._after += 1
-        return self._keep(Draft(main.time_ns, main.place + main._after, node, body, inferred=True), cause)
+    def add_after(self, anchor: PendingEvent, node: int, body: Body, cause: PendingEvent | None = None) -> PendingEvent:
+        """Add an inferred event directly after `anchor`, after any that were already added there."""
+        anchor._count_after += 1
+        return self._store(
+            PendingEvent(anchor.time_ns, anchor.position + anchor._count_after, node, body, inferred=True), cause
+        )
 
-    def _keep(self, draft: Draft, cause: Draft | None) -> Draft:
-        draft.blame(cause)
-        self._drafts.append(draft)
-        return draft
+    def _store(self, event: PendingEvent, cause: PendingEvent | None) -> PendingEvent:
+        event.set_cause(cause)
+        self._events.append(event)
+        return event
 
-    def write(self, until_ns: int | None = None) -> None:
-        """Number the drafts in order and append them to the timeline: all, or those before a moment.
+    def flush(self, until_ns: int | None = None) -> None:
+        """Append the pending events before `until_ns` (None for all) to the timeline, in order.
 
-        Nothing may be drafted before that moment any more.
+        Afterward, don't add events that are earlier than `until_ns`.
         """
-        self._drafts.sort(key=attrgetter("time_ns", "place"))
-        end = len(self._drafts)
+        self._events.sort(key=attrgetter("time_ns", "position"))
+        end = len(self._events)
         if until_ns is not None:
-            end = bisect_left(self._drafts, until_ns, key=attrgetter("time_ns"))
+            end = bisect_left(self._events, until_ns, key=attrgetter("time_ns"))
         timeline, epoch_ns = self._timeline, self.epoch_ns
-        for draft in self._drafts[:end]:
-            cause = NO_CAUSE if draft.cause is None else draft.cause.number
-            body = draft.body
-            if isinstance(body, Turns):
-                draft.number = timeline.turn(body)
+        for event in self._events[:end]:
+            cause = NO_CAUSE if event.cause is None else event.cause.event_id
+            body = event.body
+            if isinstance(body, TokenRun):
+                event.event_id = timeline.append_token_run(body)
                 continue
             if isinstance(body, DatagramReceived):
                 body = DatagramReceived(body.source, cause, body.kind)
-            draft.number = timeline.append(draft.time_ns - epoch_ns, draft.node, cause, body, draft.inferred)
-            if isinstance(body, _NEWS) or (isinstance(body, HostLinkChanged | StateEntered) and _is_trouble(body)):
-                self.news.append(timeline[draft.number])
-            draft.cause = None  # or each would keep all before it
-        del self._drafts[:end]
+            event.event_id = timeline.append(event.time_ns - epoch_ns, event.node, cause, body, event.inferred)
+            if isinstance(body, _NOTABLE_TYPES) or (
+                isinstance(body, HostLinkChanged | StateEntered) and _is_notable_change(body)
+            ):
+                self.notable_events.append(timeline[event.event_id])
+            event.cause = None  # Otherwise, each event would keep its entire chain of causes in memory.
+        del self._events[:end]
 
 
-def _is_trouble(body: HostLinkChanged | StateEntered) -> bool:
-    """Whether a link went down or up, or the token was lost."""
+def _is_notable_change(body: HostLinkChanged | StateEntered) -> bool:
+    """Return whether a link went up or down, or the token was lost."""
     if isinstance(body, HostLinkChanged):
         return body.change in ("down", "up")
-    return body.reason == Gather.TOKEN_LOST_OPERATIONAL
+    return body.reason == GatherReason.TOKEN_LOST_OPERATIONAL

@@ -1,33 +1,45 @@
-"""Logs of real nodes: another door into the recorded world.
+"""Parsing of logs and command output from real nodes.
 
-files     a file → lines (packed, pasted); journal: the forms for machines
-heads     a line → time, node, daemon, text; stamps: times in every form
-entries   lines → what was said, by the tables that explain our own logs (``trace/loglines``)
-merge     several files and nodes → one story, with their clocks set right
-history   entries → what each node went through: its rings (ring_changes), starts, stops (moments: looked up by time)
-guests    the guests under HA: when each was off, and who started it again
-timeline  history → a timeline, for the cockpit
+- `reader` reads the lines of a file and removes copy-and-paste artifacts.
+- `structured` reads JSON, CSV, and journal export formats.
+- `syslog_header` splits a line into time, node, daemon, and text, and `timestamps` parses the time.
+- `parser` matches the lines against `totemviz.logcatalog` to produce log entries.
+- `merge` combines the entries of several files and corrects clock skew.
+- `history` reconstructs each node's starts, stops, and membership changes (`group_ring_changes`).
+- `command_output` parses the output of status commands, and `combine` adds it to the history.
+- `mixed_text` finds the logs, configuration, and command output in a forum post.
+- `guest_outages` finds the periods in which HA-managed guests were down.
+- `to_timeline` converts a history to a timeline, and `from_capture` converts a capture to log entries.
 """
 
-from totemviz.replay.logs.merge import Logs, read_logs
-from totemviz.replay.logs.parser import BOOTED, BOOTS, HOLE, LAST_WORDS, TOKEN_KEPT, UNREAD, LogEntry, Tally
-from totemviz.replay.logs.reader import JOURNAL, LogError
+from totemviz.replay.logs.merge import MergedLogs, read_logs
+from totemviz.replay.logs.parser import (
+    BOOT_MARKER,
+    BOOT_TEMPLATES,
+    CAPTURE_GAP,
+    LAST_LINE_BEFORE_BOOT,
+    TOKEN_DELAYED,
+    UNKNOWN_ERROR,
+    LogEntry,
+    ParseStats,
+)
+from totemviz.replay.logs.reader import JOURNALCTL_COMMAND, LogError
 from totemviz.replay.logs.timestamps import NO_TIME
 from totemviz.units import SECOND
 
 __all__ = [
-    "BOOTED",
-    "BOOTS",
-    "HOLE",
-    "JOURNAL",
-    "LAST_WORDS",
+    "BOOT_MARKER",
+    "BOOT_TEMPLATES",
+    "CAPTURE_GAP",
+    "JOURNALCTL_COMMAND",
+    "LAST_LINE_BEFORE_BOOT",
     "NO_TIME",
     "SECOND",
-    "TOKEN_KEPT",
-    "UNREAD",
+    "TOKEN_DELAYED",
+    "UNKNOWN_ERROR",
     "LogEntry",
     "LogError",
-    "Logs",
-    "Tally",
+    "MergedLogs",
+    "ParseStats",
     "read_logs",
 ]

@@ -1,6 +1,7 @@
-"""Logs and outputs of commands as one history: what a cluster wrote, and what it said when it was asked.
+"""Combination of logs, command output, and a corosync.conf into one history.
 
-The last moment of that history is now. No order in which somebody pasted things changes what is read.
+Command output describes the present, which is the end of the history. The result doesn't depend on the order in which
+the inputs were pasted.
 """
 
 from __future__ import annotations
@@ -11,50 +12,63 @@ from collections.abc import Iterable, Sequence
 from msgspec.structs import replace
 
 from totemviz.corosync.conf import CorosyncConf
-from totemviz.replay.logs import Logs
-from totemviz.replay.logs.command_output import Boots, FileSystem, Guests, Links, Status, Votes
-from totemviz.replay.logs.history import History, history
+from totemviz.replay.logs import MergedLogs
+from totemviz.replay.logs.command_output import (
+    BootList,
+    ClusterMembersFile,
+    CommandOutput,
+    HaManagerStatus,
+    LinkStatus,
+    QuorumStatus,
+)
+from totemviz.replay.logs.history import LogHistory, build_history
 
-ADDRESS = re.compile(r"[\d.]+|.*:.*")
+IP_ADDRESS_PATTERN = re.compile(r"[\d.]+|.*:.*")
 
 
-def evidence(
-    logs: Logs, outputs: Sequence[Status] = (), conf: CorosyncConf | None = None, written_s: float = 0.0
-) -> History:
-    """Put them together. ``written_s``: nothing is from later; where a year is missing it is the last that fits."""
+def combine_evidence(
+    logs: MergedLogs, outputs: Sequence[CommandOutput] = (), conf: CorosyncConf | None = None, written_s: float = 0.0
+) -> LogHistory:
+    """Build one history from logs, command output, and a corosync.conf.
+
+    `written_s` is the Unix time at which the input was saved, or 0 if it is unknown. A date without a year gets the
+    latest year that isn't after that time.
+    """
     nodes = conf.nodes if conf is not None else ()
-    tables = [output for output in outputs if isinstance(output, Boots)]
-    boots = [entry for output in tables for entry in output.entries(written_s)]
-    complete = {output.host for output in tables if output.is_complete}
+    boot_lists = [output for output in outputs if isinstance(output, BootList)]
+    boots = [entry for output in boot_lists for entry in output.to_boot_entries(written_s)]
+    complete = {output.host for output in boot_lists if output.is_complete}
     if boots:
         logs = replace(logs, entries=sorted([*logs.entries, *boots], key=lambda entry: entry.time_ns))
-    named = logs.names | {str(node.nodeid): node.name for node in nodes}
-    past = history(logs, named, _listed(outputs), complete)
-    past.outputs = tuple(outputs)
-    past.conf = conf
-    for output in past.shown(Votes):
-        if not output.own and len(past.hosts) == len(past.shown(Votes)) == 1:
-            output.own = past.hosts[0].own
-    past.names = dict(_named(outputs)) | past.names
-    return past
+    names = logs.names | {str(node.nodeid): node.name for node in nodes}
+    cluster_history = build_history(logs, names, _collect_ha_node_names(outputs), complete)
+    cluster_history.outputs = tuple(outputs)
+    cluster_history.conf = conf
+    for output in cluster_history.get_outputs(QuorumStatus):
+        if not output.local_id and len(cluster_history.hosts) == len(cluster_history.get_outputs(QuorumStatus)) == 1:
+            output.local_id = cluster_history.hosts[0].local_id
+    cluster_history.names = dict(_iter_node_names(outputs)) | cluster_history.names
+    return cluster_history
 
 
-def _listed(outputs: Iterable[Status]) -> set[str]:
-    """All nodes by name, if a list of HA's has them all."""
-    lists = [output for output in outputs if isinstance(output, Guests)]
-    if any(output.host and output.host not in output.managers for output in lists):
-        return set()  # it is cut short
-    return {name for output in lists for name in (*output.managers, output.master) if name}
+def _collect_ha_node_names(outputs: Iterable[CommandOutput]) -> set[str]:
+    """Return the node names in `ha-manager status` output, or an empty set if a list is incomplete."""
+    statuses = [output for output in outputs if isinstance(output, HaManagerStatus)]
+    if any(output.host and output.host not in output.lrm_states for output in statuses):
+        return set()  # The list is truncated.
+    return {name for output in statuses for name in (*output.lrm_states, output.master) if name}
 
 
-def _named(outputs: Iterable[Status]) -> Iterable[tuple[str, str]]:
-    """Ids and host names that the outputs tell together."""
+def _iter_node_names(outputs: Iterable[CommandOutput]) -> Iterable[tuple[str, str]]:
+    """Yield each (node ID, host name) pair that the command output reveals."""
     for output in outputs:
-        if isinstance(output, Votes):
+        if isinstance(output, QuorumStatus):
             yield from (
-                (node, name.partition(".")[0]) for node, name in output.members.items() if not ADDRESS.fullmatch(name)
+                (node, name.partition(".")[0])
+                for node, name in output.members.items()
+                if not IP_ADDRESS_PATTERN.fullmatch(name)
             )
-        if isinstance(output, FileSystem):
-            yield from ((one["id"], one["name"]) for one in output.told)
-        if isinstance(output, Votes | Links) and output.own and output.host:
-            yield output.own, output.host
+        if isinstance(output, ClusterMembersFile):
+            yield from ((fields["id"], fields["name"]) for fields in output.matches)
+        if isinstance(output, QuorumStatus | LinkStatus) and output.local_id and output.host:
+            yield output.local_id, output.host

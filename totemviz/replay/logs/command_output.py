@@ -1,8 +1,8 @@
-"""What a cluster says when it is asked: ``pvecm status``, corosync's own tools, ``ha-manager status``, ``systemctl``.
+"""Parsers for the output of `pvecm status`, `ha-manager status`, `systemctl`, and other commands.
 
-``status.toml`` has what the lines of each output look like. An output takes lines, one after the other, and says which
-are none of its own: so nobody needs to know where in a text it begins or ends, and what was cut away is only not known.
-The class of its name there says what follows from its lines.
+`command_output.toml` defines the line patterns of each command, in a table that is named after its parser class. A
+parser is fed one line at a time and rejects the lines that aren't part of its output. The output can therefore start
+and end anywhere in a text, and missing lines only leave values unknown.
 """
 
 from __future__ import annotations
@@ -14,91 +14,104 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 
-from totemviz.logcatalog.command_errors import refusal_in
-from totemviz.logcatalog.matcher import row
-from totemviz.replay.logs import LAST_WORDS, NO_TIME, LogEntry
-from totemviz.replay.logs.reader import cleaned
-from totemviz.replay.logs.syslog_header import OTHER, head_of
-from totemviz.replay.logs.timestamps import Clock
+from totemviz.logcatalog.command_errors import match_command_error
+from totemviz.logcatalog.matcher import catalog
+from totemviz.replay.logs import LAST_LINE_BEFORE_BOOT, NO_TIME, LogEntry
+from totemviz.replay.logs.reader import clean_line
+from totemviz.replay.logs.syslog_header import UNRELATED_PROCESS, split_line
+from totemviz.replay.logs.timestamps import TimestampParser
 
-SHOWN, RECORDED, CAPTURED = "status", "record", "capture"
-"""The ``way`` of entries that no daemon logged: a command printed what is so now, or what it knows of the past; or a
-capture shows it.
+STATUS_CHANNEL, RECORD_CHANNEL, CAPTURE_CHANNEL = "status", "record", "capture"
+"""The `LogEntry.channel` values of entries that no daemon logged.
+
+They mark a command's report of the current state, a command's record of past events, and an event from a capture.
 """
 
-_HEADING = re.compile(r"(?:#{1,6}|=+|-+) *([a-z][\w-]*\d) *:?(?:#*|=*|-*)|([a-z][\w-]*\d):")
-"""Where somebody writes which node the lines below are from."""
-PROMPT = re.compile(r"\[?(?:\w[\w.-]*@)(?P<host>[\w-]+)[\w.-]*[: ][^#$%>]{0,80}[#$%>] ?")
+_NODE_HEADING = re.compile(r"(?:#{1,6}|=+|-+) *([a-z][\w-]*\d) *:?(?:#*|=*|-*)|([a-z][\w-]*\d):")
+"""A heading that names the node that the following lines come from."""
+SHELL_PROMPT = re.compile(r"\[?(?:\w[\w.-]*@)(?P<host>[\w-]+)[\w.-]*[: ][^#$%>]{0,80}[#$%>] ?")
 _CTIME = re.compile(r"[A-Z][a-z]{2} [A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d \d{4}")
-_RULE = re.compile(r"[-=]{5,}")
+_SEPARATOR_LINE = re.compile(r"[-=]{5,}")
 _TASK_ERROR = "TASK ERROR: "
-_GAP = 3
-"""So many lines of something else may stand between two of one output."""
-_GOES_ON = ("link", "node", "card")
-"""What these name, holds for the lines below, too."""
-_IDS = ("id", "own")
-"""Node ids: corosync prints them both ways."""
-_ONE_BOOT_NS = 300 * 10**9
+_MAX_LINE_GAP = 3
+"""Maximum distance between two consecutive lines of the same output, in lines."""
+_INHERITED_GROUPS = ("link", "node", "card")
+"""Regex groups whose values also apply to the following lines."""
+_NODE_ID_GROUPS = ("id", "own")
+"""Regex groups that hold node IDs, which corosync prints in decimal or hexadecimal."""
+_SAME_BOOT_WINDOW_NS = 300 * 10**9
 
 
-_TABLE: dict[str, dict[str, dict[str, list[str]]]] = tomllib.loads(
+_PATTERN_TABLES: dict[str, dict[str, dict[str, list[str]]]] = tomllib.loads(
     Path(__file__).with_name("command_output.toml").read_text(encoding="utf-8")
 )
-_LINES = {
-    output: [(name, re.compile(one)) for part in parts.values() for name, every in part.items() for one in every]
-    for output, parts in _TABLE.items()
+_LINE_PATTERNS = {
+    output: [(name, re.compile(fields)) for part in parts.values() for name, every in part.items() for fields in every]
+    for output, parts in _PATTERN_TABLES.items()
 }
 
 
-def _decimal(number: str) -> str:
+def _to_decimal(number: str) -> str:
     return str(int(number, 16 if "x" in number else 10))
 
 
-def entry_of(host: str, text: str, time_ns: int = NO_TIME, stamp: str = "", template: str = "") -> LogEntry:
-    """A line that a command printed."""
-    process, way = ("kernel" if template in row.KERNEL_STARTS else "", RECORDED if template else SHOWN)
-    return LogEntry(time_ns, time_ns, host, process, 0, "", "", text, template, (), 0, 0, stamp, way)
+def create_output_entry(host: str, text: str, time_ns: int = NO_TIME, stamp: str = "", template: str = "") -> LogEntry:
+    """Create a log entry for a line of command output.
+
+    With a `template`, the entry records a past event. Without one, it describes the current state.
+    """
+    process, channel = (
+        "kernel" if template in catalog.KERNEL_STARTS else "",
+        RECORD_CHANNEL if template else STATUS_CHANNEL,
+    )
+    return LogEntry(time_ns, time_ns, host, process, 0, "", "", text, template, (), 0, 0, stamp, channel)
 
 
-class Status:
-    """What one ``command`` printed. ``host``: whom the prompt names, "" if nothing tells.
+class CommandOutput:
+    """The parsed output of one command.
 
-    ``lines``: those that say something, by what they say; ``told``: what the patterns found in each line;
-    ``numbers``: all lines that belong to it, from 1 on.
+    Attributes:
+        host: The host name from the shell prompt, or empty if it is unknown.
+        command: The command line after the prompt, or empty if it is unknown.
+        lines: The informative lines, by the key that `command_output.toml` gives them.
+        matches: The named regex groups of each accepted line, plus the whole line as `line`.
+        line_numbers: The numbers of all lines that belong to the output, starting from 1.
     """
 
     def __init__(self, host: str = "", command: str = "") -> None:
         self.host, self.command = host, command
         self.lines: dict[str, str] = {}
-        self.told: list[dict[str, str]] = []
-        self.numbers: list[int] = []
+        self.matches: list[dict[str, str]] = []
+        self.line_numbers: list[int] = []
 
-    def take(self, line: str) -> bool:
-        """Learn from a line; False: it belongs to something else, or to the next output of this kind."""
-        for name, pattern in _LINES[type(self).__name__]:
-            if (says := pattern.fullmatch(line)) is not None:
-                found = {"line": line} | {group: text for group, text in says.groupdict().items() if text is not None}
-                found |= {group: _decimal(found[group]) for group in _IDS if group in found}
-                kept = name.format(**found)
-                if kept in self.lines:
+    def feed(self, line: str) -> bool:
+        """Parse a line, and return False if it belongs to other text or to the next output of this kind."""
+        for name, pattern in _LINE_PATTERNS[type(self).__name__]:
+            if (match := pattern.fullmatch(line)) is not None:
+                fields = {"line": line} | {group: text for group, text in match.groupdict().items() if text is not None}
+                fields |= {group: _to_decimal(fields[group]) for group in _NODE_ID_GROUPS if group in fields}
+                key = name.format(**fields)
+                if key in self.lines:
                     return False
-                self.lines |= {kept: line} if kept else {}
-                before = self.told[-1] if self.told else {}
-                self.told.append({group: before[group] for group in _GOES_ON if group in before} | found)
+                self.lines |= {key: line} if key else {}
+                previous = self.matches[-1] if self.matches else {}
+                self.matches.append(
+                    {group: previous[group] for group in _INHERITED_GROUPS if group in previous} | fields
+                )
                 return True
         return False
 
-    def all_of(self, group: str) -> list[dict[str, str]]:
-        """What was found in each line that tells this."""
-        return [one for one in self.told if group in one]
+    def get_matches(self, group: str) -> list[dict[str, str]]:
+        """Return the captured groups of every line that has a value for the named regex `group`."""
+        return [fields for fields in self.matches if group in fields]
 
-    def last(self, group: str) -> str:
-        """What the last of them says; "" if there is none."""
-        return next((one[group] for one in reversed(self.told) if group in one), "")
+    def get_last_value(self, group: str) -> str:
+        """Return the last value captured by the named regex `group`, or "" if no line matched it."""
+        return next((fields[group] for fields in reversed(self.matches) if group in fields), "")
 
     @property
     def time(self) -> str:
-        """When it was printed, in ISO 8601; "" if nothing tells."""
+        """The latest timestamp in the output, in ISO 8601 format, or "" if there is none."""
         times = []
         for stamp in filter(None, map(_CTIME.search, self.lines.values())):
             with suppress(ValueError):
@@ -107,78 +120,89 @@ class Status:
 
     @property
     def time_s(self) -> int:
-        """The time as logs have it, in seconds since 1970; 0 if nothing tells."""
+        """The latest timestamp in the output, in local seconds since 1970, or 0 if there is none."""
         return int(datetime.fromisoformat(self.time).replace(tzinfo=UTC).timestamp()) if self.time else 0
 
-    def shows(self, *keys: str) -> list[LogEntry]:
-        """The lines that say these things, or the first one, as entries of a history whose last moment is now."""
+    def to_entries(self, *keys: str) -> list[LogEntry]:
+        """Return the lines with these keys as log entries, or the first line if no key is present."""
         time = self.time
         lines = [self.lines[key] for key in keys if key in self.lines] or list(self.lines.values())[:1]
-        return [entry_of(self.host, line, Clock().read("iso", time), time) for line in lines]
+        return [create_output_entry(self.host, line, TimestampParser().parse("iso", time), time) for line in lines]
 
 
-class Device(Status):
-    """Whether the quorum device's server is there; ``state`` is ``Connected`` or not."""
+class QdeviceToolStatus(CommandOutput):
+    """The output of `corosync-qdevice-tool -s`."""
 
     @property
     def state(self) -> str:
+        """The state of the connection to the QNetd host, such as `Connected`, or "" if it is unknown."""
         return self.lines.get("State", "").partition(":")[2].strip()
 
 
-class Votes(Status):
-    """The ring as one node sees it. ``own``: the id of who was asked."""
+class QuorumStatus(CommandOutput):
+    """The output of `pvecm status`, `pvecm nodes`, or `corosync-quorumtool`.
+
+    `local_id` is the ID of the node on which the command ran, or "" if it is unknown.
+    """
 
     def __init__(self, host: str = "", command: str = "") -> None:
         super().__init__(host, command)
-        self.own = ""
+        self.local_id = ""
 
-    def take(self, line: str) -> bool:
-        is_taken = super().take(line)
-        if is_taken:
-            self.own = self.told[-1].get("id" if "(local)" in line else "own", self.own)
-        return is_taken
+    def feed(self, line: str) -> bool:
+        is_accepted = super().feed(line)
+        if is_accepted:
+            self.local_id = self.matches[-1].get("id" if "(local)" in line else "own", self.local_id)
+        return is_accepted
 
     @property
     def members(self) -> dict[str, str]:
-        """Names or addresses by node id."""
-        return {one["id"]: one["name"] for one in self.all_of("name")}
+        """The name or address of each member, by node ID."""
+        return {fields["id"]: fields["name"] for fields in self.get_matches("name")}
 
     @property
-    def apart(self) -> list[str]:
-        """Members that do not use the quorum device."""
-        return [one["id"] for one in self.all_of("use") if one["use"] == "NR"]
+    def members_without_qdevice(self) -> list[str]:
+        """The IDs of the members that haven't registered the QDevice."""
+        return [fields["id"] for fields in self.get_matches("use") if fields["use"] == "NR"]
 
     @property
     def device_votes(self) -> int:
-        """Votes that the quorum device may have."""
-        return next((int(one.get("device_votes", one["votes"])) for one in self.all_of("votes") if one["id"] == "0"), 0)
+        """The number of votes that the QDevice is configured to provide."""
+        return next(
+            (
+                int(fields.get("device_votes", fields["votes"]))
+                for fields in self.get_matches("votes")
+                if fields["id"] == "0"
+            ),
+            0,
+        )
 
     @property
     def votes(self) -> dict[str, int]:
-        """Those of each member, the quorum device's under "0"."""
-        return {one["id"]: int(one["votes"]) for one in self.all_of("votes")}
+        """The votes of each member by node ID. The QDevice has the ID "0"."""
+        return {fields["id"]: int(fields["votes"]) for fields in self.get_matches("votes")}
 
-    def number(self, key: str) -> int:
-        """The figure behind a key, 0 if there is none."""
-        found = re.search(r": *(\d{1,9})\b", self.lines.get(key, ""))
-        return int(found[1]) if found is not None else 0
+    def get_number(self, key: str) -> int:
+        """Return the number on the line with this key, or 0 if there is none."""
+        match = re.search(r": *(\d{1,9})\b", self.lines.get(key, ""))
+        return int(match[1]) if match is not None else 0
 
     @property
     def expected(self) -> int:
-        return self.number("Expected votes")
+        return self.get_number("Expected votes")
 
     @property
-    def votes_there(self) -> int:
-        return self.number("Total votes")
+    def total_votes(self) -> int:
+        return self.get_number("Total votes")
 
     @property
-    def needed(self) -> int:
-        """Votes for quorum."""
-        return self.number("Quorum")
+    def quorum_votes(self) -> int:
+        """The number of votes that quorum requires, or 0 if it is unknown."""
+        return self.get_number("Quorum")
 
     @property
     def flags(self) -> str:
-        """What is special about it, in corosync's words: ``2Node`` if either of two nodes has quorum alone."""
+        """The `Flags` line, which contains `2Node` if either of two nodes is quorate by itself."""
         return self.lines.get("Flags", "")
 
     @property
@@ -190,286 +214,349 @@ class Votes(Status):
         return self.votes.get("0", 0) > 0
 
     @property
-    def nodes(self) -> int:
-        """How many are in the ring."""
-        return self.number("Nodes") or len(self.members)
+    def node_count(self) -> int:
+        """The number of nodes in the membership."""
+        return self.get_number("Nodes") or len(self.members)
 
     @property
     def quorate(self) -> bool | None:
-        """None if nothing tells; where the line that says it is missing, the votes do."""
+        """Whether the node is quorate, or None if unknown. Without a `CheckQuorum` line, the votes decide."""
         if "Quorate" in self.lines:
             return "No" not in self.lines["Quorate"]
-        return self.votes_there >= self.needed if self.votes_there and self.needed else None
+        return self.total_votes >= self.quorum_votes if self.total_votes and self.quorum_votes else None
 
 
-class Pacemaker(Status):
-    """That another stack is there is all we take."""
+class PacemakerStatus(CommandOutput):
+    """The output of `crm_mon` or `pcs status`, which only shows that the cluster uses Pacemaker."""
 
 
-class FileSystem(Status):
-    """Whom pmxcfs sees, each by ``name`` and ``id``; ``online`` is "1" or "0"."""
+class ClusterMembersFile(CommandOutput):
+    """The contents of `/etc/pve/.members`. Each match has `name`, `id`, and `online` ("1" or "0")."""
 
 
-class Links(Status):
-    """The links of a node. ``up``: whether one to a node works, by (link, node id); ``mtu``: the largest packet."""
+class LinkStatus(CommandOutput):
+    """The output of `corosync-cfgtool -s` or `corosync-cfgtool -n`.
+
+    Attributes:
+        up: Whether each link is connected, by (link number, node ID).
+        mtu: The MTU of each link, by (link number, node ID).
+    """
 
     def __init__(self, host: str = "", command: str = "") -> None:
         super().__init__(host, command)
         self.up: dict[tuple[str, str], bool] = {}
         self.mtu: dict[tuple[str, str], int] = {}
 
-    def take(self, line: str) -> bool:
-        is_taken = super().take(line)
-        if is_taken and (state := self.told[-1].get("state")) is not None:
-            link, node = to = self.told[-1].get("link", ""), self.told[-1].get("node", "")
+    def feed(self, line: str) -> bool:
+        is_accepted = super().feed(line)
+        if is_accepted and (state := self.matches[-1].get("state")) is not None:
+            link, node = key = self.matches[-1].get("link", ""), self.matches[-1].get("node", "")
             is_up = state in ("connected", "1") or ("ring" in state and "FAULTY" not in state)
-            if not is_up or to not in self.up:
+            if not is_up or key not in self.up:
                 self.lines[f"{link} {node}"] = line
-            self.up[to] = is_up and self.up.get(to, True)
-            self.mtu |= {to: int(self.told[-1]["mtu"])} if "mtu" in self.told[-1] else {}
-        return is_taken
+            self.up[key] = is_up and self.up.get(key, True)
+            self.mtu |= {key: int(self.matches[-1]["mtu"])} if "mtu" in self.matches[-1] else {}
+        return is_accepted
 
     @property
-    def own(self) -> str:
-        """The id of who was asked."""
-        return self.last("own")
+    def local_id(self) -> str:
+        """The ID of the node on which the command ran, or "" if it is unknown."""
+        return self.get_last_value("own")
 
     @property
     def addresses(self) -> list[str]:
-        """Its own."""
-        return [one["address"] for one in self.all_of("address") if one["address"]]
+        """The addresses of the local node."""
+        return [fields["address"] for fields in self.get_matches("address") if fields["address"]]
 
-    def by_node(self) -> dict[str, dict[str, bool]]:
-        """Whether each link to a node works."""
-        found: dict[str, dict[str, bool]] = {}
+    def group_by_node(self) -> dict[str, dict[str, bool]]:
+        """Return whether each link is connected, by node ID and then by link number."""
+        by_node: dict[str, dict[str, bool]] = {}
         for (link, node), is_up in self.up.items():
-            found.setdefault(node, {})[link] = is_up
-        return found
+            by_node.setdefault(node, {})[link] = is_up
+        return by_node
 
 
-class Cards(Status):
-    """Network cards: the name of each by its addresses, and which of them have no link."""
+class NicStatus(CommandOutput):
+    """The output of `ip address` or `ip -br address`."""
 
     @property
     def by_address(self) -> dict[str, str]:
-        cards = ((one["card"], one["addresses"].split()) for one in self.all_of("addresses"))
-        return {address.partition("/")[0]: card for card, addresses in cards for address in addresses}
+        """The interface names by IP address."""
+        nics = ((fields["card"], fields["addresses"].split()) for fields in self.get_matches("addresses"))
+        return {address.partition("/")[0]: nic for nic, addresses in nics for address in addresses}
 
     @property
     def without_link(self) -> set[str]:
-        return {one["card"] for one in self.all_of("state") if "DOWN" in one["state"]}
+        """The names of the interfaces that are down."""
+        return {fields["card"] for fields in self.get_matches("state") if "DOWN" in fields["state"]}
 
 
-class Guests(Status):
-    """What HA does. ``managers``: the state of each node's LRM; ``services``: node and state of each guest."""
+class HaManagerStatus(CommandOutput):
+    """The output of `ha-manager status`."""
 
     @property
     def master(self) -> str:
-        return self.last("master")
+        return self.get_last_value("master")
 
     @property
     def master_state(self) -> str:
-        """``active``, or how the master is silent."""
-        return next((one["mode"] for one in self.all_of("master")), "")
+        """The state of the HA master, such as `active`, or "" if no master is listed."""
+        return next((fields["mode"] for fields in self.get_matches("master")), "")
 
     @property
-    def managers(self) -> dict[str, str]:
-        return {one["lrm"]: one["mode"] for one in self.all_of("lrm")}
+    def lrm_states(self) -> dict[str, str]:
+        """The state of each node's LRM, by node name."""
+        return {fields["lrm"]: fields["mode"] for fields in self.get_matches("lrm")}
 
     @property
     def services(self) -> dict[str, tuple[str, str]]:
-        return {one["key"]: (one["at"], one["state"]) for one in self.all_of("at")}
+        """The (node name, state) of each HA service, by service ID."""
+        return {fields["key"]: (fields["at"], fields["state"]) for fields in self.get_matches("at")}
 
     @property
-    def without_quorum(self) -> str:
-        """The node that was asked, if it has none: then all else is as old as its last quorum."""
-        return (self.last("asked") or self.host or "-") if "No quorum" in self.lines.get("quorum", "") else ""
+    def node_without_quorum(self) -> str:
+        """The local node's name if it has no quorum ("-" if the name is unknown), or "" if it has quorum.
+
+        Without quorum, the rest of the output dates from the last time that the node was quorate.
+        """
+        return (self.get_last_value("asked") or self.host or "-") if "No quorum" in self.lines.get("quorum", "") else ""
 
     @property
     def fenced(self) -> list[str]:
-        """Nodes that the master takes for dead."""
+        """The names of the nodes that have a service in the `fence` state."""
         return sorted({node for node, state in self.services.values() if state == "fence"})
 
-    def of_state(self, *states: str) -> list[str]:
+    def find_services(self, *states: str) -> list[str]:
+        """Return the IDs of the services that are in one of these states."""
         return [service for service, (_, state) in self.services.items() if state in states]
 
-    def on(self, nodes: Iterable[str], *states: str) -> list[str]:
-        """Guests in these states on these nodes."""
-        there = {*nodes}
-        return [service for service in self.of_state(*states) if self.services[service][0] in there]
+    def find_services_on(self, nodes: Iterable[str], *states: str) -> list[str]:
+        """Return the IDs of the services on these nodes that are in one of these states."""
+        node_names = {*nodes}
+        return [service for service in self.find_services(*states) if self.services[service][0] in node_names]
 
 
-class Unit(Status):
-    """A service of systemd; ``state`` is ``active (running)`` and the like."""
+class SystemdUnitStatus(CommandOutput):
+    """The output of `systemctl status` or `systemctl --failed` for one unit."""
 
     @property
     def name(self) -> str:
-        return self.last("name")
+        return self.get_last_value("name")
 
     @property
     def state(self) -> str:
+        """The state of the unit, such as `active (running)`, or "" if it is unknown."""
         if "Active" in self.lines:
             return self.lines["Active"].partition(": ")[2].partition(" since ")[0]
-        return f"{self.last('active')} ({self.last('sub')})" if self.last("active") else ""
+        return (
+            f"{self.get_last_value('active')} ({self.get_last_value('sub')})" if self.get_last_value("active") else ""
+        )
 
 
-class Space(Status):
-    """File systems by where they are mounted: all, and the ``full`` ones, without room."""
+class DiskFreeOutput(CommandOutput):
+    """The output of `df`."""
 
     @property
     def mounted(self) -> list[str]:
-        return [one["at"] for one in self.all_of("at")]
+        """The mount points of all listed file systems."""
+        return [fields["at"] for fields in self.get_matches("at")]
 
     @property
     def full(self) -> list[str]:
-        return [one["at"] for one in self.all_of("at") if one["used"] == "100"]
+        """The mount points of the file systems that are 100% full."""
+        return [fields["at"] for fields in self.get_matches("at") if fields["used"] == "100"]
 
 
-class Boots(Status):
-    """When a machine started, was shut down, and said its last word.
+class BootList(CommandOutput):
+    """The output of `last -x` or `journalctl --list-boots`, which lists boots and shutdowns.
 
-    Who was logged in, and what ran, until a ``crash``, shows that no shutdown came before the next start.
+    In the output of `last`, a session that ends with `crash` shows that no shutdown preceded the next boot.
     """
 
     @property
     def is_complete(self) -> bool:
-        """Does it have each shutdown? Then a start without one before it followed a crash."""
-        return "-x" in self.command or any("crash" in one or one.get("what") == "shutdown" for one in self.told)
+        """Whether every shutdown is listed, so that a boot without a prior shutdown indicates a crash."""
+        return "-x" in self.command or any(
+            "crash" in fields or fields.get("what") == "shutdown" for fields in self.matches
+        )
 
-    def entries(self, written_s: float) -> list[LogEntry]:
-        """The same as entries of the machine's log; the journal knows the second, ``last`` only the minute."""
-        clock = Clock(written_s)
+    def to_boot_entries(self, written_s: float) -> list[LogEntry]:
+        """Convert the boots, shutdowns, and crashes to log entries.
 
-        def entry(one: dict[str, str], group: str, template: str) -> LogEntry:
-            kind, stamp = ("month", f"{one[group]}:00") if group == "at" else ("iso", one[group])
-            return entry_of(self.host, one["line"], clock.read(kind, stamp), stamp, template)
+        The journal's times are accurate to the second, and those of `last` to the minute. `written_s` is the Unix time
+        at which the output was saved, and determines the year.
+        """
+        clock = TimestampParser(written_s)
 
-        (starts,), (unloading,) = row.KERNEL_STARTS, row.UNLOADING
-        exact = [entry(one, "first", starts) for one in self.all_of("first")]
-        ends = [entry(one, "last", LAST_WORDS) for one in self.all_of("last")[:-1]]
-        rough = [entry(one, "at", starts) for one in self.all_of("what") if one["what"] == "reboot"]
-        rough = [one for one in rough if not any(abs(one.time_ns - boot.time_ns) < _ONE_BOOT_NS for boot in exact)]
-        stops = [entry(one, "at", unloading) for one in self.all_of("what") if one["what"] == "shutdown"]
+        def create_entry(fields: dict[str, str], group: str, template: str) -> LogEntry:
+            kind, stamp = ("month", f"{fields[group]}:00") if group == "at" else ("iso", fields[group])
+            return create_output_entry(self.host, fields["line"], clock.parse(kind, stamp), stamp, template)
+
+        (starts,), (unloading,) = catalog.KERNEL_STARTS, catalog.UNLOADING
+        exact = [create_entry(fields, "first", starts) for fields in self.get_matches("first")]
+        ends = [create_entry(fields, "last", LAST_LINE_BEFORE_BOOT) for fields in self.get_matches("last")[:-1]]
+        rough = [
+            create_entry(fields, "at", starts) for fields in self.get_matches("what") if fields["what"] == "reboot"
+        ]
+        rough = [
+            approximate
+            for approximate in rough
+            if not any(abs(approximate.time_ns - boot.time_ns) < _SAME_BOOT_WINDOW_NS for boot in exact)
+        ]
+        stops = [
+            create_entry(fields, "at", unloading) for fields in self.get_matches("what") if fields["what"] == "shutdown"
+        ]
         crashes = []
-        for crash in (entry(one, "at", LAST_WORDS) for one in self.all_of("crash")):
+        for crash in (create_entry(fields, "at", LAST_LINE_BEFORE_BOOT) for fields in self.get_matches("crash")):
             later = [boot for boot in exact + rough if boot.time_ns > crash.time_ns]
-            if boot := min(later, key=lambda one: one.time_ns, default=None):  # until when it ran nobody knows
-                crashes.append(entry_of(self.host, crash.text, boot.time_ns, boot.stamp, LAST_WORDS))
+            # The time of the crash is unknown, so use the time of the next boot.
+            if boot := min(later, key=lambda candidate: candidate.time_ns, default=None):
+                crashes.append(
+                    create_output_entry(self.host, crash.text, boot.time_ns, boot.stamp, LAST_LINE_BEFORE_BOOT)
+                )
         return [*crashes, *exact, *ends, *rough, *stops]
 
 
-class Clocks(Status):
-    """What a machine says of its clock."""
+class ClockStatus(CommandOutput):
+    """The output of `timedatectl`, `chronyc tracking`, or `date`."""
 
     @property
-    def is_set(self) -> bool | None:
-        """Does anybody set it? None if nothing tells."""
-        return self.last("set") not in ("no", "Not synchronised") if self.all_of("set") else None
+    def is_synchronized(self) -> bool | None:
+        """Whether the clock is synchronized with a time server, or None if the output doesn't say."""
+        return self.get_last_value("set") not in ("no", "Not synchronised") if self.get_matches("set") else None
 
     @property
-    def day_s(self) -> int | None:
-        """The time of day; None if nothing tells."""
-        for one in self.all_of("hour"):
-            hour = int(one["hour"]) % 12 + (12 if one["half"] == "PM" else 0) if "half" in one else int(one["hour"])
-            return 3600 * hour + 60 * int(one["minute"]) + int(one["second"])
+    def time_of_day_s(self) -> int | None:
+        """The time of day in seconds since midnight, or None if the output doesn't show it."""
+        for fields in self.get_matches("hour"):
+            hour = (
+                int(fields["hour"]) % 12 + (12 if fields["half"] == "PM" else 0)
+                if "half" in fields
+                else int(fields["hour"])
+            )
+            return 3600 * hour + 60 * int(fields["minute"]) + int(fields["second"])
         return None
 
 
-class Ping(Status):
-    """That somebody answered is all we take."""
+class PingOutput(CommandOutput):
+    """The output of `ping`, which only shows that a host replied."""
 
 
-class Interfaces(Status):
-    """How the network is set up; ``ports`` are network cards."""
+class InterfacesFile(CommandOutput):
+    """The contents of `/etc/network/interfaces`. The `ports` group of a match lists NICs."""
 
 
-class Sizes(Status):
-    """The ``size`` of what lies in each ``folder``."""
+class DirectorySizes(CommandOutput):
+    """The output of `du -sh`. Each match has a `size` and a `folder`."""
 
 
-class Refused(Status):
-    """What a command said instead of an answer, perhaps quoted in a sentence. ``about``: what it was about.
+class CommandErrorOutput(CommandOutput):
+    """An error message from a command, which might be quoted inside a sentence.
 
-    ``why``: the page that tells what it means (``trace.refusals``).
+    Attributes:
+        error_name: The key of the error in `logcatalog/command_errors.toml`.
+        error_values: The values that the error's pattern captured.
     """
 
-    why: str = ""
-    about: tuple[str, ...] = ()
+    error_name: str = ""
+    error_values: tuple[str, ...] = ()
 
-    def take(self, line: str) -> bool:
-        found = refusal_in(line)
-        if found is None or self.why not in ("", found[0]):
+    def feed(self, line: str) -> bool:
+        error = match_command_error(line)
+        if error is None or self.error_name not in ("", error[0]):
             return False
-        if not self.why:
-            self.why, self.about = found
+        if not self.error_name:
+            self.error_name, self.error_values = error
         self.lines.setdefault("why", line)
         return True
 
 
-class Typed(Status):
-    """A command that changed the cluster, whatever it printed: ``deleted`` is a node whose folder is gone."""
+class TypedCommand(CommandOutput):
+    """A command line that changed the cluster, regardless of its output.
+
+    The `deleted` group of a match names a node whose directory was removed.
+    """
 
 
-class Join(Status):
-    """A node joined with its address ``own``, and had asked ``other``; "" if nothing tells."""
-
-    @property
-    def own(self) -> str:
-        given = re.search(r"--link0 ([\d.]+)", self.command)
-        return self.last("with") or (given[1] if given else "")
+class JoinOutput(CommandOutput):
+    """The output of `pvecm add`."""
 
     @property
-    def other(self) -> str:
-        typed = re.search(r"pvecm add ([\d.]+)\b", self.command)
-        return self.last("asked") or (typed[1] if typed else "")
+    def local_address(self) -> str:
+        """The address with which the node joined, or "" if it is unknown."""
+        option = re.search(r"--link0 ([\d.]+)", self.command)
+        return self.get_last_value("with") or (option[1] if option else "")
+
+    @property
+    def peer_address(self) -> str:
+        """The address of the cluster node that was contacted, or "" if it is unknown."""
+        argument = re.search(r"pvecm add ([\d.]+)\b", self.command)
+        return self.get_last_value("asked") or (argument[1] if argument else "")
 
 
-def _begins(form: type[Status]) -> re.Pattern[str]:
-    every = (one for patterns in _TABLE[form.__name__]["begins"].values() for one in patterns)
-    return re.compile("|".join(re.sub(r"\?P<\w+>", "?:", one) for one in every))
+def _compile_start_pattern(output_type: type[CommandOutput]) -> re.Pattern[str]:
+    sources = (source for patterns in _PATTERN_TABLES[output_type.__name__]["begins"].values() for source in patterns)
+    return re.compile("|".join(re.sub(r"\?P<\w+>", "?:", source) for source in sources))
 
 
-FORMS = {form: _begins(form) for form in Status.__subclasses__() if "begins" in _TABLE.get(form.__name__, ())}
-"""All outputs, and how they begin."""
+START_PATTERNS = {
+    form: _compile_start_pattern(form)
+    for form in CommandOutput.__subclasses__()
+    if "begins" in _PATTERN_TABLES.get(form.__name__, ())
+}
+"""The pattern of the lines that can start each type of output."""
 
 
-def read_statuses(text: Iterable[str]) -> list[Status]:
-    """All outputs in a text, whatever else is in it, in an order of their own."""
-    found: list[Status] = []
-    current: Status | None = None
-    host, command, asked = "", "", 0
+def parse_command_outputs(text: Iterable[str]) -> list[CommandOutput]:
+    """Find and parse all command output in the lines of a text, ignoring everything else.
+
+    The results are sorted by type, host, and content, so their order in the text doesn't matter.
+    """
+    outputs: list[CommandOutput] = []
+    current: CommandOutput | None = None
+    host, command, prompt_line = "", "", 0
     for number, raw in enumerate(text, 1):
-        line = cleaned(raw).strip()
-        if (heading := _HEADING.fullmatch(line)) is not None:
-            host, command, asked, current = heading[1] or heading[2], "", number, None
+        line = clean_line(raw).strip()
+        if (heading := _NODE_HEADING.fullmatch(line)) is not None:
+            host, command, prompt_line, current = heading[1] or heading[2], "", number, None
             continue
-        if (prompt := PROMPT.match(line)) is not None:
-            host, asked, line, current = prompt["host"], number, line[prompt.end() :], None
+        if (prompt := SHELL_PROMPT.match(line)) is not None:
+            host, prompt_line, line, current = prompt["host"], number, line[prompt.end() :], None
             command = line
-            if (typed := Typed(host, command)).take(line):
-                typed.numbers.append(number)
-                found.append(typed)
-        if not line or _RULE.fullmatch(line):
+            if (typed := TypedCommand(host, command)).feed(line):
+                typed.line_numbers.append(number)
+                outputs.append(typed)
+        if not line or _SEPARATOR_LINE.fullmatch(line):
             continue
-        if current is None or number - current.numbers[-1] > _GAP or not current.take(line):
-            form = next((form for form, begins in FORMS.items() if begins.fullmatch(line)), None)
-            if form is None and (_is_logged(line) or refusal_in(line) is None):
+        if current is None or number - current.line_numbers[-1] > _MAX_LINE_GAP or not current.feed(line):
+            output_type = next(
+                (output_type for output_type, pattern in START_PATTERNS.items() if pattern.fullmatch(line)), None
+            )
+            if output_type is None and (_is_daemon_log_line(line) or match_command_error(line) is None):
                 continue
-            # a task's log is copied from the web interface: a prompt far above it is another node's as likely as not
-            is_elsewhere = line.startswith(_TASK_ERROR) and number - asked > _GAP
-            current = (form or Refused)(*("", "") if is_elsewhere else (host, command))
-            current.take(line)
-            current.numbers += [asked] if asked and not is_elsewhere else []
-            found.append(current)
-        current.numbers.append(number)
-    owns: dict[str, str] = {}
-    for one in found:
-        if isinstance(one, Votes) and one.own and owns.setdefault(one.host, one.own) != one.own:
-            one.host = ""  # no prompt stands above what another node said
-    return sorted(found, key=lambda one: (type(one).__name__, one.host, sorted(one.lines.values())))
+            # Task logs are copied from the web interface, so a distant prompt might belong to another node.
+            is_elsewhere = line.startswith(_TASK_ERROR) and number - prompt_line > _MAX_LINE_GAP
+            current = (output_type or CommandErrorOutput)(*("", "") if is_elsewhere else (host, command))
+            current.feed(line)
+            current.line_numbers += [prompt_line] if prompt_line and not is_elsewhere else []
+            outputs.append(current)
+        current.line_numbers.append(number)
+    ids_by_host: dict[str, str] = {}
+    for output in outputs:
+        if (
+            isinstance(output, QuorumStatus)
+            and output.local_id
+            and ids_by_host.setdefault(output.host, output.local_id) != output.local_id
+        ):
+            output.host = ""  # This output is from another node and has no prompt of its own.
+    return sorted(outputs, key=lambda output: (type(output).__name__, output.host, sorted(output.lines.values())))
 
 
-def _is_logged(line: str) -> bool:
-    """Whether a daemon wrote it: then it is read as a line of its log. The end of a task is read as both."""
-    head = head_of(line)
-    return head is not None and (head.pid > 0 or head.process != OTHER) and not line.startswith(_TASK_ERROR)
+def _is_daemon_log_line(line: str) -> bool:
+    """Return whether a daemon logged the line. A `TASK ERROR` line counts as command output too."""
+    header = split_line(line)
+    return (
+        header is not None
+        and (header.pid > 0 or header.process != UNRELATED_PROCESS)
+        and not line.startswith(_TASK_ERROR)
+    )

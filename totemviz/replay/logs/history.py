@@ -1,7 +1,7 @@
-"""What each node went through, put together from its lines: rings, links, starts and stops.
+"""The history of each node, reconstructed from its log: memberships, links, starts, and stops.
 
-Nothing is judged here. Node ids and host names are kept as the log names them; ``History.names`` tells which id is
-which host where the lines prove it.
+This module only collects facts, and leaves their diagnosis to other packages. Node IDs and host names are kept as the
+logs give them. `LogHistory.names` maps IDs to host names wherever the logs prove the match.
 """
 
 from __future__ import annotations
@@ -15,377 +15,443 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar
 import msgspec
 
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S
-from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, row
-from totemviz.replay.logs import BOOTED, BOOTS, LAST_WORDS, NO_TIME, LogEntry, Logs
-from totemviz.replay.logs.ring_changes import RingChange, ring_changes
-from totemviz.replay.logs.time_index import Moments
+from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
+from totemviz.replay.logs import BOOT_MARKER, BOOT_TEMPLATES, LAST_LINE_BEFORE_BOOT, NO_TIME, LogEntry, MergedLogs
+from totemviz.replay.logs.ring_changes import RingChange, group_ring_changes
+from totemviz.replay.logs.time_index import TimeIndex
 from totemviz.units import SECOND
 
 if TYPE_CHECKING:
     from totemviz.corosync.conf import CorosyncConf
-    from totemviz.replay.logs.command_output import Status
-    from totemviz.replay.logs.guest_outages import Outage
+    from totemviz.replay.logs.command_output import CommandOutput
+    from totemviz.replay.logs.guest_outages import GuestOutage
 
-S = TypeVar("S", bound="Status")
+S = TypeVar("S", bound="CommandOutput")
 
-EXPIRED = (*row.WATCHDOG_EXPIRED, *row.HA_DAEMON_ENDED, *row.WATCHDOG_FIRES)
-"""After each of these the node is reset."""
-WATCHDOG_MS = 1000 * CLIENT_TIMEOUT_S
-"""watchdog-mux waits so long for a sign of life of the HA services."""
+IMMINENT_RESET_TEMPLATES = (*catalog.WATCHDOG_EXPIRED, *catalog.HA_DAEMON_ENDED, *catalog.WATCHDOG_FIRES)
+"""The messages that are always followed by a watchdog reset."""
+WATCHDOG_TIMEOUT_MS = 1000 * CLIENT_TIMEOUT_S
+"""How long watchdog-mux waits for a keepalive from the HA services."""
 
-STOPS = frozenset(
+CLEAN_STOP_TEMPLATES = frozenset(
     (
-        *row.UNLOADING,
-        *row.NODE_SHUTS_DOWN,
-        *row.STOPPED,
-        *row.EXITS_NORMALLY,
-        *row.STOPPED_BY_SYSTEMD,
-        *row.JOURNAL_STOPPED,
+        *catalog.UNLOADING,
+        *catalog.NODE_SHUTS_DOWN,
+        *catalog.STOPPED,
+        *catalog.EXITS_NORMALLY,
+        *catalog.STOPPED_BY_SYSTEMD,
+        *catalog.JOURNAL_STOPPED,
     )
 )
-"""Lines of a node whose corosync is stopped on purpose."""
-_LAST_WORDS_NS = 10 * SECOND
-_MISSED_S = 40
-_RUNNING_NS = 600 * SECOND
-"""Picked lines that have nothing for longer before a boot may end before the node did."""
-NEW_MASTER_S = 131
-"""If the dead node was HA's master, it takes the next one so long to miss it."""
+"""The messages that show that corosync was stopped intentionally."""
+_SHUTDOWN_TAIL_NS = 10 * SECOND
+_FAILURE_DETECTION_S = 40
+_MAX_GAP_BEFORE_BOOT_NS = 600 * SECOND
+"""If a log excerpt has a longer gap before a boot, the excerpt might end before the node went down."""
+MASTER_TAKEOVER_S = 131
+"""Time that the next HA master needs to detect a failed node, if that node was the master."""
 
 
 class HostLog(msgspec.Struct, dict=True):
-    """One node's log. ``lines``: its entries by template. ``own``: its node id, if the lines prove it.
+    """The log of one node.
 
-    ``starts``, ``stops``: of the node or its corosync; stops are on purpose.
+    Attributes:
+        name: The host name, or "" if the log doesn't give one.
+        entries: All entries.
+        entries_by_template: The entries, grouped by template.
+        rings: The membership changes.
+        starts: The entries that show a start of the node or of corosync.
+        stops: The entries that show an intentional stop of the node or of corosync.
+        local_id: The node ID, or "" if the logs don't prove it.
+        unclean_reboots: The cached result of `LogHistory.find_unclean_reboots`.
     """
 
     name: str
-    entries: Moments[LogEntry]
-    lines: dict[str, list[LogEntry]]
-    rings: Moments[RingChange]
-    starts: Moments[LogEntry]
-    stops: Moments[LogEntry]
-    own: str = ""
-    ended: list[End] | None = None
-    _moments: dict[tuple[str, ...], Moments[LogEntry]] = msgspec.field(default_factory=dict)
+    entries: TimeIndex[LogEntry]
+    entries_by_template: dict[str, list[LogEntry]]
+    rings: TimeIndex[RingChange]
+    starts: TimeIndex[LogEntry]
+    stops: TimeIndex[LogEntry]
+    local_id: str = ""
+    unclean_reboots: list[UncleanReboot] | None = None
+    _time_indexes: dict[tuple[str, ...], TimeIndex[LogEntry]] = msgspec.field(default_factory=dict)
 
-    def of(self, *templates: str) -> Iterator[LogEntry]:
-        """The entries of these kinds, one kind after the other."""
+    def iter_entries(self, *templates: str) -> Iterator[LogEntry]:
+        """Yield the entries that match these templates, grouped by template."""
         for template in templates:
-            yield from self.lines.get(template, ())
+            yield from self.entries_by_template.get(template, ())
 
-    def said(self, *templates: str) -> Moments[LogEntry]:
-        """When it said one of these."""
-        if templates not in self._moments:
-            self._moments[templates] = Moments(self.of(*templates))
-        return self._moments[templates]
+    def select(self, *templates: str) -> TimeIndex[LogEntry]:
+        """Return the entries that match these templates, as a cached index for lookups by time."""
+        if templates not in self._time_indexes:
+            self._time_indexes[templates] = TimeIndex(self.iter_entries(*templates))
+        return self._time_indexes[templates]
 
     @cached_property
-    def _ring_of(self) -> dict[int, RingChange]:
+    def _ring_changes_by_entry(self) -> dict[int, RingChange]:
         return {id(entry): ring for ring in self.rings for entry in ring.entries}
 
-    def ring_of(self, entry: LogEntry) -> RingChange | None:
-        """The change of the ring that this line belongs to."""
-        return self._ring_of.get(id(entry))
+    def get_ring_change(self, entry: LogEntry) -> RingChange | None:
+        """Return the membership change that an entry is part of, or None."""
+        return self._ring_changes_by_entry.get(id(entry))
 
     @cached_property
-    def peers(self) -> frozenset[str]:
-        """Ids it ever spoke of, its own among them."""
-        seen = {entry.values[0] for entry in self.of(*_OF_PEERS)}
+    def mentioned_ids(self) -> frozenset[str]:
+        """All node IDs that the log mentions, including the node's own."""
+        ids = {entry.values[0] for entry in self.iter_entries(*_PEER_TEMPLATES)}
         for ring in self.rings:
-            seen |= ring.members or frozenset()
-            seen |= ring.joined | ring.left
-        return frozenset(seen)
+            ids |= ring.members or frozenset()
+            ids |= ring.joined | ring.left
+        return frozenset(ids)
 
-    def stopping(self, time_ns: int, before_s: float = 120.0, after_s: float = 10.0) -> bool:
-        """Was corosync, or the whole node, being stopped on purpose at that time?"""
-        return self.stops.near(time_ns, before_s, after_s)
+    def is_stopping(self, time_ns: int, before_s: float = 120.0, after_s: float = 10.0) -> bool:
+        """Return whether corosync or the node was being stopped intentionally around `time_ns`."""
+        return self.stops.has_any_within(time_ns, before_s, after_s)
 
-    def starting(self, time_ns: int, before_s: float = 60.0) -> bool:
-        """Had the node, or its corosync, started just before?"""
-        return self.starts.near(time_ns, before_s, 1.0)
+    def is_starting(self, time_ns: int, before_s: float = 60.0) -> bool:
+        """Return whether corosync or the node started within `before_s` before `time_ns`."""
+        return self.starts.has_any_within(time_ns, before_s, 1.0)
 
 
-def amount(text: str) -> float:
-    """A number in a line; 0 where it is damaged or cut off, which no daemon writes there."""
+def parse_number(text: str) -> float:
+    """Parse a nonnegative number from a log line, and return 0 if it is corrupt or truncated."""
     return float(text) if re.fullmatch(r"[0-9]{1,12}(?:\.[0-9]+)?", text) is not None else 0.0
 
 
-class End(NamedTuple):
-    """A node's life that ended without a goodbye: its last line, and the first one after the boot.
+class UncleanReboot(NamedTuple):
+    """A reboot without a logged shutdown.
 
-    ``sure``: it ran until then, so it crashed, lost power or was reset; else lines may be missing.
+    Attributes:
+        last: The last entry before the reboot.
+        boot: The first entry after the reboot.
+        is_certain: True if the node definitely crashed, lost power, or was reset. If false, the shutdown might only be
+            missing from the log.
     """
 
     last: LogEntry
     boot: LogEntry
-    sure: bool
+    is_certain: bool
 
 
-class Back(NamedTuple):
-    """Where the others list a node's pmxcfs again; ``anew``: it is another process, so the node had restarted."""
+class NodeRejoin(NamedTuple):
+    """The entry in which another node lists a node's pmxcfs as a member again.
+
+    `has_restarted` is true if pmxcfs has a new process ID, which means that the node restarted.
+    """
 
     entry: LogEntry
-    anew: bool
+    has_restarted: bool
 
 
-class Before(NamedTuple):
-    """A moment that was so long before a line."""
+class TimeBeforeEntry(NamedTuple):
+    """A point in time that is `ms` milliseconds before a log entry."""
 
     entry: LogEntry
     ms: float
 
 
-class History(msgspec.Struct, dict=True):
-    """All nodes of the logs, and what commands showed at their end. ``names``: host names by node id.
+class LogHistory(msgspec.Struct, dict=True):
+    """The logs of all nodes, together with the command output that describes their current state.
 
-    ``conf``: its corosync.conf, if that is known. ``complete``: who has a record of each shutdown.
-    ``is_picked``: somebody chose these lines.
+    Attributes:
+        logs: The merged entries and parse statistics.
+        hosts: The log of each node.
+        names: The host names by node ID.
+        outputs: The parsed command output.
+        conf: The cluster's corosync.conf, if it is known.
+        hosts_with_shutdown_records: The names of the hosts for which every shutdown is on record.
+        is_excerpt: Whether the user selected these lines from a longer log.
+        outages: The cached result of `find_guest_outages`.
     """
 
-    logs: Logs
+    logs: MergedLogs
     hosts: list[HostLog]
     names: dict[str, str]
-    outputs: tuple[Status, ...] = ()
+    outputs: tuple[CommandOutput, ...] = ()
     conf: CorosyncConf | None = None
-    complete: set[str] = set()
-    is_picked: bool = False
-    outages: list[Outage] | None = None
+    hosts_with_shutdown_records: set[str] = set()
+    is_excerpt: bool = False
+    outages: list[GuestOutage] | None = None
 
-    def of(self, *templates: str) -> Iterator[LogEntry]:
-        """The entries of these kinds, one node after the other."""
-        return (entry for host in self.hosts for entry in host.of(*templates))
+    def iter_entries(self, *templates: str) -> Iterator[LogEntry]:
+        """Iterate over the entries that match these templates, grouped by node."""
+        return (entry for host in self.hosts for entry in host.iter_entries(*templates))
 
-    def shown(self, form: type[S]) -> list[S]:
-        """What this command showed, wherever it was asked."""
-        return [output for output in self.outputs if isinstance(output, form)]
+    def get_outputs(self, output_type: type[S]) -> list[S]:
+        """Return the command outputs of one type, from all nodes."""
+        return [output for output in self.outputs if isinstance(output, output_type)]
 
     @cached_property
     def addresses(self) -> dict[str, tuple[str, ...]]:
-        """Those of each node in its corosync.conf, by name."""
+        """The addresses of each node in corosync.conf, by node name."""
         return {node.name: node.addresses for node in self.conf.nodes} if self.conf is not None else {}
 
     @cached_property
     def ids(self) -> frozenset[str]:
-        """All nodes that any log speaks of, by id."""
-        return frozenset().union(*(host.peers for host in self.hosts))
+        """The IDs of all nodes that any log mentions."""
+        return frozenset().union(*(host.mentioned_ids for host in self.hosts))
 
     @cached_property
     def latest_ring(self) -> RingChange | None:
-        """The last ring that the logs tell of."""
+        """The last membership change in any log, or None if there is none."""
         rings = (host.rings[-1] for host in self.hosts if host.rings)
         return max(rings, key=lambda ring: ring.time_ns, default=None)
 
     @property
-    def together(self) -> RingChange | None:
-        """The last ring that the logs tell of, if it is one of all nodes."""
+    def latest_full_ring(self) -> RingChange | None:
+        """The last membership change if it includes all known nodes, or None otherwise."""
         latest = self.latest_ring
         return latest if latest is not None and latest.size == len(self.ids) else None
 
-    def host_of(self, node: str) -> HostLog | None:
-        """The log of a node, by its id or name; None if there is none."""
+    def find_host(self, node: str) -> HostLog | None:
+        """Return the log of the node with this ID or name, or None if there is none."""
         name = self.names.get(node, node)
         return next((host for host in self.hosts if host.name == name), None)
 
-    def ends(self, host: HostLog) -> list[End]:
-        """All boots of a node before which nothing says that it was shut down."""
-        if host.ended is None:
-            host.ended = list(self._ends(host))
-        return host.ended
+    def find_unclean_reboots(self, host: HostLog) -> list[UncleanReboot]:
+        """Return the reboots of a node that no logged shutdown precedes."""
+        if host.unclean_reboots is None:
+            host.unclean_reboots = list(self._iter_unclean_reboots(host))
+        return host.unclean_reboots
 
-    def _ends(self, host: HostLog) -> Iterator[End]:
+    def _iter_unclean_reboots(self, host: HostLog) -> Iterator[UncleanReboot]:
         last = before = None
-        spoke = False  # somebody else than the kernel, which says no goodbye
+        has_userspace_lines = False  # The kernel alone doesn't log a shutdown.
         for entry in host.entries:
-            booted = entry.template in BOOTS
+            booted = entry.template in BOOT_TEMPLATES
             if before is None and booted:
                 before = last
             if before is not None and (entry.time_ns != NO_TIME or entry is host.entries[-1]):
-                soon = NO_TIME in (before.time_ns, entry.time_ns) or entry.time_ns - before.time_ns < _RUNNING_NS
-                if not host.stopping(before.time_ns, 600, 600):
-                    tallies = self.logs.tallies if before.way else ()
-                    whole = host.name in self.complete or any(
-                        one.whole for one in tallies[before.file : before.file + 1]
+                is_short_gap = (
+                    NO_TIME in (before.time_ns, entry.time_ns)
+                    or entry.time_ns - before.time_ns < _MAX_GAP_BEFORE_BOOT_NS
+                )
+                if not host.is_stopping(before.time_ns, 600, 600):
+                    file_stats = self.logs.file_stats if before.channel else ()
+                    is_complete = host.name in self.hosts_with_shutdown_records or any(
+                        stats.is_unfiltered for stats in file_stats[before.file : before.file + 1]
                     )
-                    yield End(before, entry, whole or (spoke and soon))
-                before, spoke = None, False
-            spoke = spoke or entry.process not in ("kernel", "")
-            last = entry if entry.template != BOOTED else None
+                    yield UncleanReboot(before, entry, is_complete or (has_userspace_lines and is_short_gap))
+                before, has_userspace_lines = None, False
+            has_userspace_lines = has_userspace_lines or entry.process not in ("kernel", "")
+            last = entry if entry.template != BOOT_MARKER else None
 
-    def back(self, node: str, missed_ns: int) -> Back | None:
-        """How a node, by its id or name, came back after the others had missed it; None if no line tells."""
-        ids = {one for one, name in self.names.items() if node in (one, name)} or {node}
+    def find_rejoin(self, node: str, missed_ns: int) -> NodeRejoin | None:
+        """Return how a node, given by ID or name, rejoined after `missed_ns`, or None if no log shows it."""
+        ids = {nodeid for nodeid, name in self.names.items() if node in (nodeid, name)} or {node}
         for host in self.hosts:
             pids: list[str] = []
-            for entry in host.of(*row.PMXCFS_MEMBERS):
+            for entry in host.iter_entries(*catalog.PMXCFS_MEMBERS):
                 listed = dict(member.split("/", 1) for member in entry.values[0].split(", ") if "/" in member)
-                pid = next((listed[one] for one in ids if one in listed), "")
+                pid = next((listed[nodeid] for nodeid in ids if nodeid in listed), "")
                 if pid and entry.time_ns < missed_ns:
                     pids = [pid]
                 elif pid and pids:
-                    return Back(entry, pids != [pid])
+                    return NodeRejoin(entry, pids != [pid])
         return None
 
-    def others(self, host: HostLog) -> frozenset[str]:
-        """Ids of all other nodes this one ever spoke of."""
-        return host.peers - {host.own}
+    def get_peer_ids(self, host: HostLog) -> frozenset[str]:
+        """Return the IDs of all other nodes that a host's log mentions."""
+        return host.mentioned_ids - {host.local_id}
 
 
-_OF_PEERS = (*row.LINK_DOWN, *row.NO_ACTIVE_LINKS, *row.BEST_LINK)
+_PEER_TEMPLATES = (*catalog.LINK_DOWN, *catalog.NO_ACTIVE_LINKS, *catalog.BEST_LINK)
+"""The templates whose first value is the ID of another node."""
 
 
-def history(
-    logs: Logs, names: dict[str, str] | None = None, listed: Iterable[str] = (), complete: Iterable[str] = ()
-) -> History:
-    """Sort the lines by node and see what belongs together.
+def build_history(
+    logs: MergedLogs,
+    names: dict[str, str] | None = None,
+    known_hosts: Iterable[str] = (),
+    hosts_with_shutdown_records: Iterable[str] = (),
+) -> LogHistory:
+    """Group the log entries by node, and match node IDs to host names.
 
-    ``names``: host names by id, of a corosync.conf; ``listed``: names of nodes whose ids nobody told;
-    ``complete``: see ``History``.
+    Args:
+        logs: The merged logs.
+        names: Host names by node ID, for example from a corosync.conf.
+        known_hosts: The names of cluster nodes whose IDs might be unknown.
+        hosts_with_shutdown_records: The names of the hosts for which every shutdown is on record.
     """
     by_node: dict[str, list[LogEntry]] = defaultdict(list)
     for entry in logs.entries:
         by_node[entry.node].append(entry)
-    hosts = [_host(name, entries) for name, entries in by_node.items()]
-    known = dict(names or {})
+    hosts = [_build_host_log(name, entries) for name, entries in by_node.items()]
+    names_by_id = dict(names or {})
     for host in hosts:
-        host.own = next((node for node, name in known.items() if name == host.name), "") or _own_id(host)
-    settled = False
-    while not settled:  # whoever is found out is no candidate for the others
-        settled = True
-        taken = {host.own for host in hosts}
+        host.local_id = next((node for node, name in names_by_id.items() if name == host.name), "") or _infer_local_id(
+            host
+        )
+    is_stable = False
+    while not is_stable:  # Each ID that is assigned is eliminated as a candidate for the other hosts.
+        is_stable = True
+        assigned_ids = {host.local_id for host in hosts}
         for host in hosts:
-            possible = candidates(host) - taken
-            if not host.own and len(possible) == 1:
-                host.own, settled = possible.pop(), False
-    ids = {node for host in hosts for node in host.peers}
+            possible = find_candidate_ids(host) - assigned_ids
+            if not host.local_id and len(possible) == 1:
+                host.local_id, is_stable = possible.pop(), False
+    ids = {node for host in hosts for node in host.mentioned_ids}
     for host in hosts:
-        spoken_of = {entry.values[0] for entry in host.of(*_OF_PEERS)}
-        if not (host.own or host.rings) and len(spoken_of) > 1 and len(left := ids - spoken_of) == 1:
-            host.own = left.pop()  # it speaks of all others
-        if host.own and host.name:
-            known.setdefault(host.own, host.name)
+        peer_ids = {entry.values[0] for entry in host.iter_entries(*_PEER_TEMPLATES)}
+        if not (host.local_id or host.rings) and len(peer_ids) > 1 and len(remaining := ids - peer_ids) == 1:
+            host.local_id = remaining.pop()  # The log mentions every other node as a peer.
+        if host.local_id and host.name:
+            names_by_id.setdefault(host.local_id, host.name)
     for host in hosts:
-        known |= _named_by_ha(host, known)
-    past = History(logs, hosts, known | _last_one(hosts, known, listed), complete={*complete})
+        names_by_id |= _match_names_from_ha(host, names_by_id)
+    history = LogHistory(
+        logs,
+        hosts,
+        names_by_id | _match_last_unnamed_id(hosts, names_by_id, known_hosts),
+        hosts_with_shutdown_records={*hosts_with_shutdown_records},
+    )
     for host in hosts:
-        gone = _missed(past, host) if host.name and not host.own else set()
-        if len(gone) == 1 and past.names.get(node := gone.pop()) not in by_node:
-            host.own = node
-            past.names[host.name] = past.names.setdefault(node, host.name)  # HA may know it by another name
-    return past
+        gone = _find_ids_lost_during_downtime(history, host) if host.name and not host.local_id else set()
+        if len(gone) == 1 and history.names.get(node := gone.pop()) not in by_node:
+            host.local_id = node
+            # HA might know the node by another name.
+            history.names[host.name] = history.names.setdefault(node, host.name)
+    return history
 
 
-def _missed(past: History, host: HostLog) -> set[str]:
-    """Whom the others missed while this node's log has a gap, or just after its end was told in it."""
-    ends = (end for end in past.ends(host) if end.sure and end.last.time_ns > NO_TIME)
-    spans = [(end.boot.time_ns, (end.boot.time_ns - end.last.time_ns) / SECOND) for end in ends]
-    spans += [
-        (told.time_ns + _MISSED_S * SECOND, _MISSED_S)
-        for told in host.of(*EXPIRED, *row.COROSYNC_FAILED, *row.KERNEL_PANIC)
+def _find_ids_lost_during_downtime(history: LogHistory, host: HostLog) -> set[str]:
+    """Return the IDs that left other nodes' memberships while this host was down or had just failed."""
+    reboots = (
+        reboot for reboot in history.find_unclean_reboots(host) if reboot.is_certain and reboot.last.time_ns > NO_TIME
+    )
+    windows = [(reboot.boot.time_ns, (reboot.boot.time_ns - reboot.last.time_ns) / SECOND) for reboot in reboots]
+    windows += [
+        (entry.time_ns + _FAILURE_DETECTION_S * SECOND, _FAILURE_DETECTION_S)
+        for entry in host.iter_entries(*IMMINENT_RESET_TEMPLATES, *catalog.COROSYNC_FAILED, *catalog.KERNEL_PANIC)
     ]
-    rings = (ring for span in spans for one in past.hosts if one is not host for ring in one.rings.within(*span, 0))
+    rings = (
+        ring
+        for window in windows
+        for other in history.hosts
+        if other is not host
+        for ring in other.rings.find_within(*window, 0)
+    )
     return {node for ring in rings for node in ring.gone}
 
 
-def _named_by_ha(host: HostLog, known: dict[str, str]) -> dict[str, str]:
-    """Who is out of HA's list, or back in it, by name, just after one node left or joined the ring, by id: the same
-    one.
+def _match_names_from_ha(host: HostLog, known: dict[str, str]) -> dict[str, str]:
+    """Return host names by node ID, by correlating HA state changes with membership changes.
+
+    HA logs names, and corosync logs IDs. If exactly one of each leaves or returns at about the same time, they are the
+    same node.
     """
-    found = {}
-    said = host.said(*row.HA_NODE_STATE)
-    for entry in host.of(*row.HA_NODE_STATE):
+    matched = {}
+    changes = host.select(*catalog.HA_NODE_STATE)
+    for entry in host.iter_entries(*catalog.HA_NODE_STATE):
         is_back = entry.values[2] == "online"
-        near = said.within(entry.time_ns, 30, 30)
-        names = {one.values[0] for one in near if one.values[2] == ("online" if is_back else "unknown")}
-        rings = host.rings.within(entry.time_ns, 30 if is_back else NEW_MASTER_S, 0)
+        near = changes.find_within(entry.time_ns, 30, 30)
+        names = {nearby.values[0] for nearby in near if nearby.values[2] == ("online" if is_back else "unknown")}
+        rings = host.rings.find_within(entry.time_ns, 30 if is_back else MASTER_TAKEOVER_S, 0)
         ids = {node for ring in rings for node in (ring.joined if is_back else ring.gone)}
         if not is_back:
-            ids |= {one.values[0] for one in host.said(*row.NO_ACTIVE_LINKS).within(entry.time_ns, 30, 0)}
+            ids |= {
+                nearby.values[0] for nearby in host.select(*catalog.NO_ACTIVE_LINKS).find_within(entry.time_ns, 30, 0)
+            }
         if len(names) == len(ids) == 1 and names.isdisjoint(known.values()) and ids.isdisjoint(known):
-            found[ids.pop()] = names.pop()
-    return found
+            matched[ids.pop()] = names.pop()
+    return matched
 
 
-def _last_one(hosts: list[HostLog], known: dict[str, str], listed: Iterable[str]) -> dict[str, str]:
-    """The one id that no name is known of, if there is one name left: of HA's list, or of who has a ring."""
-    names = {entry.values[0] for host in hosts for entry in host.of(*row.HA_NODE_STATE)}.union(listed)
+def _match_last_unnamed_id(hosts: list[HostLog], known: dict[str, str], known_hosts: Iterable[str]) -> dict[str, str]:
+    """Return {ID: name} if exactly one ID and one host name remain unmatched, or an empty dict.
+
+    The names come from HA's node list and from the hosts that run corosync.
+    """
+    names = {entry.values[0] for host in hosts for entry in host.iter_entries(*catalog.HA_NODE_STATE)}.union(
+        known_hosts
+    )
     names |= {host.name for host in hosts if any(entry.process == COROSYNC for entry in host.entries)}
     names -= {"", *known.values()}
-    ids = {node for host in hosts for node in host.peers} - set(known)
+    ids = {node for host in hosts for node in host.mentioned_ids} - set(known)
     if len(ids) != 1 or len(names) != 1:
         return {}
-    speaks_of = {entry.values[0] for host in hosts if host.name in names for entry in host.of(*_OF_PEERS)}
-    speaks_of |= {node for host in hosts if host.name in names for ring in host.rings for node in ring.gone}
-    return {} if ids & speaks_of else {ids.pop(): names.pop()}
+    peer_ids = {
+        entry.values[0] for host in hosts if host.name in names for entry in host.iter_entries(*_PEER_TEMPLATES)
+    }
+    peer_ids |= {node for host in hosts if host.name in names for ring in host.rings for node in ring.gone}
+    return {} if ids & peer_ids else {ids.pop(): names.pop()}
 
 
-def candidates(host: HostLog) -> set[str]:
-    """Ids that this node may have: it is in all of its rings, and never speaks of itself as of another.
+def find_candidate_ids(host: HostLog) -> set[str]:
+    """Return the node IDs that a host might have.
 
-    Only the first ring after its start may say that it joined itself: then all did.
+    A node is a member of all its own memberships, and never logs itself as a peer. It lists itself as joined only in
+    its first membership after a start, in which all members have joined.
     """
-    lists = [ring.members for ring in host.rings if ring.members]
-    possible = set(frozenset.intersection(*lists)) if lists else set()
-    possible -= {entry.values[0] for entry in host.of(*_OF_PEERS)}
-    came = {node for ring in host.rings if ring.joined != ring.members for node in ring.joined - ring.left}
-    return possible - came - {node for ring in host.rings for node in ring.gone}
+    member_sets = [ring.members for ring in host.rings if ring.members]
+    possible = set(frozenset.intersection(*member_sets)) if member_sets else set()
+    possible -= {entry.values[0] for entry in host.iter_entries(*_PEER_TEMPLATES)}
+    joined = {node for ring in host.rings if ring.joined != ring.members for node in ring.joined - ring.left}
+    return possible - joined - {node for ring in host.rings for node in ring.gone}
 
 
-def _host(name: str, entries: list[LogEntry]) -> HostLog:
+def _build_host_log(name: str, entries: list[LogEntry]) -> HostLog:
     lines: dict[str, list[LogEntry]] = defaultdict(list)
     starts, stops = [], []
     pid = 0
     booted = False
     for entry in entries:
         lines[entry.template].append(entry)
-        if entry.template in (*row.COROSYNC_STARTS, *row.COROSYNC_2_STARTS, *BOOTS) or (
+        if entry.template in (*catalog.COROSYNC_STARTS, *catalog.COROSYNC_2_STARTS, *BOOT_TEMPLATES) or (
             booted and entry.time_ns != NO_TIME
         ):
-            starts.append(entry)  # the journal's mark has no time; the first line behind it has
-            booted = entry.template == BOOTED
-        elif entry.template in STOPS:
+            # The journal's boot marker has no timestamp, so add the first line after it too.
+            starts.append(entry)
+            booted = entry.template == BOOT_MARKER
+        elif entry.template in CLEAN_STOP_TEMPLATES:
             stops.append(entry)
         elif entry.process == COROSYNC and entry.pid and pid and entry.pid != pid:
             starts.append(entry)
         if entry.process == COROSYNC and entry.pid:
             pid = entry.pid
-    stops += _last_words(entries)
-    misread = Moments(lines.get(row.CONFIG_VERSION_MISMATCH[0], ()))
-    stops = [entry for entry in stops if not misread.near(entry.time_ns, 10, 0)]
-    rings = Moments(ring_changes(name, entries))
-    return HostLog(name, Moments(entries), dict(lines), rings, Moments(starts), Moments(stops))
+    stops += _iter_implied_stops(entries)
+    version_mismatches = TimeIndex(lines.get(catalog.CONFIG_VERSION_MISMATCH[0], ()))
+    stops = [entry for entry in stops if not version_mismatches.has_any_within(entry.time_ns, 10, 0)]
+    rings = TimeIndex(group_ring_changes(name, entries))
+    return HostLog(name, TimeIndex(entries), dict(lines), rings, TimeIndex(starts), TimeIndex(stops))
 
 
-def _last_words(entries: list[LogEntry]) -> Iterator[LogEntry]:
-    """Where pmxcfs lost its corosync, or was to end, and a boot is the next thing in the log."""
-    goodbye = last = None
+def _iter_implied_stops(entries: list[LogEntry]) -> Iterator[LogEntry]:
+    """Yield the entries in which pmxcfs stopped or lost corosync just before a reboot."""
+    stop = last = None
     for entry in entries:
-        if entry.template in (*row.COROSYNC_GONE, *row.PMXCFS_STOPS):
-            goodbye = entry
-        elif entry.template in BOOTS and goodbye is not None and last is not None:
-            if last.time_ns <= goodbye.time_ns + _LAST_WORDS_NS:
-                yield goodbye
-            goodbye = None
-        last = last if entry.template == LAST_WORDS else entry
+        if entry.template in (*catalog.COROSYNC_GONE, *catalog.PMXCFS_STOPS):
+            stop = entry
+        elif entry.template in BOOT_TEMPLATES and stop is not None and last is not None:
+            if last.time_ns <= stop.time_ns + _SHUTDOWN_TAIL_NS:
+                yield stop
+            stop = None
+        last = last if entry.template == LAST_LINE_BEFORE_BOOT else entry
 
 
-def _own_id(host: HostLog) -> str:
-    """The node's id: it is the only member of a ring it is alone in, and its pmxcfs has its pid in the group."""
+def _infer_local_id(host: HostLog) -> str:
+    """Return the node ID that a host's own log proves, or "" if there is no proof.
+
+    For example, the node is the only member of a single-node ring, or its pmxcfs process ID appears in the group's
+    member list.
+    """
     for ring in host.rings:
         if ring.size == 1 and ring.members is not None and len(ring.members) == 1:
             return next(iter(ring.members))
-    for entry in host.of(*row.RING_NUMBER_LOADED):
+    for entry in host.iter_entries(*catalog.RING_NUMBER_LOADED):
         if re.fullmatch(r"[0-9a-f]{1,8}\.[0-9a-f]+", entry.values[0]) is not None:
             return str(int(entry.values[0].partition(".")[0], 16))
-    for entry in host.of(*row.LOWEST_NODE):
+    for entry in host.iter_entries(*catalog.LOWEST_NODE):
         return entry.values[1]
-    for entry in host.of(*row.UNLOADING):  # everybody logs who is shut down; it alone ends then
-        asked = host.said(*row.SHUT_DOWN_BY_ADMIN).last(entry.time_ns + 1)
-        if asked is not None and entry.time_ns - asked.time_ns < SECOND:
-            return asked.values[0]
-    for stop in (one for one in host.stops if one.text.startswith("Stopping corosync")):
-        if goodbye := host.said(*row.SHUT_DOWN_BY_ADMIN).within(stop.time_ns, 0, 2):
-            return goodbye[0].values[0]
-    for entry in host.of(*row.PMXCFS_MEMBERS):
+    # Every node logs the shutdown request, but only the target node then exits.
+    for entry in host.iter_entries(*catalog.UNLOADING):
+        request = host.select(*catalog.SHUT_DOWN_BY_ADMIN).find_last_before(entry.time_ns + 1)
+        if request is not None and entry.time_ns - request.time_ns < SECOND:
+            return request.values[0]
+    for stop in (candidate for candidate in host.stops if candidate.text.startswith("Stopping corosync")):
+        if requests := host.select(*catalog.SHUT_DOWN_BY_ADMIN).find_within(stop.time_ns, 0, 2):
+            return requests[0].values[0]
+    for entry in host.iter_entries(*catalog.PMXCFS_MEMBERS):
         for member in entry.values[0].split(", "):
             node, _, pid = member.partition("/")
             if entry.process == PMXCFS and pid == str(entry.pid) and entry.pid:

@@ -1,4 +1,7 @@
-"""Logs of several nodes and files as one story: whose line it is, whose clock is off, and what was written twice."""
+"""Merging of log files from several nodes into one sequence.
+
+This module assigns each line to a node, corrects clock skew, and removes duplicates.
+"""
 
 from __future__ import annotations
 
@@ -12,243 +15,262 @@ from typing import TypeAlias
 
 import msgspec
 
-from totemviz.fileio.streams import Source
-from totemviz.logcatalog.matcher import row
-from totemviz.replay.logs.parser import FileReader, LogEntry, Tally
-from totemviz.replay.logs.reader import JOURNAL, LogError
+from totemviz.fileio.streams import InputSource
+from totemviz.logcatalog.matcher import catalog
+from totemviz.replay.logs.parser import LogEntry, LogFileParser, ParseStats
+from totemviz.replay.logs.reader import JOURNALCTL_COMMAND, LogError
 from totemviz.replay.logs.timestamps import NO_TIME
 from totemviz.units import SECOND
 
 _DAY_NS = 86_400 * SECOND
 _FIRST_YEAR_NS = 366 * _DAY_NS
-"""Times of day alone, and those since a machine's start, are reckoned from 1970 on."""
-_NOTICEABLE_NS = 1_500_000_000
-"""Clocks of stamps with whole seconds may seem to differ by one."""
-_TWICE_WITHIN_NS = 1_100_000_000
-_FILE_OF_NODE = re.compile(r"(?:corosync|pmxcfs|journal|syslog|messages|log)[-_.](?P<node>[A-Za-z][\w-]*)")
+"""Times below this value have no date: they are times of day, or times since boot."""
+_MIN_SKEW_NS = 1_500_000_000
+"""Smallest clock skew that is corrected. Timestamps in whole seconds can appear to differ by one."""
+_DUPLICATE_WINDOW_NS = 1_100_000_000
+_NODE_IN_FILE_NAME = re.compile(r"(?:corosync|pmxcfs|journal|syslog|messages|log)[-_.](?P<node>[A-Za-z][\w-]*)")
 
-NO_LINE = f"no line of corosync or pmxcfs in it; the journal has them: {JOURNAL} > FILE"
+NO_CLUSTER_LINES_ERROR = f"no line of corosync or pmxcfs in it; the journal has them: {JOURNALCTL_COMMAND} > FILE"
 
-_NEW_RING = (*row.NEW_RING, *row.NEW_RING_BEFORE_22)
-_SEQ = re.compile(r"[0-9a-f]{1,16}$")
+_NEW_RING_TEMPLATES = (*catalog.NEW_RING, *catalog.NEW_RING_BEFORE_22)
+_RING_SEQ_PATTERN = re.compile(r"[0-9a-f]{1,16}$")
 
-_Writer = tuple[int, str]
-"""A file, and a node that wrote in it: one clock."""
+_ClockSource = tuple[int, str]
+"""A (file index, node name) pair, whose lines all use the same clock."""
 
 
-class Logs(msgspec.Struct):
-    """Everything of interest in the files, in order of time.
+class MergedLogs(msgspec.Struct):
+    """The relevant entries of all log files, in time order.
 
-    ``ahead_ns``: by how much a node's clock was ahead of the others'; what is in ``entries`` is set right.
-    ``names``: host names by id, as far as they are known without any line.
+    Attributes:
+        entries: The entries, with clock skew already corrected.
+        file_stats: The parse statistics of each file.
+        ahead_ns: How far each skewed clock was ahead of the others, by node name.
+        names: The host names by node ID that are known without reading any line.
     """
 
     entries: list[LogEntry]
-    tallies: list[Tally]
+    file_stats: list[ParseStats]
     ahead_ns: dict[str, int]
     names: dict[str, str] = {}
 
     @property
-    def known(self) -> int:
-        """How many lines were understood."""
-        return sum(tally.known for tally in self.tallies)
+    def known_line_count(self) -> int:
+        """The number of lines that matched the catalog."""
+        return sum(stats.known for stats in self.file_stats)
 
 
-NODES_MAX = 128
-"""Twice as many as corosync can have in a ring; the logs of several small clusters may lie in one file."""
+MAX_LOGGED_NODES = 128
+"""Maximum number of nodes in the logs. It is twice corosync's limit, to allow for several clusters."""
 
 
-def read_logs(files: Sequence[Path | Source]) -> Logs:
-    """Read logs of one cluster.
+def read_logs(files: Sequence[Path | InputSource]) -> MergedLogs:
+    """Read and merge the log files of one cluster.
 
-    A log without a line of the cluster has no entries. Raises LogError for a file that is no log, OSError for one that
-    cannot be read.
+    A valid log that contains no cluster messages produces no entries.
+
+    Raises:
+        LogError: The files aren't logs, or contain more than `MAX_LOGGED_NODES` nodes.
+        OSError: A file can't be read.
     """
     entries: list[LogEntry] = []
-    tallies = []
-    for number, source in enumerate(map(Source.of, dict.fromkeys(files))):
-        reader = FileReader(source, number)
-        read = list(reader.entries())
-        if _is_newest_first(read):
-            read.reverse()
-            reader.tally.first_ns, reader.tally.last_ns = reader.tally.last_ns, reader.tally.first_ns
-        entries += read
-        tallies.append(reader.tally)
-    names = ", ".join(tally.path for tally in tallies)
-    if not entries and not any(tally.journal or tally.first_ns != NO_TIME for tally in tallies):
-        raise LogError(f"{names}: {why_nothing(tallies)}")
-    _name_nodes(entries, tallies)
-    if (count := len({entry.node for entry in entries})) > NODES_MAX:
+    file_stats = []
+    for number, source in enumerate(map(InputSource.coerce, dict.fromkeys(files))):
+        parser = LogFileParser(source, number)
+        file_entries = list(parser.parse())
+        if _is_newest_first(file_entries):
+            file_entries.reverse()
+            parser.stats.first_ns, parser.stats.last_ns = parser.stats.last_ns, parser.stats.first_ns
+        entries += file_entries
+        file_stats.append(parser.stats)
+    names = ", ".join(stats.path for stats in file_stats)
+    if not entries and not any(stats.is_empty_journal or stats.first_ns != NO_TIME for stats in file_stats):
+        raise LogError(f"{names}: {explain_missing_entries(file_stats)}")
+    _fill_node_names(entries, file_stats)
+    if (count := len({entry.node for entry in entries})) > MAX_LOGGED_NODES:
         raise LogError(
-            f"{names}: lines of corosync and pmxcfs from {count} nodes; at most {NODES_MAX} can be told together: "
+            f"{names}: lines of corosync and pmxcfs from {count} nodes; at most {MAX_LOGGED_NODES} can be told together: "
             "give the logs of one cluster"
         )
-    _give_days(entries, tallies)
-    ahead_ns = _set_clocks(entries)
-    return Logs(_once(_in_order(entries)), tallies, ahead_ns)
+    _fill_dates(entries, file_stats)
+    ahead_ns = _correct_clock_skew(entries)
+    return MergedLogs(_remove_duplicates(_sort_entries(entries)), file_stats, ahead_ns)
 
 
 def _is_newest_first(entries: list[LogEntry]) -> bool:
-    """Did ``journalctl -r`` write it, or somebody who collects logs? Logs of several nodes in a row fall less often."""
+    """Return whether the timestamps mostly decrease, as in `journalctl -r` or a log collector's export."""
     times = [entry.time_ns for entry in entries if entry.time_ns != NO_TIME]
     return sum((after > before) - (after < before) for before, after in pairwise(times)) < 0
 
 
-def why_nothing(tallies: Sequence[Tally]) -> str:
-    """What is wrong with logs that have no line of interest, and the mend."""
-    if not any(tally.lines for tally in tallies):
-        return f"empty; write a log with: {JOURNAL} > FILE"
-    samples = [sample for tally in tallies for sample in tally.samples]
+def explain_missing_entries(file_stats: Sequence[ParseStats]) -> str:
+    """Return the error message, with a fix, for logs that contain no relevant lines."""
+    if not any(stats.lines for stats in file_stats):
+        return f"empty; write a log with: {JOURNALCTL_COMMAND} > FILE"
+    samples = [sample for stats in file_stats for sample in stats.samples]
     if samples:
         return f"no line of corosync or pmxcfs that is known; the first is: {samples[0][:60]}"
-    return NO_LINE
+    return NO_CLUSTER_LINES_ERROR
 
 
-def _name_nodes(entries: list[LogEntry], tallies: list[Tally]) -> None:
-    """Lines without a node's name: whose daemon has that pid, whom the file is named after, or the only node."""
+def _fill_node_names(entries: list[LogEntry], file_stats: list[ParseStats]) -> None:
+    """Assign a node to the entries without one, by process ID, the file's only node, or the file name."""
     by_pid = {(entry.process, entry.pid): entry.node for entry in entries if entry.node and entry.pid}
     nodes = sorted({entry.node for entry in entries if entry.node}, key=len, reverse=True)
     owners = []
-    for number, tally in enumerate(tallies):
-        name = Path(tally.path).name
-        here = {entry.node for entry in entries if entry.file == number and entry.node}
+    for number, stats in enumerate(file_stats):
+        name = Path(stats.path).name
+        nodes_in_file = {entry.node for entry in entries if entry.file == number and entry.node}
         named = next((node for node in nodes if node in name), None)
-        if named is None and (match := _FILE_OF_NODE.search(name)) is not None and len(tallies) > 1:
+        if named is None and (match := _NODE_IN_FILE_NAME.search(name)) is not None and len(file_stats) > 1:
             named = match["node"]
-        owners.append(next(iter(here)) if len(here) == 1 else named or "")
+        owners.append(next(iter(nodes_in_file)) if len(nodes_in_file) == 1 else named or "")
     for entry in entries:
         entry.node = entry.node or by_pid.get((entry.process, entry.pid), "") or owners[entry.file]
 
 
-def _give_days(entries: list[LogEntry], tallies: list[Tally]) -> None:
-    """Lines that have only a time of day lie on the first day, or the second, of those that have dates.
+def _fill_dates(entries: list[LogEntry], file_stats: list[ParseStats]) -> None:
+    """Move the entries that have only a time of day to the day nearest to the first dated entry.
 
-    Either kind may be a file of its own, or both stand in one, as corosync and syslog write them.
+    The two kinds of entries can be in separate files, or in one file that corosync and syslog both wrote.
     """
     dated = min((entry.time_ns for entry in entries if entry.time_ns > _FIRST_YEAR_NS), default=NO_TIME)
     if dated == NO_TIME:
         return
-    later_ns: dict[int, int] = {}
+    shifts_ns: dict[int, int] = {}
     for entry in entries:
         if NO_TIME < entry.time_ns < _FIRST_YEAR_NS and not entry.stamp.startswith("["):
             nearest = (dated - entry.time_ns + _DAY_NS // 2) // _DAY_NS
-            entry.time_ns += later_ns.setdefault(entry.file, nearest * _DAY_NS)
+            entry.time_ns += shifts_ns.setdefault(entry.file, nearest * _DAY_NS)
             entry.until_ns = max(entry.time_ns, entry.until_ns)
-    for number, ns in later_ns.items():
-        tally = tallies[number]
-        if tally.first_ns < _FIRST_YEAR_NS:
-            tally.first_ns += ns
-        if tally.last_ns < _FIRST_YEAR_NS:
-            tally.last_ns += ns
+    for number, ns in shifts_ns.items():
+        stats = file_stats[number]
+        if stats.first_ns < _FIRST_YEAR_NS:
+            stats.first_ns += ns
+        if stats.last_ns < _FIRST_YEAR_NS:
+            stats.last_ns += ns
 
 
-_Rings: TypeAlias = dict[str, dict[_Writer, int]]
-"""When each writer saw a ring formed, by the ring's id."""
+_RingTimes: TypeAlias = dict[str, dict[_ClockSource, int]]
+"""The time at which each clock source logged a new membership, by ring ID."""
 
 
-def _set_clocks(entries: list[LogEntry]) -> dict[str, int]:
-    """Set the times of all files right by the rings that several nodes saw: they were formed at one moment.
+def _correct_clock_skew(entries: list[LogEntry]) -> dict[str, int]:
+    """Correct the entries' times in place, and return the skew of each wrong clock by node name.
 
-    Right is the clock that most nodes share. If there is none, each line keeps the time that it has.
+    All members log a new membership at the same time, which reveals the offsets between their clocks. The clock that
+    most nodes share is the reference. Without a majority, the entries are still aligned, but they display their
+    original times.
     """
-    lines: dict[_Writer, list[LogEntry]] = defaultdict(list)
-    rings: _Rings = defaultdict(dict)
+    lines: dict[_ClockSource, list[LogEntry]] = defaultdict(list)
+    rings: _RingTimes = defaultdict(dict)
     for entry in entries:
         lines[entry.file, entry.node].append(entry)
-        if entry.template in _NEW_RING and entry.time_ns != NO_TIME:
+        if entry.template in _NEW_RING_TEMPLATES and entry.time_ns != NO_TIME:
             rings[entry.values[0]].setdefault((entry.file, entry.node), entry.time_ns)
-    ahead = _ahead(lines, rings)
-    near = {one: {node for (_, node), ns in ahead.items() if abs(ns - ahead[one]) < _NOTICEABLE_NS} for one in ahead}
-    most = max(near, key=lambda one: (len(near[one]), ahead[one] == 0), default=None)
-    is_right = most is not None and 2 * len(near[most]) > len({node for _, node in ahead})
-    if most is not None and is_right:
-        ahead = {one: ns - ahead[most] for one, ns in ahead.items()}
-    right = {
+    ahead = _estimate_offsets(lines, rings)
+    agreeing = {
+        source: {node for (_, node), ns in ahead.items() if abs(ns - ahead[source]) < _MIN_SKEW_NS} for source in ahead
+    }
+    reference = max(agreeing, key=lambda source: (len(agreeing[source]), ahead[source] == 0), default=None)
+    has_majority = reference is not None and 2 * len(agreeing[reference]) > len({node for _, node in ahead})
+    if reference is not None and has_majority:
+        ahead = {source: ns - ahead[reference] for source, ns in ahead.items()}
+    ring_times_ns = {
         ring_id: round(median(times_ns))
         for ring_id, times in rings.items()
-        if (times_ns := [ns - ahead[one] for one, ns in times.items() if abs(ahead[one]) < _NOTICEABLE_NS])
+        if (times_ns := [ns - ahead[source] for source, ns in times.items() if abs(ahead[source]) < _MIN_SKEW_NS])
     }
-    off: dict[str, int] = {}
-    for writer, told in lines.items():
-        for piece, ahead_ns in _pieces(told, right, ahead[writer]):
-            if abs(ahead_ns) >= _NOTICEABLE_NS:
-                off[writer[1]] = max(off.get(writer[1], 0), ahead_ns, key=abs)
-                for entry in piece:
-                    entry.shift(-ahead_ns, is_right=is_right)
-    return off
+    skews_ns: dict[str, int] = {}
+    for clock_source, source_entries in lines.items():
+        for segment, ahead_ns in _split_at_clock_steps(source_entries, ring_times_ns, ahead[clock_source]):
+            if abs(ahead_ns) >= _MIN_SKEW_NS:
+                skews_ns[clock_source[1]] = max(skews_ns.get(clock_source[1], 0), ahead_ns, key=abs)
+                for entry in segment:
+                    entry.shift(-ahead_ns, is_reference_correct=has_majority)
+    return skews_ns
 
 
-def _ahead(writers: Iterable[_Writer], rings: _Rings) -> dict[_Writer, int]:
-    """How far each clock is ahead of that of who saw most rings, as far as rings connect them."""
-    apart: dict[tuple[_Writer, _Writer], list[int]] = defaultdict(list)
+def _estimate_offsets(sources: Iterable[_ClockSource], rings: _RingTimes) -> dict[_ClockSource, int]:
+    """Return how far each clock is ahead of the source with the most memberships that it connects to."""
+    differences_ns: dict[tuple[_ClockSource, _ClockSource], list[int]] = defaultdict(list)
     for times in rings.values():
-        for (one, first_ns), (other, second_ns) in permutations(times.items(), 2):
-            apart[one, other].append(second_ns - first_ns)
-    ahead: dict[_Writer, int] = {}
-    for start in sorted(writers, key=lambda writer: -sum(writer in times for times in rings.values())):
+        for (current, first_ns), (other, second_ns) in permutations(times.items(), 2):
+            differences_ns[current, other].append(second_ns - first_ns)
+    ahead: dict[_ClockSource, int] = {}
+    for start in sorted(sources, key=lambda source: -sum(source in times for times in rings.values())):
         if start in ahead:
             continue
         ahead[start] = next((ns for (_, node), ns in ahead.items() if node == start[1]), 0)
         reached = [start]
-        for one in reached:
-            for (known, other), differences in apart.items():
-                if known == one and other not in ahead:
-                    ahead[other] = ahead[one] + round(median(differences))
+        for current in reached:
+            for (known, other), differences in differences_ns.items():
+                if known == current and other not in ahead:
+                    ahead[other] = ahead[current] + round(median(differences))
                     reached.append(other)
     return ahead
 
 
-def _pieces(told: list[LogEntry], right: dict[str, int], ahead_ns: int) -> Iterator[tuple[list[LogEntry], int]]:
-    """The lines of one writer, from each time on at which its clock was set, and how far it was ahead then."""
+def _split_at_clock_steps(
+    entries: list[LogEntry], ring_times_ns: dict[str, int], ahead_ns: int
+) -> Iterator[tuple[list[LogEntry], int]]:
+    """Split one source's entries wherever its clock was set, and yield (entries, offset) for each part."""
     steps = [
-        (place, entry.time_ns - right[entry.values[0]])
-        for place, entry in enumerate(told)
-        if entry.template in _NEW_RING and entry.values[0] in right and entry.time_ns != NO_TIME
+        (index, entry.time_ns - ring_times_ns[entry.values[0]])
+        for index, entry in enumerate(entries)
+        if entry.template in _NEW_RING_TEMPLATES and entry.values[0] in ring_times_ns and entry.time_ns != NO_TIME
     ]
-    begun = 0
-    for (place, before_ns), (later, after_ns) in pairwise(steps):
+    start = 0
+    for (index, before_ns), (later, after_ns) in pairwise(steps):
         by_ns = after_ns - before_ns
-        if abs(by_ns) >= 2 * _NOTICEABLE_NS:  # between these two rings: there its own times jump
+        # The clock was set between these two memberships, at the largest jump in the timestamps.
+        if abs(by_ns) >= 2 * _MIN_SKEW_NS:
             sign = 1 if by_ns > 0 else -1
-            at = max(range(place + 1, later + 1), key=lambda one: sign * (told[one].time_ns - told[one - 1].time_ns))
-            yield told[begun:at], before_ns
-            begun, ahead_ns = at, after_ns
-    yield told[begun:], ahead_ns
+            step_index = max(
+                range(index + 1, later + 1),
+                key=lambda candidate: sign * (entries[candidate].time_ns - entries[candidate - 1].time_ns),
+            )
+            yield entries[start:step_index], before_ns
+            start, ahead_ns = step_index, after_ns
+    yield entries[start:], ahead_ns
 
 
-def _in_order(entries: list[LogEntry]) -> list[LogEntry]:
-    """By time; a line without one stays behind the line it follows in its file.
+def _sort_entries(entries: list[LogEntry]) -> list[LogEntry]:
+    """Return the entries sorted by time. An entry without a time stays after its predecessor in the file.
 
-    What nodes say in the same second comes in the order of their rings: several may be formed in it.
+    Entries with the same timestamp are sorted by ring sequence number, because several memberships can form in one
+    second.
     """
     keys = []
     last: dict[int, int] = {}
-    seqs: dict[_Writer, int] = {}
+    seqs: dict[_ClockSource, int] = {}
     for entry in entries:
         if entry.time_ns != NO_TIME:
             last[entry.file] = entry.time_ns
-        if entry.template in _NEW_RING and (seq := _SEQ.search(entry.values[0])) is not None:
+        if entry.template in _NEW_RING_TEMPLATES and (seq := _RING_SEQ_PATTERN.search(entry.values[0])) is not None:
             seqs[entry.file, entry.node] = int(seq.group(), 16)
         keys.append((last.get(entry.file, NO_TIME), seqs.get((entry.file, entry.node), 0)))
     order = sorted(range(len(entries)), key=keys.__getitem__)
     return [entries[index] for index in order]
 
 
-def _once(entries: list[LogEntry]) -> list[LogEntry]:
-    """Without the lines that a daemon wrote to two places, or that are in two files."""
-    waiting: dict[tuple[str, str, str], list[LogEntry]] = {}
-    kept = []
+def _remove_duplicates(entries: list[LogEntry]) -> list[LogEntry]:
+    """Return the entries without those that were logged to two destinations or appear in two files."""
+    unmatched: dict[tuple[str, str, str], list[LogEntry]] = {}
+    unique = []
     for entry in entries:
         key = entry.node, entry.process, entry.text
-        others = waiting.get(key)
+        others = unmatched.get(key)
         if others is not None:
-            others[:] = [other for other in others if entry.time_ns - other.time_ns <= _TWICE_WITHIN_NS]
-            twin = next((other for other in others if (other.file, other.way) != (entry.file, entry.way)), None)
-            if twin is not None:
-                others.remove(twin)
+            others[:] = [other for other in others if entry.time_ns - other.time_ns <= _DUPLICATE_WINDOW_NS]
+            duplicate = next(
+                (other for other in others if (other.file, other.channel) != (entry.file, entry.channel)), None
+            )
+            if duplicate is not None:
+                others.remove(duplicate)
                 continue
             others.append(entry)
         else:
-            waiting[key] = [entry]
-        kept.append(entry)
-    return kept
+            unmatched[key] = [entry]
+        unique.append(entry)
+    return unique

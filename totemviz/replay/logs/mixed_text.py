@@ -1,7 +1,7 @@
-"""A post in a forum taken apart: words, the status of a cluster, a corosync.conf and lines of a log, in any order.
+"""Splitting of a forum post into prose, command output, a corosync.conf, and log lines.
 
-Each part is the whole text with all other lines empty, so a line keeps its number, and whoever reads a part reads it
-like a file of its own.
+The parts can appear in any order. Each part is returned as the whole text with all other lines blanked, so line numbers
+are preserved and the part can be parsed like a separate file.
 """
 
 from __future__ import annotations
@@ -9,166 +9,189 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 
-from totemviz.fileio.filetypes import Kind
-from totemviz.logcatalog.matcher import TABLES, read, read_start
-from totemviz.replay.logs.command_output import PROMPT, Refused, read_statuses
-from totemviz.replay.logs.reader import cleaned
-from totemviz.replay.logs.structured import FORMS
-from totemviz.replay.logs.syslog_header import OTHER, head_of
+from totemviz.fileio.filetypes import FileType
+from totemviz.logcatalog.matcher import TEMPLATES_BY_PROGRAM, match_line, match_truncated_line
+from totemviz.replay.logs.command_output import SHELL_PROMPT, CommandErrorOutput, parse_command_outputs
+from totemviz.replay.logs.reader import clean_line
+from totemviz.replay.logs.structured import STRUCTURED_FORMATS
+from totemviz.replay.logs.syslog_header import UNRELATED_PROCESS, split_line
 
-_MARKS = (
+_NON_LOG_MARKERS = (
     *("Quorate:", "Expected votes:", "Membership information", "Local node ID ", "LINK ID ", "quorum OK", "\nlrm "),
     *("\nservice vm:", "\nservice ct:", " Loaded: loaded (", "totem {", "totem{", "nodelist {", "nodelist{"),
 )
-"""A long text without any of them is a log. It is not looked through line by line."""
-_WORDS_MAX = 1 << 16
-"""Nobody writes more to ask a question."""
-_SECTION = re.compile(r"(?:totem|nodelist|quorum|logging)[ \t]*\{")
-_OPENS = re.compile(r"[\w.-]+[ \t]*\{")
-_IN_CONF = re.compile(r"#.*|[\w.-]+[ \t]*\{|\}|[\w.-]+[ \t]*:.*|")
-_ENDS = re.compile(r"```|\[/\w+\]|</(?:pre|code)>", re.IGNORECASE)
-_CODE = re.compile(r'`([^`]{16,400})`|"(\[[A-Z]+ *\] [^"]{8,400})"')
-_QUOTES = re.compile(r'["“„]([^"“”]{16,400})["“”]')
-_CLOCK = re.compile(r"\b\d\d:\d\d:\d\d(?:\.\d+)?\b")
-_ANYBODYS = 12
-"""So few letters, as in ``ERROR: ``, anybody may have written."""
-_REMARK = re.compile(r"\s+(?:←|→|<-+|//).*$")
-_KERNELS = re.compile(r"\w+ [0-9a-f]{4}:[0-9a-f]{2}:[0-9a-f]{2}\.\d |\w+-fs (?:error )?\(")
-NOT_SHOWN, SOME_NODE = "# not shown", "some-node-"
-_NODES = [f"node {{\n name: {SOME_NODE}{n}\n nodeid: {n}\n ring0_addr: 10.0.0.{n}\n}}" for n in (1, 2, 3)]
-_LEAST = {
+"""A long text without any of these strings is treated as a plain log, and isn't split."""
+_MAX_POST_LENGTH = 1 << 16
+"""Maximum length, in characters, of a text that can be a forum post."""
+_CONF_SECTION_START = re.compile(r"(?:totem|nodelist|quorum|logging)[ \t]*\{")
+_ANY_SECTION_START = re.compile(r"[\w.-]+[ \t]*\{")
+_CONF_LINE = re.compile(r"#.*|[\w.-]+[ \t]*\{|\}|[\w.-]+[ \t]*:.*|")
+_CODE_BLOCK_END = re.compile(r"```|\[/\w+\]|</(?:pre|code)>", re.IGNORECASE)
+_INLINE_CODE = re.compile(r'`([^`]{16,400})`|"(\[[A-Z]+ *\] [^"]{8,400})"')
+_QUOTED_TEXT = re.compile(r'["“„]([^"“”]{16,400})["“”]')
+_TIME_OF_DAY = re.compile(r"\b\d\d:\d\d:\d\d(?:\.\d+)?\b")
+_MAX_GENERIC_LITERAL_LENGTH = 12
+"""A template with at most this much literal text, such as `ERROR: `, could match any program."""
+_TRAILING_REMARK = re.compile(r"\s+(?:←|→|<-+|//).*$")
+_KERNEL_MESSAGE_PREFIX = re.compile(r"\w+ [0-9a-f]{4}:[0-9a-f]{2}:[0-9a-f]{2}\.\d |\w+-fs (?:error )?\(")
+FILLER_MARKER, FILLER_NODE_PREFIX = "# not shown", "some-node-"
+_FILLER_NODES = [
+    f"node {{\n name: {FILLER_NODE_PREFIX}{n}\n nodeid: {n}\n ring0_addr: 10.0.0.{n}\n}}" for n in (1, 2, 3)
+]
+_FILLER_SECTIONS = {
     "totem": "totem {\n  version: 2\n  config_version: 1\n  secauth: on\n}",
-    "nodelist": "\n".join(["nodelist {", *_NODES, "}"]),
+    "nodelist": "\n".join(["nodelist {", *_FILLER_NODES, "}"]),
     "quorum": "quorum {\n  provider: corosync_votequorum\n}",
 }
-"""Of a corosync.conf as Proxmox VE writes it."""
-_SHELL = re.compile(r".*<<-? ?['\"]?\w+['\"]?.*|EOF|EOT|END")
+"""Minimal versions of the sections that Proxmox VE writes to corosync.conf."""
+_HEREDOC_LINE = re.compile(r".*<<-? ?['\"]?\w+['\"]?.*|EOF|EOT|END")
 
 
-def take_apart(text: str) -> dict[Kind, str]:
-    """The parts by what they are; none if all of it is one thing."""
-    is_small = len(text) <= _WORDS_MAX
-    if not is_small and not any(mark in text for mark in _MARKS):
+def split_mixed_text(text: str) -> dict[FileType, str]:
+    """Split a text into its parts by file type, or return an empty dict if it needs no splitting."""
+    is_small = len(text) <= _MAX_POST_LENGTH
+    if not is_small and not any(marker in text for marker in _NON_LOG_MARKERS):
         return {}
     lines = text.split("\n")
-    if any(is_form(lines[0]) for is_form, _ in FORMS):
+    if any(matches_format(lines[0]) for matches_format, _ in STRUCTURED_FORMATS):
         return {}
-    statuses = read_statuses(lines)
-    status = {number - 1 for one in statuses for number in one.numbers}
-    conf = _conf(lines)
-    quoted = {number - 1 for one in statuses if isinstance(one, Refused) for number in one.numbers}
+    statuses = parse_command_outputs(lines)
+    status = {number - 1 for output in statuses for number in output.line_numbers}
+    conf = _find_conf_lines(lines)
+    quoted = {
+        number - 1 for output in statuses if isinstance(output, CommandErrorOutput) for number in output.line_numbers
+    }
     others = set(range(len(lines))) - (status - quoted) - conf
-    rest = _only(lines, others)
-    found = {Kind.STATUS: _only(lines, status)} if status else {}
-    if conf and (status or any(_is_foreign(lines[number]) for number in others)):
-        found[Kind.CONF] = _whole(cleaned(line) if number in conf else "" for number, line in enumerate(lines))
-    if is_small and (said := _completed(rest.split("\n"))):
-        found[Kind.LOG] = "\n".join(said.get(number, line) for number, line in enumerate(rest.split("\n")))
-    elif found and Kind.LOG.fits(rest.encode("utf-8", "replace")):
-        found[Kind.LOG] = rest
+    rest = _blank_other_lines(lines, others)
+    parts = {FileType.STATUS: _blank_other_lines(lines, status)} if status else {}
+    if conf and (status or any(_is_non_conf_line(lines[number]) for number in others)):
+        parts[FileType.CONF] = _complete_conf(
+            clean_line(line) if number in conf else "" for number, line in enumerate(lines)
+        )
+    if is_small and (restored := _restore_log_lines(rest.split("\n"))):
+        parts[FileType.LOG] = "\n".join(restored.get(number, line) for number, line in enumerate(rest.split("\n")))
+    elif parts and FileType.LOG.matches(rest.encode("utf-8", "replace")):
+        parts[FileType.LOG] = rest
     if is_small:
-        shown = [number for number, line in enumerate(lines) if line.strip()]
-        title = shown[0] if len(shown) > 1 else -1
-        words = {
+        nonblank = [number for number, line in enumerate(lines) if line.strip()]
+        title = nonblank[0] if len(nonblank) > 1 else -1
+        prose = {
             number
             for number in others
             if lines[number].strip()
             and (
-                (head := head_of(cleaned(lines[number]))) is None or (number == title and not (head.stamp or head.node))
+                (header := split_line(clean_line(lines[number]))) is None
+                or (number == title and not (header.stamp or header.node))
             )
         }
-        found |= {Kind.TEXT: _only(lines, words)} if words else {}
-    return found
+        parts |= {FileType.TEXT: _blank_other_lines(lines, prose)} if prose else {}
+    return parts
 
 
-def _only(lines: Sequence[str], numbers: Iterable[int]) -> str:
+def _blank_other_lines(lines: Sequence[str], numbers: Iterable[int]) -> str:
     kept = set(numbers)
     return "\n".join(line if number in kept else "" for number, line in enumerate(lines))
 
 
-def _completed(lines: Sequence[str]) -> dict[int, str]:
-    """What daemons say in a sentence, a table or a line of its own, each as a line of a log with the time before it.
+def _restore_log_lines(lines: Sequence[str]) -> dict[int, str]:
+    """Rewrite the daemon messages that are quoted in prose or tables as proper log lines.
 
-    People quote the words alone, or cut the names away. What is quoted from a log that is there, too, is left out,
-    and so is the title above one.
+    People often quote a message without its header. Quotations from a log that is also in the text are skipped, and a
+    title above a log is blanked.
+
+    Returns:
+        The replacement lines, by line index.
     """
-    shown = [line for line in lines if line.strip()]
-    if len(shown) == 1 and (said := _begun(cleaned(shown[0]).strip())):
-        return {lines.index(shown[0]): said}
-    heads = [head_of(cleaned(line).strip()) for line in lines]
-    log = "\n".join(line for line, head in zip(lines, heads, strict=True) if head is not None and head.way)
-    title = lines.index(shown[0]) if log else 0
-    first = heads[title]
-    found = {title: ""} if log and len(shown) > 1 and (first is None or not (first.stamp or first.node)) else {}
-    for number, (line, head) in enumerate(zip(lines, heads, strict=True)):
-        if not line.strip() or number in found or (head is not None and (head.way or head.process != OTHER)):
+    nonblank = [line for line in lines if line.strip()]
+    if len(nonblank) == 1 and (restored := _restore_truncated_line(clean_line(nonblank[0]).strip())):
+        return {lines.index(nonblank[0]): restored}
+    headers = [split_line(clean_line(line).strip()) for line in lines]
+    log = "\n".join(line for line, header in zip(lines, headers, strict=True) if header is not None and header.channel)
+    title = lines.index(nonblank[0]) if log else 0
+    first = headers[title]
+    replacements = (
+        {title: ""} if log and len(nonblank) > 1 and (first is None or not (first.stamp or first.node)) else {}
+    )
+    for number, (line, header) in enumerate(zip(lines, headers, strict=True)):
+        if (
+            not line.strip()
+            or number in replacements
+            or (header is not None and (header.channel or header.process != UNRELATED_PROCESS))
+        ):
             continue
-        quoted = [code or words for code, words in _CODE.findall(line)]
-        own = _REMARK.sub("", head.text if head is not None else cleaned(line).strip())
-        known = bool(quoted)
-        quoted = quoted or _QUOTES.findall(line) or [own]
-        words = (_as_logged(text.strip(), is_quoted=known) for text in quoted if text not in log)
-        if said := next(filter(None, words), ""):
-            clock = _CLOCK.search(line)
-            stamp = head.stamp if head is not None else clock.group() if clock is not None else ""
-            found[number] = f"{stamp} {said}".strip()
-    return found
+        quoted = [code or tagged for code, tagged in _INLINE_CODE.findall(line)]
+        bare_text = _TRAILING_REMARK.sub("", header.text if header is not None else clean_line(line).strip())
+        is_code = bool(quoted)
+        quoted = quoted or _QUOTED_TEXT.findall(line) or [bare_text]
+        candidates = (_prefix_with_daemon(text.strip(), is_quoted=is_code) for text in quoted if text not in log)
+        if restored := next(filter(None, candidates), ""):
+            clock = _TIME_OF_DAY.search(line)
+            stamp = header.stamp if header is not None else clock.group() if clock is not None else ""
+            replacements[number] = f"{stamp} {restored}".strip()
+    return replacements
 
 
-def _begun(text: str) -> str:
-    """One line alone of which somebody remembers the beginning: marked as cut, with its daemon in front."""
-    program, _, words = text.rpartition(": ") if text.partition(": ")[0] in TABLES else ("", "", text)
-    for process in [program] if program else TABLES:
-        if read(process, words) is not None or words.count(" ") < 2:
+def _restore_truncated_line(text: str) -> str:
+    """Return the start of a known message as `daemon: text...`, or "" if it is complete or unknown."""
+    program, _, message = text.rpartition(": ") if text.partition(": ")[0] in TEMPLATES_BY_PROGRAM else ("", "", text)
+    for process in [program] if program else TEMPLATES_BY_PROGRAM:
+        if match_line(process, message) is not None or message.count(" ") < 2:
             return ""
-        if read_start(process, words, marked=True) is not None:
-            return f"{process}: {words}..."
+        if match_truncated_line(process, message, has_cut_marker=True) is not None:
+            return f"{process}: {message}..."
     return ""
 
 
-def _as_logged(text: str, *, is_quoted: bool) -> str:
-    """The words with their daemon in front; "" if none says so.
+def _prefix_with_daemon(text: str, *, is_quoted: bool) -> str:
+    """Return a known message with the name of its daemon in front, or "" if it is unknown.
 
-    What nobody marked as quoted must be its words from the first one on.
+    Unless `is_quoted` is true, the text must match the literal start of a distinctive template.
     """
-    if is_quoted and (head := head_of(text)) is not None and head.process != OTHER:
+    if is_quoted and (header := split_line(text)) is not None and header.process != UNRELATED_PROCESS:
         return text
-    for process in TABLES:
-        said = read(process, text)
-        if said is not None and (
+    for process in TEMPLATES_BY_PROGRAM:
+        match = match_line(process, text)
+        if match is not None and (
             is_quoted
-            or (process == "kernel" and _KERNELS.match(text))
-            or (not said.meaning.startswith("{}") and len(said.meaning.replace("{}", "")) > _ANYBODYS)
+            or (process == "kernel" and _KERNEL_MESSAGE_PREFIX.match(text))
+            or (
+                not match.template.startswith("{}")
+                and len(match.template.replace("{}", "")) > _MAX_GENERIC_LITERAL_LENGTH
+            )
         ):
             return f"{process}: {text}"
     return ""
 
 
-def _whole(lines: Iterable[str]) -> str:
-    """A corosync.conf of which only a part is shown, with the least that it needs behind it."""
-    piece = "\n".join(lines)
-    sections = set(re.findall(r"^\s*(\w+)\s*\{", piece, re.MULTILINE))
-    if not (added := [text for section, text in _LEAST.items() if section not in sections]):
-        return piece
-    whole = "\n".join([piece, *["}"] * (piece.count("{") - piece.count("}")), NOT_SHOWN, *added])
-    return whole.replace(f"{_NODES[2]}\n", "") if "two_node" in piece else whole
+def _complete_conf(lines: Iterable[str]) -> str:
+    """Complete a partial corosync.conf by appending minimal versions of the missing sections."""
+    excerpt = "\n".join(lines)
+    sections = set(re.findall(r"^\s*(\w+)\s*\{", excerpt, re.MULTILINE))
+    if not (added := [text for section, text in _FILLER_SECTIONS.items() if section not in sections]):
+        return excerpt
+    completed = "\n".join([excerpt, *["}"] * (excerpt.count("{") - excerpt.count("}")), FILLER_MARKER, *added])
+    return completed.replace(f"{_FILLER_NODES[2]}\n", "") if "two_node" in excerpt else completed
 
 
-def _is_foreign(line: str) -> bool:
-    """Does it show that a corosync.conf stands in a text? Keys, sections and a shell's lines may be in the file."""
-    line = cleaned(line).strip()
-    return _IN_CONF.fullmatch(line) is None and _SHELL.fullmatch(line) is None and PROMPT.match(line) is None
+def _is_non_conf_line(line: str) -> bool:
+    """Return whether a line can't be part of a corosync.conf or of the shell command that wrote it."""
+    line = clean_line(line).strip()
+    return (
+        _CONF_LINE.fullmatch(line) is None
+        and _HEREDOC_LINE.fullmatch(line) is None
+        and SHELL_PROMPT.match(line) is None
+    )
 
 
-def _conf(lines: Sequence[str]) -> set[int]:
-    """The lines of a corosync.conf, those that it would refuse among them."""
-    found: set[int] = set()
+def _find_conf_lines(lines: Sequence[str]) -> set[int]:
+    """Return the indexes of the lines that belong to a corosync.conf, including invalid lines."""
+    indexes: set[int] = set()
     depth = 0
     for number, raw in enumerate(lines):
-        line = cleaned(raw).strip()
-        if depth and (_ENDS.match(raw.strip()) or PROMPT.match(line) or head_of(line) is not None):
+        line = clean_line(raw).strip()
+        if depth and (_CODE_BLOCK_END.match(raw.strip()) or SHELL_PROMPT.match(line) or split_line(line) is not None):
             depth = 0
-        elif depth or (_OPENS if found else _SECTION).fullmatch(line) is not None:
-            found.add(number)
+        elif depth or (_ANY_SECTION_START if indexes else _CONF_SECTION_START).fullmatch(line) is not None:
+            indexes.add(number)
             depth += line.endswith("{") - (line == "}")
-    return found
+    return indexes

@@ -1,7 +1,7 @@
-"""Lines become entries: who said what when, read with the tables that explain our own logs.
+"""Parsing of a log file into entries, using the catalog of known messages.
 
-What belongs together is put together: lines that were wrapped, cut, folded (``message repeated 3 times``) or written
-twice. A line that no table knows is counted and kept as a sample, never guessed at.
+The parser rejoins wrapped lines, matches truncated lines, and expands summaries such as `message repeated 3 times`.
+Unknown lines are counted and sampled, but their meaning is never guessed.
 """
 
 from __future__ import annotations
@@ -14,45 +14,73 @@ from itertools import chain
 
 import msgspec
 
-from totemviz.fileio.streams import Source
-from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, TABLES, Reading, misses_cfs, read, read_start, row, sounds_bad
+from totemviz.fileio.streams import InputSource
+from totemviz.logcatalog.matcher import (
+    COROSYNC,
+    PMXCFS,
+    TEMPLATES_BY_PROGRAM,
+    LineMatch,
+    catalog,
+    is_cfs_unavailable_error,
+    is_error_line,
+    match_line,
+    match_truncated_line,
+)
 from totemviz.replay.logs import structured as journal
-from totemviz.replay.logs.reader import cleaned, lines_of
-from totemviz.replay.logs.syslog_header import OTHER, Head, head_of, without_function
-from totemviz.replay.logs.timestamps import NO_TIME, Clock, set_back
+from totemviz.replay.logs.reader import clean_line, read_numbered_lines
+from totemviz.replay.logs.syslog_header import UNRELATED_PROCESS, SplitLine, split_line, strip_function_name
+from totemviz.replay.logs.timestamps import NO_TIME, TimestampParser, is_dst_end
 from totemviz.units import SECOND
 
-SAMPLES = 5
-_DETAILS = ("debug", "trace")
+MAX_UNKNOWN_SAMPLES = 5
+_VERBOSE_LEVELS = ("debug", "trace")
 _REPEATED = re.compile(r"message repeated (\d+) times: \[ ?(.*?)\]?")
 _LAST_REPEATED = re.compile(r"last message repeated (\d+) times")
-_ENOUGH = 24
-"""So many letters of a line whose end is missing must be there."""
-_CUT = re.compile(r" ?(?:>|…|\.\.\.)$")
-_BOOT = re.compile(r"-- (?:Boot|Reboot)\b.*")
-_LONGEST_WRAP = 5
-_LISTS = frozenset(
-    (*row.MEMBERS, *row.SYNC_MEMBERS, *row.SYNC_JOINED, *row.SYNC_LEFT, *row.NEW_RING, *row.NO_GOODBYE, *row.RETRANSMIT)
+_MIN_TRUNCATED_LENGTH = 24
+"""Minimum length for matching a line as truncated if it has no truncation marker."""
+_TRUNCATION_MARKER = re.compile(r" ?(?:>|…|\.\.\.)$")
+_BOOT_MARKER = re.compile(r"-- (?:Boot|Reboot)\b.*")
+_MAX_CONTINUATION_LINES = 5
+_LIST_TEMPLATES = frozenset(
+    (
+        *catalog.MEMBERS,
+        *catalog.SYNC_MEMBERS,
+        *catalog.SYNC_JOINED,
+        *catalog.SYNC_LEFT,
+        *catalog.NEW_RING,
+        *catalog.NO_GOODBYE,
+        *catalog.RETRANSMIT,
+    )
 )
-_MORE_OF_A_LIST = re.compile(
+_LIST_CONTINUATION = re.compile(
     r"(?:(?:joined|left|failed):|[0-9a-f]{1,10}|[\d.]+|\\)(?: +(?:(?:joined|left|failed):|[0-9a-f]{1,10}|[\d.]+|\\))*"
 )
-_UNITS = re.compile(r"\b(?:corosync|pve-cluster|pve-ha-[cl]rm|watchdog-mux)\b")
-_USUAL = re.compile(
+_CLUSTER_UNITS = re.compile(r"\b(?:corosync|pve-cluster|pve-ha-[cl]rm|watchdog-mux)\b")
+_BENIGN_KERNEL_ERRORS = re.compile(
     r"\baudit\b|apparmor=|\bACPI\b|firmware|\b(?:usb|Bluetooth|loop|sr|fd)\d*\b|rdmsr|wrmsr|error count since"
     r"|\b[Cc]orrected\b|error status/mask=|\[drm|\b(?:i915|amdgpu|radeon|nouveau|snd_\w+|iwlwifi|ee1004)\b"
 )
-"""Errors of the kernel that healthy machines have, too."""
-_FOLDED_AFTER = 2000
-"""So many lines of one kind from one node are kept one by one; of more those of one minute are told as the first."""
+"""Kernel errors that also occur on healthy hosts."""
+_COLLAPSE_THRESHOLD = 2000
+"""Number of lines per node and template after which lines less than a minute apart are collapsed."""
 
 
 class LogEntry(msgspec.Struct, gc=False):
-    """One line of interest. ``time_ns``: local wall time since 1970, or ``NO_TIME``; ``values``: see ``template``.
+    """One relevant log line, or a series of similar lines.
 
-    ``times`` lines said the same, the last one at ``until_ns``. ``line`` counts from 1 in ``files[file]``. ``cut``:
-    the end is missing. Five templates are in no table: ``BOOTED``, ``LAST_WORDS``, ``UNREAD``, and of captures
-    ``TOKEN_KEPT`` and ``HOLE``.
+    Attributes:
+        time_ns: The local wall-clock time since 1970, or `NO_TIME`.
+        until_ns: The time of the last line in the series.
+        node: The host name, or "" if it is unknown.
+        template: The matching catalog template, or one of `BOOT_MARKER`, `LAST_LINE_BEFORE_BOOT`, `UNKNOWN_ERROR`,
+            `TOKEN_DELAYED`, and `CAPTURE_GAP`.
+        values: The text that matched each `{}` in the template.
+        file: The index of the file in the input.
+        line: The line number in the file, starting from 1.
+        stamp: The timestamp as it was written.
+        channel: How the line reached the log, such as `syslog`, `file`, or `stderr`.
+        count: The number of lines in the series.
+        is_truncated: Whether the end of the line is missing.
     """
 
     time_ns: int
@@ -68,40 +96,54 @@ class LogEntry(msgspec.Struct, gc=False):
     file: int
     line: int
     stamp: str
-    way: str
-    times: int = 1
-    cut: bool = False
-    shown_ns: int = 0
-    """What its clock showed more than a time that was set right, where nobody knows whose was."""
+    channel: str
+    count: int = 1
+    is_truncated: bool = False
+    display_offset_ns: int = 0
+    """The amount to add to `time_ns` to get the logged time, if it is unknown which clock was right."""
 
-    def shift(self, by_ns: int, *, is_right: bool) -> None:
-        """Bring it to the clock of the others, which is the right one, or only another."""
+    def shift(self, by_ns: int, *, is_reference_correct: bool) -> None:
+        """Move the entry by `by_ns` to align it with the reference clock.
+
+        Unless `is_reference_correct` is true, the entry is still displayed with its original time.
+        """
         if self.time_ns != NO_TIME:
             self.time_ns += by_ns
             self.until_ns += by_ns
-            self.shown_ns = 0 if is_right else -by_ns
+            self.display_offset_ns = 0 if is_reference_correct else -by_ns
 
 
-BOOTED = "-- Boot"
-"""Template of the journal's mark between two boots."""
-BOOTS = (BOOTED, *row.KERNEL_STARTS)
-"""Where one stands the machine has booted."""
-LAST_WORDS = "(the last line before a boot)"
-"""Template of a line that is of interest for its time alone, whoever wrote it."""
-TOKEN_KEPT = "(the token did not come on from here)"
-"""Template of what only a capture shows: how that is known, which nodes it may be, for how many ms, and until when."""
-HOLE = "(a part of the capture is missing)"
-"""Template of what a capture does not show, with how many ms that is."""
-UNREAD = "(an error that is in no table)"
-"""Template of a line that nobody understood, and that sounds bad."""
+BOOT_MARKER = "-- Boot"
+"""The template of the journal's marker between two boots."""
+BOOT_TEMPLATES = (BOOT_MARKER, *catalog.KERNEL_STARTS)
+"""The templates that show that the host has booted."""
+LAST_LINE_BEFORE_BOOT = "(the last line before a boot)"
+"""The template of the last line before a boot, from any program. Only its time matters."""
+TOKEN_DELAYED = "(the token did not come on from here)"
+"""The template of a late token in a capture.
+
+Its values are the kind of silence, the possible holders, the duration in milliseconds, and the milliseconds until the
+silence ended.
+"""
+CAPTURE_GAP = "(a part of the capture is missing)"
+"""The template of a gap in a capture. Its value is the length of the gap in milliseconds."""
+UNKNOWN_ERROR = "(an error that is in no table)"
+"""The template of a line that isn't in the catalog but looks like an error."""
 
 
-class Tally(msgspec.Struct):
-    """What was seen in one file, of interest or not. ``unknown``: lines of cluster daemons that no table has.
+class ParseStats(msgspec.Struct):
+    """Statistics about all lines of one log file.
 
-    ``first_ns``, ``last_ns``: the times of its first and last line, whoever wrote them. ``whole``: programs that have
-    nothing to do with the cluster wrote in it, too, so nobody has picked its lines. ``journal``: the journal says that
-    it has nothing. ``programs``: those that are known here, and wrote in it.
+    Attributes:
+        known: The number of lines that matched the catalog.
+        unknown: The number of corosync and pmxcfs lines that didn't match.
+        others: The number of irrelevant lines.
+        first_ns: The time of the first line from any program, or `NO_TIME`.
+        last_ns: The time of the last line from any program, or `NO_TIME`.
+        is_unfiltered: Whether unrelated programs appear, which shows that the log isn't an excerpt.
+        is_empty_journal: Whether the file contains the journal's `-- No entries --` marker.
+        programs: The known programs that appear in the file.
+        samples: The first few unknown lines.
     """
 
     path: str
@@ -111,285 +153,333 @@ class Tally(msgspec.Struct):
     others: int = 0
     first_ns: int = NO_TIME
     last_ns: int = NO_TIME
-    whole: bool = False
-    journal: bool = False
+    is_unfiltered: bool = False
+    is_empty_journal: bool = False
     programs: set[str] = msgspec.field(default_factory=set)
     samples: list[str] = msgspec.field(default_factory=list)
     warnings: list[str] = msgspec.field(default_factory=list)
 
 
-class FileReader:
-    """Reads one file into entries."""
+class LogFileParser:
+    """A parser that converts one log file to entries, and collects statistics in `stats`."""
 
-    def __init__(self, source: Source, number: int) -> None:
-        self.tally = Tally(source.name)
+    def __init__(self, source: InputSource, number: int) -> None:
+        self.stats = ParseStats(source.name)
         self._source = source
-        self._number = number
-        self._clock = Clock(source.written_s)
+        self._file_index = number
+        self._timestamps = TimestampParser(source.mtime_s)
         self._last: LogEntry | None = None
-        self._last_head: Head | None = None
-        self._wrapped = 0
-        self._counted = False
-        self._passed: tuple[int, str | Head] | None = None
-        self._behind: dict[str, tuple[int, int]] = {}
-        self._kept: Counter[tuple[str, str]] = Counter()
+        self._last_header: SplitLine | None = None
+        self._continuation_count = 0
+        self._was_counted_unknown = False
+        self._last_skipped: tuple[int, str | SplitLine] | None = None
+        self._dst_shifts: dict[str, tuple[int, int]] = {}
+        self._template_counts: Counter[tuple[str, str]] = Counter()
         self._latest: dict[tuple[str, str], LogEntry] = {}
-        self._dull: set[str] = set()
+        self._ignored_programs: set[str] = set()
 
-    def entries(self) -> Iterator[LogEntry]:
-        """All lines of interest in the file's own order. Raises LogError or OSError if the file cannot be read."""
-        for line, head in self._heads():
-            self.tally.lines += 1
-            if self.tally.first_ns == NO_TIME and not isinstance(head, str):
-                self.tally.first_ns = self._time_ns(head)
-            if isinstance(head, str):
-                found = self._without_head(line, head)
-            elif head.process == OTHER:
-                self.tally.others += 1
-                self._last = self._last_head = None
-                self._passed = line, head
-                self.tally.whole |= bool(head.tag)
-                found = None
+    def parse(self) -> Iterator[LogEntry]:
+        """Yield the relevant entries in file order.
+
+        Raises:
+            OSError: The file can't be read.
+        """
+        for line, header in self._iter_split_lines():
+            self.stats.lines += 1
+            if self.stats.first_ns == NO_TIME and not isinstance(header, str):
+                self.stats.first_ns = self._parse_time_ns(header)
+            if isinstance(header, str):
+                entry = self._parse_headerless_line(line, header)
+            elif header.process == UNRELATED_PROCESS:
+                self.stats.others += 1
+                self._last = self._last_header = None
+                self._last_skipped = line, header
+                self.stats.is_unfiltered |= bool(header.tag)
+                entry = None
             else:
-                self.tally.programs.add(head.process)
-                found = self._entry(line, head)
-                self._passed = (line, head) if found is None else self._passed
-            if found is not None:
-                if found.template in BOOTS and (before := self._before_boot()) is not None:
+                self.stats.programs.add(header.process)
+                entry = self._parse_line(line, header)
+                self._last_skipped = (line, header) if entry is None else self._last_skipped
+            if entry is not None:
+                if entry.template in BOOT_TEMPLATES and (before := self._pop_line_before_boot()) is not None:
                     yield before
-                self._last = found
-                if found.time_ns != NO_TIME:
-                    self._passed = None
-                    self.tally.last_ns = found.time_ns
-                if not self._folded(found):
-                    yield found
-        if (last := self._passed_entry()) is not None and last.time_ns != NO_TIME:
-            self.tally.last_ns = last.time_ns
+                self._last = entry
+                if entry.time_ns != NO_TIME:
+                    self._last_skipped = None
+                    self.stats.last_ns = entry.time_ns
+                if not self._try_collapse(entry):
+                    yield entry
+        if (last := self._convert_last_skipped()) is not None and last.time_ns != NO_TIME:
+            self.stats.last_ns = last.time_ns
 
-    def _before_boot(self) -> LogEntry | None:
-        """The last line before, if it was passed over: it tells until when the node ran."""
-        found, self._passed = self._passed_entry(), None
-        return found
+    def _pop_line_before_boot(self) -> LogEntry | None:
+        """Return the last skipped line as an entry, because it shows how long the node ran before a boot."""
+        entry, self._last_skipped = self._convert_last_skipped(), None
+        return entry
 
-    def _passed_entry(self) -> LogEntry | None:
-        if self._passed is None:
+    def _convert_last_skipped(self) -> LogEntry | None:
+        if self._last_skipped is None:
             return None
-        line, passed = self._passed
-        head = head_of(cleaned(passed)) if isinstance(passed, str) else passed
-        return None if head is None else self._made(line, head, head.text.strip(), LAST_WORDS)
+        line, skipped = self._last_skipped
+        header = split_line(clean_line(skipped)) if isinstance(skipped, str) else skipped
+        return None if header is None else self._create_entry(line, header, header.text.strip(), LAST_LINE_BEFORE_BOOT)
 
-    def _heads(self) -> Iterator[tuple[int, Head | str]]:
-        """Every line with its head, or as text if it has none."""
-        lines = lines_of(self._source, self.tally.warnings)
+    def _iter_split_lines(self) -> Iterator[tuple[int, SplitLine | str]]:
+        """Yield (line number, split line) for each line, or (line number, text) if it has no header."""
+        lines = read_numbered_lines(self._source, self.stats.warnings)
         first = next((line for line in lines if line[1].strip()), (0, ""))
         all_lines = chain([first], lines) if first[0] else lines
-        for is_form, read_form in journal.FORMS:
-            if is_form(first[1]):
-                yield from ((number, head or "") for number, head in read_form(all_lines))
+        for matches_format, read_format in journal.STRUCTURED_FORMATS:
+            if matches_format(first[1]):
+                yield from ((number, header or "") for number, header in read_format(all_lines))
                 return
-        dull, passed, before = self._dull, 0, ""
+        ignored, skipped, before = self._ignored_programs, 0, ""
         for number, line in all_lines:
-            program = _program(line)
-            if program in dull and not misses_cfs(line):
-                passed, before = passed + 1, line  # most lines of a journal end here
+            program = _extract_program_name(line)
+            if program in ignored and not is_cfs_unavailable_error(line):
+                skipped, before = skipped + 1, line  # Most lines of a journal take this fast path.
                 continue
-            if passed:
-                self._pass(passed, number - 1, before)
-                passed = 0
-            text = cleaned(line)
-            head = head_of(text)
-            if head is not None and head.process == OTHER and head.way and program:
-                dull.add(program)
-            yield number, head if head is not None else text
-        if passed:
-            self._pass(passed, number, before)
+            if skipped:
+                self._skip_lines(skipped, number - 1, before)
+                skipped = 0
+            text = clean_line(line)
+            header = split_line(text)
+            if header is not None and header.process == UNRELATED_PROCESS and header.channel and program:
+                ignored.add(program)
+            yield number, header if header is not None else text
+        if skipped:
+            self._skip_lines(skipped, number, before)
 
-    def _pass(self, count: int, number: int, line: str) -> None:
-        """Count lines of no interest; the last one may tell until when the node ran."""
-        self.tally.lines += count
-        self.tally.others += count
-        self._last = self._last_head = None
-        self._passed = number, line
+    def _skip_lines(self, count: int, number: int, line: str) -> None:
+        """Count irrelevant lines, and remember the last one in case a boot follows."""
+        self.stats.lines += count
+        self.stats.others += count
+        self._last = self._last_header = None
+        self._last_skipped = number, line
 
-    # ------------------------------------------------------------------------------------------------ one line
+    # Lines with a header
 
-    def _entry(self, line: int, head: Head) -> LogEntry | None:
-        """The line as an entry; None if nothing is known of it."""
-        self._last_head, self._wrapped = head, 0
-        text, times = head.text.strip(), 1
+    def _parse_line(self, line: int, header: SplitLine) -> LogEntry | None:
+        """Convert a line to an entry, or return None if it is irrelevant."""
+        self._last_header, self._continuation_count = header, 0
+        text, count = header.text.strip(), 1
         if (repeated := _REPEATED.fullmatch(text)) is not None:
-            times, inner = int(repeated[1]), head_of(repeated[2].strip())
+            count, inner = int(repeated[1]), split_line(repeated[2].strip())
             text = inner.text.strip() if inner is not None else repeated[2]
-            head = head._replace(tag=inner.tag, level=inner.level) if inner is not None else head
+            header = header._replace(tag=inner.tag, level=inner.level) if inner is not None else header
         elif (repeated := _LAST_REPEATED.fullmatch(text)) is not None and self._last is not None:
-            self._last.times += int(repeated[1])
+            self._last.count += int(repeated[1])
             return None
-        if head.level == "trace" or (head.level == "debug" and head.process == PMXCFS):
-            self.tally.others += 1
+        if header.level == "trace" or (header.level == "debug" and header.process == PMXCFS):
+            self.stats.others += 1
             return None
-        reading, text, cut = _read(head.process, text)
-        if reading is None:
-            self._count_unknown(head, text)
-            return self._made(line, head, text, UNREAD, times=times) if _is_unread_error(head, text) else None
-        self.tally.known += 1
-        return self._made(line, head, text, reading.meaning, reading.values, times, cut)
+        match, text, is_truncated = _match_message(header.process, text)
+        if match is None:
+            self._count_unknown(header, text)
+            return (
+                self._create_entry(line, header, text, UNKNOWN_ERROR, count=count)
+                if _is_reportable_error(header, text)
+                else None
+            )
+        self.stats.known += 1
+        return self._create_entry(line, header, text, match.template, match.values, count, is_truncated)
 
-    def _made(
+    def _create_entry(
         self,
         line: int,
-        head: Head,
+        header: SplitLine,
         text: str,
         template: str,
         values: tuple[str, ...] = (),
-        times: int = 1,
-        cut: bool = False,
+        count: int = 1,
+        is_truncated: bool = False,
     ) -> LogEntry:
-        time_ns = self._time_ns(head)
+        time_ns = self._parse_time_ns(header)
         return LogEntry(
             time_ns=time_ns,
             until_ns=time_ns,
-            node=head.node,
-            process=head.process,
-            pid=head.pid,
-            level=head.level,
-            tag=head.tag,
+            node=header.node,
+            process=header.process,
+            pid=header.pid,
+            level=header.level,
+            tag=header.tag,
             text=text,
             template=template,
             values=values,
-            file=self._number,
+            file=self._file_index,
             line=line,
-            stamp=head.stamp,
-            way=head.way,
-            times=times,
-            cut=cut,
+            stamp=header.stamp,
+            channel=header.channel,
+            count=count,
+            is_truncated=is_truncated,
         )
 
-    def _count_unknown(self, head: Head, text: str) -> None:
-        self._last, self._counted = None, False
-        if head.process not in (COROSYNC, PMXCFS) or head.level in _DETAILS or not (head.kind or head.tag or head.pid):
-            self.tally.others += 1
+    def _count_unknown(self, header: SplitLine, text: str) -> None:
+        self._last, self._was_counted_unknown = None, False
+        if (
+            header.process not in (COROSYNC, PMXCFS)
+            or header.level in _VERBOSE_LEVELS
+            or not (header.stamp_format or header.tag or header.pid)
+        ):
+            self.stats.others += 1
             return
-        self._counted = True
-        self.tally.unknown += 1
-        if len(self.tally.samples) < SAMPLES:
-            self.tally.samples.append(f"[{head.tag}] {text}" if head.tag else text)
+        self._was_counted_unknown = True
+        self.stats.unknown += 1
+        if len(self.stats.samples) < MAX_UNKNOWN_SAMPLES:
+            self.stats.samples.append(f"[{header.tag}] {text}" if header.tag else text)
 
-    def _time_ns(self, head: Head) -> int:
-        """When the line was written; an hour is added from where summer time ended."""
-        if not head.kind or (head.kind == "boot" and not head.node):
-            return NO_TIME  # dmesg's own, beside a journal with other times
-        time_ns = self._clock.read(head.kind, head.stamp)
-        if time_ns == NO_TIME or head.kind not in ("month", "day"):
+    def _parse_time_ns(self, header: SplitLine) -> int:
+        """Return the time of a line, adding an hour to the lines after daylight saving time ended."""
+        if not header.stamp_format or (header.stamp_format == "boot" and not header.node):
+            return NO_TIME  # Raw dmesg times count from boot, and can't be compared with the journal's times.
+        time_ns = self._timestamps.parse(header.stamp_format, header.stamp)
+        if time_ns == NO_TIME or header.stamp_format not in ("month", "day"):
             return time_ns
-        before_ns, shift_ns = self._behind.get(head.node, (0, 0))
-        if set_back(before_ns, time_ns + shift_ns):
+        before_ns, shift_ns = self._dst_shifts.get(header.node, (0, 0))
+        if is_dst_end(before_ns, time_ns + shift_ns):
             shift_ns += 3600 * SECOND
-        self._behind[head.node] = time_ns + shift_ns, shift_ns
+        self._dst_shifts[header.node] = time_ns + shift_ns, shift_ns
         return time_ns + shift_ns
 
-    # -------------------------------------------------------------------------------------- lines without a head
+    # Lines without a header
 
-    def _without_head(self, line: int, text: str) -> LogEntry | None:
-        """The rest of a wrapped line, a mark between two boots, or nothing of ours."""
-        if _BOOT.fullmatch(text) is not None:
-            node = self._last_head.node if self._last_head is not None else ""
-            self._last_head = None
-            return self._made(line, Head("", "", node, "kernel", 0, "", "", text, "syslog"), text, BOOTED)
-        self.tally.journal |= text.startswith("-- No entries --")
-        return self._join(line, text)
+    def _parse_headerless_line(self, line: int, text: str) -> LogEntry | None:
+        """Process a boot marker, the continuation of a wrapped line, or unrelated text."""
+        if _BOOT_MARKER.fullmatch(text) is not None:
+            node = self._last_header.node if self._last_header is not None else ""
+            self._last_header = None
+            return self._create_entry(
+                line, SplitLine("", "", node, "kernel", 0, "", "", text, "syslog"), text, BOOT_MARKER
+            )
+        self.stats.is_empty_journal |= text.startswith("-- No entries --")
+        return self._join_continuation(line, text)
 
-    def _passed_head(self, line: int, text: str) -> Head | None:
-        """The line just before, if it was passed over and this is the rest of what makes it one of interest."""
-        if self._passed is None or self._passed[0] != line - 1:
+    def _recover_skipped_line(self, line: int, text: str) -> SplitLine | None:
+        """Return the previous line if it was skipped but becomes relevant when `text` is appended."""
+        if self._last_skipped is None or self._last_skipped[0] != line - 1:
             return None
-        passed = self._passed[1]
-        head = head_of(cleaned(passed)) if isinstance(passed, str) else passed
-        return head._replace(process=head.tag) if head is not None and misses_cfs(f"{head.text} {text}") else None
+        skipped = self._last_skipped[1]
+        header = split_line(clean_line(skipped)) if isinstance(skipped, str) else skipped
+        return (
+            header._replace(process=header.tag)
+            if header is not None and is_cfs_unavailable_error(f"{header.text} {text}")
+            else None
+        )
 
-    def _join(self, line: int, text: str) -> LogEntry | None:
-        """Add the text to the line before if that makes it one that is known; other text is no part of the log."""
-        head, last = self._last_head or self._passed_head(line, text), self._last
-        is_whole = last is not None and not last.cut and last.template != UNREAD and not _goes_on(last, text)
-        if head is None or is_whole or self._wrapped >= _LONGEST_WRAP or not any(map(str.isalnum, text)):
-            self.tally.others += 1
-            self._last_head = None
+    def _join_continuation(self, line: int, text: str) -> LogEntry | None:
+        """Append `text` to the previous line if the result is a known message, and otherwise ignore it."""
+        header, last = self._last_header or self._recover_skipped_line(line, text), self._last
+        is_complete = (
+            last is not None
+            and not last.is_truncated
+            and last.template != UNKNOWN_ERROR
+            and not _is_list_continuation(last, text)
+        )
+        if (
+            header is None
+            or is_complete
+            or self._continuation_count >= _MAX_CONTINUATION_LINES
+            or not any(map(str.isalnum, text))
+        ):
+            self.stats.others += 1
+            self._last_header = None
             return None
-        self._wrapped += 1
-        before = head.text.strip()
+        self._continuation_count += 1
+        before = header.text.strip()
         for joined in (f"{before} {text}", before + text):
-            reading = read(head.process, joined)
-            if reading is None:
+            match = match_line(header.process, joined)
+            if match is None:
                 continue
-            self._last_head = head._replace(text=joined)
+            self._last_header = header._replace(text=joined)
             if last is not None:
-                last.text, last.template, last.values, last.cut = joined, reading.meaning, reading.values, False
+                last.text, last.template, last.values, last.is_truncated = joined, match.template, match.values, False
                 return None
-            if self._counted:  # its first part was
-                self.tally.unknown -= 1
-                self.tally.samples = [sample for sample in self.tally.samples if not sample.endswith(before)]
-            wrapped, found = self._wrapped, self._entry(line, self._last_head)
-            self._wrapped = wrapped
-            return found
-        self._last_head = head = head._replace(text=f"{before} {text}")
-        if last is None and text[0].islower() and _is_unread_error(head, head.text):  # a person begins anew
-            return self._made(line, head, head.text, UNREAD)
+            if self._was_counted_unknown:  # The first part was counted as an unknown line.
+                self.stats.unknown -= 1
+                self.stats.samples = [sample for sample in self.stats.samples if not sample.endswith(before)]
+            wrapped, entry = self._continuation_count, self._parse_line(line, self._last_header)
+            self._continuation_count = wrapped
+            return entry
+        self._last_header = header = header._replace(text=f"{before} {text}")
+        # Text that a person added would start with a capital letter.
+        if last is None and text[0].islower() and _is_reportable_error(header, header.text):
+            return self._create_entry(line, header, header.text, UNKNOWN_ERROR)
         return None
 
-    # --------------------------------------------------------------------------------------------------- folding
+    # Collapsing of frequent lines
 
-    def _folded(self, entry: LogEntry) -> bool:
-        """Count a line with the last of its kind instead of keeping it, where there are very many."""
+    def _try_collapse(self, entry: LogEntry) -> bool:
+        """Merge a very frequent entry into the last one of its kind, and return whether it was merged."""
         key = entry.node, entry.template
-        self._kept[key] += 1
+        self._template_counts[key] += 1
         latest = self._latest.get(key)
-        if self._kept[key] > _FOLDED_AFTER and latest is not None and entry.time_ns - latest.until_ns < 60 * SECOND:
-            latest.times += entry.times
+        if (
+            self._template_counts[key] > _COLLAPSE_THRESHOLD
+            and latest is not None
+            and entry.time_ns - latest.until_ns < 60 * SECOND
+        ):
+            latest.count += entry.count
             latest.until_ns = max(latest.until_ns, entry.time_ns)
             return True
         self._latest[key] = entry
         return False
 
 
-def _goes_on(entry: LogEntry, text: str) -> bool:
-    """Is the text more of the list that this whole line ends with? How long that is the line itself may say."""
-    if entry.template not in _LISTS or _MORE_OF_A_LIST.fullmatch(text) is None:
+def _is_list_continuation(entry: LogEntry, text: str) -> bool:
+    """Return whether `text` continues the list at the end of an entry, given the list's stated length."""
+    if entry.template not in _LIST_TEMPLATES or _LIST_CONTINUATION.fullmatch(text) is None:
         return False
-    count = entry.values[0] if entry.template not in row.NEW_RING else ""
+    count = entry.values[0] if entry.template not in catalog.NEW_RING else ""
     return not count.isdecimal() or len(entry.values[-1].split()) < int(count)
 
 
-def _is_unread_error(head: Head, text: str) -> bool:
-    """Is it an error of the cluster's programs or of the kernel? Who only names them in a text has no head."""
-    if text.startswith("audit:") or not (head.kind or head.tag or head.pid) or not sounds_bad(head.level, text):
+def _is_reportable_error(header: SplitLine, text: str) -> bool:
+    """Return whether an unknown line is an error from a cluster service or the kernel.
+
+    Prose that only mentions one of these programs doesn't count, because it has no log header.
+    """
+    if (
+        text.startswith("audit:")
+        or not (header.stamp_format or header.tag or header.pid)
+        or not is_error_line(header.level, text)
+    ):
         return False
-    if head.process.startswith("systemd"):
-        return _UNITS.search(text) is not None
-    if head.process in ("pvedaemon", "pvescheduler", "pvestatd"):
-        return False  # it is about guests and storages
-    return head.process != "kernel" or _USUAL.search(text) is None
+    if header.process.startswith("systemd"):
+        return _CLUSTER_UNITS.search(text) is not None
+    if header.process in ("pvedaemon", "pvescheduler", "pvestatd"):
+        return False  # Their errors concern guests and storage.
+    return header.process != "kernel" or _BENIGN_KERNEL_ERRORS.search(text) is None
 
 
-def _program(line: str) -> str:
-    """The program of a line of syslog, found fast: most lines of a journal are of no interest here."""
+def _extract_program_name(line: str) -> str:
+    """Return the program name of a syslog line quickly, so that irrelevant lines can be skipped."""
     end = line.find(": ", 16)
     return line[line.rfind(" ", 0, end) + 1 : end].partition("[")[0] if end > 0 else ""
 
 
 @lru_cache(maxsize=4096)
-def _read(process: str, text: str) -> tuple[Reading | None, str, bool]:
-    """What the line says, the text without what others put before and behind it, and whether its end is missing."""
-    cut = _CUT.search(text)
-    if cut is not None and (cut.group().strip() != "..." or read(process, text) is None):
+def _match_message(process: str, text: str) -> tuple[LineMatch | None, str, bool]:
+    """Match a message against the catalog, allowing for truncation and a function name prefix.
+
+    Returns:
+        A tuple of (match or None, text without the prefix and truncation marker, whether it is truncated).
+    """
+    cut = _TRUNCATION_MARKER.search(text)
+    if cut is not None and (cut.group().strip() != "..." or match_line(process, text) is None):
         text = text[: cut.start()]
     else:
         cut = None
-    forms = tuple(dict.fromkeys((text, without_function(text)))) if process == COROSYNC else (text,)
-    for words in forms:
-        if (reading := read(process, words)) is not None:
-            return reading, words, cut is not None
-    for words in forms:
-        marked = cut is not None
-        enough = marked or (process in (COROSYNC, PMXCFS) and len(words) >= _ENOUGH)
-        if enough and process in TABLES and (reading := read_start(process, words, marked)) is not None:
-            return reading, words, True
+    variants = tuple(dict.fromkeys((text, strip_function_name(text)))) if process == COROSYNC else (text,)
+    for variant in variants:
+        if (match := match_line(process, variant)) is not None:
+            return match, variant, cut is not None
+    for variant in variants:
+        has_cut_marker = cut is not None
+        can_be_truncated = has_cut_marker or (process in (COROSYNC, PMXCFS) and len(variant) >= _MIN_TRUNCATED_LENGTH)
+        if (
+            can_be_truncated
+            and process in TEMPLATES_BY_PROGRAM
+            and (match := match_truncated_line(process, variant, has_cut_marker)) is not None
+        ):
+            return match, variant, True
     return None, text, cut is not None

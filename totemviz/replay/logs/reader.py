@@ -1,6 +1,6 @@
-"""Files of logs as numbered lines: text, packed or not, and what copying does to lines.
+"""Reading of log files as numbered lines, and removal of copy-and-paste artifacts.
 
-Whoever pastes a log into a forum gets entities, quotation marks and odd blanks into it; they go, the words stay.
+Logs that were pasted into a forum contain HTML entities, quote markers, and unusual whitespace.
 """
 
 from __future__ import annotations
@@ -11,58 +11,63 @@ import re
 from collections.abc import Iterator
 
 from totemviz.errors import UserError
-from totemviz.fileio.streams import PackedError, Source
+from totemviz.fileio.streams import DecompressionError, InputSource
 
-JOURNAL = "journalctl --since yesterday -o short-iso-precise"
-"""All that ``explain`` can use: every boot and program, with year, zone and microseconds.
+JOURNALCTL_COMMAND = "journalctl --since yesterday -o short-iso-precise"
+"""The command that exports all boots and programs, with the year, time zone, and microseconds.
 
-Units (``-u``) would leave out the kernel: ``-k`` beside them asks for lines that are both, and there are none.
+It doesn't filter by unit, because `-u` omits the kernel, and `-u` combined with `-k` matches no lines.
 """
-TELL_EVERY = 1 << 14
-LONGEST_LINE = 1 << 16
+PROGRESS_INTERVAL_LINES = 1 << 14
+MAX_LINE_LENGTH = 1 << 16
 
-_ESCAPES = re.compile(
+_CONTROL_SEQUENCES = re.compile(
     r"\x1b(?:\[[0-9;?]*[ -/]*[@-~]|\][^\x07]*\x07|.)?"
     r"|[\x00-\x08\x0b-\x1f\x7f-\x9f\u200b-\u200f\u202a-\u202e\u2060\ufeff]"
 )
-_QUOTED = re.compile(r"[ \t>|│*•`…]+")
-_ENTITY = re.compile(r"&(?:#\d{1,6}|#x[0-9a-fA-F]{1,5}|[a-zA-Z]{2,8});")
-_TAGS = re.compile(r"</?(?:br|pre|code|p|div|span)\b[^>]*>")
-_FORUM = re.compile(r"\[/?(?:code|icode|quote|plain|pre|spoiler|size|color|font|b|i|u)(?:=[^\]]*)?\]", re.IGNORECASE)
+_QUOTE_PREFIX = re.compile(r"[ \t>|│*•`…]+")
+_HTML_ENTITY = re.compile(r"&(?:#\d{1,6}|#x[0-9a-fA-F]{1,5}|[a-zA-Z]{2,8});")
+_HTML_TAGS = re.compile(r"</?(?:br|pre|code|p|div|span)\b[^>]*>")
+_BBCODE_TAGS = re.compile(
+    r"\[/?(?:code|icode|quote|plain|pre|spoiler|size|color|font|b|i|u)(?:=[^\]]*)?\]", re.IGNORECASE
+)
 
 
 class LogError(UserError):
-    """A file that is no log: one line that names file and mend."""
+    """A file can't be used as a log. The one-line message names the file and the fix."""
 
 
-def lines_of(source: Source, warnings: list[str]) -> Iterator[tuple[int, str]]:
-    """The numbered lines of a file, unpacked. What is missing from a damaged one is told in ``warnings``.
+def read_numbered_lines(source: InputSource, warnings: list[str]) -> Iterator[tuple[int, str]]:
+    """Yield (line number, text) for each line of a file, which can be compressed.
 
-    Raises OSError if the file cannot be read.
+    If the compressed data is corrupt, reading stops and a message is appended to `warnings`.
+
+    Raises:
+        OSError: The file can't be read.
     """
     number = 0
     with source:
         try:
             encoding = "utf-16" if source.file.peek(2)[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8"
             text = io.TextIOWrapper(source.file, encoding=encoding, errors="replace")
-            while line := text.readline(LONGEST_LINE):
+            while line := text.readline(MAX_LINE_LENGTH):
                 number += 1
-                if not number % TELL_EVERY:
-                    source.report()
+                if not number % PROGRESS_INTERVAL_LINES:
+                    source.report_progress()
                 yield number, line.rstrip("\n")
-        except PackedError as error:
+        except DecompressionError as error:
             warnings.append(f"{source.name}: damaged behind line {number} ({error}); what was readable is used")
 
 
-def cleaned(line: str) -> str:
-    """A line as it was before somebody copied it, without anything that steers a terminal."""
+def clean_line(line: str) -> str:
+    """Remove HTML, forum markup, quote markers, and terminal control characters from a line."""
     if "&" in line:
-        line = _ENTITY.sub(lambda match: html.unescape(match.group()), line)
+        line = _HTML_ENTITY.sub(lambda match: html.unescape(match.group()), line)
     if "<" in line:
-        line = _TAGS.sub("", line)
+        line = _HTML_TAGS.sub("", line)
     if "[/" in line or line.startswith("["):
-        line = _FORUM.sub("", line)
+        line = _BBCODE_TAGS.sub("", line)
     if not line.isascii() or not line.isprintable():
-        line = _ESCAPES.sub("", line.replace("\t", " ")).replace("\xa0", " ").replace("\u202f", " ")
-    match = _QUOTED.match(line)
+        line = _CONTROL_SEQUENCES.sub("", line.replace("\t", " ")).replace("\xa0", " ").replace("\u202f", " ")
+    match = _QUOTE_PREFIX.match(line)
     return line[match.end() :].rstrip(" `") if match is not None else line.rstrip(" `")

@@ -1,4 +1,4 @@
-"""The changes of the ring that a node logged: the lines of each put together, and what they tell."""
+"""Grouping of a node's log lines into membership changes."""
 
 from __future__ import annotations
 
@@ -7,45 +7,47 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from totemviz.logcatalog.matcher import row
+from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import LogEntry
 from totemviz.units import SECOND
 
 SEQ_STEP = 4
-"""A new ring's number is so much higher than the last one's."""
+"""The amount by which the sequence number increases from one ring to the next."""
 
-_ORDER: dict[str, int] = {
+_LINE_ORDER: dict[str, int] = {
     template: place
     for place, templates in enumerate(
         (
-            row.SYNC_MEMBERS,
-            row.SYNC_JOINED,
-            row.SYNC_LEFT,
-            (*row.NEW_RING, *row.NEW_RING_BEFORE_22),
-            row.NO_GOODBYE,
-            (*row.QUORATE, *row.NOT_QUORATE),
-            row.MEMBERS,
-            row.SYNC_COMPLETED,
+            catalog.SYNC_MEMBERS,
+            catalog.SYNC_JOINED,
+            catalog.SYNC_LEFT,
+            (*catalog.NEW_RING, *catalog.NEW_RING_BEFORE_22),
+            catalog.NO_GOODBYE,
+            (*catalog.QUORATE, *catalog.NOT_QUORATE),
+            catalog.MEMBERS,
+            catalog.SYNC_COMPLETED,
         )
     )
     for template in templates
 }
-"""Lines of one change of the ring, in the order in which corosync writes them."""
-_ONE_CHANGE_NS = 30 * SECOND
+"""The position of each template among the lines that corosync logs for one membership change."""
+_MAX_LINE_GAP_NS = 30 * SECOND
 _RING_ID = re.compile(
     r"(?P<address>[\w.:]{1,99}):(?P<count>[0-9]{1,19})|(?P<node>[0-9a-f]{1,8})\.(?P<seq>[0-9a-f]{1,16})"
 )
-"""``10.0.0.1:1740`` and ``1:1740`` of old versions are decimal, ``1.6cc`` is not."""
-_PART = re.compile(r"(joined|left|failed):((?: +\d[\d.]*(?![\w:]))*)")
-"""Words behind the list are somebody's who quotes it."""
-_LIST = re.compile(r"(?: *\d[\d.]*(?![\w:]))*")
+"""A ring ID: decimal in old versions (`10.0.0.1:1740` or `1:1740`), otherwise hexadecimal (`1.6cc`)."""
+_LABELED_ID_LIST = re.compile(r"(joined|left|failed):((?: +\d[\d.]*(?![\w:]))*)")
+"""A labeled list of node IDs. Any words after the list were added by the person who quoted it."""
+_ID_LIST = re.compile(r"(?: *\d[\d.]*(?![\w:]))*")
 
 
 class RingChange(msgspec.Struct):
-    """A change of the ring as one node logged it; what no line tells is None.
+    """A membership change as one node logged it. Values that no line gives are None or empty.
 
-    ``unannounced``: those of ``left`` that went without a goodbye. ``size``: how many members there are, also where the
-    list is cut.
+    Attributes:
+        size: The number of members, which is known even if the member list is truncated.
+        unannounced: The nodes in `left` that didn't send a leave message.
+        completed: Whether service synchronization completed.
     """
 
     host: str
@@ -61,82 +63,91 @@ class RingChange(msgspec.Struct):
 
     @property
     def time_ns(self) -> int:
-        """When the first of its lines was written."""
+        """The time of the first line."""
         return self.entries[0].time_ns
 
     @property
     def representative(self) -> str:
-        """Who named the ring: the node id, decimal; corosync 2 says the address. "" if no line tells."""
+        """The decimal node ID of the ring's representative (its address in corosync 2), or "" if unknown."""
         match = _RING_ID.fullmatch(self.ring_id or "")
         return "" if match is None else match["address"] or str(int(match["node"], 16))
 
     @property
     def seq(self) -> int:
-        """The ring's sequence number, 0 if no line tells."""
+        """The ring's sequence number, or 0 if it is unknown."""
         match = _RING_ID.fullmatch(self.ring_id or "")
         return 0 if match is None else int(match["count"] or 0) or int(match["seq"] or "0", 16)
 
     @property
     def gone(self) -> frozenset[str]:
-        """Who left and is not back in the same change."""
+        """The nodes that left and didn't rejoin in the same change."""
         return self.left - self.joined
 
     @property
     def returned(self) -> frozenset[str]:
-        """Who left and joined in one change: for them, or for this node, time stood still."""
+        """The nodes that left and rejoined in the same change, which means that they or this node hung."""
         return self.left & self.joined
 
 
-def ring_changes(host: str, entries: Iterable[LogEntry]) -> Iterator[RingChange]:
-    """Put the lines of each change together: they come in one order, within moments."""
+def group_ring_changes(host: str, entries: Iterable[LogEntry]) -> Iterator[RingChange]:
+    """Yield the membership changes in a host's entries.
+
+    The lines of one change appear in a fixed order and close together in time.
+    """
     ring: RingChange | None = None
-    reached = 0
+    last_position = 0
     for entry in entries:
-        place = _ORDER.get(entry.template)
-        if place is None:
+        position = _LINE_ORDER.get(entry.template)
+        if position is None:
             continue
-        goes_on = ring is not None and ring.entries[-1].text.endswith("\\") and place == reached
-        late = ring is not None and entry.time_ns - ring.entries[-1].time_ns > _ONE_CHANGE_NS
-        if ring is None or (place <= reached and not goes_on) or (late and place < _ORDER[row.SYNC_COMPLETED[0]]):
+        is_continuation = ring is not None and ring.entries[-1].text.endswith("\\") and position == last_position
+        is_late = ring is not None and entry.time_ns - ring.entries[-1].time_ns > _MAX_LINE_GAP_NS
+        if (
+            ring is None
+            or (position <= last_position and not is_continuation)
+            or (is_late and position < _LINE_ORDER[catalog.SYNC_COMPLETED[0]])
+        ):
             if ring is not None:
                 yield ring
             ring = RingChange(host, [])
-        reached = place
+        last_position = position
         ring.entries.append(entry)
-        _learn(ring, entry)
+        _apply_entry(ring, entry)
     if ring is not None:
         yield ring
 
 
-def _learn(ring: RingChange, entry: LogEntry) -> None:
-    """Take over what one line tells."""
+def _apply_entry(ring: RingChange, entry: LogEntry) -> None:
+    """Update a membership change with the values from one of its lines."""
     template, values = entry.template, entry.values
-    if template in row.NEW_RING:
+    if template in catalog.NEW_RING:
         ring.ring_id = values[0]
-        parts = _parts(values[1])
-        ring.joined |= parts.get("joined", frozenset())
-        ring.left |= parts.get("left", frozenset())
-    elif template in row.NEW_RING_BEFORE_22:
+        id_lists = _parse_id_lists(values[1])
+        ring.joined |= id_lists.get("joined", frozenset())
+        ring.left |= id_lists.get("left", frozenset())
+    elif template in catalog.NEW_RING_BEFORE_22:
         ring.ring_id = values[0]
-    elif template in row.NO_GOODBYE:
-        ring.unannounced = _parts(values[0]).get("failed", frozenset())
-    elif template in (*row.QUORATE, *row.NOT_QUORATE):
-        ring.quorate = template in row.QUORATE
-    elif template in row.SYNC_COMPLETED:
+    elif template in catalog.NO_GOODBYE:
+        ring.unannounced = _parse_id_lists(values[0]).get("failed", frozenset())
+    elif template in (*catalog.QUORATE, *catalog.NOT_QUORATE):
+        ring.quorate = template in catalog.QUORATE
+    elif template in catalog.SYNC_COMPLETED:
         ring.completed = True
     else:
-        match = _LIST.match(values[1])
+        match = _ID_LIST.match(values[1])
         ids = match.group().split() if match is not None else []
         listed = frozenset(ids[: int(values[0])] if values[0].isdecimal() else ids)
-        if template in row.SYNC_JOINED:
+        if template in catalog.SYNC_JOINED:
             ring.joined |= listed
-        elif template in row.SYNC_LEFT:
+        elif template in catalog.SYNC_LEFT:
             ring.left |= listed
         else:
-            ring.members = listed if ring.members is None or template not in row.SYNC_MEMBERS else ring.members | listed
+            ring.members = (
+                listed if ring.members is None or template not in catalog.SYNC_MEMBERS else ring.members | listed
+            )
             ring.size = int(values[0]) if values[0].isdecimal() else len(listed)
 
 
-def _parts(text: str) -> dict[str, frozenset[str]]:
-    """The lists in ``joined: 1 2 left: 3``."""
-    return {name: frozenset(nodes.split()) for name, nodes in _PART.findall(text)}
+def _parse_id_lists(text: str) -> dict[str, frozenset[str]]:
+    """Parse text such as `joined: 1 2 left: 3` into sets of node IDs by label."""
+    return {name: frozenset(nodes.split()) for name, nodes in _LABELED_ID_LIST.findall(text)}

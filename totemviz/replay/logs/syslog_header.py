@@ -1,21 +1,23 @@
-"""What stands before a line's text: time, node, daemon, pid, tag. One function for every form logs come in.
+"""Splitting of a log line into its header (time, node, daemon, process ID, and tag) and its text.
 
-Oct 14 08:53:18 pve1 corosync[2815]:   [KNET  ] rx: host: 2 link: 1 is up            journal, syslog
-2026-10-14T23:45:01-04:00 pve2 corosync[1866]:   [QUORUM] Members[1]: 2              short-iso, rsyslog
-<30>1 2026-10-14T23:45:01.003Z pve2 corosync 1866 - - [QUORUM] Members[1]: 2         RFC 5424
-Mar 28 11:27:45.922 [2274] pve1 corosync debug   [KNET  ] udp: detected kernel …     corosync's own file
-[434] pve1 corosyncnotice  [QUORUM] Members[2]: 2 1                                  the same without times
-Feb 01 15:09:28 debug   [TOTEM ] The consensus timeout expired.                      corosync -f
-May 04 01:28:29 node1 pacemaker-controld  [12] (notify) notice: Peer node2 was …      Pacemaker's own file
-Feb 01 15:09:28 corosync [TOTEM ] A processor failed, forming new configuration.     corosync 1
-[Mon Dec  8 06:14:52 2025] nfs: server nas not responding, still trying              dmesg -T, and without its times
-08:53:18 watchdog-mux: client watchdog is about to expire                            a note without the day
-1795384369.645248 [dcdb] notice: members: 1/812 (dfsm.c:1182:dfsm_cpg_confchg)       pmxcfs -f -d
-corosync-1  | May 04 10:11:12 notice  [TOTEM ] Initializing transport (Kronosnet).   containers
-2026-05-04T10:11:12.123Z stderr F May 04 10:11:12 notice  [TOTEM ] Initializing …    Kubernetes' own file
-syslog.1:120:Oct 14 08:53:18 pve1 corosync[2815]:   [QUORUM] Members[1]: 2           grep
-[KNET  ] nsscrypto: Digest does not match                                            a fragment
-    corosync[1316]: [TOTEM ] Configuring link 0                                          a fragment
+`split_line` accepts all of these formats:
+
+    Oct 14 08:53:18 pve1 corosync[2815]:   [KNET  ] rx: host: 2 link: 1 is up           journal, syslog
+    2026-10-14T23:45:01-04:00 pve2 corosync[1866]:   [QUORUM] Members[1]: 2             short-iso, rsyslog
+    <30>1 2026-10-14T23:45:01.003Z pve2 corosync 1866 - - [QUORUM] Members[1]: 2        RFC 5424
+    Mar 28 11:27:45.922 [2274] pve1 corosync debug   [KNET  ] udp: detected kernel …    corosync's log file
+    [434] pve1 corosyncnotice  [QUORUM] Members[2]: 2 1                                 the same, without times
+    Feb 01 15:09:28 debug   [TOTEM ] The consensus timeout expired.                     corosync -f
+    May 04 01:28:29 node1 pacemaker-controld  [12] (notify) notice: Peer node2 was …    Pacemaker's log file
+    Feb 01 15:09:28 corosync [TOTEM ] A processor failed, forming new configuration.    corosync 1
+    [Mon Dec  8 06:14:52 2025] nfs: server nas not responding, still trying             dmesg, with or without -T
+    08:53:18 watchdog-mux: client watchdog is about to expire                           a note without a date
+    1795384369.645248 [dcdb] notice: members: 1/812 (dfsm.c:1182:dfsm_cpg_confchg)      pmxcfs -f -d
+    corosync-1  | May 04 10:11:12 notice  [TOTEM ] Initializing transport (Kronosnet).  containers
+    2026-05-04T10:11:12.123Z stderr F May 04 10:11:12 notice  [TOTEM ] Initializing …   Kubernetes log file
+    syslog.1:120:Oct 14 08:53:18 pve1 corosync[2815]:   [QUORUM] Members[1]: 2          grep
+    [KNET  ] nsscrypto: Digest does not match                                           a fragment
+    corosync[1316]: [TOTEM ] Configuring link 0                                         a fragment
 """
 
 from __future__ import annotations
@@ -24,20 +26,25 @@ import re
 from functools import lru_cache
 from typing import NamedTuple
 
-from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, TABLES, misses_cfs
-from totemviz.replay.logs.timestamps import STAMP
+from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, TEMPLATES_BY_PROGRAM, is_cfs_unavailable_error
+from totemviz.replay.logs.timestamps import TIMESTAMP_PATTERN
 
-OTHER = ""
-"""The daemon of a line that is of no interest here."""
+UNRELATED_PROCESS = ""
+"""The `process` of a line from a program that is irrelevant to the cluster."""
 
 
-class Head(NamedTuple):
-    """A line taken apart; ``kind`` and ``stamp`` are for ``stamps.Clock``, empty if there is no time.
+class SplitLine(NamedTuple):
+    """A log line, split into its header fields and its text. Missing fields are empty or 0.
 
-    ``way``: how the line came into the log; a daemon may be logged in several ways at once.
+    Attributes:
+        stamp_format: The name of the timestamp format, for `TimestampParser.parse`.
+        stamp: The timestamp as it was written.
+        process: The daemon, or `UNRELATED_PROCESS`.
+        tag: The corosync subsystem, the pmxcfs domain, or the name of another program.
+        channel: How the line reached the log: `syslog`, `file`, or `stderr`. A daemon can log to several at once.
     """
 
-    kind: str
+    stamp_format: str
     stamp: str
     node: str
     process: str
@@ -45,140 +52,178 @@ class Head(NamedTuple):
     level: str
     tag: str
     text: str
-    way: str
+    channel: str
 
 
 _LEVELS = "emerg|alert|crit|critical|error|err|warning|warn|notice|info|debug|trace"
-_START = re.compile(rf"(?:<\d{{1,3}}>(?:1 )?)?(?:\d{{1,7}}[:|]?[ \t]+(?=\D))?(?:{STAMP})\]?[ \t]+")
+_LEADING_TIMESTAMP = re.compile(
+    rf"(?:<\d{{1,3}}>(?:1 )?)?(?:\d{{1,7}}[:|]?[ \t]+(?=\D))?(?:{TIMESTAMP_PATTERN})\]?[ \t]+"
+)
 _FACILITY = rf"(?:(?i:kern|kernel|user|daemon|auth|authpriv|syslog|local\d)\.(?i:{_LEVELS}) )?"
 _SYSLOG = re.compile(
     rf"{_FACILITY}(?P<node>[\w.:-]+) {_FACILITY}" r"(?P<program>[\w@./-]+(?:\([^)\s]*\))?)(?:\[(?P<pid>\d+)\])?: ?"
 )
 _RFC5424 = re.compile(r"(?P<node>\S+) (?P<program>[\w@./-]+) (?P<pid>\d+|-) \S+ (?:-|\[.*?\]) (?:\ufeff)?")
-_OWN = re.compile(rf"\[(?P<pid>\d+)\] (?P<node>\S+) corosync ?(?P<level>{_LEVELS})? *(?=\[)")
-_DIRECT = re.compile(rf"(?P<level>{_LEVELS})? *(?=\[[A-Z]+ *\])")
+_COROSYNC_FILE_HEADER = re.compile(rf"\[(?P<pid>\d+)\] (?P<node>\S+) corosync ?(?P<level>{_LEVELS})? *(?=\[)")
+_LEVEL_BEFORE_TAG = re.compile(rf"(?P<level>{_LEVELS})? *(?=\[[A-Z]+ *\])")
 _DAEMON = (
-    rf"(?P<program>{'|'.join(sorted(TABLES, reverse=True))})(?:\[(?P<pid>[\d.…]+)\])?"
+    rf"(?P<program>{'|'.join(sorted(TEMPLATES_BY_PROGRAM, reverse=True))})(?:\[(?P<pid>[\d.…]+)\])?"
     r"(?:: ?| (?=\[[A-Z]+ *\]))"
 )
 _PACEMAKER = re.compile(r"(?P<node>\S+) (?P<program>pacemaker[\w-]*) *\[(?P<pid>\d+)\] \(\w+(?:@[\w.:]+)?\)\s+")
-_NAMED = re.compile(rf"(?:(?P<node>[\w.-]+) )?{_DAEMON}")
-_HIDDEN = re.compile(rf"(?P<node>\S.{{0,40}}?) +{_DAEMON}")
-"""Who hides a node's name writes ``<host>``, ``[node 1]`` or ``***`` in its place."""
-_OTHERS_LINE = re.compile(r"(?!TASK )(?:(?P<node>[\w.-]+) )?(?P<program>[\w./@-]+)(?:\[(?P<pid>\d+)\])?: ")
-_TAG = re.compile(r"\s*\[(?P<tag>[A-Z]{2,6}) *\] ?(?P<text>.*)", re.DOTALL)
-_DOMAIN = re.compile(r"\s*\[(?P<tag>[a-z]+)\] (?P<level>\w+): (?P<text>.*?)(?: \(\w+\.c:\d+:\w+\))?", re.DOTALL)
-_INNER = re.compile(
-    rf"\s*(?:std(?:out|err) [FP] )?(?:{STAMP})\s+(?:\[\d+\] \S+ corosync ?)?(?P<level>{_LEVELS}) *(?=\[)"
+_KNOWN_DAEMON_HEADER = re.compile(rf"(?:(?P<node>[\w.-]+) )?{_DAEMON}")
+_REDACTED_NODE_HEADER = re.compile(rf"(?P<node>\S.{{0,40}}?) +{_DAEMON}")
+"""A header whose node name was replaced by text such as `<host>`, `[node 1]`, or `***`."""
+_ANY_PROGRAM_HEADER = re.compile(r"(?!TASK )(?:(?P<node>[\w.-]+) )?(?P<program>[\w./@-]+)(?:\[(?P<pid>\d+)\])?: ")
+_COROSYNC_MESSAGE = re.compile(r"\s*\[(?P<tag>[A-Z]{2,6}) *\] ?(?P<text>.*)", re.DOTALL)
+_PMXCFS_MESSAGE = re.compile(r"\s*\[(?P<tag>[a-z]+)\] (?P<level>\w+): (?P<text>.*?)(?: \(\w+\.c:\d+:\w+\))?", re.DOTALL)
+_NESTED_HEADER = re.compile(
+    rf"\s*(?:std(?:out|err) [FP] )?(?:{TIMESTAMP_PATTERN})\s+(?:\[\d+\] \S+ corosync ?)?(?P<level>{_LEVELS}) *(?=\[)"
 )
-_CONTAINER = re.compile(r"(?:(?P<service>[a-zA-Z][\w.-]*) +\||\[pod/(?P<pod>[\w.-]+)/[\w.-]+\]) (?=\S)")
-"""Whose line it is, as docker compose and kubectl put it in front."""
-_IN_ANOTHER = re.compile(rf"(?:{STAMP})\s+(?:{_LEVELS}) *\[(?:MAIN|TOTEM|KNET|QUORUM|VOTEQ|CPG|CFG|SERV) *\]")
-"""A line of ``corosync -f`` behind the words of whoever runs it."""
-_COPIED = re.compile(rf"(?:[\"\[]|[\w./-]{{1,200}}?[:-](?:\d{{1,9}}[:-])?)(?={STAMP})")
-"""What grep puts in front of a line, and what a stamp is put in."""
-_FUNCTION = re.compile(r"(?:[a-z]+_[a-z0-9_]+(?:\.c:\d+)?|[a-z]+\.c:\d+) (?=\S)")
-_OF_A_GUEST = re.compile(r"(?:recover(?:ing)? )?service '\w+:\d+' |TASK ERROR: .*\b(?:vm|subvol|base)-\d+-")
-"""What HA says of a guest, and the task that was to start it: in forums without a head."""
-_DOMAINS = {"main", "database", "dcdb", "status", "quorum", "confdb", "ipcs", "libqb"}
-_SUBSYSTEMS = {"MAIN", "TOTEM", "KNET", "QUORUM", "VOTEQ", "SYNC", "CPG", "CFG", "CMAP", "SERV", "QB", "WD", "MON"}
+_CONTAINER_PREFIX = re.compile(r"(?:(?P<service>[a-zA-Z][\w.-]*) +\||\[pod/(?P<pod>[\w.-]+)/[\w.-]+\]) (?=\S)")
+"""The service or pod name that `docker compose` and `kubectl` put before each line."""
+_EMBEDDED_COROSYNC_LINE = re.compile(
+    rf"(?:{TIMESTAMP_PATTERN})\s+(?:{_LEVELS}) *\[(?:MAIN|TOTEM|KNET|QUORUM|VOTEQ|CPG|CFG|SERV) *\]"
+)
+"""A line from `corosync -f` that follows a prefix from the program that runs corosync."""
+_PREFIX_BEFORE_TIMESTAMP = re.compile(rf"(?:[\"\[]|[\w./-]{{1,200}}?[:-](?:\d{{1,9}}[:-])?)(?={TIMESTAMP_PATTERN})")
+"""The file name that grep puts before a line, or an opening quote or bracket before the timestamp."""
+_FUNCTION_PREFIX = re.compile(r"(?:[a-z]+_[a-z0-9_]+(?:\.c:\d+)?|[a-z]+\.c:\d+) (?=\S)")
+_HA_GUEST_MESSAGE = re.compile(r"(?:recover(?:ing)? )?service '\w+:\d+' |TASK ERROR: .*\b(?:vm|subvol|base)-\d+-")
+"""An HA or task message about a guest. Forum posts often quote these without a header."""
+_PMXCFS_DOMAINS = {"main", "database", "dcdb", "status", "quorum", "confdb", "ipcs", "libqb"}
+_COROSYNC_SUBSYSTEMS = {
+    "MAIN",
+    "TOTEM",
+    "KNET",
+    "QUORUM",
+    "VOTEQ",
+    "SYNC",
+    "CPG",
+    "CFG",
+    "CMAP",
+    "SERV",
+    "QB",
+    "WD",
+    "MON",
+}
 
 
-def head_of(line: str) -> Head | None:
-    """Take a line apart; None if it has no head that is known, so it may go on from the line before."""
-    start = _START.match(line)
+def split_line(line: str) -> SplitLine | None:
+    """Split a log line into its header fields and text.
+
+    Returns None if the line has no known header, in which case it might continue the previous line.
+    """
+    start = _LEADING_TIMESTAMP.match(line)
     if start is None:
-        if (own := _OWN.match(line)) is not None:
-            return _corosync(own, line[own.end() :], "file")
-        if (container := _CONTAINER.match(line)) is not None:
-            head = head_of(line[container.end() :])
-            return head and head._replace(node=head.node or container["service"] or container["pod"])
-        if (copied := _COPIED.match(line)) is not None:
-            return head_of(line[copied.end() :].rstrip('",'))
+        if (file_header := _COROSYNC_FILE_HEADER.match(line)) is not None:
+            return _split_corosync_file_line(file_header, line[file_header.end() :], "file")
+        if (container := _CONTAINER_PREFIX.match(line)) is not None:
+            parsed = split_line(line[container.end() :])
+            return parsed and parsed._replace(node=parsed.node or container["service"] or container["pod"])
+        if (prefix := _PREFIX_BEFORE_TIMESTAMP.match(line)) is not None:
+            return split_line(line[prefix.end() :].rstrip('",'))
         if (
-            (head := _fragment(line)) is None
+            (parsed := _split_fragment(line)) is None
             and " [" in line
-            and (inner := _IN_ANOTHER.search(line, 0, 160)) is not None
+            and (inner := _EMBEDDED_COROSYNC_LINE.search(line, 0, 160)) is not None
         ):
-            return head_of(line[inner.start() :])
-        return head
-    kind = start.lastgroup or ""
-    head = Head(kind, start[kind], *_behind_stamp(line[start.end() :])[2:])
-    if kind in ("boot", "ctime") and not head.pid and head.process not in TABLES:
-        return Head(kind, start[kind], "", "kernel", 0, "", "kernel", line[start.end() :], "syslog")
-    return head
+            return split_line(line[inner.start() :])
+        return parsed
+    stamp_format = start.lastgroup or ""
+    parsed = SplitLine(stamp_format, start[stamp_format], *_split_after_timestamp(line[start.end() :])[2:])
+    if stamp_format in ("boot", "ctime") and not parsed.pid and parsed.process not in TEMPLATES_BY_PROGRAM:
+        return SplitLine(
+            stamp_format, start[stamp_format], "", "kernel", 0, "", "kernel", line[start.end() :], "syslog"
+        )
+    return parsed
 
 
 @lru_cache(maxsize=4096)
-def _behind_stamp(line: str) -> Head:
-    """The same without its time: in a long log few lines say something new."""
-    if (found := _SYSLOG.match(line)) is not None and not found["node"].endswith(":"):
-        return _of_program(found, line[found.end() :])
-    if (own := _OWN.match(line)) is not None:
-        return _corosync(own, line[own.end() :], "file")
-    if (found := _RFC5424.match(line)) is not None:
-        return _of_program(found, line[found.end() :])
-    if (named := _PACEMAKER.match(line) or _NAMED.match(line) or _HIDDEN.match(line)) is not None:
-        return _of_program(named, line[named.end() :])
-    direct = _INNER.match(line) or _DIRECT.match(line)
-    if direct is not None and (tag := _TAG.fullmatch(line, direct.end())) is not None:
-        return Head("", "", "", COROSYNC, 0, direct["level"] or "", tag["tag"], tag["text"], "stderr")
-    if (domain := _DOMAIN.fullmatch(line)) is not None and domain["tag"] in _DOMAINS:
-        return Head("", "", "", PMXCFS, 0, domain["level"], domain["tag"], domain["text"], "stderr")
-    return Head("", "", "", OTHER, 0, "", "", line, "")
+def _split_after_timestamp(line: str) -> SplitLine:
+    """Split the part of a line after its timestamp. This is cached, because long logs are repetitive."""
+    if (match := _SYSLOG.match(line)) is not None and not match["node"].endswith(":"):
+        return _split_program_line(match, line[match.end() :])
+    if (file_header := _COROSYNC_FILE_HEADER.match(line)) is not None:
+        return _split_corosync_file_line(file_header, line[file_header.end() :], "file")
+    if (match := _RFC5424.match(line)) is not None:
+        return _split_program_line(match, line[match.end() :])
+    if (
+        named := _PACEMAKER.match(line) or _KNOWN_DAEMON_HEADER.match(line) or _REDACTED_NODE_HEADER.match(line)
+    ) is not None:
+        return _split_program_line(named, line[named.end() :])
+    direct = _NESTED_HEADER.match(line) or _LEVEL_BEFORE_TAG.match(line)
+    if direct is not None and (tag := _COROSYNC_MESSAGE.fullmatch(line, direct.end())) is not None:
+        return SplitLine("", "", "", COROSYNC, 0, direct["level"] or "", tag["tag"], tag["text"], "stderr")
+    if (domain := _PMXCFS_MESSAGE.fullmatch(line)) is not None and domain["tag"] in _PMXCFS_DOMAINS:
+        return SplitLine("", "", "", PMXCFS, 0, domain["level"], domain["tag"], domain["text"], "stderr")
+    return SplitLine("", "", "", UNRELATED_PROCESS, 0, "", "", line, "")
 
 
-def head_of_fields(kind: str, stamp: str, node: str, program: str, pid: str, message: str) -> Head:
-    """The same of a line whose parts stand in fields of their own."""
-    return _message(kind, stamp, node, program, int(pid) if pid.isdecimal() else 0, message)
+def build_split_line(stamp_format: str, stamp: str, node: str, program: str, pid: str, message: str) -> SplitLine:
+    """Build a `SplitLine` from the separate fields of a structured log record."""
+    return _split_message(stamp_format, stamp, node, program, int(pid) if pid.isdecimal() else 0, message)
 
 
-def _of_program(found: re.Match[str], text: str) -> Head:
-    pid = found["pid"]
+def _split_program_line(match: re.Match[str], text: str) -> SplitLine:
+    pid = match["pid"]
     number = int(pid) if pid and pid.isdecimal() else 0
-    return _message("", "", found["node"] or "", found["program"], number, text)
+    return _split_message("", "", match["node"] or "", match["program"], number, text)
 
 
-def _message(kind: str, stamp: str, node: str, program: str, pid: int, text: str) -> Head:
+def _split_message(stamp_format: str, stamp: str, node: str, program: str, pid: int, text: str) -> SplitLine:
     program = program.removesuffix(".service").rsplit("/", 1)[-1]
     if program == COROSYNC:
-        inner = _INNER.match(text)
-        level, way = (inner["level"], "stderr") if inner is not None else ("", "syslog")
-        tag = _TAG.fullmatch(text, inner.end() if inner is not None else 0)
+        inner = _NESTED_HEADER.match(text)
+        level, channel = (inner["level"], "stderr") if inner is not None else ("", "syslog")
+        tag = _COROSYNC_MESSAGE.fullmatch(text, inner.end() if inner is not None else 0)
         if tag is not None:
-            return Head(kind, stamp, node, COROSYNC, pid, level, tag["tag"], tag["text"], way)
+            return SplitLine(stamp_format, stamp, node, COROSYNC, pid, level, tag["tag"], tag["text"], channel)
     elif program == PMXCFS:
-        domain = _DOMAIN.fullmatch(text)
+        domain = _PMXCFS_MESSAGE.fullmatch(text)
         if domain is not None:
-            return Head(kind, stamp, node, PMXCFS, pid, domain["level"], domain["tag"], domain["text"], "syslog")
-    elif program not in TABLES and not misses_cfs(text):
-        return Head(kind, stamp, node, OTHER, pid, "", program, text, "syslog")
-    return Head(kind, stamp, node, program, pid, "", program, text, "syslog")
+            return SplitLine(
+                stamp_format, stamp, node, PMXCFS, pid, domain["level"], domain["tag"], domain["text"], "syslog"
+            )
+    elif program not in TEMPLATES_BY_PROGRAM and not is_cfs_unavailable_error(text):
+        return SplitLine(stamp_format, stamp, node, UNRELATED_PROCESS, pid, "", program, text, "syslog")
+    return SplitLine(stamp_format, stamp, node, program, pid, "", program, text, "syslog")
 
 
-def _corosync(own: re.Match[str], text: str, way: str) -> Head:
-    tag = _TAG.fullmatch(text)
-    name, words = (tag["tag"], tag["text"]) if tag is not None else ("", text)
-    return Head("", "", own["node"], COROSYNC, int(own["pid"]), own["level"] or "", name, words, way)
+def _split_corosync_file_line(header: re.Match[str], text: str, channel: str) -> SplitLine:
+    tag = _COROSYNC_MESSAGE.fullmatch(text)
+    name, message = (tag["tag"], tag["text"]) if tag is not None else ("", text)
+    return SplitLine(
+        "", "", header["node"], COROSYNC, int(header["pid"]), header["level"] or "", name, message, channel
+    )
 
 
-def _fragment(line: str) -> Head | None:
-    """A line from its tag on. The tag must be a known one: brackets stand in many texts."""
-    if (named := _NAMED.match(line)) is not None:
-        return _of_program(named, line[named.end() :])
-    if _OF_A_GUEST.match(line) is not None:
-        return Head("", "", "", "pve-ha-crm", 0, "", "", line, "")
-    if (other := _OTHERS_LINE.match(line)) is not None and (other["pid"] or misses_cfs(line[other.end() :])):
-        return _of_program(other, line[other.end() :])
-    direct = _DIRECT.match(line)
-    if direct is not None and (tag := _TAG.fullmatch(line, direct.end())) is not None and tag["tag"] in _SUBSYSTEMS:
-        return Head("", "", "", COROSYNC, 0, direct["level"] or "", tag["tag"], tag["text"], "")
-    if (domain := _DOMAIN.fullmatch(line)) is not None and domain["tag"] in _DOMAINS:
-        return Head("", "", "", PMXCFS, 0, domain["level"], domain["tag"], domain["text"], "")
+def _split_fragment(line: str) -> SplitLine | None:
+    """Split a line that has no timestamp, or return None if its program or tag is unknown.
+
+    The tag must be a known one, because ordinary text also contains brackets.
+    """
+    if (named := _KNOWN_DAEMON_HEADER.match(line)) is not None:
+        return _split_program_line(named, line[named.end() :])
+    if _HA_GUEST_MESSAGE.match(line) is not None:
+        return SplitLine("", "", "", "pve-ha-crm", 0, "", "", line, "")
+    if (other := _ANY_PROGRAM_HEADER.match(line)) is not None and (
+        other["pid"] or is_cfs_unavailable_error(line[other.end() :])
+    ):
+        return _split_program_line(other, line[other.end() :])
+    direct = _LEVEL_BEFORE_TAG.match(line)
+    if (
+        direct is not None
+        and (tag := _COROSYNC_MESSAGE.fullmatch(line, direct.end())) is not None
+        and tag["tag"] in _COROSYNC_SUBSYSTEMS
+    ):
+        return SplitLine("", "", "", COROSYNC, 0, direct["level"] or "", tag["tag"], tag["text"], "")
+    if (domain := _PMXCFS_MESSAGE.fullmatch(line)) is not None and domain["tag"] in _PMXCFS_DOMAINS:
+        return SplitLine("", "", "", PMXCFS, 0, domain["level"], domain["tag"], domain["text"], "")
     return None
 
 
-def without_function(text: str) -> str:
-    """Without the function's name that ``function_name: on`` puts before a text."""
-    match = _FUNCTION.match(text)
+def strip_function_name(text: str) -> str:
+    """Remove the prefix that corosync's `function_name: on` option adds to a message."""
+    match = _FUNCTION_PREFIX.match(text)
     return text[match.end() :] if match is not None else text

@@ -1,4 +1,4 @@
-"""What was written about a moment, looked up rather than searched for: a night has a million lines."""
+"""Binary search of log entries by time, for logs that can have millions of lines."""
 
 from __future__ import annotations
 
@@ -19,47 +19,49 @@ class _Timed(Protocol):
 T = TypeVar("T", bound=_Timed)
 
 
-class Moments(list[T]):
-    """Lines or rings as they stand in a log, to be looked up by their times.
+class TimeIndex(list[T]):
+    """A list of log entries or membership changes, in log order, with fast lookups by time.
 
-    Those without a time stand anywhere between the others in a log. Here they count only where the moment itself is
-    unknown.
+    Lookups ignore the items without a timestamp, unless a method says otherwise.
     """
 
-    def __init__(self, found: Iterable[T]) -> None:
-        super().__init__(found)
-        self._found = sorted((one for one in self if one.time_ns != NO_TIME), key=attrgetter("time_ns"))
-        self._times_ns = [one.time_ns for one in self._found]
-        self._untimed = [one for one in self if one.time_ns == NO_TIME]
+    def __init__(self, items: Iterable[T]) -> None:
+        super().__init__(items)
+        self._sorted = sorted((item for item in self if item.time_ns != NO_TIME), key=attrgetter("time_ns"))
+        self._times_ns = [item.time_ns for item in self._sorted]
+        self._untimed = [item for item in self if item.time_ns == NO_TIME]
 
-    def within(self, time_ns: int, before_s: float, after_s: float) -> Sequence[T]:
-        """Those from ``before_s`` before to ``after_s`` after that time; of an unknown time none."""
+    def find_within(self, time_ns: int, before_s: float, after_s: float) -> Sequence[T]:
+        """Return the items from `before_s` before to `after_s` after `time_ns`, or none for `NO_TIME`."""
         if time_ns == NO_TIME:
             return ()
         first = bisect_left(self._times_ns, time_ns - before_s * SECOND)
-        return self._found[first : bisect_right(self._times_ns, time_ns + after_s * SECOND)]
+        return self._sorted[first : bisect_right(self._times_ns, time_ns + after_s * SECOND)]
 
-    def maybe_within(self, time_ns: int, before_s: float, after_s: float) -> Sequence[T]:
-        """The same, with all that may be: those without a time, too, and of an unknown time every one."""
-        return self if time_ns == NO_TIME else [*self._untimed, *self.within(time_ns, before_s, after_s)]
+    def find_possibly_within(self, time_ns: int, before_s: float, after_s: float) -> Sequence[T]:
+        """Return the items in a time window and all items without a time, or every item for `NO_TIME`."""
+        return self if time_ns == NO_TIME else [*self._untimed, *self.find_within(time_ns, before_s, after_s)]
 
-    def near(self, time_ns: int, before_s: float, after_s: float) -> bool:
-        """Is there one from ``before_s`` before to ``after_s`` after that time? Of an unknown time any is."""
+    def has_any_within(self, time_ns: int, before_s: float, after_s: float) -> bool:
+        """Return whether an item lies from `before_s` before to `after_s` after `time_ns`.
+
+        If `time_ns` is `NO_TIME`, any item counts.
+        """
         if time_ns == NO_TIME:
             return bool(self)
-        following = self.first(time_ns - before_s * SECOND)
+        following = self.find_first_since(time_ns - before_s * SECOND)
         return following is not None and following.time_ns <= time_ns + after_s * SECOND
 
-    def since(self, from_ns: float) -> Iterator[T]:
-        """Those at that time or later."""
-        for place in range(bisect_left(self._times_ns, from_ns), len(self._found)):
-            yield self._found[place]
+    def iter_since(self, from_ns: float) -> Iterator[T]:
+        """Yield the items at or after `from_ns`, in time order."""
+        for index in range(bisect_left(self._times_ns, from_ns), len(self._sorted)):
+            yield self._sorted[index]
 
-    def first(self, from_ns: float) -> T | None:
-        """The first one at that time or later."""
-        return next(self.since(from_ns), None)
+    def find_first_since(self, from_ns: float) -> T | None:
+        """Return the first item at or after `from_ns`, or None."""
+        return next(self.iter_since(from_ns), None)
 
-    def last(self, before_ns: float) -> T | None:
-        """The last one before that time."""
-        place = bisect_left(self._times_ns, before_ns)
-        return self._found[place - 1] if place else None
+    def find_last_before(self, before_ns: float) -> T | None:
+        """Return the last item before `before_ns`, or None."""
+        index = bisect_left(self._times_ns, before_ns)
+        return self._sorted[index - 1] if index else None

@@ -1,6 +1,6 @@
-"""Programs that work below /etc/pve, one system call after the other, each waiting for its answer.
+"""Execution of the programs that access /etc/pve, one blocking system call at a time.
 
-What they do stands in ``tools``. Here they are run: every call, its answer and the program's end are events.
+The programs are defined in `pve_commands`. Their start, their system calls, and their result are recorded as events.
 """
 
 from __future__ import annotations
@@ -12,153 +12,159 @@ import msgspec
 from totemviz.pmxcfs.effects import FuseReply
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.sim.host import pve_commands
-from totemviz.sim.host.processes import Processes
+from totemviz.sim.host.processes import HostProcesses
 from totemviz.sim.host.threads import PMXCFS
 from totemviz.trace import events as ev
 from totemviz.units import US
 
-PAUSE_NS = 10 * US
-"""A program computes for so long between an answer and its next system call."""
+SYSCALL_GAP_NS = 10 * US
+"""The CPU time between the return of one system call and the next call."""
 
-Then = Callable[[int, int], None]
-"""Told the program's result and the event with which it ended."""
+CompletionCallback = Callable[[int, int], None]
+"""Called with a program's result and the ID of its last event."""
 
 
-class _Running(msgspec.Struct, eq=False):
-    """A program on its way."""
+class _RunningProgram(msgspec.Struct, eq=False):
+    """The state of a running program. `write` is the ID under which its events are recorded."""
 
     write: int
     node: int
-    program: pve_commands.Program
+    program: pve_commands.ClientProgram
     started_ns: int
-    then: Then | None
+    on_done: CompletionCallback | None
     result: int | None = None
-    over: bool = False
+    is_finished: bool = False
 
 
-class FileClients:
-    """All programs of the cluster."""
+class FuseClients:
+    """Runner for all programs in the cluster that access /etc/pve."""
 
     def __init__(self) -> None:
-        self.hosts: dict[int, Processes] = {}
-        """What runs on each node."""
+        self.hosts: dict[int, HostProcesses] = {}
+        """The process table of each node, by node ID."""
         self._writes = 0
         self._service_writes = 0
         self._call_ids = 0
-        self._in_call: dict[int, _Running] = {}
-        self._running: dict[int, _Running] = {}
+        self._in_call: dict[int, _RunningProgram] = {}
+        self._running: dict[int, _RunningProgram] = {}
 
     def write(self, node: int, path: str, content: bytes, cause: int, *, replace: bool = False) -> None:
-        """Begin to write a file on a node; ``replace``: through a temporary file."""
-        path, look = self._in_tree(node, path), self.hosts[node].look
+        """Start writing a file on a node. With `replace`, write a temporary file and rename it."""
+        path, read_file = self._resolve_path(node, path), self.hosts[node].read_file
         if replace:
-            program = pve_commands.replace_file(look, path, f"{path}.tmp.{self._writes + 1}", content)
+            program = pve_commands.replace_file(read_file, path, f"{path}.tmp.{self._writes + 1}", content)
         else:
-            program = pve_commands.shell_write(look, path, content)
+            program = pve_commands.shell_write(read_file, path, content)
         self.run(node, path, program, cause, size=len(content))
 
-    def change(self, node: int, operation: str, path: str, to: str, cause: int) -> None:
-        """Begin a change of a single system call: mkdir, rename or delete."""
-        path = self._in_tree(node, path)
-        call = pve_commands.Call(operation, path, self._in_tree(node, to) if to else "")
-        self.run(node, path, pve_commands.one_call(call), cause)
+    def run_syscall(self, node: int, operation: str, path: str, to: str, cause: int) -> None:
+        """Start a single `mkdir`, `rename`, or `delete` call. `to` is the target of a rename."""
+        path = self._resolve_path(node, path)
+        call = pve_commands.SystemCall(operation, path, self._resolve_path(node, to) if to else "")
+        self.run(node, path, pve_commands.run_single_call(call), cause)
 
     def run(
         self,
         node: int,
         path: str,
-        program: pve_commands.Program,
+        program: pve_commands.ClientProgram,
         cause: int,
         *,
         size: int = 0,
-        then: Then | None = None,
+        on_done: CompletionCallback | None = None,
         service: bool = False,
     ) -> None:
-        """Run a program on a node; ``path`` and ``size`` in bytes say what it is about.
+        """Start a program on a node.
 
-        ``service``: nobody asked for it, a daemon does it of its own accord.
+        `path` and `size` (in bytes) only describe the write in the timeline. `service` marks a write by a daemon rather
+        than by the user. Such writes get negative IDs. `on_done` isn't called if the host loses power first.
         """
         if service:
             self._service_writes -= 1
         else:
             self._writes += 1
-        number = self._service_writes if service else self._writes
-        event = self.hosts[node].record(cause, ev.WriteStarted(number, path, size))
-        self._running[number] = running = _Running(number, node, program, self.hosts[node].now_ns, then)
-        self._step(running, event)
+        write_id = self._service_writes if service else self._writes
+        event = self.hosts[node].record(cause, ev.WriteStarted(write_id, path, size))
+        self._running[write_id] = client = _RunningProgram(write_id, node, program, self.hosts[node].now_ns, on_done)
+        self._resume(client, event)
 
-    def _in_tree(self, node: int, path: str) -> str:
-        """The path inside the tree, the node's symbolic links followed."""
+    def _resolve_path(self, node: int, path: str) -> str:
+        """Return a path relative to /etc/pve, with the node's symbolic links resolved."""
         path = path.removeprefix("/etc/pve").strip("/")
         pmxcfs = self.hosts[node].pmxcfs
-        return path if pmxcfs is None else pmxcfs.resolved(path)
+        return path if pmxcfs is None else pmxcfs.resolve_path(path)
 
-    def reply(self, node: int, reply: FuseReply, event: int) -> None:
-        running = self._in_call.pop(reply.call_id, None)
-        if running is not None:
-            running.result = reply.result
+    def handle_reply(self, node: int, reply: FuseReply, event: int) -> None:
+        """Resume the program that is waiting for this FUSE reply."""
+        client = self._in_call.pop(reply.call_id, None)
+        if client is not None:
+            client.result = reply.result
             if reply.result < 0:
-                self._step(running, event)
+                self._resume(client, event)
             else:
-                self.hosts[node].scheduler.after(PAUSE_NS, self._step, running, event)
+                self.hosts[node].scheduler.after(SYSCALL_GAP_NS, self._resume, client, event)
 
-    def pmxcfs_died(self, node: int, event: int) -> None:
-        """The kernel breaks off what a dead FUSE daemon has not answered (Linux, fs/fuse/dev.c: fuse_abort_conn)."""
-        for call_id, running in list(self._in_call.items()):
-            if running.node == node:
+    def handle_pmxcfs_exit(self, node: int, event: int) -> None:
+        """Fail a node's pending calls with ECONNABORTED (Linux `fs/fuse/dev.c: fuse_abort_conn`)."""
+        for call_id, client in list(self._in_call.items()):
+            if client.node == node:
                 del self._in_call[call_id]
-                running.result = -Errno.ECONNABORTED
-                self._step(running, event)
+                client.result = -Errno.ECONNABORTED
+                self._resume(client, event)
 
     def power_off(self, node: int, cause: int) -> None:
-        """Programs die with their host, whether they wait in a call or sleep."""
-        self._in_call = {call_id: running for call_id, running in self._in_call.items() if running.node != node}
-        for running in [running for running in self._running.values() if running.node == node]:
-            running.then = None
-            self._finish(running, None, cause)
+        """Terminate all programs on a node that has lost power."""
+        self._in_call = {call_id: client for call_id, client in self._in_call.items() if client.node != node}
+        for client in [client for client in self._running.values() if client.node == node]:
+            client.on_done = None
+            self._finish(client, None, cause)
 
-    def _step(self, running: _Running, cause: int) -> None:
-        """Let a program do what comes next, to the call or sleep it waits in."""
-        host = self.hosts[running.node]
-        while not running.over:
-            result, running.result = running.result, None
+    def _resume(self, client: _RunningProgram, cause: int) -> None:
+        """Run a program until it makes a system call, sleeps, or exits."""
+        host = self.hosts[client.node]
+        while not client.is_finished:
+            result, client.result = client.result, None
             try:
-                step = next(running.program) if result is None else running.program.send(result)
+                step = next(client.program) if result is None else client.program.send(result)
             except StopIteration as end:
-                self._finish(running, end.value, cause)
+                self._finish(client, end.value, cause)
                 return
-            if isinstance(step, pve_commands.Call):
-                refused = self._call(running, host, step, cause)
-                if refused is None:
+            if isinstance(step, pve_commands.SystemCall):
+                failure_event = self._start_syscall(client, host, step, cause)
+                if failure_event is None:
                     return
-                cause, running.result = refused, -Errno.ENOTCONN
+                cause, client.result = failure_event, -Errno.ENOTCONN
                 continue
             if isinstance(step, pve_commands.Sleep):
-                host.scheduler.after(step.delay_ns, self._step, running, cause)
+                host.scheduler.after(step.delay_ns, self._resume, client, cause)
                 return
-            self._say(running, host, step, cause)
+            self._write_cluster_log(client, host, step, cause)
 
-    def _call(self, running: _Running, host: Processes, call: pve_commands.Call, cause: int) -> int | None:
-        """Make a system call; its event if the kernel refuses it at once, for want of a daemon behind /etc/pve."""
+    def _start_syscall(
+        self, client: _RunningProgram, host: HostProcesses, call: pve_commands.SystemCall, cause: int
+    ) -> int | None:
+        """Start a system call. If it fails because pmxcfs isn't running, return its event ID."""
         self._call_ids += 1
-        body = ev.SystemCalled(running.write, self._call_ids, call.operation, call.path)
+        body = ev.SystemCalled(client.write, self._call_ids, call.operation, call.path)
         event = host.record(cause, body)
         if host.pmxcfs is None:
             return event
-        self._in_call[self._call_ids] = running
-        host.system_call(self._call_ids, event, call)
+        self._in_call[self._call_ids] = client
+        host.submit_syscall(self._call_ids, event, call)
         return None
 
-    def _say(self, running: _Running, host: Processes, step: pve_commands.Say, cause: int) -> None:
+    def _write_cluster_log(
+        self, client: _RunningProgram, host: HostProcesses, step: pve_commands.ClusterLogWrite, cause: int
+    ) -> None:
         if host.pmxcfs is not None:
-            outputs = host.pmxcfs.add_log(host.now_ns, "root@pam", step.tag, abs(running.write), step.message)
-            host.carry_out(PMXCFS, outputs, cause)
+            outputs = host.pmxcfs.add_log(host.now_ns, "root@pam", step.tag, abs(client.write), step.message)
+            host.execute_effects(PMXCFS, outputs, cause)
 
-    def _finish(self, running: _Running, result: int | None, cause: int) -> None:
-        host = self.hosts[running.node]
-        running.over = True
-        del self._running[running.write]
-        took_ns = host.now_ns - running.started_ns
-        event = host.record(cause, ev.WriteFinished(running.write, result, took_ns))
-        if running.then is not None and result is not None:
-            running.then(result, event)
+    def _finish(self, client: _RunningProgram, result: int | None, cause: int) -> None:
+        host = self.hosts[client.node]
+        client.is_finished = True
+        del self._running[client.write]
+        took_ns = host.now_ns - client.started_ns
+        event = host.record(cause, ev.WriteFinished(client.write, result, took_ns))
+        if client.on_done is not None and result is not None:
+            client.on_done(result, event)

@@ -1,6 +1,6 @@
-"""The HA manager on one host: its daemons as processes, their programs, their signals and sleep, and their watchdog.
+"""The HA daemons of one host, with their processes, signals, timers, and watchdog connections.
 
-What the programs ask of /etc/pve is answered in ``ha_files``; the device behind watchdog-mux is in ``watchdog``.
+`ha_file_access` handles their access to /etc/pve, and `watchdog` simulates the device behind watchdog-mux.
 """
 
 from __future__ import annotations
@@ -12,47 +12,53 @@ from typing import TYPE_CHECKING, Any, Literal, TypeAlias
 
 from totemviz.ha import syscalls
 from totemviz.ha.watchdog_mux import CLIENT_WARNING_S, WatchdogMux
-from totemviz.sim.guests import Guests
-from totemviz.sim.host.fuse_clients import FileClients
-from totemviz.sim.host.ha_file_access import WAITS, HaFiles
-from totemviz.sim.host.processes import Processes
-from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, PMXCFS, PVE_HA_CRM, PVE_HA_LRM, WATCHDOG_MUX, Job
+from totemviz.sim.guests import GuestManager
+from totemviz.sim.host.fuse_clients import FuseClients
+from totemviz.sim.host.ha_file_access import PENDING, HaFileAccess
+from totemviz.sim.host.processes import HostProcesses
+from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, PMXCFS, PVE_HA_CRM, PVE_HA_LRM, WATCHDOG_MUX, ThreadTask
 from totemviz.sim.host.watchdog import WatchdogDevice
-from totemviz.totem.effects import Level, Log
+from totemviz.totem.effects import Log, LogLevel
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
 if TYPE_CHECKING:
-    from totemviz.ha.daemon import Daemon
+    from totemviz.ha.daemon import HaDaemon
 
-START_AFTER_S: Mapping[str, int] = {WATCHDOG_MUX: 2, PVE_HA_CRM: 2, PVE_HA_LRM: 3}
-"""After pmxcfs; each of the two Perl programs takes about a second to load."""
+START_DELAY_S: Mapping[str, int] = {WATCHDOG_MUX: 2, PVE_HA_CRM: 2, PVE_HA_LRM: 3}
+"""The delay after the start of pmxcfs. Each of the Perl daemons takes about a second to load."""
 
-_LEVELS = {"err": Level.ERROR, "warning": Level.WARNING, "notice": Level.NOTICE, "info": Level.INFO}
+_LOG_LEVELS = {"err": LogLevel.ERROR, "warning": LogLevel.WARNING, "notice": LogLevel.NOTICE, "info": LogLevel.INFO}
 
-Then: TypeAlias = Callable[[int], None]
-"""Told the event with which something ended."""
+ExitCallback: TypeAlias = Callable[[int], None]
+"""Called with the ID of the event at which a process exited."""
 
 
-class Process:
-    """One process as its programs know it (``calls.Host``). ``last`` is the event that made it do what it does now."""
+class HaProcess:
+    """An HA daemon or one of its workers. Implements the `syscalls.Host` protocol.
 
-    def __init__(self, daemons: HaDaemons, name: str, cause: int, parent: Process | None = None) -> None:
-        self.daemon, self.last, self.parent = name, cause, parent
+    Attributes:
+        last_event: The ID of the event that caused the process's current activity.
+        in_call: Whether the process is waiting for an operation on /etc/pve.
+        is_watched: Whether the process has an open connection to watchdog-mux.
+    """
+
+    def __init__(self, daemons: HaDaemons, name: str, cause: int, parent: HaProcess | None = None) -> None:
+        self.daemon, self.last_event, self.parent = name, cause, parent
         self.pid: int = daemons.processes.next_pid()
         self.name = daemons.processes.info.name
-        self.manager: Daemon | None = None
-        """What SIGTERM is for, if it is not watchdog-mux."""
-        self.alive = self.in_call = self.watched = False
-        self.heard_ns = self.heard_s = 0
-        """When it last fed its watchdog, truly and by the wall clock, which is watchdog-mux's."""
-        self.round_s = 0
-        """How long its first round lasts at most; 0: as all others."""
-        self.runs: list[Run] = []
-        """Its program, and above it the handler of a signal: only the last one goes on."""
-        self.held: Callable[[], None] | None = None
+        self.manager: HaDaemon | None = None
+        """The CRM or LRM object, which handles SIGTERM. None for watchdog-mux and for workers."""
+        self.alive = self.in_call = self.is_watched = False
+        self.fed_at_ns = self.fed_at_s = 0
+        """When the process last fed the watchdog, in virtual time and by the host's wall clock."""
+        self.first_round_s = 0
+        """The maximum duration of the daemon's first round, or 0 for the normal duration."""
+        self.tasks: list[HaTask] = []
+        """The main program, followed by any active signal handler. Only the last task runs."""
+        self.deferred_resume: Callable[[], None] | None = None
         self.result: Any = None
-        self.ended: Then | None = None
+        self.on_exit: ExitCallback | None = None
         self._daemons = daemons
 
     @property
@@ -61,303 +67,328 @@ class Process:
 
     def log(self, level: Literal["err", "warning", "notice", "info", ""], text: str) -> None:
         if level:
-            self._daemons.processes.record(self.last, Log(_LEVELS[level], self.daemon, text))
+            self._daemons.processes.record(self.last_event, Log(_LOG_LEVELS[level], self.daemon, text))
 
     def changed(self, what: Literal["daemon", "node", "service", "client"], name: str, old: str, new: str) -> None:
-        self._daemons.changed(self, what, name, old, new)
+        self._daemons.record_state_change(self, what, name, old, new)
 
     def notify(self, subject: str) -> None:
-        """Mails are not simulated."""
+        """Ignore a notification, because email isn't simulated."""
 
 
-class Run:
-    """A program that runs in a process: its own, or the handler of a signal. ``alarm`` counts its sleeps."""
+class HaTask:
+    """A coroutine in an HA process: either its main program or a signal handler.
 
-    def __init__(self, process: Process, program: syscalls.Program[Any]) -> None:
+    Attributes:
+        alarm_id: The number of the latest sleep, which is used to ignore stale wake-ups.
+    """
+
+    def __init__(self, process: HaProcess, program: syscalls.HaCoroutine[Any]) -> None:
         self.process, self.program = process, program
-        self.alarm = self.until_s = 0
-        self.sleeps = False
+        self.alarm_id = self.until_s = 0
+        self.is_sleeping = False
 
 
 class HaDaemons:
-    """pve-ha-crm, pve-ha-lrm and watchdog-mux of one host; the watchdog ends in ``reset``, given the event.
+    """The pve-ha-crm, pve-ha-lrm, and watchdog-mux daemons of one host.
 
-    ``quorum_event`` names the one with which the node got or lost its quorum last.
+    `quorum_event` returns the ID of the node's last quorum change. `reset` is called with an event ID when the watchdog
+    resets the host.
     """
 
     def __init__(
         self,
-        processes: Processes,
-        clients: FileClients,
-        guests: Guests,
+        processes: HostProcesses,
+        clients: FuseClients,
+        guests: GuestManager,
         quorum_event: Callable[[], int],
         reset: Callable[[int], None],
     ) -> None:
         self.processes = processes
-        self.device = WatchdogDevice(processes, reset)
-        self.files = HaFiles(processes, clients, guests, self._go_on)
+        self.watchdog = WatchdogDevice(processes, reset)
+        self.files = HaFileAccess(processes, clients, guests, self._resume_task)
         self._guests = guests
         self._quorum_event = quorum_event
-        self._main: dict[str, Process] = {}
-        self._workers: dict[int, Process] = {}
-        self._inbox: list[syscalls.Heard] = []
+        self._daemons: dict[str, HaProcess] = {}
+        self._workers: dict[int, HaProcess] = {}
+        self._mux_inbox: list[syscalls.WatchdogClientEvent] = []
 
-    # --------------------------------------------------------------------------------------------------- life and death
+    # Starting and stopping
 
     def start_all(self, cause: int, rng: Random | None = None) -> None:
-        """Systemd starts them, one after the other.
+        """Schedule the start of all HA daemons, in systemd's order.
 
-        ``rng``: all nodes of a simulated cluster begin at once, those of a real one on different days; so it draws how
-        long the first rounds last, and each node renews its lock at its own time.
+        With `rng`, the first round of each daemon has a random length. This spreads the lock renewals of the nodes over
+        time, as in a real cluster whose nodes booted at different times.
         """
         for name in reversed(HA_DAEMONS):
-            round_s = 1 + rng.randrange(10) if rng is not None else 0
-            self.processes.scheduler.after(START_AFTER_S[name] * SECOND, self.start, name, cause, round_s)
+            first_round_s = 1 + rng.randrange(10) if rng is not None else 0
+            self.processes.scheduler.after(START_DELAY_S[name] * SECOND, self.start, name, cause, first_round_s)
 
-    def start(self, name: str, cause: int, round_s: int = 0) -> None:
-        if name in self._main or not self.processes.powered:
+    def start(self, name: str, cause: int, first_round_s: int = 0) -> None:
+        """Start one daemon, unless it is already running or the host is off."""
+        if name in self._daemons or not self.processes.powered:
             return
-        process = self._main[name] = Process(self, name, cause)
-        process.round_s = round_s
-        process.last = self.processes.record(cause, ev.ProcessStarted(name, process.pid))
+        process = self._daemons[name] = HaProcess(self, name, cause)
+        process.first_round_s = first_round_s
+        process.last_event = self.processes.record(cause, ev.ProcessStarted(name, process.pid))
         self.processes.add(name)
         if name == WATCHDOG_MUX:
-            self._begin(process, WatchdogMux(process).run())
+            self._start_task(process, WatchdogMux(process).run())
         else:
-            from totemviz.ha.crm import ClusterManager  # noqa: PLC0415 - most clusters on the screen have no HA
-            from totemviz.ha.lrm import LocalManager  # noqa: PLC0415
+            from totemviz.ha.crm import ClusterResourceManager  # noqa: PLC0415 - only needed for clusters with HA
+            from totemviz.ha.lrm import LocalResourceManager  # noqa: PLC0415
 
-            process.manager = (ClusterManager if name == PVE_HA_CRM else LocalManager)(process)
-            self._begin(process, process.manager.run())
+            process.manager = (ClusterResourceManager if name == PVE_HA_CRM else LocalResourceManager)(process)
+            self._start_task(process, process.manager.run())
 
-    def stop(self, name: str, cause: int, job: str = "", then: Then = lambda _: None) -> None:
-        """SIGTERM, as ``systemctl stop`` sends it. ``job``: the node is about to ``reboot`` or to ``shutdown``."""
-        process = self._main.get(name)
+    def stop(self, name: str, cause: int, job: str = "", on_exit: ExitCallback = lambda _: None) -> None:
+        """Send SIGTERM to a daemon, as `systemctl stop` does, and call `on_exit` when it exits.
+
+        `job` is the pending systemd job: `reboot`, `shutdown`, or "" for none.
+        """
+        process = self._daemons.get(name)
         if process is None:
-            then(cause)
+            on_exit(cause)
             return
-        process.ended, process.last = then, cause
-        if process.manager is not None:  # watchdog-mux with clients goes on: they depend on it
-            self._begin(process, process.manager.terminate(job))
+        process.on_exit, process.last_event = on_exit, cause
+        if process.manager is not None:  # watchdog-mux keeps running, because its clients depend on it.
+            self._start_task(process, process.manager.terminate(job))
 
     def kill(self, name: str, event: int) -> None:
-        """The process is gone; who had a connection to it notices."""
-        if (process := self._main.get(name)) is not None:
-            process.last = event
-            self._bury(process)
+        """Terminate a daemon immediately, which closes its connections."""
+        if (process := self._daemons.get(name)) is not None:
+            process.last_event = event
+            self._handle_exit(process)
 
     def power_off(self, cause: int) -> None:
-        """The host is gone, and everything with it."""
-        for process in (*self._main.values(), *self._workers.values()):
+        """Discard all HA processes and stop the guests, because the host has lost power."""
+        for process in (*self._daemons.values(), *self._workers.values()):
             process.alive = False
             self.processes.remove(process.daemon)
-        self._main.clear()
+        self._daemons.clear()
         self._workers.clear()
-        self._inbox = []
+        self._mux_inbox = []
         self.files.power_off()
-        self.device.power_off()
+        self.watchdog.power_off()
         self._guests.power_off(self.processes.info.nodeid, cause)
 
-    def _bury(self, process: Process) -> None:
+    def _handle_exit(self, process: HaProcess) -> None:
         process.alive = False
-        if self._main.get(process.daemon) is not process:
+        if self._daemons.get(process.daemon) is not process:
             return
-        del self._main[process.daemon]
+        del self._daemons[process.daemon]
         self.processes.remove(process.daemon)
-        if process.watched:
-            self._tell_mux(process, "hangup")
-        if process.ended is not None:
-            process.ended(process.last)
+        if process.is_watched:
+            self._notify_mux(process, "hangup")
+        if process.on_exit is not None:
+            process.on_exit(process.last_event)
         if process.daemon == WATCHDOG_MUX:
-            self.device.closed(process.last)
+            self.watchdog.handle_unexpected_close(process.last_event)
 
-    # ------------------------------------------------------------------------------------------------ running a program
+    # Running tasks
 
-    def _begin(self, process: Process, program: syscalls.Program[Any]) -> None:
+    def _start_task(self, process: HaProcess, program: syscalls.HaCoroutine[Any]) -> None:
         process.alive = True
-        run = Run(process, program)
-        process.runs.append(run)
-        self._go_on(run, None)
+        task = HaTask(process, program)
+        process.tasks.append(task)
+        self._resume_task(task, None)
 
-    def _go_on(self, run: Run, answer: Any, event: int = ev.NO_CAUSE) -> None:
-        """Let a program go on, as soon as its process is not stopped; ``event`` is the one that brought the answer."""
-        process = run.process
+    def _resume_task(self, task: HaTask, answer: Any, event: int = ev.NO_CAUSE) -> None:
+        """Resume a task with `answer` once its process can run. `event` is the event that delivered it."""
+        process = task.process
 
         def resume() -> None:
-            if run is not process.runs[-1]:
-                process.held = resume
+            if task is not process.tasks[-1]:
+                process.deferred_resume = resume
                 return
             if event >= 0:
-                process.last = event
-            self._run(run, answer)
+                process.last_event = event
+            self._run_task(task, answer)
 
-        self.processes.post(Job(process.daemon, resume))
+        self.processes.post(ThreadTask(process.daemon, resume))
 
-    def _run(self, run: Run, answer: Any) -> None:
-        process = run.process
+    def _run_task(self, task: HaTask, answer: Any) -> None:
+        process = task.process
         process.in_call = False
         while process.alive:
             try:
-                call = run.program.throw(answer) if isinstance(answer, syscalls.CallError) else run.program.send(answer)
+                call = (
+                    task.program.throw(answer)
+                    if isinstance(answer, syscalls.SyscallError)
+                    else task.program.send(answer)
+                )
             except StopIteration as end:
-                self._program_ended(process, end.value)
+                self._finish_task(process, end.value)
                 return
-            answer = self._answer(run, call)
-            if answer is WAITS:
+            answer = self._handle_call(task, call)
+            if answer is PENDING:
                 return
 
-    def _answer(self, run: Run, call: syscalls.Call) -> Any:
+    def _handle_call(self, task: HaTask, call: syscalls.Syscall) -> Any:
         match call:
             case syscalls.Sleep(seconds):
-                return self._set_alarm(run, seconds)
+                return self._set_alarm(task, seconds)
             case syscalls.SleepUntil(time_s):
-                return self._sleep_until(run, time_s)
-            case syscalls.Agent():
-                return self._agent(run, call)
-            case syscalls.Fork(program):
-                return self._fork(run.process, program)
-            case syscalls.Reap(pid):
+                return self._sleep_until(task, time_s)
+            case syscalls.GuestOperation():
+                return self._call_resource_agent(task, call)
+            case syscalls.ForkProcess(program):
+                return self._fork(task.process, program)
+            case syscalls.ReapProcess(pid):
                 if (result := self._workers[pid].result) is not None:
                     del self._workers[pid]
                 return result
-            case syscalls.Watchdog(action):
-                return self._watchdog(run.process, action)
-            case syscalls.Listen():
-                return self._inbox.pop(0) if self._inbox else self._set_alarm(run, 1)
-            case syscalls.Ping():
-                return self.device.ping()
-        return self.files.answer(run, call)
+            case syscalls.WatchdogCall(action):
+                return self._call_watchdog(task.process, action)
+            case syscalls.PollWatchdogClients():
+                return self._mux_inbox.pop(0) if self._mux_inbox else self._set_alarm(task, 1)
+            case syscalls.PingWatchdogDevice():
+                return self.watchdog.ping()
+        return self.files.handle_call(task, call)
 
-    def _program_ended(self, process: Process, result: Any) -> None:
-        """The process ends with its own program; after a signal's handler that one goes on, and sleeps no more."""
-        process.runs.pop()
-        if not process.runs:
+    def _finish_task(self, process: HaProcess, result: Any) -> None:
+        """End the process if its main program returned, or resume that program after a signal handler."""
+        process.tasks.pop()
+        if not process.tasks:
             process.result = result
-            self._bury(process)
+            self._handle_exit(process)
             if process.parent is not None:
-                self._signalled(process.parent)
+                self._interrupt_sleep(process.parent)
             return
-        held, process.held = process.held, None
-        if held is not None:
-            held()
+        deferred_resume, process.deferred_resume = process.deferred_resume, None
+        if deferred_resume is not None:
+            deferred_resume()
         else:
-            self._signalled(process)
+            self._interrupt_sleep(process)
 
-    def _signalled(self, process: Process) -> None:
-        """SIGTERM was handled, or SIGCHLD says that a worker has ended: either ends a sleep."""
-        if process.runs and (main := process.runs[-1]).sleeps:
-            self._wake(main, main.alarm)
+    def _interrupt_sleep(self, process: HaProcess) -> None:
+        """Wake a sleeping process, as SIGTERM and SIGCHLD do."""
+        if process.tasks and (main := process.tasks[-1]).is_sleeping:
+            self._wake(main, main.alarm_id)
 
-    def _fork(self, parent: Process, program: Callable[[syscalls.Host], syscalls.Program[Any]]) -> int:
-        """The child runs as soon as its parent waits."""
-        child, boot = Process(self, parent.daemon, parent.last, parent), self.processes.boots
+    def _fork(self, parent: HaProcess, program: Callable[[syscalls.HaHost], syscalls.HaCoroutine[Any]]) -> int:
+        """Create a worker process and return its PID. The worker starts when its parent next waits."""
+        child, boot = HaProcess(self, parent.daemon, parent.last_event, parent), self.processes.reset_count
         self._workers[child.pid] = child
 
         def begin() -> None:
-            if self.processes.boots == boot:
-                self._begin(child, program(child))
+            if self.processes.reset_count == boot:
+                self._start_task(child, program(child))
 
         self.processes.scheduler.after(0, begin)
         return child.pid
 
-    def _agent(self, run: Run, call: syscalls.Agent) -> Any:
+    def _call_resource_agent(self, task: HaTask, call: syscalls.GuestOperation) -> Any:
         node = self.processes.info.nodeid
         if call.action == "running":
-            return self._guests.runs(call.service, node)
-        run.process.in_call = False
-        self._guests.do(node, call, run.process.last, partial(self._go_on, run))
-        return WAITS
+            return self._guests.is_running(call.service, node)
+        task.process.in_call = False
+        self._guests.run_agent_action(node, call, task.process.last_event, partial(self._resume_task, task))
+        return PENDING
 
-    # ------------------------------------------------------------------------------------------------------------ sleep
+    # Sleeping
 
-    def _sleep_until(self, run: Run, time_s: int) -> object:
-        """The clock is looked at every second."""
-        now_s, first_s = run.process.now_s, run.process.round_s
-        run.process.round_s = 0
-        run.until_s = min(time_s, now_s + first_s) if first_s else time_s
-        return None if run.until_s <= now_s else self._set_alarm(run, 1)
+    def _sleep_until(self, task: HaTask, time_s: int) -> object:
+        """Sleep until a wall-clock time. The clock is polled every second, because it might be changed."""
+        now_s, first_s = task.process.now_s, task.process.first_round_s
+        task.process.first_round_s = 0
+        task.until_s = min(time_s, now_s + first_s) if first_s else time_s
+        return None if task.until_s <= now_s else self._set_alarm(task, 1)
 
-    def _set_alarm(self, run: Run, seconds: int) -> object:
-        run.alarm += 1
-        run.sleeps = True
-        self.processes.scheduler.after(seconds * SECOND, self._wake, run, run.alarm)
-        return WAITS
+    def _set_alarm(self, task: HaTask, seconds: int) -> object:
+        task.alarm_id += 1
+        task.is_sleeping = True
+        self.processes.scheduler.after(seconds * SECOND, self._wake, task, task.alarm_id)
+        return PENDING
 
-    def _wake(self, run: Run, alarm: int) -> None:
-        if run.alarm != alarm or not run.sleeps:
+    def _wake(self, task: HaTask, alarm_id: int) -> None:
+        if task.alarm_id != alarm_id or not task.is_sleeping:
             return
-        if run.until_s > run.process.now_s:
-            self._set_alarm(run, 1)
+        if task.until_s > task.process.now_s:
+            self._set_alarm(task, 1)
             return
-        run.sleeps, run.until_s = False, 0
-        self._go_on(run, None)
+        task.is_sleeping, task.until_s = False, 0
+        self._resume_task(task, None)
 
-    # ----------------------------------------------------------------------------------------------------- the watchdog
+    # Watchdog
 
-    def _watchdog(self, process: Process, action: Literal["open", "feed", "close"]) -> syscalls.CallError | None:
-        """A client of ``watchdog-mux.c: main``."""
-        if WATCHDOG_MUX not in self._main:
-            return syscalls.CallError("Connection refused" if action == "open" else "Broken pipe")
-        process.watched = action != "close"
-        if process.watched:
-            process.heard_ns, process.heard_s = self.processes.now_ns, process.now_s
+    def _call_watchdog(
+        self, process: HaProcess, action: Literal["open", "feed", "close"]
+    ) -> syscalls.SyscallError | None:
+        """Open, feed, or close a client's connection to watchdog-mux (`watchdog-mux.c: main`)."""
+        if WATCHDOG_MUX not in self._daemons:
+            return syscalls.SyscallError("Connection refused" if action == "open" else "Broken pipe")
+        process.is_watched = action != "close"
+        if process.is_watched:
+            process.fed_at_ns, process.fed_at_s = self.processes.now_ns, process.now_s
             if process.daemon == PVE_HA_LRM:
-                process.last = self.processes.record(process.last, ev.WatchdogFed())
-        self._tell_mux(process, {"open": "connect", "feed": "alive", "close": "goodbye"}[action])
+                process.last_event = self.processes.record(process.last_event, ev.WatchdogFed())
+        self._notify_mux(process, {"open": "connect", "feed": "alive", "close": "goodbye"}[action])
         return None
 
-    def _tell_mux(self, process: Process, what: Any) -> None:
-        mux = self._main.get(WATCHDOG_MUX)
+    def _notify_mux(self, process: HaProcess, message: Any) -> None:
+        mux = self._daemons.get(WATCHDOG_MUX)
         if mux is None:
             return
-        self._inbox.append(syscalls.Heard(process.pid, what))
-        if what == "hangup":
-            mux.last = process.last
-        listening = next((run for run in mux.runs if run.sleeps), None)
+        self._mux_inbox.append(syscalls.WatchdogClientEvent(process.pid, message))
+        if message == "hangup":
+            mux.last_event = process.last_event
+        listening = next((task for task in mux.tasks if task.is_sleeping), None)
         if listening is not None:
-            listening.sleeps = False
-            self._go_on(listening, self._inbox.pop(0))
+            listening.is_sleeping = False
+            self._resume_task(listening, self._mux_inbox.pop(0))
 
-    # ------------------------------------------------------------------------------------------------- what has changed
+    # State changes
 
-    def changed(self, process: Process, what: str, name: str, old: str, new: str) -> None:
-        """A state of the tables has changed (``LRM.pm: set_local_status``): an event, and why the process acts next."""
+    def record_state_change(self, process: HaProcess, subject: str, name: str, old: str, new: str) -> None:
+        """Record an HA state change as the process's latest event (`LRM.pm: set_local_status`)."""
         record = self.processes.record
-        if what == "client":
-            process.last = self._client_changed(process, int(name), new)
-        elif what == "daemon" and process.daemon == PVE_HA_LRM:
-            process.last = record(self._why_changed(process), ev.LrmStateChanged(old, new))
+        if subject == "client":
+            process.last_event = self._record_client_change(process, int(name), new)
+        elif subject == "daemon" and process.daemon == PVE_HA_LRM:
+            process.last_event = record(self._find_lrm_change_cause(process), ev.LrmStateChanged(old, new))
         else:
-            body = ev.HaStateChanged(what.replace("daemon", "crm"), name, str(old), str(new))
-            process.last = record(process.last, body)
+            body = ev.HaStateChanged(subject.replace("daemon", "crm"), name, str(old), str(new))
+            process.last_event = record(process.last_event, body)
 
-    def _client_changed(self, mux: Process, pid: int, new: str) -> int:
-        """A client is silent, for 50 s or for good (``watchdog-mux.c: main``)."""
-        client = next((process for process in self._main.values() if process.pid == pid), None)
-        silent_s = 0 if client is None else mux.now_s - client.heard_s
+    def _record_client_change(self, mux: HaProcess, pid: int, new: str) -> int:
+        """Record that a watchdog client is late, has expired, or has disconnected (`watchdog-mux.c: main`)."""
+        client = next((process for process in self._daemons.values() if process.pid == pid), None)
+        silent_s = 0 if client is None else mux.now_s - client.fed_at_s
         if new == "silent":
-            why = mux.last if client is None else self._why_silent(client)
-            self.device.doom = self.processes.record(why, ev.WatchdogWarned(silent_s))
+            silence_cause = mux.last_event if client is None else self._find_silence_cause(client)
+            self.watchdog.reset_cause = self.processes.record(silence_cause, ev.WatchdogWarned(silent_s))
         else:
-            cause = mux.last if new == "gone" or self.device.doom < 0 else self.device.doom
-            self.device.doom = self.processes.record(cause, ev.WatchdogExpired(0 if new == "gone" else silent_s))
-        return self.device.doom
+            cause = mux.last_event if new == "gone" or self.watchdog.reset_cause < 0 else self.watchdog.reset_cause
+            self.watchdog.reset_cause = self.processes.record(
+                cause, ev.WatchdogExpired(0 if new == "gone" else silent_s)
+            )
+        return self.watchdog.reset_cause
 
-    def _why_silent(self, client: Process) -> int:
-        """What keeps it: the clock, if it has been heard of lately, a process that stands still, or its last news."""
-        clock = self.processes.clock.event
-        if clock >= 0 and self.processes.now_ns - client.heard_ns <= CLIENT_WARNING_S * SECOND:
-            return clock
+    def _find_silence_cause(self, client: HaProcess) -> int:
+        """Return the ID of the event that best explains why a client didn't feed the watchdog.
+
+        This is a clock change if the client did feed it recently, or else a blocked process, or else the client's last
+        event.
+        """
+        clock_event = self.processes.clock.event
+        if clock_event >= 0 and self.processes.now_ns - client.fed_at_ns <= CLIENT_WARNING_S * SECOND:
+            return clock_event
         for name in (client.daemon, *((PMXCFS, COROSYNC) if client.in_call else ())):
             thread = self.processes.threads.get(name)
-            if thread is not None and thread.blocked and thread.announced_event >= 0:
-                return thread.announced_event
-        return self.processes.pmxcfs_stopped if client.in_call and self.processes.pmxcfs_stopped >= 0 else client.last
+            if thread is not None and thread.blocked and thread.blocked_event >= 0:
+                return thread.blocked_event
+        return (
+            self.processes.pmxcfs_error_event
+            if client.in_call and self.processes.pmxcfs_error_event >= 0
+            else client.last_event
+        )
 
-    def _why_changed(self, process: Process) -> int:
-        """A renewal that was refused is the fault of what took the quorum, or of who has set the clock since."""
+    def _find_lrm_change_cause(self, process: HaProcess) -> int:
+        """Return the cause of an LRM state change: quorum loss, a clock change, or the LRM's last event."""
         if not self.files.has_quorum and self._quorum_event() >= 0:
             return self._quorum_event()
-        if self.files.lock_refused and self.processes.clock.event > self.files.lock_renewed:
+        if self.files.lock_refused and self.processes.clock.event > self.files.lock_renewed_event:
             return self.processes.clock.event
-        return process.last
+        return process.last_event

@@ -1,4 +1,4 @@
-"""What the HA manager's programs get from /etc/pve: their calls are those of any program there (``file_clients``)."""
+"""Access to /etc/pve for the HA daemons, which use the same system calls as other FUSE clients."""
 
 from __future__ import annotations
 
@@ -7,157 +7,193 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from totemviz.ha import syscalls
-from totemviz.ha.cluster_fs import LOCK_FOLDER
-from totemviz.narration.status_commands import NO_PMXCFS
-from totemviz.pmxcfs.linux_errno import Errno, reason
-from totemviz.sim.guests import Guests
+from totemviz.ha.cluster_fs import LOCK_DIRECTORY
+from totemviz.narration.status_commands import PMXCFS_DOWN_ERROR
+from totemviz.pmxcfs.linux_errno import Errno, strerror
+from totemviz.sim.guests import GuestManager
 from totemviz.sim.host import pve_commands
-from totemviz.sim.host.fuse_clients import FileClients
-from totemviz.sim.host.processes import Processes
-from totemviz.sim.host.threads import PMXCFS, Job
+from totemviz.sim.host.fuse_clients import FuseClients
+from totemviz.sim.host.processes import HostProcesses
+from totemviz.sim.host.threads import PMXCFS, ThreadTask
 from totemviz.trace import events as ev
 
 if TYPE_CHECKING:
-    from totemviz.sim.host.ha_daemons import Run
+    from totemviz.sim.host.ha_daemons import HaTask
 
 MASTER_LOCK = "priv/lock/ha_manager_lock"
 
-WAITS = object()
-"""What a call answers that goes on later."""
+PENDING = object()
+"""The result of a call that blocks. The real result is delivered later."""
 
 
-class HaFiles:
-    """/etc/pve as the programs on one host see it; ``go_on`` takes the answers that come later, with their events."""
+class HaFileAccess:
+    """Handler for the /etc/pve calls of the HA daemons on one host.
+
+    When a blocking call completes, `resume` is called with the task, the result, and the event ID.
+    """
 
     def __init__(
-        self, processes: Processes, clients: FileClients, guests: Guests, go_on: Callable[[Run, Any, int], None]
+        self,
+        processes: HostProcesses,
+        clients: FuseClients,
+        guests: GuestManager,
+        resume: Callable[[HaTask, Any, int], None],
     ) -> None:
-        self.knocks_in_vain = False
-        """Whether slaves ask for the master's lock even where nobody would give it (see ``_is_futile``)."""
-        self.lock_refused, self.lock_renewed = False, ev.NO_CAUSE
-        """Of the node's own lock: whether it was refused the last time, and the event with which it was renewed."""
-        self._processes, self._clients, self._guests, self._go_on = processes, clients, guests, go_on
-        self._asking: list[Callable[[], None]] = []
+        self.sends_futile_requests = False
+        """Whether to simulate requests for the manager lock that can't succeed. See `_is_futile`."""
+        self.lock_refused, self.lock_renewed_event = False, ev.NO_CAUSE
+        """Whether the last request for the agent lock failed, and the event ID of its last renewal."""
+        self._processes, self._clients, self._guests, self._resume = processes, clients, guests, resume
+        self._pending_lookups: list[Callable[[], None]] = []
 
     @property
     def has_quorum(self) -> bool:
         return self._processes.pmxcfs is not None and self._processes.pmxcfs.quorate
 
-    def answer(self, run: Run, call: syscalls.Call) -> Any:
-        """What a program gets for its call, or ``WAITS``."""
+    def handle_call(self, task: HaTask, call: syscalls.Syscall) -> Any:
+        """Return the result of a call, or `PENDING` if the task must wait."""
         match call:
-            case syscalls.Quorate():
-                return self._ask(run, lambda: self.has_quorum)
-            case syscalls.Read():
-                return self._ask(run, partial(self._content, call.path))
-            case syscalls.Write():
-                process = self._processes.tool(run.process.pid)
+            case syscalls.CheckQuorum():
+                return self._when_responsive(task, lambda: self.has_quorum)
+            case syscalls.ReadFileCall():
+                return self._when_responsive(task, partial(self._read_file, call.path))
+            case syscalls.WriteFileCall():
+                process = self._processes.make_client_process(task.process.pid)
                 program = pve_commands.file_set_contents(process, call.path, call.content)
-                why = partial(pve_commands.not_written, process.pid, call.path)
-                return self._in_files(run, call.path, program, why, len(call.content))
-            case syscalls.Change():
-                return self._change(run, call)
-        return self._ask(run, self._cluster)
+                format_error = partial(pve_commands.format_write_error, process.pid, call.path)
+                return self._run_program(task, call.path, program, format_error, len(call.content))
+            case syscalls.FileOperation():
+                return self._run_file_operation(task, call)
+        return self._when_responsive(task, self._get_cluster_status)
 
     def power_off(self) -> None:
-        self._asking = []
+        self._pending_lookups = []
 
-    def pmxcfs_died(self) -> None:
-        """Who waits for an answer gets none."""
-        for go_on in self._asking[:]:
+    def handle_pmxcfs_exit(self) -> None:
+        """Resume the tasks that were waiting for pmxcfs, so that their calls fail."""
+        for go_on in self._pending_lookups[:]:
             go_on()
 
-    def _ask(self, run: Run, answer: Callable[[], Any]) -> Any:
-        """Look into /etc/pve, if only for a path: not while pmxcfs is stopped, or waits for its disk.
+    def _when_responsive(self, task: HaTask, operation: Callable[[], Any]) -> Any:
+        """Run `operation` now, or return `PENDING` and run it once pmxcfs is no longer blocked.
 
-        (Measured: with a hung disk ``ls /etc/pve`` hangs, too. So a renewal never leaves the node then.)
+        On a real node with a hung disk, even `ls /etc/pve` hangs, so a lock renewal never leaves the node.
         """
         thread = self._processes.threads[PMXCFS]
         if self._processes.pmxcfs is None or not thread.blocked:
-            return answer()
-        run.process.in_call = True
+            return operation()
+        task.process.in_call = True
 
-        def go_on() -> None:
-            if go_on in self._asking:
-                self._asking.remove(go_on)
-                if (found := answer()) is not WAITS:
-                    self._go_on(run, found, ev.NO_CAUSE)
+        def retry() -> None:
+            if retry in self._pending_lookups:
+                self._pending_lookups.remove(retry)
+                if (result := operation()) is not PENDING:
+                    self._resume(task, result, ev.NO_CAUSE)
 
-        self._asking.append(go_on)
-        thread.post(Job(PMXCFS, go_on))
-        return WAITS
+        self._pending_lookups.append(retry)
+        thread.post(ThreadTask(PMXCFS, retry))
+        return PENDING
 
-    def _cluster(self) -> syscalls.Cluster:
+    def _get_cluster_status(self) -> syscalls.ClusterSnapshot:
         pmxcfs = self._processes.pmxcfs
         if pmxcfs is None:
-            return syscalls.Cluster({}, {}, NO_PMXCFS)
-        return syscalls.Cluster(pmxcfs.online, self._guests.known_to(pmxcfs))
+            return syscalls.ClusterSnapshot({}, {}, PMXCFS_DOWN_ERROR)
+        return syscalls.ClusterSnapshot(pmxcfs.online, self._guests.list_configured(pmxcfs))
 
-    def _content(self, path: str) -> bytes | syscalls.CallError | None:
-        return syscalls.CallError(NO_PMXCFS) if self._processes.pmxcfs is None else self._processes.look(path)
+    def _read_file(self, path: str) -> bytes | syscalls.SyscallError | None:
+        return (
+            syscalls.SyscallError(PMXCFS_DOWN_ERROR)
+            if self._processes.pmxcfs is None
+            else self._processes.read_file(path)
+        )
 
-    def _change(self, run: Run, call: syscalls.Change) -> Any:
-        look, path = self._processes.look, call.path
-        lock = f"{LOCK_FOLDER}/{path}"
+    def _run_file_operation(self, task: HaTask, call: syscalls.FileOperation) -> Any:
+        read_file, path = self._processes.read_file, call.path
+        lock = f"{LOCK_DIRECTORY}/{path}"
         match call.operation:
             case "lock":
-                return self._in_files(
-                    run, lock, pve_commands.take_lock(look, path), partial(pve_commands.not_locked, path)
+                return self._run_program(
+                    task,
+                    lock,
+                    pve_commands.acquire_lock(read_file, path),
+                    partial(pve_commands.format_lock_error, path),
                 )
             case "unlock":
-                return self._in_files(run, lock, pve_commands.one_call(pve_commands.Call("delete", lock)))
+                return self._run_program(
+                    task, lock, pve_commands.run_single_call(pve_commands.SystemCall("delete", lock))
+                )
             case "rename":
-                return self._in_files(run, path, self._with_guest(run, pve_commands.Call("rename", path, call.to)))
+                return self._run_program(
+                    task, path, self._rename_guest_config(task, pve_commands.SystemCall("rename", path, call.to))
+                )
             case "utime":
                 if self._is_futile(call):
-                    return syscalls.CallError(reason(-Errno.EACCES))
-                step = pve_commands.Call("mtime", path, offset=call.time_s)
+                    return syscalls.SyscallError(strerror(-Errno.EACCES))
+                step = pve_commands.SystemCall("mtime", path, offset=call.time_s)
             case "rmdir":
-                step = pve_commands.Call("delete", path)
+                step = pve_commands.SystemCall("delete", path)
             case _:
-                answers = self._processes.pmxcfs is not None and not self._processes.threads[PMXCFS].blocked
-                if answers and look(path) is not None:  # the kernel knows, and does not ask
-                    return syscalls.CallError(reason(-Errno.EEXIST))
-                step = pve_commands.Call("mkdir", path)
-        return self._in_files(run, path, pve_commands.one_call(step))
+                is_responsive = self._processes.pmxcfs is not None and not self._processes.threads[PMXCFS].blocked
+                if (
+                    is_responsive and read_file(path) is not None
+                ):  # The kernel answers from its cache without asking pmxcfs.
+                    return syscalls.SyscallError(strerror(-Errno.EEXIST))
+                step = pve_commands.SystemCall("mkdir", path)
+        return self._run_program(task, path, pve_commands.run_single_call(step))
 
-    def _with_guest(self, run: Run, step: pve_commands.Call) -> pve_commands.Program:
-        """A configuration changes its place, and with it the guest changes hands."""
+    def _rename_guest_config(self, task: HaTask, step: pve_commands.SystemCall) -> pve_commands.ClientProgram:
+        """Rename a guest's configuration file, and record the guest's new owner on success."""
         result: int = yield step
         if result >= 0:
-            run.process.last = self._guests.placed_at(step.to, run.process.last)
+            task.process.last_event = self._guests.record_placement_by_path(step.to, task.process.last_event)
         return result
 
-    def _in_files(
-        self, run: Run, path: str, program: pve_commands.Program, why: Callable[[int], str] = reason, size: int = 0
+    def _run_program(
+        self,
+        task: HaTask,
+        path: str,
+        program: pve_commands.ClientProgram,
+        format_error: Callable[[int], str] = strerror,
+        size: int = 0,
     ) -> object:
-        """Run a program below /etc/pve; the daemon waits for its end."""
-        process = run.process
+        """Run a program on /etc/pve, and block the task until the program ends."""
+        process = task.process
 
-        def then(result: int, event: int) -> None:
-            if path == f"{LOCK_FOLDER}/ha_agent_{process.name}_lock":
+        def finish(result: int, event: int) -> None:
+            if path == f"{LOCK_DIRECTORY}/ha_agent_{process.name}_lock":
                 self.lock_refused = -result in (Errno.EACCES, Errno.EEXIST)
-                self.lock_renewed = event if result >= 0 else self.lock_renewed
-            self._go_on(run, syscalls.CallError(why(result)) if result < 0 else None, event)
+                self.lock_renewed_event = event if result >= 0 else self.lock_renewed_event
+            self._resume(task, syscalls.SyscallError(format_error(result)) if result < 0 else None, event)
 
         def begin() -> object:
             process.in_call = True
             node = self._processes.info.nodeid
-            self._clients.run(node, path, program, process.last, size=size, then=then, service=True)
-            return WAITS
+            self._clients.run(node, path, program, process.last_event, size=size, on_done=finish, service=True)
+            return PENDING
 
-        return self._ask(run, begin)
+        return self._when_responsive(task, begin)
 
-    def _is_futile(self, call: syscalls.Change) -> bool:
-        """Whether a slave asks for the end of a lock that the node with the lowest id would keep, without a trace.
+    def _is_futile(self, call: syscalls.FileOperation) -> bool:
+        """Return whether a call is a request to expire the manager lock that would have no effect.
 
-        Slaves do so every second, for ever. These are two thirds of all messages of a calm cluster, and change nothing.
+        Every CRM that isn't the master sends this request once per second, and the node with the lowest ID ignores it
+        while the lock is fresh. These requests are two thirds of the messages in an idle cluster, so they are skipped.
         """
         pmxcfs = self._processes.pmxcfs
-        if self.knocks_in_vain or call.time_s or call.path != MASTER_LOCK or pmxcfs is None or not pmxcfs.quorate:
+        if (
+            self.sends_futile_requests
+            or call.time_s
+            or call.path != MASTER_LOCK
+            or pmxcfs is None
+            or not pmxcfs.quorate
+        ):
             return False
         if not pmxcfs.dcdb.members:
-            return False  # it is not in its group yet
+            return False  # pmxcfs hasn't joined its process group yet.
         lowest = self._clients.hosts[min(member.nodeid for member in pmxcfs.dcdb.members)]
-        free = not any(host.threads[PMXCFS].blocked for host in (self._processes, lowest))
-        return free and lowest.pmxcfs is not None and lowest.pmxcfs.keeps_lock(self._processes.now_ns, call.path)
+        are_responsive = not any(host.threads[PMXCFS].blocked for host in (self._processes, lowest))
+        return (
+            are_responsive
+            and lowest.pmxcfs is not None
+            and lowest.pmxcfs.is_lock_fresh(self._processes.now_ns, call.path)
+        )

@@ -1,8 +1,8 @@
-"""Between the processes of one host: pmxcfs' two CPG connections, and what corosync tells of quorum.
+"""IPC between pmxcfs and corosync on one host: two CPG connections and quorum notifications.
 
-A connection is shared memory: putting a request into it or reading an event from it takes no time and needs nobody.
-Waking the other side takes two context switches (``IPC_NS``), and the other side must run. So a pmxcfs that is stopped
-leaves its events where they are, and a corosync that is stopped leaves the requests.
+A connection uses shared memory, so queuing a request or an event takes no time. Waking the other process takes
+`IPC_NS`, and works only if that process can run. Events therefore accumulate while pmxcfs is blocked, and requests
+accumulate while corosync is blocked.
 """
 
 from __future__ import annotations
@@ -13,227 +13,227 @@ from functools import partial
 from typing import Any, TypeAlias
 
 from totemviz.corosync import effects as corosync
-from totemviz.corosync.daemon import Daemon
+from totemviz.corosync.daemon import CorosyncDaemon
 from totemviz.corosync.flow_control import REQUESTS_PER_EVENT
 from totemviz.pmxcfs import effects as pmxcfs
-from totemviz.sim.host.processes import IPC_NS, Processes
-from totemviz.sim.host.threads import COROSYNC, PMXCFS, Actions, Job, Listeners
-from totemviz.totem.effects import Level, Log
+from totemviz.sim.host.processes import IPC_NS, HostProcesses
+from totemviz.sim.host.threads import COROSYNC, PMXCFS, EffectHandlers, ObservationListeners, ThreadTask
+from totemviz.totem.effects import Log, LogLevel
 
 ClientEvent: TypeAlias = corosync.CpgConfchg | corosync.CpgDelivered
-Answer: TypeAlias = tuple[corosync.CpgError, list[Any]]
-Request: TypeAlias = Callable[[Daemon], Answer]
+CpgResponse: TypeAlias = tuple[corosync.CpgError, list[Any]]
+CpgRequest: TypeAlias = Callable[[CorosyncDaemon], CpgResponse]
 
 
-RING_BYTES = 1 << 20
-"""What a connection's shared memory holds; events beyond it wait in corosync's own memory, without a limit."""
+RING_BUFFER_BYTES = 1 << 20
+"""The size of a connection's shared memory. Corosync queues further events without a limit."""
 
 EVENT_BYTES, MEMBER_BYTES = 184, 24
-"""Of each event besides what it carries, and of each member it names (``ipc_cpg.h``)."""
+"""The size of an event's header, and of each member that the event lists (`ipc_cpg.h`)."""
 
 
-def event_size(event: ClientEvent) -> int:
-    """Bytes that an event takes in its connection."""
+def get_event_size(event: ClientEvent) -> int:
+    """Return the number of bytes that a CPG event occupies in a connection's shared memory."""
     if isinstance(event, corosync.CpgDelivered):
         return EVENT_BYTES + len(event.payload)
     return EVENT_BYTES + MEMBER_BYTES * (len(event.members) + len(event.left) + len(event.joined))
 
 
-class _Connection:
-    """What cpg_initialize gives pmxcfs: opened by the first join. Once it is ``closed`` nothing comes any more.
+class _CpgConnection:
+    """One `cpg_initialize` handle of pmxcfs, which is opened by the first join.
 
-    Answers and events come in the order of the calls.
+    Replies and events are delivered in order. Nothing is delivered once `closed` is set.
     """
 
-    def __init__(self, processes: Processes, client: int) -> None:
+    def __init__(self, processes: HostProcesses, client: int) -> None:
         self.closed = False
         self._processes = processes
         self._client = client
         self._is_open = self._reading = self._dispatching = False
-        self._requests: deque[tuple[Request, int, bool]] = deque()
-        """Each with its cause, and whether it is answered."""
+        self._requests: deque[tuple[CpgRequest, int, bool]] = deque()
+        """The unread requests, as (request, cause, whether a reply is expected)."""
         self._events: deque[tuple[ClientEvent, int]] = deque()
         self._unread_bytes = self._queued = 0
 
-    def _unless_closed(self, run: Callable[[], None]) -> None:
+    def _run_unless_closed(self, run: Callable[[], None]) -> None:
         if not self.closed:
             run()
 
-    def _later(self, process: str, run: Callable[[], None], delay_ns: int = IPC_NS) -> None:
-        """Have the main loop of a process do something when it runs."""
-        job = Job(process, partial(self._unless_closed, run))
+    def _post_later(self, process: str, run: Callable[[], None], delay_ns: int = IPC_NS) -> None:
+        """Schedule `run` on the main loop of a process, unless the connection is closed by then."""
+        job = ThreadTask(process, partial(self._run_unless_closed, run))
         self._processes.scheduler.after(delay_ns, self._processes.post, job)
 
-    # ----------------------------------------------------------------------------------------------------- the calls
+    # Library calls
 
     def join(self, group: str, cause: int) -> None:
-        """cpg_initialize, if there is no connection yet, and cpg_join; ``group`` has one character per byte."""
+        """Call `cpg_join`, preceded by `cpg_initialize` if needed. `group` has one character per byte."""
         pid = self._processes.pmxcfs_pid
 
-        def request(daemon: Daemon) -> Answer:
+        def request(daemon: CorosyncDaemon) -> CpgResponse:
             return daemon.cpg_join(self._processes.now_ns, self._client, pid, group)
 
         if self._is_open:
             self._send(request, cause)
         else:
-            self._later(COROSYNC, partial(self._connect, request, cause))
+            self._post_later(COROSYNC, partial(self._connect, request, cause))
 
     def leave(self, cause: int) -> None:
         self._send(lambda daemon: daemon.cpg_leave(self._processes.now_ns, self._client), cause)
 
     def mcast(self, payload: bytes, cause: int) -> None:
-        """cpg_mcast_joined, answered by the library. OK: the message is in shared memory, nothing more."""
+        """Call `cpg_mcast_joined`. The result OK means only that the message is in shared memory."""
         daemon = self._processes.daemon
-        if self._is_open and daemon is not None and daemon.flow.senders_wait:
-            self._answer_at_once(corosync.CpgError.TRY_AGAIN, cause)
+        if self._is_open and daemon is not None and daemon.flow.blocks_senders:
+            self._reply_immediately(corosync.CpgError.TRY_AGAIN, cause)
         elif self._send(
-            lambda daemon: daemon.cpg_mcast(self._processes.now_ns, self._client, payload), cause, is_answered=False
+            lambda daemon: daemon.cpg_mcast(self._processes.now_ns, self._client, payload), cause, expects_reply=False
         ):
-            self._answer_at_once(corosync.CpgError.OK, cause)
+            self._reply_immediately(corosync.CpgError.OK, cause)
 
     def close(self, cause: int, *, died: bool) -> None:
-        """cpg_finalize, or pmxcfs died. Corosync notices when it runs.
+        """Close the connection, either with `cpg_finalize` or because pmxcfs `died`.
 
-        A finalize is a request like others, so what was sent before it still counts; a dead client's is not read.
+        Corosync still processes the requests that precede a finalize, but not those of a dead client.
         """
         self.closed = True
         if died:
             self._requests.clear()
-            self._processes.post(Job(COROSYNC, partial(self._disconnect, cause)))
+            self._processes.post(ThreadTask(COROSYNC, partial(self._disconnect, cause)))
         else:
-            job = Job(COROSYNC, partial(self._disconnect, cause))
+            job = ThreadTask(COROSYNC, partial(self._disconnect, cause))
             self._processes.scheduler.after(IPC_NS, self._processes.post, job)
 
-    # ------------------------------------------------------------------------------------------------------- answers
+    # Replies
 
-    def _answer_at_once(self, error: corosync.CpgError, cause: int) -> None:
-        """The library returns at once, in whatever thread called it."""
-        answer = partial(self._unless_closed, partial(self._answered, error, cause))
-        self._processes.scheduler.after(0, self._processes.run_beside, PMXCFS, answer)
+    def _reply_immediately(self, error: corosync.CpgError, cause: int) -> None:
+        """Return a result from the library in the calling thread, without involving corosync."""
+        answer = partial(self._run_unless_closed, partial(self._deliver_reply, error, cause))
+        self._processes.scheduler.after(0, self._processes.run_on_worker_thread, PMXCFS, answer)
 
-    def _answered(self, error: corosync.CpgError, cause: int) -> None:
+    def _deliver_reply(self, error: corosync.CpgError, cause: int) -> None:
         processes = self._processes
         if processes.pmxcfs is not None:
             outputs = processes.pmxcfs.cpg_result(processes.now_ns, self._client, error)
-            processes.carry_out(PMXCFS, outputs, cause)
+            processes.execute_effects(PMXCFS, outputs, cause)
 
-    # ------------------------------------------------------------------------------------------------------ requests
+    # Requests
 
-    def _connect(self, request: Request, cause: int) -> None:
+    def _connect(self, request: CpgRequest, cause: int) -> None:
         error, daemon = corosync.CpgError.LIBRARY, self._processes.daemon
         if daemon is not None:
             error, outputs = daemon.connect(self._processes.now_ns, self._client)
-            self._processes.carry_out(COROSYNC, outputs, cause)
+            self._processes.execute_effects(COROSYNC, outputs, cause)
         if error is corosync.CpgError.OK:
             self._is_open = True
             self._send(request, cause)
         else:
-            self._later(PMXCFS, partial(self._answered, error, cause))
+            self._post_later(PMXCFS, partial(self._deliver_reply, error, cause))
 
     def _disconnect(self, cause: int) -> None:
         daemon = self._processes.daemon
         if daemon is None:
             return
-        while self._requests and not daemon.flow.senders_wait:
-            request, why, _ = self._requests.popleft()
-            self._processes.carry_out(COROSYNC, request(daemon)[1], why)
+        while self._requests and not daemon.flow.blocks_senders:
+            request, request_cause, _ = self._requests.popleft()
+            self._processes.execute_effects(COROSYNC, request(daemon)[1], request_cause)
         _, outputs = daemon.cpg_disconnect(self._processes.now_ns, self._client)
-        self._processes.carry_out(COROSYNC, outputs, cause)
+        self._processes.execute_effects(COROSYNC, outputs, cause)
 
-    def _send(self, request: Request, cause: int, *, is_answered: bool = True) -> bool:
-        """Put a request into the connection and wake corosync; False, and an answer, if there is none."""
+    def _send(self, request: CpgRequest, cause: int, *, expects_reply: bool = True) -> bool:
+        """Queue a request and wake corosync. If there is no connection, fail the call and return False."""
         if not self._is_open:
             no_daemon = self._processes.daemon is None
-            self._answer_at_once(corosync.CpgError.LIBRARY if no_daemon else corosync.CpgError.BAD_HANDLE, cause)
+            self._reply_immediately(corosync.CpgError.LIBRARY if no_daemon else corosync.CpgError.BAD_HANDLE, cause)
             return False
-        self._requests.append((request, cause, is_answered))
+        self._requests.append((request, cause, expects_reply))
         self._wake_corosync(IPC_NS)
         return True
 
-    def senders_may_go_on(self) -> None:
-        """Flow control is off again: corosync reads what is left."""
+    def resume_requests(self) -> None:
+        """Wake corosync to read the remaining requests after flow control has ended."""
         if self._requests:
             self._wake_corosync(0)
 
     def _wake_corosync(self, delay_ns: int) -> None:
         if not self._dispatching:
             self._dispatching = True
-            self._later(COROSYNC, self._dispatch, delay_ns)
+            self._post_later(COROSYNC, self._dispatch, delay_ns)
 
     def _dispatch(self) -> None:
-        """The connection is readable: corosync reads a few requests, fewer the fuller its send queue is."""
+        """Let corosync process a batch of requests. The batch shrinks as its send queue fills."""
         daemon, thread = self._processes.daemon, self._processes.threads[COROSYNC]
         self._dispatching = False
         if daemon is None:
             return
         for _ in range(REQUESTS_PER_EVENT[daemon.flow.level]):
-            if daemon.flow.senders_wait or not self._requests or thread.blocked:
+            if daemon.flow.blocks_senders or not self._requests or thread.blocked:
                 break
-            request, cause, is_answered = self._requests.popleft()
+            request, cause, expects_reply = self._requests.popleft()
             error, outputs = request(daemon)
-            self._processes.carry_out(COROSYNC, outputs, cause)
-            if is_answered:
-                self._later(PMXCFS, partial(self._answered, error, cause))
-        if self._requests and not daemon.flow.senders_wait:
+            self._processes.execute_effects(COROSYNC, outputs, cause)
+            if expects_reply:
+                self._post_later(PMXCFS, partial(self._deliver_reply, error, cause))
+        if self._requests and not daemon.flow.blocks_senders:
             self._wake_corosync(0)
 
-    # -------------------------------------------------------------------------------------------------------- events
+    # Events
 
     @property
-    def unread(self) -> int:
-        """Events that pmxcfs has not read, besides the one it is about to read."""
+    def unread_count(self) -> int:
+        """The number of unread events, excluding the event that pmxcfs is about to read."""
         return len(self._events) - self._reading if self._events else 0
 
     def deliver(self, body: ClientEvent, event: int) -> None:
         if self._is_open:
             self._events.append((body, event))
-            self._unread_bytes += event_size(body)
-            self._queued += self._queued > 0 or self._unread_bytes > RING_BYTES
+            self._unread_bytes += get_event_size(body)
+            self._queued += self._queued > 0 or self._unread_bytes > RING_BUFFER_BYTES
             if not self._reading:
                 self._reading = True
-                self._later(PMXCFS, self._read)
+                self._post_later(PMXCFS, self._read_event)
 
-    def _read(self) -> None:
-        """cpg_dispatch: one event, then another turn."""
+    def _read_event(self) -> None:
+        """Pass one event to pmxcfs, as `cpg_dispatch` does, and schedule the next event."""
         processes, machine = self._processes, self._processes.pmxcfs
         self._reading = False
         body, event = self._events.popleft()
-        self._unread_bytes -= event_size(body)
-        if self._queued and self._unread_bytes <= RING_BYTES:
+        self._unread_bytes -= get_event_size(body)
+        if self._queued and self._unread_bytes <= RING_BUFFER_BYTES:
             text = f"Q empty, queued:0 sent:{self._queued}."
-            processes.record(event, Log(Level.INFO, "MAIN", text))
+            processes.record(event, Log(LogLevel.INFO, "MAIN", text))
             self._queued = 0
         if machine is not None:
-            processes.carry_out(PMXCFS, machine.cpg_event(processes.now_ns, body), event)
+            processes.execute_effects(PMXCFS, machine.cpg_event(processes.now_ns, body), event)
         if self._events and not self.closed:
             self._reading = True
-            self._later(PMXCFS, self._read, 0)
+            self._post_later(PMXCFS, self._read_event, 0)
 
 
 class LocalIpc:
-    """Carries out the machines' effects that go from one process to another."""
+    """Executor of the effects that pass between corosync and pmxcfs on one host."""
 
-    def __init__(self, processes: Processes) -> None:
+    def __init__(self, processes: HostProcesses) -> None:
         self._processes = processes
-        self._connections = [_Connection(processes, client) for client in (0, 1)]
-        """By client, see ``totemviz.pmxcfs.effects``."""
+        self._connections = [_CpgConnection(processes, client) for client in (0, 1)]
+        """The CPG connections, indexed by the client numbers in `totemviz.pmxcfs.effects`."""
         self.quorum_event = -1
-        """The event with which this node got or lost its quorum last."""
-        self.actions: Actions = {
-            pmxcfs.CpgCall: self._cpg_call,
+        """The ID of the event at which this node last gained or lost quorum, or -1."""
+        self.effect_handlers: EffectHandlers = {
+            pmxcfs.CpgCall: self._handle_cpg_call,
         }
-        self.listeners: Listeners = {
-            corosync.CpgConfchg: self._client_event,
-            corosync.CpgDelivered: self._client_event,
-            corosync.QueueLevelChanged: self._senders_may_go_on,
-            corosync.SyncCompleted: self._sync_completed,
+        self.listeners: ObservationListeners = {
+            corosync.CpgConfchg: self._deliver_event,
+            corosync.CpgDelivered: self._deliver_event,
+            corosync.QueueLevelChanged: self._resume_requests,
+            corosync.SyncCompleted: self._on_sync_completed,
         }
 
-    def unread(self, process: str) -> int:
-        """Events that a process has not read yet, besides those it is about to read."""
-        return sum(connection.unread for connection in self._connections) if process == PMXCFS else 0
+    def count_unread(self, process: str) -> int:
+        """Return the number of CPG events that wait for a process, excluding those it is about to read."""
+        return sum(connection.unread_count for connection in self._connections) if process == PMXCFS else 0
 
-    def _cpg_call(self, process: str, request: pmxcfs.CpgCall, cause: int) -> None:
+    def _handle_cpg_call(self, process: str, request: pmxcfs.CpgCall, cause: int) -> None:
         connection = self._connections[request.client]
         if request.call == "join":
             connection.join(request.group + "\0", cause)
@@ -242,53 +242,53 @@ class LocalIpc:
         elif request.call == "mcast":
             connection.mcast(request.payload, cause)
         else:
-            self._renew(request.client).close(cause, died=False)
+            self._replace_connection(request.client).close(cause, died=False)
 
-    def _renew(self, client: int) -> _Connection:
-        """Another connection in the place of one that is no use any more."""
-        old, self._connections[client] = self._connections[client], _Connection(self._processes, client)
+    def _replace_connection(self, client: int) -> _CpgConnection:
+        """Replace a client's connection with a new one, and return the old, closed connection."""
+        old, self._connections[client] = self._connections[client], _CpgConnection(self._processes, client)
         old.closed = True
         return old
 
-    # ------------------------------------------------------------------------------------------- what corosync says
+    # Notifications from corosync
 
-    def _client_event(self, body: ClientEvent, event: int) -> None:
+    def _deliver_event(self, body: ClientEvent, event: int) -> None:
         self._connections[body.client].deliver(body, event)
 
-    def _senders_may_go_on(self, _: object, event: int) -> None:
+    def _resume_requests(self, _: object, event: int) -> None:
         for connection in self._connections:
-            connection.senders_may_go_on()
+            connection.resume_requests()
 
-    def quorum_changed(self, body: corosync.QuorumChanged, event: int) -> None:
-        """The node has its quorum, or lost it: pmxcfs is told."""
+    def notify_quorum_change(self, body: corosync.QuorumChanged, event: int) -> None:
+        """Notify pmxcfs that the node has gained or lost quorum."""
         self.quorum_event = event
-        self._processes.post_pmxcfs(event, lambda pmxcfs: pmxcfs.quorum(self._processes.now_ns, body.quorate))
+        self._processes.post_pmxcfs(event, lambda pmxcfs: pmxcfs.set_quorum(self._processes.now_ns, body.quorate))
 
-    def _sync_completed(self, body: corosync.SyncCompleted, event: int) -> None:
-        self._senders_may_go_on(body, event)
+    def _on_sync_completed(self, body: corosync.SyncCompleted, event: int) -> None:
+        self._resume_requests(body, event)
         self.connect_pmxcfs(event)
 
     def connect_pmxcfs(self, cause: int) -> None:
-        """Corosync accepts connections; a client that tracks quorum is told the present state at once."""
+        """Notify pmxcfs that corosync accepts connections, and send it the current quorum state."""
         daemon = self._processes.daemon
         votes = daemon is None or daemon.conf.has_quorum
         if daemon is not None and votes:
             quorate = daemon.votequorum.quorate
-            self._processes.post_pmxcfs(cause, lambda pmxcfs: pmxcfs.quorum(self._processes.now_ns, quorate))
+            self._processes.post_pmxcfs(cause, lambda pmxcfs: pmxcfs.set_quorum(self._processes.now_ns, quorate))
         self._processes.post_pmxcfs(
             cause, lambda pmxcfs: pmxcfs.corosync_available(self._processes.now_ns, votes=votes)
         )
 
-    # ---------------------------------------------------------------------------------------------- lives and deaths
+    # Process exits
 
-    def pmxcfs_died(self, cause: int) -> None:
-        """Its connections are closed by the kernel."""
+    def handle_pmxcfs_exit(self, cause: int) -> None:
+        """Close the connections of a pmxcfs that has exited, as the kernel does."""
         for client in range(len(self._connections)):
-            self._renew(client).close(cause, died=True)
+            self._replace_connection(client).close(cause, died=True)
 
-    def corosync_died(self, cause: int) -> None:
-        """All connections are broken."""
+    def handle_corosync_exit(self, cause: int) -> None:
+        """Drop all connections, and notify pmxcfs that corosync is gone."""
         for client in range(len(self._connections)):
-            self._renew(client)
+            self._replace_connection(client)
         if self._processes.pmxcfs is not None:
             self._processes.post_pmxcfs(cause, lambda pmxcfs: pmxcfs.corosync_lost(self._processes.now_ns))

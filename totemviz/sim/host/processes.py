@@ -1,8 +1,8 @@
-"""The processes of a host: their threads, timers and clock, what blocks a thread, SIGSTOP and SIGCONT.
+"""The process table of a host, which runs threads and timers and executes effects.
 
-The other parts of a host (``storage``, ``local_ipc``, …) stand on this one: it knows who is alive, and carries out what
-a machine asks for, in order. An fsync in the middle of a list blocks the thread; the rest of the list follows when the
-disk has answered. How an effect is carried out, the part it belongs to says (``actions``).
+The effects that a state machine returns are executed in order. If one of them blocks the thread, such as an fsync, the
+rest run when the thread resumes. Other components of the host register their handlers in
+`HostProcesses.effect_handlers`.
 """
 
 from __future__ import annotations
@@ -13,49 +13,49 @@ from functools import partial
 from itertools import count
 from typing import Any, TypeAlias
 
-from totemviz.corosync.daemon import Daemon
+from totemviz.corosync.daemon import CorosyncDaemon
 from totemviz.corosync.effects import CpgError
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.daemon import Pmxcfs
-from totemviz.sim.host.pve_commands import Call, Process
+from totemviz.sim.host.pve_commands import ClientProcess, SystemCall
 from totemviz.sim.host.threads import (
     COROSYNC,
     HA_DAEMONS,
     NOTICEABLE_BLOCK_NS,
     PMXCFS,
     QUIET_TIMERS,
-    Actions,
+    EffectHandlers,
     HostModel,
-    Job,
-    Listeners,
-    Thread,
-    Timers,
-    Wait,
+    KernelWait,
+    ObservationListeners,
+    SimulatedThread,
+    ThreadTask,
+    TimerTable,
 )
 from totemviz.sim.host.wallclock import WallClock
 from totemviz.sim.scheduler import Scheduler
-from totemviz.sim.stall_causes import Obstacles
+from totemviz.sim.stall_causes import StallCauses
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 
-Answer: TypeAlias = Callable[[CpgError], object]
-"""Told what corosync answers."""
+ResultCallback: TypeAlias = Callable[[CpgError], object]
+"""Called with the result of a request to corosync."""
 
 IPC_NS = 10_000
-"""A request or event between two processes of one host: two context switches."""
+"""The latency between two processes on one host, which is two context switches."""
 
-_FOLLOW_UPS = frozenset({totem.Send, totem.SetTimer, pmxcfs.CpgCall, pmxcfs.DiskIo})
-"""Effects whose cause is the latest observation of the handler that asked for them, not the handler's own trigger."""
-
-
-class GaveUpError(Exception):
-    """A daemon ends itself in the middle of what it does: instead of the rest, the effects in ``args`` follow."""
+_FOLLOW_UP_EFFECTS = frozenset({totem.SendPacket, totem.SetTimer, pmxcfs.CpgCall, pmxcfs.DiskIo})
+"""Effects whose cause is the handler's latest observation, instead of the input that it handles."""
 
 
-class Processes:
-    """What runs on one host.
+class DaemonAbortError(Exception):
+    """Raised by an effect handler to abort a daemon. The effects in `args` replace the remaining ones."""
 
-    ``record(cause, body)`` writes an event of this host and returns its id.
+
+class HostProcesses:
+    """The processes and threads of one host.
+
+    `record(cause, body)` records an event of this host and returns the event ID.
     """
 
     def __init__(
@@ -64,37 +64,40 @@ class Processes:
         model: HostModel,
         scheduler: Scheduler,
         record: Callable[[int, ev.Body], int],
-        obstacles: Obstacles,
+        stall_causes: StallCauses,
         clock: WallClock,
     ) -> None:
         self.info = info
         self.model = model
         self.scheduler = scheduler
         self.record = record
-        self.obstacles = obstacles
-        self.unread: Callable[[str], int] = lambda _: 0
-        """How many events a process has not read from its connections."""
+        self.stall_causes = stall_causes
+        self.count_unread: Callable[[str], int] = lambda _: 0
+        """Function that returns the number of unread IPC events of a process."""
         self.powered = True
-        self.daemon: Daemon | None = None
+        self.daemon: CorosyncDaemon | None = None
         self.pmxcfs: Pmxcfs | None = None
         self.pmxcfs_pid = 0
-        self.pmxcfs_stopped = -1
-        """The event with which it left the cluster for good, though it runs."""
+        self.pmxcfs_error_event = -1
+        """The ID of the event at which pmxcfs entered its permanent error mode, or -1."""
         self.clock = clock
-        self.actions: Actions = {
+        self.effect_handlers: EffectHandlers = {
             totem.SetTimer: self._set_timer,
             totem.CancelTimer: self._cancel_timer,
             totem.FlushSocket: self._flush_socket,
         }
-        self.listeners: Listeners = {}
-        first_pid = 1000 * (info.nodeid % 4096) + 1  # an id made of an address is too large for a pid
+        self.listeners: ObservationListeners = {}
+        # A node ID that is derived from an IP address is too large for a PID.
+        first_pid = 1000 * (info.nodeid % 4096) + 1
         self.next_pid = partial(next, count(first_pid))
-        self.boots = 0
-        """How often the host has lost its power, or was reset."""
-        self.timers = Timers(scheduler.timer_at, self._timer_due)
-        self.threads = {process: thread for thread in map(Thread, model.threads) for process in thread.processes}
-        self._is_real = model is HostModel.MEASURED
-        """Whether each loop is that of a real daemon; that of the article model is nobody's."""
+        self.reset_count = 0
+        """The number of times that the host has lost power or been reset."""
+        self.timers = TimerTable(scheduler.timer_at, self._handle_due_timer)
+        self.threads = {
+            process: thread for thread in map(SimulatedThread, model.threads) for process in thread.processes
+        }
+        self._has_libqb_priorities = model is HostModel.MEASURED
+        """Whether queued input is ordered as in libqb's loop. The `article` model uses arrival order."""
 
     @property
     def now_ns(self) -> int:
@@ -102,80 +105,81 @@ class Processes:
 
     @property
     def wall_s(self) -> int:
-        """What the host's clock shows, in whole seconds."""
-        return self.clock.at_s(self.now_ns)
+        """The host's wall-clock time, in whole seconds since the Unix epoch."""
+        return self.clock.read_s(self.now_ns)
 
-    def machine(self, process: str) -> Daemon | Pmxcfs | None:
-        """The daemon of that name, if it runs."""
+    def get_state_machine(self, process: str) -> CorosyncDaemon | Pmxcfs | None:
+        """Return the state machine of corosync or pmxcfs, or None if `process` has none or isn't running."""
         return self.daemon if process == COROSYNC else self.pmxcfs if process == PMXCFS else None
 
-    def alive(self, process: str) -> bool:
-        """Does the daemon, or the program of that name, run?"""
-        return self.machine(process) is not None if process in (COROSYNC, PMXCFS) else process in self.threads
+    def is_alive(self, process: str) -> bool:
+        """Return whether the named process exists. A blocked or stopped process counts as alive."""
+        return self.get_state_machine(process) is not None if process in (COROSYNC, PMXCFS) else process in self.threads
 
-    def look(self, path: str) -> bytes | None:
-        """A file of /etc/pve as a program on this node sees it."""
+    def read_file(self, path: str) -> bytes | None:
+        """Return the content of a file in this node's /etc/pve, or None if it is missing or unmounted."""
         entry = None if self.pmxcfs is None else self.pmxcfs.memdb.lookup(path)
         return None if entry is None else entry.data
 
-    def tool(self, pid: int = 0) -> Process:
-        """How a process on this host that runs a tool knows itself; a new one if it has no ``pid`` yet."""
-        return Process(self.look, pid or self.next_pid(), self.info.name, self.wall_s, self.now_ns)
+    def make_client_process(self, pid: int = 0) -> ClientProcess:
+        """Return the context for a command that runs on this host. A `pid` of 0 allocates a new PID."""
+        return ClientProcess(self.read_file, pid or self.next_pid(), self.info.name, self.wall_s, self.now_ns)
 
     def add(self, process: str) -> None:
-        """A daemon of the HA manager has started: a thread of its own."""
-        self.threads[process] = Thread((process,))
+        """Create the thread for an HA daemon that has started."""
+        self.threads[process] = SimulatedThread((process,))
 
     def remove(self, process: str) -> None:
         self.threads.pop(process, None)
 
-    def post(self, job: Job) -> None:
-        """Give a process something to do, on the thread it has by now; nothing if the program is gone."""
-        thread = self.threads.get(job.process)
+    def post(self, task: ThreadTask) -> None:
+        """Run or queue a task on its process's thread. The task is dropped if the thread is gone."""
+        thread = self.threads.get(task.process)
         if thread is not None:
-            thread.post(job)
+            thread.post(task)
 
-    def run_beside(self, process: str, run: Callable[[], None]) -> None:
-        """Run something of a process that has a thread of its own, as a FUSE request has in pmxcfs.
+    def run_on_worker_thread(self, process: str, run: Callable[[], None]) -> None:
+        """Call `run` outside a process's main loop, as pmxcfs does for a FUSE request.
 
-        It waits only while the process is stopped, or if the host model knows one loop for everything.
+        The call is deferred only if the process is stopped, or if the host model has a single loop and that loop is
+        blocked.
         """
         thread = self.threads[process]
         if thread.paused or (thread.blocked and len(thread.processes) > 1):
-            thread.post(Job(process, run))
+            thread.post(ThreadTask(process, run))
         else:
             run()
 
-    def bury(self, process: str) -> None:
-        """The daemon is gone, and whatever waited for it."""
+    def discard_daemon(self, process: str) -> None:
+        """Remove corosync or pmxcfs, along with its timers, queued input, and remaining effects."""
         if process == COROSYNC:
             self.daemon = None
         else:
             self.pmxcfs = None
         thread = self.threads[process]
         self.timers.cancel_all(process)
-        thread.inbox = deque(job for job in thread.inbox if job.process != process)
+        thread.inbox = deque(task for task in thread.inbox if task.process != process)
         thread.due_timers = [due for due in thread.due_timers if due[0] != process]
-        thread.rest = deque(item for item in thread.rest if item[0] != process)
+        thread.pending_effects = deque(item for item in thread.pending_effects if item[0] != process)
 
-    def release(self, process: str) -> None:
-        """A thread on which nobody lives any more waits for nothing."""
+    def release_thread(self, process: str) -> None:
+        """Unblock the thread of a process that has exited, if no other live process uses it."""
         thread = self.threads[process]
-        if thread.blocked and not thread.paused and not any(self.alive(name) for name in thread.processes):
+        if thread.blocked and not thread.paused and not any(self.is_alive(name) for name in thread.processes):
             thread.blocked, thread.wait = False, None
 
     def power_off(self) -> None:
-        """Every thread is free again, and remembers nothing."""
-        self.boots += 1
+        """Unblock all threads and discard their queued input."""
+        self.reset_count += 1
         for thread in self.threads.values():
             thread.blocked = thread.paused = False
             thread.wait = None
-            thread.announced_event = -1
+            thread.blocked_event = -1
             thread.inbox.clear()
 
-    # ---------------------------------------------------------------------------------------------- timers and jobs
+    # Timers and tasks
 
-    def _timer_due(self, process: str, timer: str) -> None:
+    def _handle_due_timer(self, process: str, timer: str) -> None:
         thread = self.threads[process]
         if thread.blocked:
             thread.due_timers.append((process, timer))
@@ -184,64 +188,69 @@ class Processes:
 
     def _expire(self, process: str, timer: str) -> None:
         now_ns = self.now_ns
-        due = self.timers.take(process, timer, now_ns)
-        machine = self.machine(process)
+        due = self.timers.pop_if_due(process, timer, now_ns)
+        machine = self.get_state_machine(process)
         if due is None or machine is None:
             return
         deadline_ns, cause = due
         if timer in (totem.TotemTimer.TOKEN_LOSS, totem.TotemTimer.TOKEN_WARNING) and self.daemon is not None:
-            cause = self.obstacles.of(self.daemon.ring.ring_id, cause)
+            cause = self.stall_causes.get_cause(self.daemon.ring.ring_id, cause)
         outputs = machine.expire(now_ns, timer)
         if outputs and (timer not in QUIET_TIMERS or any(type(output) is totem.Log for output in outputs)):
             cause = self.record(cause, ev.TimerExpired(process, timer, now_ns - deadline_ns))
-        self.carry_out(process, outputs, cause)
+        self.execute_effects(process, outputs, cause)
 
     def post_pmxcfs(self, cause: int, handle: Callable[[Pmxcfs], Iterable[Any]]) -> None:
-        """Give pmxcfs' main loop something to do, unless it dies before."""
+        """Schedule `handle` on the main loop of pmxcfs. The call is dropped if pmxcfs exits first."""
         pmxcfs = self.pmxcfs
 
         def run() -> None:
             if pmxcfs is not None and self.pmxcfs is pmxcfs:
-                self.carry_out(PMXCFS, handle(pmxcfs), cause)
+                self.execute_effects(PMXCFS, handle(pmxcfs), cause)
 
-        self.scheduler.after(IPC_NS, self.post, Job(PMXCFS, run))
+        self.scheduler.after(IPC_NS, self.post, ThreadTask(PMXCFS, run))
 
-    def ask_corosync(
-        self, cause: int, request: Callable[[Daemon], tuple[CpgError, Iterable[Any]]], answered: Answer
+    def call_corosync(
+        self, cause: int, request: Callable[[CorosyncDaemon], tuple[CpgError, Iterable[Any]]], on_result: ResultCallback
     ) -> None:
-        """Have corosync's main loop handle the request of a tool, which is answered with LIBRARY if it is dead."""
+        """Run a client request on corosync's main loop, and pass the result to `on_result`.
+
+        The result is `CpgError.LIBRARY` if corosync isn't running.
+        """
 
         def run() -> None:
             if self.powered:
                 error, outputs = (CpgError.LIBRARY, ()) if self.daemon is None else request(self.daemon)
-                answered(error)
-                self.carry_out(COROSYNC, outputs, cause)
+                on_result(error)
+                self.execute_effects(COROSYNC, outputs, cause)
 
-        self.scheduler.after(IPC_NS, self.post, Job(COROSYNC, run))
+        self.scheduler.after(IPC_NS, self.post, ThreadTask(COROSYNC, run))
 
-    def system_call(self, call_id: int, cause: int, call: Call) -> None:
-        """A program on this host makes a system call below /etc/pve."""
+    def submit_syscall(self, call_id: int, cause: int, call: SystemCall) -> None:
+        """Pass a system call on /etc/pve to pmxcfs."""
 
         def run() -> None:
             if self.pmxcfs is not None:
-                self.carry_out(PMXCFS, self.pmxcfs.fuse(self.now_ns, call_id, *call), cause)
+                self.execute_effects(PMXCFS, self.pmxcfs.fuse(self.now_ns, call_id, *call), cause)
 
-        self.run_beside(PMXCFS, run)
+        self.run_on_worker_thread(PMXCFS, run)
 
-    # -------------------------------------------------------------------------------------------------- carrying out
+    # Effects
 
-    def carry_out(self, process: str, outputs: Iterable[Any], cause: int) -> None:
-        """Do what a machine asked for, in order; ``cause`` is the event that made it ask."""
-        self.carry_on(process, outputs, cause, cause)
+    def execute_effects(self, process: str, outputs: Iterable[Any], cause: int) -> None:
+        """Execute a state machine's effects in order. `cause` is the ID of the event that it handled."""
+        self.continue_effects(process, outputs, cause, cause)
 
-    def carry_on(self, process: str, outputs: Iterable[Any], cause: int, last: int) -> None:
-        """The same from the middle of a list; ``last`` is the latest observation in it so far.
+    def continue_effects(self, process: str, outputs: Iterable[Any], cause: int, last_event: int) -> None:
+        """Execute a list of effects, or the rest of an interrupted list.
 
-        What a process does in another thread while its main thread waits is done at once.
+        `last_event` is the ID of the list's latest observation so far. If an effect blocks the thread, the remaining
+        effects are saved. If the thread was already blocked, the effects come from a worker thread and all run
+        immediately.
         """
-        actions, listeners, record = self.actions, self.listeners, self.record
+        handlers, listeners, record = self.effect_handlers, self.listeners, self.record
         thread = self.threads[process]
-        beside = thread.blocked
+        was_blocked = thread.blocked
         remaining = iter(outputs)
         try:
             for output in remaining:
@@ -249,21 +258,21 @@ class Processes:
                 if kind is totem.Log:
                     record(cause, output)
                     continue
-                action = actions.get(kind)
-                if action is not None:
-                    event = action(process, output, last if kind in _FOLLOW_UPS else cause)
-                    last = last if event is None else event
+                handler = handlers.get(kind)
+                if handler is not None:
+                    event = handler(process, output, last_event if kind in _FOLLOW_UP_EFFECTS else cause)
+                    last_event = last_event if event is None else event
                 else:
-                    last = record(cause, output)
+                    last_event = record(cause, output)
                     if (listener := listeners.get(kind)) is None:
                         continue
-                    listener(output, last)
-                if thread.blocked and not beside:
+                    listener(output, last_event)
+                if thread.blocked and not was_blocked:
                     if rest := tuple(remaining):
-                        thread.rest.append((process, rest, cause, last))
+                        thread.pending_effects.append((process, rest, cause, last_event))
                     return
-        except GaveUpError as end:
-            self.carry_out(process, end.args, cause)
+        except DaemonAbortError as end:
+            self.execute_effects(process, end.args, cause)
 
     def _set_timer(self, process: str, effect: totem.SetTimer, cause: int) -> None:
         self.timers.set(process, effect.timer, self.scheduler.now_ns + effect.delay_ns, cause)
@@ -272,49 +281,56 @@ class Processes:
         self.timers.cancel(process, effect.timer)
 
     def _flush_socket(self, process: str, effect: totem.FlushSocket, cause: int) -> None:
-        """What waited while the process did not run is old: thrown away unread."""
+        """Discard the packets that were queued while corosync wasn't running."""
         thread = self.threads[COROSYNC]
-        for job in thread.inbox:
-            if job.lose is not None:
-                job.lose(cause)
-        thread.inbox = deque(job for job in thread.inbox if job.lose is None)
+        for task in thread.inbox:
+            if task.on_dropped is not None:
+                task.on_dropped(cause)
+        thread.inbox = deque(task for task in thread.inbox if task.on_dropped is None)
 
-    # ------------------------------------------------------------------------------------------------------- blocking
+    # Blocking
 
     def block(
-        self, process: str, cost_ns: int | None, why: str, disk: str, cause: int, done: Callable[[], None] | None = None
+        self,
+        process: str,
+        cost_ns: int | None,
+        reason: str,
+        disk: str,
+        cause: int,
+        done: Callable[[], None] | None = None,
     ) -> Callable[[], None]:
-        """The process waits for its disk: its thread does nothing, probably for ``cost_ns`` (None: nobody knows).
+        """Block a process on disk I/O, and return the function that ends the wait.
 
-        Returns what ends the wait: ``done``, unless the process has died meanwhile, then the thread goes on. It cannot
-        be ended twice, nor after the host's end.
+        `cost_ns` is the expected duration, or None if it is unknown. The returned function calls `done` if the process
+        is still alive, delivers pending signals, and resumes the thread. It has no effect when called again or after a
+        power loss.
         """
         thread = self.threads[process]
         thread.blocked = True
-        thread.wait = wait = Wait(process)
+        thread.wait = wait = KernelWait(process)
         thread.blocked_since_ns = self.now_ns
-        thread.announced_event = -1
+        thread.blocked_event = -1
         if cost_ns is None or cost_ns >= NOTICEABLE_BLOCK_NS:
-            thread.announced_event = self.record(cause, ev.ProcessBlocked(thread.processes, why, disk))
+            thread.blocked_event = self.record(cause, ev.ProcessBlocked(thread.processes, reason, disk))
             if COROSYNC in thread.processes:
-                self.obstacles.node_stopped(self.info.nodeid, thread.announced_event)
-        machine = self.machine(process)
+                self.stall_causes.note_node_stopped(self.info.nodeid, thread.blocked_event)
+        machine = self.get_state_machine(process)
 
-        def over() -> None:
+        def end_wait() -> None:
             if thread.wait is not wait:
                 return
             thread.wait = None
-            if done is not None and machine is not None and self.machine(process) is machine:
+            if done is not None and machine is not None and self.get_state_machine(process) is machine:
                 done()
             for signal in wait.pending:
                 signal()
-            if not thread.paused and any(map(self.alive, thread.processes)):
-                self._resume(thread, slept=False)
+            if not thread.paused and any(map(self.is_alive, thread.processes)):
+                self._resume(thread, was_polling=False)
 
-        return over
+        return end_wait
 
     def defer_signal(self, process: str, signal: Callable[[], None]) -> bool:
-        """Whether the process waits in the kernel, where no signal reaches it: it gets it when the wait is over."""
+        """If a process is in uninterruptible sleep, queue `signal` until it wakes up and return True."""
         thread = self.threads.get(process)
         if thread is None or thread.wait is None or thread.wait.process != process:
             return False
@@ -322,62 +338,73 @@ class Processes:
         return True
 
     def pause(self, process: str, duration_ns: int, cause: int) -> None:
-        """SIGSTOP now, SIGCONT after ``duration_ns``."""
-        if self.alive(process):
+        """Send SIGSTOP to a process now, and SIGCONT after `duration_ns`."""
+        if self.is_alive(process):
             self._stop(self.threads[process], duration_ns, cause, "stopped (SIGSTOP)")
 
     def freeze(self, duration_ns: int, cause: int) -> None:
-        """The whole host is not scheduled for ``duration_ns``: no thread runs, no process notices."""
+        """Stop all threads of the host for `duration_ns`, as when a VM is paused."""
         for thread in dict.fromkeys(self.threads.values()):
-            if any(map(self.alive, thread.processes)):
-                told = not any(process in HA_DAEMONS for process in thread.processes)
-                self._stop(thread, duration_ns, cause, "not scheduled: the whole host stands still", told=told)
+            if any(map(self.is_alive, thread.processes)):
+                is_recorded = not any(process in HA_DAEMONS for process in thread.processes)
+                self._stop(
+                    thread, duration_ns, cause, "not scheduled: the whole host stands still", is_recorded=is_recorded
+                )
 
-    def _stop(self, thread: Thread, duration_ns: int, cause: int, why: str, *, told: bool = True) -> None:
+    def _stop(
+        self, thread: SimulatedThread, duration_ns: int, cause: int, reason: str, *, is_recorded: bool = True
+    ) -> None:
         if thread.paused:
             return
         thread.blocked = thread.paused = True
         thread.blocked_since_ns = self.now_ns
-        thread.announced_event = self.record(cause, ev.ProcessBlocked(thread.processes, why)) if told else -1
+        thread.blocked_event = self.record(cause, ev.ProcessBlocked(thread.processes, reason)) if is_recorded else -1
         if COROSYNC in thread.processes:
-            self.obstacles.node_stopped(self.info.nodeid, thread.announced_event)
+            self.stall_causes.note_node_stopped(self.info.nodeid, thread.blocked_event)
 
-        boot = self.boots
+        boot = self.reset_count
 
         def resume() -> None:
-            if boot == self.boots:
+            if boot == self.reset_count:
                 thread.paused = False
-                if thread.wait is None:  # else it still waits in the kernel
-                    self._resume(thread, slept=True)
+                if thread.wait is None:  # Otherwise, the thread is still waiting for the disk.
+                    self._resume(thread, was_polling=True)
 
         self.scheduler.after(duration_ns, resume)
 
-    def _resume(self, thread: Thread, *, slept: bool) -> None:
-        """Go on: first with what was interrupted, then with what waits; ``slept``: it was waiting for input before."""
+    def _resume(self, thread: SimulatedThread, *, was_polling: bool) -> None:
+        """Unblock a thread, finish its interrupted effects, and process its queued input.
+
+        `was_polling` is true if the thread was stopped while it was waiting for input.
+        """
         thread.blocked = False
-        if thread.announced_event >= 0:
-            unread = sum(map(self.unread, thread.processes))
+        if thread.blocked_event >= 0:
+            unread = sum(map(self.count_unread, thread.processes))
             waiting = len(thread.inbox) + len(thread.due_timers) + unread
             blocked_ns = self.now_ns - thread.blocked_since_ns
-            self.record(thread.announced_event, ev.ProcessResumed(thread.processes, blocked_ns, waiting))
-            thread.announced_event = -1
-        slept = slept and not thread.rest
-        while thread.rest and not thread.blocked:
-            self.carry_on(*thread.rest.popleft())
-        self._catch_up(thread, slept=slept)
+            self.record(thread.blocked_event, ev.ProcessResumed(thread.processes, blocked_ns, waiting))
+            thread.blocked_event = -1
+        was_polling = was_polling and not thread.pending_effects
+        while thread.pending_effects and not thread.blocked:
+            self.continue_effects(*thread.pending_effects.popleft())
+        self._catch_up(thread, was_polling=was_polling)
 
-    def _catch_up(self, thread: Thread, *, slept: bool) -> None:
-        """Take what waited as libqb's loop does (``loop.c: qb_loop_run``): timers, then local clients, then a datagram.
+    def _catch_up(self, thread: SimulatedThread, *, was_polling: bool) -> None:
+        """Process queued timers, then local requests, then packets (libqb `loop.c: qb_loop_run`).
 
-        A process that is stopped sleeps in epoll_wait, behind the place where timers are looked at. So after SIGCONT
-        one datagram is read before any timer.
+        A stopped process is inside `epoll_wait`, which follows the timer check. After SIGCONT, it therefore reads one
+        packet before any timer expires.
         """
         inbox = thread.inbox
         while not thread.blocked and (thread.due_timers or inbox):
-            if thread.due_timers and not (slept and inbox):
+            if thread.due_timers and not (was_polling and inbox):
                 self._expire(*thread.due_timers.pop(0))
                 continue
-            job = next((job for job in inbox if job.waits is None), inbox[0]) if self._is_real else inbox[0]
-            slept = slept and job.waits is None
-            inbox.remove(job)
-            job.run()
+            task = (
+                next((task for task in inbox if task.on_queued is None), inbox[0])
+                if self._has_libqb_priorities
+                else inbox[0]
+            )
+            was_polling = was_polling and task.on_queued is None
+            inbox.remove(task)
+            task.run()

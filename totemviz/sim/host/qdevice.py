@@ -1,10 +1,12 @@
-"""The quorum device: a machine outside the cluster that runs corosync-qnetd, and each node's corosync-qdevice.
+"""The QDevice: an external QNetd host, and the corosync-qdevice daemon on each node.
 
-What the device decides is in ``corosync.qnetd``; here is when. A node's daemon registers with votequorum, connects to
-the device and tells it of each new ring. Once it has an answer it polls, and then at half of the device's timeout. Both
-ends must notice by themselves that the other is gone: the node when a heartbeat has no answer before the next is due,
-the device when it has heard nothing for one and a half of them. Source: corosync-qdevice 3.0.3, ``qdevice-net-*.c``,
-``qnetd-client-dpd-timer.c``.
+`corosync.qnetd` decides who gets the vote, and this module simulates the timing. A node's daemon registers with
+votequorum, connects to QNetd, and reports each new membership. It polls votequorum when it gets an answer, and then at
+half the device timeout.
+
+Each side detects failures on its own. The node gives up if a heartbeat is unanswered when the next one is due. QNetd
+gives up after 1.5 heartbeat intervals of silence. The sources are `qdevice-net-*.c` and `qnetd-client-dpd-timer.c` in
+corosync-qdevice 3.0.3.
 """
 
 from __future__ import annotations
@@ -19,69 +21,70 @@ from totemviz.corosync.conf import CorosyncConf
 from totemviz.corosync.effects import CpgError
 from totemviz.corosync.qnetd import Qnetd
 from totemviz.corosync.votequorum import Votequorum
-from totemviz.sim.host.processes import Answer, Processes
-from totemviz.sim.host.threads import COROSYNC, Listeners
-from totemviz.sim.net.links import DEVICE, Link, Network
+from totemviz.sim.host.processes import HostProcesses, ResultCallback
+from totemviz.sim.host.threads import COROSYNC, ObservationListeners
+from totemviz.sim.net.links import QNETD_ID, Link, Network
 from totemviz.sim.scheduler import Scheduler
-from totemviz.totem.effects import Level, Log, RingId
-from totemviz.trace.events import Body, DeviceHears, DeviceVoted, ProcessStarted
+from totemviz.totem.effects import Log, LogLevel, RingId
+from totemviz.trace.events import Body, ProcessStarted, QdeviceVoted, QnetdConnectionsChanged
 from totemviz.units import MS, SECOND
 
-NAME, PROGRAM = "Qdevice", "corosync-qdevice"
+QDEVICE_NAME, QDEVICE_PROCESS = "Qdevice", "corosync-qdevice"
 RETRY_NS = SECOND
 
 RESEND_NS, CONNECT_NS = 200 * MS, SECOND
-"""TCP sends again what nobody confirms, each time after twice as long: data first after the one, a SYN the other."""
+"""The initial TCP retransmission timeouts for data and for a SYN. They double on each retry."""
 
 
-def heartbeat_ns(conf: CorosyncConf) -> int:
-    """From one sign of life to the next; a node tries as long to connect."""
+def get_heartbeat_interval_ns(conf: CorosyncConf) -> int:
+    """Return the interval between QDevice heartbeats, which is also the connection timeout."""
     return min(max(conf.quorum.device_timeout_ms * 8 // 10, 1000), 120_000) * MS
 
 
-class Connection:
-    """A node's TCP connection to the device: what is sent arrives in order, once the line works both ways."""
+class QnetdConnection:
+    """A node's TCP connection to QNetd. Messages arrive in order once both directions work."""
 
-    def __init__(self, node: Qdevice, device: QuorumDevice) -> None:
-        self.node, self._device = node, device
-        self._lives = node.boots, device.boots
+    def __init__(self, node: QdeviceDaemon, server: QnetdServer) -> None:
+        self.node, self._server = node, server
+        self._reset_counts = node.reset_count, server.reset_count
         self._unsent: list[tuple[Callable[..., None], Any]] = []
-        self.is_closed = False  # by the node: what was not sent until then never is
+        self.is_closed = False  # Once the node closes the connection, unsent data is discarded.
         self.heard_ns = 0
 
-    def send(self, act: Callable[..., None], *args: Any, again_ns: int = RESEND_NS) -> None:
-        """Have the other end do something."""
-        self._unsent.append((act, args))
+    def send(self, handler: Callable[..., None], *args: Any, retry_ns: int = RESEND_NS) -> None:
+        """Send a message, which calls `handler(connection, *args)` on arrival."""
+        self._unsent.append((handler, args))
         if len(self._unsent) == 1:
-            self._transmit(again_ns)
+            self._transmit(retry_ns)
 
-    def _transmit(self, again_ns: int) -> None:
-        """Send all that waits. A machine that loses its power forgets it."""
-        if self.is_closed or self._lives != (self.node.boots, self._device.boots):
+    def _transmit(self, retry_ns: int) -> None:
+        """Deliver the queued messages, or retry later. Nothing is sent after either host loses power."""
+        if self.is_closed or self._reset_counts != (self.node.reset_count, self._server.reset_count):
             return
-        there, back = self._ways
-        if there.cut or back.cut or not self._device.powered:
-            self._device.scheduler.after(again_ns, self._transmit, 2 * again_ns)
+        outbound, inbound = self._links
+        if outbound.cut or inbound.cut or not self._server.powered:
+            self._server.scheduler.after(retry_ns, self._transmit, 2 * retry_ns)
             return
-        for act, args in self._unsent:
-            self._device.scheduler.after(there.delay_ns, act, self, *args)
+        for handler, args in self._unsent:
+            self._server.scheduler.after(outbound.delay_ns, handler, self, *args)
         self._unsent.clear()
 
     @property
-    def _ways(self) -> tuple[Link, Link]:
-        links, nodeid = self._device.network.links, self.node.nodeid
-        return links[nodeid, DEVICE], links[DEVICE, nodeid]
+    def _links(self) -> tuple[Link, Link]:
+        links, nodeid = self._server.network.links, self.node.nodeid
+        return links[nodeid, QNETD_ID], links[QNETD_ID, nodeid]
 
     @property
     def changed_by(self) -> int:
-        """What happened last to the line or to the device."""
-        return max(*(way.changed_by for way in self._ways), self._device.powered_by)
+        """The ID of the event that last changed the network path or the power of the QNetd host."""
+        return max(*(link.changed_by for link in self._links), self._server.powered_by)
 
 
-class QuorumDevice:
-    """The machine: its power, and the nodes that it hears. ``conf`` is the nodes' file as it was at the start.
+class QnetdServer:
+    """The external host that runs corosync-qnetd.
 
-    ``record(cause, body)`` writes an event; ``streams`` gives the random stream of a name.
+    `conf` is the cluster's initial configuration. `record(cause, body)` records an event, and `streams(name)` returns a
+    seeded random generator.
     """
 
     def __init__(
@@ -95,159 +98,170 @@ class QuorumDevice:
     ) -> None:
         self.conf, self.network, self.scheduler, self.streams = conf, network, scheduler, streams
         self._record = record
-        self._patience_ns = heartbeat_ns(conf) * 3 // 2
-        self.boots = 0
+        self._dead_peer_timeout_ns = get_heartbeat_interval_ns(conf) * 3 // 2
+        self.reset_count = 0
         self.set_power(True, cause)
 
     def set_power(self, powered: bool, cause: int) -> None:
-        """It goes off without a word, or comes back and knows nobody."""
+        """Power the host off or on. Either change drops all connections without notifying the nodes."""
         self.powered, self.powered_by = powered, cause
-        self.boots += not powered
-        self._connections: dict[int, Connection] = {}
+        self.reset_count += not powered
+        self._connections: dict[int, QnetdConnection] = {}
         quorum = self.conf.quorum
-        self._qnetd = Qnetd(quorum.device_algorithm, quorum.device_tie_breaker, self._tell, self._ask_again)
-        self._changed(cause)
+        self._qnetd = Qnetd(
+            quorum.device_algorithm, quorum.device_tie_breaker, self._send_vote, self._schedule_decision
+        )
+        self._record_clients(cause)
 
-    def _changed(self, cause: int) -> None:
-        """Say whom it hears now."""
-        self._cause = self._record(cause, DeviceHears(tuple(sorted(self._connections)), self.powered))
+    def _record_clients(self, cause: int) -> None:
+        """Record which nodes are currently connected."""
+        self._cause = self._record(cause, QnetdConnectionsChanged(tuple(sorted(self._connections)), self.powered))
 
-    # ----------------------------------------------------------------------------------------------- what nodes send
+    # Messages from nodes
 
-    def connect(self, connection: Connection, cause: int) -> None:
-        """A node introduces itself; it is sent away as long as its old connection is not given up."""
+    def connect(self, connection: QnetdConnection, cause: int) -> None:
+        """Accept a node's connection, or reject it if the node's old connection hasn't timed out yet."""
         nodeid = connection.node.nodeid
         if nodeid in self._connections:
-            connection.send(connection.node.closed, cause)
+            connection.send(connection.node.handle_disconnect, cause)
             return
         self._connections[nodeid] = connection
         connection.heard_ns = self.scheduler.now_ns
-        self._changed(cause)
-        self.scheduler.after(self._patience_ns, self._miss, connection)
-        connection.send(connection.node.connected, cause)
+        self._record_clients(cause)
+        self.scheduler.after(self._dead_peer_timeout_ns, self._check_dead_peer, connection)
+        connection.send(connection.node.handle_connected, cause)
 
-    def hear(self, connection: Connection, say: Callable[[Qnetd], None], cause: int) -> None:
-        """A node tells the program something."""
+    def receive(self, connection: QnetdConnection, message: Callable[[Qnetd], None], cause: int) -> None:
+        """Pass a node's message to qnetd, unless the connection has been replaced or closed."""
         if self._connections.get(connection.node.nodeid) is connection:
             connection.heard_ns = self.scheduler.now_ns
             self._cause = cause
-            say(self._qnetd)
+            message(self._qnetd)
 
-    def heartbeat(self, connection: Connection) -> None:
-        """A node is alive, and asks whether the device is."""
-        self.hear(connection, lambda _: connection.send(connection.node.alive), self._cause)
+    def handle_heartbeat(self, connection: QnetdConnection) -> None:
+        """Reply to a node's heartbeat."""
+        self.receive(connection, lambda _: connection.send(connection.node.handle_heartbeat_reply), self._cause)
 
-    def closed(self, connection: Connection, cause: int) -> None:
-        """A connection ended, or is given up."""
+    def disconnect(self, connection: QnetdConnection, cause: int) -> None:
+        """Remove a connection that was closed or has timed out."""
         if self._connections.get(connection.node.nodeid) is connection:
             del self._connections[connection.node.nodeid]
-            self._changed(cause)
-            self._qnetd.lose(connection.node.nodeid)
+            self._record_clients(cause)
+            self._qnetd.handle_disconnect(connection.node.nodeid)
 
-    def _miss(self, connection: Connection) -> None:
-        """Look whether a node has been silent for too long."""
+    def _check_dead_peer(self, connection: QnetdConnection) -> None:
+        """Disconnect a node that has been silent for too long, or schedule the next check."""
         if self._connections.get(connection.node.nodeid) is connection:
-            left_ns = connection.heard_ns + self._patience_ns - self.scheduler.now_ns
+            left_ns = connection.heard_ns + self._dead_peer_timeout_ns - self.scheduler.now_ns
             if left_ns > 0:
-                self.scheduler.after(left_ns, self._miss, connection)
+                self.scheduler.after(left_ns, self._check_dead_peer, connection)
             else:
-                self.closed(connection, max(connection.node.changed_by, connection.changed_by))
+                self.disconnect(connection, max(connection.node.changed_by, connection.changed_by))
 
-    # ----------------------------------------------------------------------------------------------- what it answers
+    # Replies
 
-    def _tell(self, nodeid: int, vote: bool | None) -> None:
+    def _send_vote(self, nodeid: int, vote: bool | None) -> None:
         connection = self._connections[nodeid]
-        connection.send(connection.node.told, self._qnetd.clients[nodeid].ring_id, vote, self._cause)
+        connection.send(connection.node.handle_vote, self._qnetd.clients[nodeid].ring_id, vote, self._cause)
 
-    def _ask_again(self, nodeid: int) -> None:
-        """``lms`` looks again after a quarter of a heartbeat."""
+    def _schedule_decision(self, nodeid: int) -> None:
+        """Repeat the `lms` decision for a node after a quarter of the heartbeat interval."""
         connection = self._connections[nodeid]
 
-        def look() -> None:
+        def decide() -> None:
             if self._connections.get(nodeid) is connection:
                 self._qnetd.decide(nodeid)
 
-        self.scheduler.after(self._patience_ns // 6, look)
+        self.scheduler.after(self._dead_peer_timeout_ns // 6, decide)
 
 
-class Qdevice:
-    """The daemon of one node. ``changed_by`` is the event that ended it, or made it stand still."""
+class QdeviceDaemon:
+    """The corosync-qdevice daemon of one node.
 
-    def __init__(self, processes: Processes, device: QuorumDevice) -> None:
-        self._processes, self._device = processes, device
-        self._heartbeat_ns, self._poll_ns = heartbeat_ns(device.conf), device.conf.quorum.device_timeout_ms * MS // 2
+    Attributes:
+        changed_by: The ID of the event that last stopped or blocked the daemon, or -1.
+    """
+
+    def __init__(self, processes: HostProcesses, server: QnetdServer) -> None:
+        self._processes, self._server = processes, server
+        self._heartbeat_ns, self._poll_ns = (
+            get_heartbeat_interval_ns(server.conf),
+            server.conf.quorum.device_timeout_ms * MS // 2,
+        )
         self.nodeid = processes.info.nodeid
         self.changed_by = -1
-        self._life = 0
-        self._connection: Connection | None = None
+        self._incarnation = 0
+        self._connection: QnetdConnection | None = None
         self._is_connected = self._is_answered = self._is_polling = False
-        self._ring: corosync.DeviceAsked | None = None
+        self._ring: corosync.QdeviceVoteRequested | None = None
         self._vote: bool | None = None
         self._voted_by = -1
-        self.listeners: Listeners = {corosync.DeviceAsked: self._asked}
+        self.listeners: ObservationListeners = {corosync.QdeviceVoteRequested: self._on_new_membership}
 
     @property
-    def boots(self) -> int:
-        """How often its host has lost its power."""
-        return self._processes.boots
+    def reset_count(self) -> int:
+        """The number of times that the node has lost power or been reset."""
+        return self._processes.reset_count
 
     def start(self, cause: int) -> None:
-        """It is started after corosync, if the file has a device that it can work with."""
+        """Start the daemon if corosync is running with a valid QDevice configuration."""
         daemon = self._processes.daemon
-        if daemon is not None and not daemon.conf.device_mends:
-            started = ProcessStarted(PROGRAM, self._processes.next_pid())
+        if daemon is not None and not daemon.conf.qdevice_fixes:
+            started = ProcessStarted(QDEVICE_PROCESS, self._processes.next_pid())
             self._register(self._processes.record(cause, started))
             self._poll_regularly()
 
     def stop(self, cause: int) -> None:
-        """It ends with corosync. The device hears of that, unless the host is gone, too."""
+        """Stop the daemon. QNetd is notified unless the node has lost power."""
         if self._connection is not None and self._processes.powered:
-            self._send(QuorumDevice.closed, cause)
+            self._send(QnetdServer.disconnect, cause)
         self.changed_by = cause
-        self._life += 1
+        self._incarnation += 1
         self._connection = self._ring = self._vote = None
         self._is_connected = self._is_polling = False
 
-    def _after(self, delay_ns: int, act: Callable[..., None], *args: Any) -> None:
-        """Do something, unless the daemon has ended by then."""
-        life = self._life
+    def _schedule(self, delay_ns: int, handler: Callable[..., None], *args: Any) -> None:
+        """Call `handler(*args)` after a delay, unless the daemon has stopped by then."""
+        incarnation = self._incarnation
 
         def due() -> None:
-            if life == self._life:
-                act(*args)
+            if incarnation == self._incarnation:
+                handler(*args)
 
         self._processes.scheduler.after(delay_ns, due)
 
-    # --------------------------------------------------------------------------------------------------- votequorum
+    # Communication with votequorum
 
-    def _ask(self, cause: int, request: Callable[[Votequorum], CpgError], answered: Answer) -> None:
+    def _call_votequorum(
+        self, cause: int, request: Callable[[Votequorum], CpgError], on_result: ResultCallback
+    ) -> None:
         processes = self._processes
-        processes.ask_corosync(cause, lambda daemon: daemon.ask_votequorum(processes.now_ns, request), answered)
+        processes.call_corosync(cause, lambda daemon: daemon.call_votequorum(processes.now_ns, request), on_result)
 
     def _register(self, cause: int) -> None:
-        def answered(error: CpgError) -> None:
+        def retry_on_error(error: CpgError) -> None:
             if error is not CpgError.OK:
-                self._after(RETRY_NS, self._register, cause)
+                self._schedule(RETRY_NS, self._register, cause)
 
-        self._ask(cause, lambda votequorum: votequorum.device.register(NAME), answered)
+        self._call_votequorum(cause, lambda votequorum: votequorum.device.register(QDEVICE_NAME), retry_on_error)
 
-    def _asked(self, ring: corosync.DeviceAsked, event: int) -> None:
-        """There is a new ring: the device decides anew, and who does not hear it has no vote."""
+    def _on_new_membership(self, ring: corosync.QdeviceVoteRequested, event: int) -> None:
+        """Ask QNetd to vote on a new membership. A node that isn't connected loses the vote."""
         self._ring = ring
         if self._connection is None:
             self._connect(event)
         elif self._is_connected:
-            self._tell_ring(event)
+            self._send_membership(event)
         elif self._vote:
-            self._take(False, event)
+            self._set_vote(False, event)
 
-    def quorum_changed(self, event: int) -> None:
-        """Votequorum has decided, which the device is told, too."""
+    def notify_quorum_change(self, event: int) -> None:
+        """Notify QNetd that the node's quorum state has changed."""
         if self._is_connected:
-            self._say(lambda qnetd: qnetd.decide(self.nodeid), event)
+            self._send_message(lambda qnetd: qnetd.decide(self.nodeid), event)
 
-    def _take(self, vote: bool | None, cause: int) -> None:
-        """Poll with this answer, now and from now on; None: not until there is one."""
+    def _set_vote(self, vote: bool | None, cause: int) -> None:
+        """Store the vote and report it to votequorum. None suspends polling until there is a decision."""
         self._vote, self._voted_by = vote, cause
         if vote is not None:
             self._poll()
@@ -255,100 +269,101 @@ class Qdevice:
     def _poll_regularly(self) -> None:
         if self._vote is not None:
             self._poll()
-        self._after(self._poll_ns, self._poll_regularly)
+        self._schedule(self._poll_ns, self._poll_regularly)
 
     def _poll(self) -> None:
         vote, ring = bool(self._vote), self._ring
 
         def poll(votequorum: Votequorum) -> CpgError:
-            is_old = ring is None or votequorum.ring_id != ring.ring_id  # corosync ignores it
+            # Corosync ignores a poll for an old membership.
+            is_old = ring is None or votequorum.ring_id != ring.ring_id
             return CpgError.INVALID_PARAM if is_old else votequorum.device.poll(vote)
 
-        def answered(_: CpgError) -> None:
+        def finish_poll(_: CpgError) -> None:
             self._is_polling = False
 
-        self._is_polling = True  # and does nothing else: while corosync stands still it does, too
-        self._ask(self._voted_by, poll, answered)
+        self._is_polling = True  # The call blocks, so the daemon hangs whenever corosync does.
+        self._call_votequorum(self._voted_by, poll, finish_poll)
 
-    # --------------------------------------------------------------------------------------------------- the device
+    # Communication with QNetd
 
-    def _send(self, act: Callable[..., None], *args: Any) -> None:
+    def _send(self, handler: Callable[..., None], *args: Any) -> None:
         if self._connection is not None:
-            self._connection.send(partial(act, self._device), *args)
+            self._connection.send(partial(handler, self._server), *args)
 
-    def _say(self, say: Callable[[Qnetd], None], cause: int) -> None:
-        self._send(QuorumDevice.hear, say, cause)
+    def _send_message(self, message: Callable[[Qnetd], None], cause: int) -> None:
+        self._send(QnetdServer.receive, message, cause)
 
-    def _uses(self, connection: Connection) -> bool:
+    def _is_current(self, connection: QnetdConnection) -> bool:
         return self._connection is connection and not connection.is_closed
 
     def _connect(self, cause: int) -> None:
-        connection = self._connection = Connection(self, self._device)
-        connection.send(self._device.connect, cause, again_ns=CONNECT_NS)
-        self._after(self._heartbeat_ns, self._give_up, connection)
+        connection = self._connection = QnetdConnection(self, self._server)
+        connection.send(self._server.connect, cause, retry_ns=CONNECT_NS)
+        self._schedule(self._heartbeat_ns, self._handle_connect_timeout, connection)
 
-    def _give_up(self, connection: Connection) -> None:
+    def _handle_connect_timeout(self, connection: QnetdConnection) -> None:
         if not self._is_connected:
-            self._lose(connection, connection.changed_by, 0, "Connect timeout")
+            self._drop_connection(connection, connection.changed_by, 0, "Connect timeout")
 
-    def connected(self, connection: Connection, cause: int) -> None:
-        """The device has answered."""
-        if self._uses(connection):
+    def handle_connected(self, connection: QnetdConnection, cause: int) -> None:
+        """Start the heartbeat and report the membership, now that QNetd has accepted the connection."""
+        if self._is_current(connection):
             self._is_connected = self._is_answered = True
-            self._after(self._heartbeat_ns, self._heartbeat, connection)
-            self._tell_ring(cause)
+            self._schedule(self._heartbeat_ns, self._send_heartbeat, connection)
+            self._send_membership(cause)
 
-    def _tell_ring(self, cause: int) -> None:
+    def _send_membership(self, cause: int) -> None:
         daemon, ring = self._processes.daemon, self._ring
         if daemon is not None and ring is not None:
-            self._take(None, cause)
+            self._set_vote(None, cause)
             nodes = frozenset(node.nodeid for node in daemon.conf.nodes)
             members = frozenset(ring.members)
-            self._say(lambda qnetd: qnetd.hear(self.nodeid, nodes, ring.ring_id, members), cause)
+            self._send_message(lambda qnetd: qnetd.handle_membership(self.nodeid, nodes, ring.ring_id, members), cause)
 
-    def _heartbeat(self, connection: Connection) -> None:
-        if not self._uses(connection):
+    def _send_heartbeat(self, connection: QnetdConnection) -> None:
+        if not self._is_current(connection):
             return
         if self._is_polling:
-            self.changed_by = self._processes.threads[COROSYNC].announced_event
-            self._after(RETRY_NS, self._heartbeat, connection)
+            self.changed_by = self._processes.threads[COROSYNC].blocked_event
+            self._schedule(RETRY_NS, self._send_heartbeat, connection)
         elif self._is_answered:
             self._is_answered = False
-            self._send(QuorumDevice.heartbeat)
-            self._after(self._heartbeat_ns, self._heartbeat, connection)
+            self._send(QnetdServer.handle_heartbeat)
+            self._schedule(self._heartbeat_ns, self._send_heartbeat, connection)
         else:
-            self.closed(connection, connection.changed_by, "Server didn't send echo reply message on time")
+            self.handle_disconnect(connection, connection.changed_by, "Server didn't send echo reply message on time")
 
-    def alive(self, connection: Connection) -> None:
-        """The device has answered a heartbeat."""
+    def handle_heartbeat_reply(self, connection: QnetdConnection) -> None:
+        """Note that QNetd has answered the last heartbeat."""
         self._is_answered = True
 
-    def told(self, connection: Connection, ring_id: RingId, vote: bool | None, cause: int) -> None:
-        """The device's answer; it means nothing if the ring is another by now."""
-        if not self._uses(connection) or self._ring is None:
+    def handle_vote(self, connection: QnetdConnection, ring_id: RingId, vote: bool | None, cause: int) -> None:
+        """Apply and acknowledge a vote from QNetd. A vote for an old membership is only acknowledged."""
+        if not self._is_current(connection) or self._ring is None:
             return
         if ring_id == self._ring.ring_id:
             if vote is not None:
-                votes = (self._device.conf.quorum.device or 0) * vote
-                cause = self._processes.record(cause, DeviceVoted("granted" if vote else "withheld", votes))
-            self._take(vote, cause)
-        self._say(lambda qnetd: qnetd.confirmed(self.nodeid), cause)
+                votes = (self._server.conf.quorum.device or 0) * vote
+                cause = self._processes.record(cause, QdeviceVoted("granted" if vote else "withheld", votes))
+            self._set_vote(vote, cause)
+        self._send_message(lambda qnetd: qnetd.handle_acknowledgment(self.nodeid), cause)
 
-    def closed(self, connection: Connection, cause: int, told: str = "") -> None:
-        """The device is gone, or does not want this connection: try again in a while."""
-        stream = self._device.streams(f"qdevice/{self.nodeid}/{self._processes.now_ns}")
-        self._lose(connection, cause, stream.randrange(self._poll_ns * 9 // 10), told)
+    def handle_disconnect(self, connection: QnetdConnection, cause: int, log_message: str = "") -> None:
+        """Drop a connection that failed or was rejected, and reconnect after a random delay."""
+        stream = self._server.streams(f"qdevice/{self.nodeid}/{self._processes.now_ns}")
+        self._drop_connection(connection, cause, stream.randrange(self._poll_ns * 9 // 10), log_message)
 
-    def _lose(self, connection: Connection, cause: int, pause_ns: int, told: str) -> None:
-        """Without the device there is no vote; ``told`` is logged, and after the pause there is a new connection."""
-        if not self._uses(connection):
+    def _drop_connection(self, connection: QnetdConnection, cause: int, pause_ns: int, log_message: str) -> None:
+        """Close the connection, log any message, withdraw the vote, and reconnect after `pause_ns`."""
+        if not self._is_current(connection):
             return
-        if told:
-            self._processes.record(cause, Log(Level.ERROR, PROGRAM, told))
-        self._send(QuorumDevice.closed, cause)
+        if log_message:
+            self._processes.record(cause, Log(LogLevel.ERROR, QDEVICE_PROCESS, log_message))
+        self._send(QnetdServer.disconnect, cause)
         connection.is_closed = True
         if self._is_connected:
-            cause = self._processes.record(cause, DeviceVoted("silent", 0))
+            cause = self._processes.record(cause, QdeviceVoted("silent", 0))
         self._is_connected = False
-        self._take(False, cause)
-        self._after(pause_ns, self._connect, cause)
+        self._set_vote(False, cause)
+        self._schedule(pause_ns, self._connect, cause)

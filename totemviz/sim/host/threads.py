@@ -1,13 +1,10 @@
-"""A host: its processes, the threads they run on, its disk. A thread that is blocked queues its input.
+"""Threads, timers, and host models. A blocked thread queues its input.
 
-The two host models differ in one thing, how processes share threads:
+The host model determines which processes share a thread:
 
-* ``article``: one blocking loop per host. While the disk syncs a change, nothing else runs, the token included.
-* ``measured``: corosync and pmxcfs are separate processes, as on a real node; and a system
-  call enters pmxcfs through its own FUSE thread even while pmxcfs' main loop waits for the disk.
-
-A handler runs at one moment of virtual time; what it asked for is carried out in order, and an fsync in the middle
-delays the rest until the disk has answered.
+* `article`: Each host has one blocking loop. During an fsync, nothing else runs, not even the token handler.
+* `measured`: Corosync and pmxcfs are separate processes, as on a real node. A system call enters pmxcfs on a FUSE
+thread, even while the main loop of pmxcfs waits for the disk.
 """
 
 from __future__ import annotations
@@ -20,29 +17,29 @@ from typing import Any, Literal, TypeAlias
 import msgspec
 
 from totemviz.corosync.flow_control import RECHECK_TIMER
-from totemviz.corosync.monitors import FORMATION_WATCH, SCHEDULER_WATCH
+from totemviz.corosync.monitors import GATHER_MONITOR_TIMER, SCHEDULER_MONITOR_TIMER
 from totemviz.totem.effects import TotemTimer
 
 COROSYNC, PMXCFS = "corosync", "pmxcfs"
 PVE_HA_CRM, PVE_HA_LRM, WATCHDOG_MUX = "pve-ha-crm", "pve-ha-lrm", "watchdog-mux"
 HA_DAEMONS = (WATCHDOG_MUX, PVE_HA_CRM, PVE_HA_LRM)
-"""In the order in which systemd starts them."""
+"""The HA daemons, in the order in which systemd starts them."""
 
 HOST = "host"
-"""Stands for everything that runs on a host."""
+"""The process name that selects all processes on a host."""
 
-Actions: TypeAlias = dict[type, Callable[[str, Any, int], int | None]]
-"""How to carry out an effect: (process, effect, cause) → the event it was recorded as, if it was."""
+EffectHandlers: TypeAlias = dict[type, Callable[[str, Any, int], int | None]]
+"""Handlers by effect type. Each takes (process, effect, cause) and returns an event ID or None."""
 
-Listeners: TypeAlias = dict[type, Callable[[Any, int], None]]
-"""Who is told of an observation, and of the event it was recorded as."""
+ObservationListeners: TypeAlias = dict[type, Callable[[Any, int], None]]
+"""Callbacks by observation type. Each takes the observation and the ID of its event."""
 
 NOTICEABLE_BLOCK_NS = 1_000_000
-"""A thread busy for less than this is not announced as blocked; its fsync events tell."""
+"""Minimum blocking time for a `ProcessBlocked` event. Shorter waits appear only as fsync events."""
 
 
 class HostModel(StrEnum):
-    """How processes of one host share threads, and how SQLite is told to sync."""
+    """The choice of which processes share a thread, and of how often SQLite syncs."""
 
     ARTICLE = "article"
     MEASURED = "measured"
@@ -53,79 +50,86 @@ class HostModel(StrEnum):
 
     @property
     def synchronous(self) -> Literal["FULL", "NORMAL"]:
-        """SQLite's ``PRAGMA synchronous`` of config.db."""
+        """The value of SQLite's `PRAGMA synchronous` for config.db."""
         return "FULL" if self is HostModel.ARTICLE else "NORMAL"
 
 
-class Job(msgspec.Struct, eq=False):
-    """An input to a process: ``run`` handles it.
+class ThreadTask(msgspec.Struct, eq=False):
+    """One input to a process, with the function that handles it.
 
-    A datagram has two more ends: ``waits`` records that it has to wait for a blocked thread, ``lose`` that it is thrown
-    away unread, because of an event.
+    Attributes:
+        on_queued: For a packet, called if the packet must wait for a blocked thread.
+        on_dropped: For a packet, called with the cause if the packet is discarded unread.
     """
 
     process: str
     run: Callable[[], None]
-    waits: Callable[[], None] | None = None
-    lose: Callable[[int], None] | None = None
+    on_queued: Callable[[], None] | None = None
+    on_dropped: Callable[[int], None] | None = None
 
 
-class Wait(msgspec.Struct, eq=False):
-    """One wait of a process in the kernel, with the signals that reach it afterwards."""
+class KernelWait(msgspec.Struct, eq=False):
+    """An uninterruptible sleep of a process, with the signals to deliver when it ends."""
 
     process: str
     pending: list[Callable[[], None]] = []
 
 
-class Thread:
-    """One thread of control. ``blocked`` while it waits; jobs and due timers queue up meanwhile.
+class SimulatedThread:
+    """A thread that is shared by one or more processes, and queues its input while it is blocked.
 
-    It waits because it is ``paused``, or in the kernel: then ``wait`` says so.
+    Attributes:
+        blocked: Whether the thread can't run, because of `paused` or `wait`.
+        paused: Whether the thread is stopped, for example by SIGSTOP.
+        wait: The current disk wait, or None.
+        blocked_event: The ID of the event that recorded the blocking, or -1.
+        due_timers: The (process, timer) pairs that expired while the thread was blocked.
+        pending_effects: The interrupted effect lists, as (process, effects, cause, last event).
     """
 
     def __init__(self, processes: tuple[str, ...]) -> None:
         self.processes = processes
         self.blocked = False
         self.paused = False
-        self.wait: Wait | None = None
-        self.announced_event = -1
+        self.wait: KernelWait | None = None
+        self.blocked_event = -1
         self.blocked_since_ns = 0
-        self.inbox: deque[Job] = deque()
+        self.inbox: deque[ThreadTask] = deque()
         self.due_timers: list[tuple[str, str]] = []
-        self.rest: deque[tuple[str, tuple[Any, ...], int, int]] = deque()
+        self.pending_effects: deque[tuple[str, tuple[Any, ...], int, int]] = deque()
 
-    def post(self, job: Job) -> None:
-        """Run the job now, or keep it until the thread is free."""
+    def post(self, task: ThreadTask) -> None:
+        """Run a task now, or queue it if the thread is blocked."""
         if self.blocked:
-            if job.waits is not None:
-                job.waits()
-            self.inbox.append(job)
+            if task.on_queued is not None:
+                task.on_queued()
+            self.inbox.append(task)
         else:
-            job.run()
+            task.run()
 
 
-class Timers:
-    """The running timers of a host's processes, (process, timer) → deadline, with few entries on the heap.
+class TimerTable:
+    """The running timers of a host's processes, keyed by (process, timer name).
 
-    Restarting a timer only moves its deadline; the heap entry that is already there looks at the deadline when its time
-    comes. A token resets three timers at every hop, so this matters.
+    Restarting a timer only moves its deadline, and the existing scheduler entry rechecks the deadline when it fires.
+    This keeps the scheduler's heap small, because each token visit restarts three timers.
     """
 
     def __init__(self, schedule_at: Callable[..., None], due: Callable[[str, str], None]) -> None:
         self._schedule_at = schedule_at
         self._due = due
         self._running: dict[tuple[str, str], tuple[int, int]] = {}
-        """Deadline and cause of those that run."""
+        """The (deadline, cause) of each running timer."""
         self._on_heap: dict[tuple[str, str], int] = {}
 
     def set(self, process: str, timer: str, deadline_ns: int, cause: int) -> None:
-        """(Re)start a timer; ``cause`` is the event it will name when it expires."""
+        """Start or restart a timer. `cause` becomes the cause of its expiry event."""
         key = (process, timer)
         self._running[key] = deadline_ns, cause
         waiting = self._on_heap.get(key)
         if waiting is None or waiting > deadline_ns:
             self._on_heap[key] = deadline_ns
-            self._schedule_at(deadline_ns, self._look, key, deadline_ns)
+            self._schedule_at(deadline_ns, self._check_deadline, key, deadline_ns)
 
     def cancel(self, process: str, timer: str) -> None:
         self._running.pop((process, timer), None)
@@ -134,21 +138,21 @@ class Timers:
         for key in [key for key in self._running if key[0] == process]:
             del self._running[key]
 
-    def take(self, process: str, timer: str, now_ns: int) -> tuple[int, int] | None:
-        """Deadline and cause of a timer that is due, which stops it; None if it was moved or cancelled meanwhile."""
+    def pop_if_due(self, process: str, timer: str, now_ns: int) -> tuple[int, int] | None:
+        """Stop a due timer and return its (deadline, cause), or None if it was restarted or canceled."""
         running = self._running.get((process, timer))
         if running is None or running[0] > now_ns:
             return None
         del self._running[process, timer]
         return running
 
-    def deadline_ns(self, process: str, timer: str) -> int | None:
+    def get_deadline_ns(self, process: str, timer: str) -> int | None:
         running = self._running.get((process, timer))
         return None if running is None else running[0]
 
-    def _look(self, key: tuple[str, str], scheduled_ns: int) -> None:
+    def _check_deadline(self, key: tuple[str, str], scheduled_ns: int) -> None:
         if self._on_heap.get(key) != scheduled_ns:
-            return  # an earlier entry took over
+            return  # An entry with an earlier time has replaced this one.
         del self._on_heap[key]
         running = self._running.get(key)
         if running is None:
@@ -156,10 +160,12 @@ class Timers:
         deadline_ns, _ = running
         if deadline_ns > scheduled_ns:
             self._on_heap[key] = deadline_ns
-            self._schedule_at(deadline_ns, self._look, key, deadline_ns)
+            self._schedule_at(deadline_ns, self._check_deadline, key, deadline_ns)
         else:
             self._due(*key)
 
 
-QUIET_TIMERS: frozenset[str] = frozenset({TotemTimer.PAUSE, SCHEDULER_WATCH, FORMATION_WATCH, RECHECK_TIMER})
-"""Timers whose expiry only rearms them: not worth an event, unless something is said."""
+QUIET_TIMERS: frozenset[str] = frozenset(
+    {TotemTimer.PAUSE, SCHEDULER_MONITOR_TIMER, GATHER_MONITOR_TIMER, RECHECK_TIMER}
+)
+"""Periodic timers whose expiry is recorded only if it produces a log message."""

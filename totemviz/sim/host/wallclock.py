@@ -1,8 +1,7 @@
-"""The wall clock of a host, CLOCK_REALTIME: what ``date`` says, and how far it is off.
+"""The wall clock (`CLOCK_REALTIME`) of a host, which can differ from true time.
 
-Corosync's timers run on the monotonic clock (libqb ``util.c: qb_util_nano_current_get``), so a ring does not notice a
-clock that is set. What asks for the time of day does: log lines, pmxcfs with all it stamps and judges, the HA manager,
-watchdog-mux. True time is the run's own, counted from an epoch.
+Corosync's timers use the monotonic clock (libqb `util.c: qb_util_nano_current_get`), so Totem is unaffected when the
+wall clock is set. Log timestamps, pmxcfs, the HA manager, and watchdog-mux all use the wall clock.
 """
 
 from __future__ import annotations
@@ -11,10 +10,12 @@ from totemviz.units import SECOND
 
 
 class WallClock:
-    """The clock of one host; right until it is set. ``epoch_s`` is true time at the beginning of the run.
+    """The wall clock of one host. `epoch_s` is the true Unix time at the start of the run.
 
-    ``ahead_ns``: before true time, behind if negative. ``event`` is the one with which it was set last, -1 if it never
-    was; ``step_ns`` how far it jumped then.
+    Attributes:
+        ahead_ns: The offset from true time. Negative if the clock is behind.
+        event: The ID of the event that last set the clock, or -1.
+        step_ns: The size of the last jump.
     """
 
     def __init__(self, epoch_s: int) -> None:
@@ -24,19 +25,19 @@ class WallClock:
         self._epoch_ns = epoch_s * SECOND
 
     def set(self, ahead_ns: int, now_ns: int, event: int) -> None:
-        """Step the clock at a moment of the run."""
+        """Step the clock to a new offset from true time, at the virtual time `now_ns`."""
         self.step_ns = ahead_ns - self.ahead_ns
         self.ahead_ns, self._set_ns, self.event = ahead_ns, now_ns, event
 
-    def misleads(self, age_s: int, now_ns: int) -> int:
-        """By how many seconds something of this age looks older than it is, because the clock was set meanwhile."""
+    def get_age_error_s(self, age_s: int, now_ns: int) -> int:
+        """Return how many seconds of the apparent age `age_s` are due to the last clock step."""
         was_set_meanwhile = self.event >= 0 and age_s > (now_ns - self._set_ns) // SECOND
         return self.step_ns // SECOND if was_set_meanwhile else 0
 
-    def at_ns(self, now_ns: int) -> int:
-        """Nanoseconds since 1970 that the clock shows at a moment of the run."""
+    def read_ns(self, now_ns: int) -> int:
+        """Return the clock's Unix time in nanoseconds at the virtual time `now_ns`."""
         return self._epoch_ns + now_ns + self.ahead_ns
 
-    def at_s(self, now_ns: int) -> int:
-        """The same in whole seconds, as ``time()`` gives it."""
-        return self.at_ns(now_ns) // SECOND
+    def read_s(self, now_ns: int) -> int:
+        """Return the clock's Unix time in whole seconds at the virtual time `now_ns`, like `time()`."""
+        return self.read_ns(now_ns) // SECOND

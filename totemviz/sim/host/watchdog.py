@@ -1,4 +1,4 @@
-"""The watchdog of a machine: whoever opened it must ping it every 10 s, or it resets the machine."""
+"""The watchdog device, which resets a host that doesn't ping it for 10 seconds."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ from collections.abc import Callable
 from functools import partial
 
 from totemviz.ha.watchdog_mux import DEVICE_TIMEOUT_S
-from totemviz.sim.host.processes import Processes
-from totemviz.sim.host.threads import COROSYNC, WATCHDOG_MUX, Job
-from totemviz.totem.effects import Level, Log
+from totemviz.sim.host.processes import HostProcesses
+from totemviz.sim.host.threads import COROSYNC, WATCHDOG_MUX, ThreadTask
+from totemviz.totem.effects import Log, LogLevel
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
@@ -17,58 +17,60 @@ KERNEL = "kernel"
 
 
 class WatchdogDevice:
-    """/dev/watchdog with softdog, the kernel's own timer. ``doom``: the event to blame if it resets the machine.
+    """The /dev/watchdog device of the kernel's softdog driver. On expiry, it calls `reset(event_id)`.
 
-    ``bites``: whether it does what it is for, by ``reset``, given the event.
+    Attributes:
+        is_working: Whether an expiry resets the host.
+        reset_cause: The ID of the event to record as the cause of a reset, or -1.
     """
 
-    def __init__(self, processes: Processes, reset: Callable[[int], None]) -> None:
-        self.bites = True
-        self.doom = ev.NO_CAUSE
+    def __init__(self, processes: HostProcesses, reset: Callable[[int], None]) -> None:
+        self.is_working = True
+        self.reset_cause = ev.NO_CAUSE
         self._processes = processes
         self._reset = reset
         self._pinged_ns = -1
 
     def ping(self) -> None:
-        """A sign of life; the first one opens the device."""
+        """Restart the countdown. The first ping arms the watchdog."""
         if self._pinged_ns < 0:
-            self._processes.scheduler.after(TIMEOUT_NS, self._look)
+            self._processes.scheduler.after(TIMEOUT_NS, self._check_timeout)
         self._pinged_ns = self._processes.now_ns
 
-    def closed(self, cause: int) -> None:
-        """watchdog-mux has ended without the magic letter: the kernel pings once more, and counts.
+    def handle_unexpected_close(self, cause: int) -> None:
+        """Keep the watchdog armed after watchdog-mux exits without writing the magic character.
 
-        (drivers/watchdog/watchdog_dev.c: watchdog_release)
+        The kernel pings the device one last time (`drivers/watchdog/watchdog_dev.c: watchdog_release`).
         """
         self.ping()
-        self.doom = self.doom if self.doom >= 0 else cause
-        self._log("watchdog: watchdog0: watchdog did not stop!", self.doom)
+        self.reset_cause = self.reset_cause if self.reset_cause >= 0 else cause
+        self._log("watchdog: watchdog0: watchdog did not stop!", self.reset_cause)
 
     def power_off(self) -> None:
-        self._pinged_ns, self.doom = -1, ev.NO_CAUSE
+        self._pinged_ns, self.reset_cause = -1, ev.NO_CAUSE
 
-    def _look(self) -> None:
-        """Ten seconds after a ping: has another come?"""
+    def _check_timeout(self) -> None:
+        """Expire if the timeout has passed since the last ping, or schedule the next check."""
         if self._pinged_ns < 0:
             return
         left_ns = self._pinged_ns + TIMEOUT_NS - self._processes.now_ns
         if left_ns > 0:
-            self._processes.scheduler.after(left_ns, self._look)
+            self._processes.scheduler.after(left_ns, self._check_timeout)
             return
         self._pinged_ns = -1
         mux = self._processes.threads.get(WATCHDOG_MUX)
-        cause = mux.announced_event if mux is not None and mux.announced_event >= 0 else self.doom
+        cause = mux.blocked_event if mux is not None and mux.blocked_event >= 0 else self.reset_cause
         if mux is not None and mux.paused and self._processes.threads[COROSYNC].paused:
-            # the kernel of a host that stands still looks late, but before any process runs again
-            mux.inbox.appendleft(Job(WATCHDOG_MUX, partial(self._bite, cause)))
+            # On a frozen host, the kernel timer fires late, but before any process runs again.
+            mux.inbox.appendleft(ThreadTask(WATCHDOG_MUX, partial(self._expire, cause)))
         else:
-            self._bite(cause)
+            self._expire(cause)
 
-    def _bite(self, cause: int) -> None:
-        if self.bites:
+    def _expire(self, cause: int) -> None:
+        if self.is_working:
             event = self._processes.record(cause, ev.NodeFenced())
             self._log("softdog: Initiating system reboot", event)
             self._reset(event)
 
     def _log(self, text: str, cause: int) -> None:
-        self._processes.record(cause, Log(Level.CRITICAL, KERNEL, text))
+        self._processes.record(cause, Log(LogLevel.CRITICAL, KERNEL, text))

@@ -1,14 +1,12 @@
-"""What a person can do to a cluster: typed commands, with the moment they take effect.
+"""Interventions: the faults and commands that can be applied to a simulated cluster.
 
-One class says all about one of them: its fields, what makes it impossible (``problem``) and what it does to the world
-(``do``); ``texts.toml`` has its words. Writing both, the class in one of these files, one per subject, is all it takes
-to have it in scenarios; a row in ``tui/screens/fault_menu.toml`` puts it into the menu.
+Each intervention is a class that defines its fields, its validation (`validate_fields`), and its effect (`apply`). To
+add one, define the class in the module for its subject, and add its description to `texts.toml`. To offer it in the
+TUI, add it to `tui/screens/fault_menu.toml`. `totemviz run --actions` shows the class and module docstrings to users.
 
-Scenario + interventions is the whole save file. In a scenario's TOML each is a table ``[[interventions]]`` whose
-``action`` names the struct; ``at`` is the virtual time; ``after_event`` and ``after_step``, written when a run is
-saved, are the exact place.
+In a scenario file, each intervention is an `[[interventions]]` table in which `action` selects the class.
 """
-# ruff: noqa: F403 - whatever these files define is an intervention
+# ruff: noqa: F403 - every intervention class is re-exported
 
 from __future__ import annotations
 
@@ -27,16 +25,16 @@ from totemviz.sim.interventions.hosts import *
 from totemviz.sim.interventions.network import *
 
 
-def _kinds(base: type[Intervention]) -> Iterator[type[Intervention]]:
-    for kind in base.__subclasses__():
-        yield from _kinds(kind) if kind.__subclasses__() else (kind,)
+def _iter_leaf_classes(base: type[Intervention]) -> Iterator[type[Intervention]]:
+    for subclass in base.__subclasses__():
+        yield from _iter_leaf_classes(subclass) if subclass.__subclasses__() else (subclass,)
 
 
-KINDS = {str(kind.__struct_config__.tag): kind for kind in _kinds(Intervention)}
-"""Every intervention by its ``action``: the classes that are nobody's base."""
+INTERVENTION_TYPES = {str(kind.__struct_config__.tag): kind for kind in _iter_leaf_classes(Intervention)}
+"""All concrete intervention classes, by their `action` tag."""
 
 if TYPE_CHECKING:
     AnyIntervention: TypeAlias = Intervention
 else:
-    AnyIntervention = reduce(or_, KINDS.values())
-    """Their union, which msgspec needs to read one."""
+    AnyIntervention = reduce(or_, INTERVENTION_TYPES.values())
+    """The union of all intervention classes, which msgspec needs for decoding."""

@@ -1,4 +1,4 @@
-"""What all interventions have in common: the moment they take effect, and what each says of itself."""
+"""The base class for interventions."""
 
 from __future__ import annotations
 
@@ -10,21 +10,21 @@ import msgspec
 
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.narration.templates import render_template
-from totemviz.sim.limits import beyond
-from totemviz.state.cluster import ClusterView
+from totemviz.sim.limits import find_limit_violation
+from totemviz.state.cluster import ClusterState
 from totemviz.units import Duration
 
 if TYPE_CHECKING:
     from totemviz.sim.world import World
 
-_TEXTS = tomllib.loads(Path(__file__).with_name("texts.toml").read_text(encoding="utf-8"))
+_DESCRIPTIONS = tomllib.loads(Path(__file__).with_name("texts.toml").read_text(encoding="utf-8"))
 
-Problem: TypeAlias = tuple[str, str] | None
-"""The field at fault, what is wrong with it and how to mend it; None if nothing is."""
+FieldError: TypeAlias = tuple[str, str] | None
+"""The name of an invalid field and an error message, or None if there is no error."""
 
 
-def unknown_node(nodeid: int | str, conf: CorosyncConf) -> str:
-    """Why there is no node of this id; empty if there is one."""
+def find_node_error(nodeid: int | str, conf: CorosyncConf) -> str:
+    """Return an error message if the cluster has no node with this ID, otherwise ""."""
     known = [str(node.nodeid) for node in conf.nodes]
     return "" if str(nodeid) in known else f"there is no node {nodeid}; the cluster has {', '.join(known)}"
 
@@ -32,21 +32,25 @@ def unknown_node(nodeid: int | str, conf: CorosyncConf) -> str:
 class Intervention(
     msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True, tag_field="action"
 ):
-    """Base of all interventions.
+    """A fault or command that is applied to the cluster at a given virtual time.
 
-    One that was carried out has its exact place: after the event ``after_event`` and after ``after_step`` steps of the
-    scheduler (many write no event). With -1 only the time counts. No undo takes back what is part of a ``story``;
-    one takes back all that was done ``together`` with the one before.
+    Attributes:
+        at: The virtual time.
+        after_event: The ID of the preceding event, once the intervention has been applied. Otherwise -1.
+        after_step: The number of preceding scheduler steps, or -1 if only `at` counts. This is needed for exact replay,
+            because many steps record no event.
+        story: Whether the intervention is scripted, and therefore can't be undone.
+        together: Whether undo treats this intervention and the previous one as a unit.
     """
 
-    zero_is_every: ClassVar[bool] = False
-    """Whether node 0 stands for every node."""
+    zero_means_all_nodes: ClassVar[bool] = False
+    """Whether node ID 0 selects all nodes."""
 
-    zero_is_device: ClassVar[bool] = False
-    """Whether node 0 stands for the quorum device, if there is one."""
+    zero_means_qdevice: ClassVar[bool] = False
+    """Whether node ID 0 selects the QNetd host, if the cluster has a QDevice."""
 
-    processes: ClassVar[tuple[str, ...]] = ()
-    """What the field ``process`` can name."""
+    valid_processes: ClassVar[tuple[str, ...]] = ()
+    """The values that are allowed in the `process` field."""
 
     at: Duration = Duration(0)
     after_event: int = -1
@@ -54,42 +58,42 @@ class Intervention(
     story: bool = False
     together: bool = False
 
-    def loosened(self) -> Self:
-        """The same at the same time, wherever that is in another run."""
+    def without_position(self) -> Self:
+        """Return a copy that keeps its time but not its exact position, for use in another run."""
         return msgspec.structs.replace(self, after_event=-1, after_step=-1)
 
     @property
     def text(self) -> str:
-        """What it does."""
-        return render_template(_TEXTS[str(self.__struct_config__.tag)], self, ClusterView())
+        """A description of the intervention for the user."""
+        return render_template(_DESCRIPTIONS[str(self.__struct_config__.tag)], self, ClusterState())
 
-    def do(self, world: World, event: int) -> None:
-        """Carry it out; ``event`` is the id of its ``Intervened``, the cause of all that follows."""
+    def apply(self, world: World, event: int) -> None:
+        """Apply the intervention. `event` is the ID of its `Intervened` event, the cause of its effects."""
         raise NotImplementedError
 
-    def problem(self, conf: CorosyncConf) -> Problem:
-        """What makes it impossible in this cluster, besides what ``check`` asks of every intervention."""
+    def validate_fields(self, conf: CorosyncConf) -> FieldError:
+        """Return an error that is specific to this type of intervention, or None. Called by `validate`."""
         return None
 
-    def needless(self, world: World) -> str:
-        """Why it would change nothing at this moment, one line with the mend; empty if it would."""
+    def explain_no_effect(self, world: World) -> str:
+        """Return why the intervention would have no effect right now, or "" if it would have one."""
         return ""
 
-    def conf_after(self, conf: CorosyncConf) -> CorosyncConf:
-        """The cluster that a later intervention finds, as far as this one changes it at once."""
+    def get_resulting_conf(self, conf: CorosyncConf) -> CorosyncConf:
+        """Return the configuration against which later interventions are validated."""
         return conf
 
-    def check(self, conf: CorosyncConf) -> Problem:
-        """What makes it impossible in this cluster; None if it can be done."""
-        if found := beyond(self):
-            return found[0][0], found[1]
+    def validate(self, conf: CorosyncConf) -> FieldError:
+        """Return (field, message) if the intervention is invalid for this cluster, otherwise None."""
+        if violation := find_limit_violation(self):
+            return violation[0][0], violation[1]
         for field in ("node", "nodes", "source", "target"):
             value = getattr(self, field, ())
-            zero_means = self.zero_is_every or (self.zero_is_device and conf.quorum.device is not None)
+            allows_zero = self.zero_means_all_nodes or (self.zero_means_qdevice and conf.quorum.device is not None)
             for nodeid in value if isinstance(value, tuple) else (value,):
-                if not (zero_means and nodeid == 0) and (unknown := unknown_node(nodeid, conf)):
-                    return field, unknown
+                if not (allows_zero and nodeid == 0) and (error := find_node_error(nodeid, conf)):
+                    return field, error
         process = getattr(self, "process", "")
-        if process and process not in self.processes:
-            return "process", f"unknown process {process!r}; use {' or '.join(self.processes)}"
-        return self.problem(conf)
+        if process and process not in self.valid_processes:
+            return "process", f"unknown process {process!r}; use {' or '.join(self.valid_processes)}"
+        return self.validate_fields(conf)

@@ -1,4 +1,4 @@
-"""What can be done to corosync.conf, to what corosync has read from it, and to the quorum."""
+"""Changes to the corosync configuration and to quorum."""
 
 from __future__ import annotations
 
@@ -7,30 +7,31 @@ from typing import TYPE_CHECKING, Literal
 
 from totemviz.corosync.conf import ConfError, CorosyncConf
 from totemviz.pmxcfs.corosync_conf import COROSYNC_CONF, HOST_PATH
-from totemviz.sim.conf_edits import KEY, edited, with_key
+from totemviz.sim.conf_edits import EDITABLE_KEY_PATTERN, edit_conf_text, with_totem_key
 from totemviz.sim.host import pve_commands
-from totemviz.sim.interventions.base import Intervention, Problem
-from totemviz.totem.config import KEYS as TOTEM_KEYS
+from totemviz.sim.interventions.base import FieldError, Intervention
+from totemviz.totem.config import TOTEM_KEYS
 from totemviz.trace.events import ToolAnswered
 
 if TYPE_CHECKING:
     from totemviz.sim.world import World
 
-RELOADED_KEYS = tuple(key for key in TOTEM_KEYS if key not in ("heartbeat_failures_allowed", "max_network_delay"))
-"""Keys of the totem section that take effect when a running corosync reads its file again: all that ``totemconfig.c:
-totem_volatile_config_read`` reads, but the two of which ``totemsrp_initialize`` makes the heartbeat timeout once.
+RELOADABLE_KEYS = tuple(key for key in TOTEM_KEYS if key not in ("heartbeat_failures_allowed", "max_network_delay"))
+"""The `totem` keys that take effect on a reload (`totemconfig.c: totem_volatile_config_read`).
+
+The two heartbeat keys are excluded, because only `totemsrp_initialize` uses them.
 """
 
 
-VOTES_MAX = 255
-"""votequorum keeps the quorum in 8 bits; more expected votes than this make no sense to it."""
+MAX_EXPECTED_VOTES = 255
+"""The highest useful number of expected votes, because votequorum stores the quorum in 8 bits."""
 
 
 class SetTimeout(Intervention, frozen=True, kw_only=True, tag="set_timeout"):
-    """Change a key of the totem section on all nodes at once, whatever their files say, later starts included.
+    """Set `key` in the `totem` section to `value` on all nodes, overriding their files.
 
-    What derives from the key follows it; a timer that runs keeps the time it was started with. No real cluster can do
-    that: there one edits the file (``edit_conf``).
+    Derived timeouts change too, but running timers keep their deadlines. A real cluster has no such command. Use
+    `edit_conf` to simulate the real procedure.
     """
 
     key: str
@@ -38,31 +39,31 @@ class SetTimeout(Intervention, frozen=True, kw_only=True, tag="set_timeout"):
 
     @property
     def bare_key(self) -> str:
-        """The key without its section, which may be written as in ``edit_conf``."""
+        """The key without its optional `totem.` prefix."""
         return self.key.removeprefix("totem.")
 
-    def problem(self, conf: CorosyncConf) -> Problem:
-        if self.bare_key not in RELOADED_KEYS:
-            return "key", f"totem.{self.bare_key} does not change at a reload; use one of {', '.join(RELOADED_KEYS)}"
+    def validate_fields(self, conf: CorosyncConf) -> FieldError:
+        if self.bare_key not in RELOADABLE_KEYS:
+            return "key", f"totem.{self.bare_key} does not change at a reload; use one of {', '.join(RELOADABLE_KEYS)}"
         try:
-            self.conf_after(conf)
+            self.get_resulting_conf(conf)
         except ConfError as error:
             return "value", str(error).split(": ", 1)[-1]
         return None
 
-    def conf_after(self, conf: CorosyncConf) -> CorosyncConf:
-        return with_key(conf, self.bare_key, self.value)
+    def get_resulting_conf(self, conf: CorosyncConf) -> CorosyncConf:
+        return with_totem_key(conf, self.bare_key, self.value)
 
-    def do(self, world: World, event: int) -> None:
-        world.force(partial(with_key, key=self.bare_key, value=self.value), event)
+    def apply(self, world: World, event: int) -> None:
+        world.override_conf(partial(with_totem_key, key=self.bare_key, value=self.value), event)
 
 
 class EditConf(Intervention, frozen=True, kw_only=True, tag="edit_conf"):
-    """An administrator on ``node`` edits a corosync.conf: ``key`` (such as ``totem.token``) gets ``value``.
+    """Edit corosync.conf on `node`, and set `key` (such as `totem.token`) to `value`.
 
-    ``value`` empty: the line is deleted. ``file`` is the cluster's, which pmxcfs then copies to every node's
-    /etc/corosync and has all corosyncs read; or the node's own there, which corosync reads at its next start or reload
-    and nobody copies. ``bump``: config_version goes up by one, as it must for the others to take the file for newer.
+    An empty `value` deletes the key. If `file` is the one in /etc/pve, pmxcfs copies it to all nodes and corosync
+    reloads it. The file in /etc/corosync affects only this node, at its next start or reload. `bump` increments
+    `config_version`, which is required for the change to be distributed.
     """
 
     node: int
@@ -71,77 +72,77 @@ class EditConf(Intervention, frozen=True, kw_only=True, tag="edit_conf"):
     file: Literal["/etc/pve/corosync.conf", "/etc/corosync/corosync.conf"] = "/etc/pve/corosync.conf"
     bump: bool = True
 
-    def problem(self, conf: CorosyncConf) -> Problem:
-        if not KEY.fullmatch(self.key):
+    def validate_fields(self, conf: CorosyncConf) -> FieldError:
+        if not EDITABLE_KEY_PATTERN.fullmatch(self.key):
             return "key", f"{self.key!r} is no key of corosync.conf; use e.g. totem.token or quorum.two_node"
         if not self.value.isprintable() or set(self.value) & set("{}"):
             return "value", f"{self.value!r} does not fit into a line of corosync.conf"
         return None
 
-    def do(self, world: World, event: int) -> None:
-        host, clients, own = world.hosts[self.node], world.clients, self.file == HOST_PATH
-        tree = None if host.pmxcfs is None else host.pmxcfs.memdb.read(COROSYNC_CONF)
-        text = ((host.host_conf.content if own else tree) or b"").decode(errors="replace")
+    def apply(self, world: World, event: int) -> None:
+        host, clients, is_local = world.hosts[self.node], world.clients, self.file == HOST_PATH
+        cluster_content = None if host.pmxcfs is None else host.pmxcfs.memdb.read(COROSYNC_CONF)
+        text = ((host.host_conf.content if is_local else cluster_content) or b"").decode(errors="replace")
         try:
-            content = edited(text, key=self.key, value=self.value, bump=self.bump).encode()
+            content = edit_conf_text(text, key=self.key, value=self.value, bump=self.bump).encode()
         except ConfError as error:
             host.record(event, ToolAnswered(f"edit {self.file}", str(error)))
             return
-        if own:
+        if is_local:
             host.host_conf.content = content
             return
-        # as Proxmox' own tools do (atomic_write_conf)
-        program = pve_commands.replace_file(host.processes.look, COROSYNC_CONF, f"{COROSYNC_CONF}.new", content)
+        # Proxmox VE writes the file in the same way, in `atomic_write_conf`.
+        program = pve_commands.replace_file(host.processes.read_file, COROSYNC_CONF, f"{COROSYNC_CONF}.new", content)
         clients.run(self.node, COROSYNC_CONF, program, event, size=len(content))
 
 
 class ReloadConf(Intervention, frozen=True, kw_only=True, tag="reload_conf"):
-    """``corosync-cfgtool -R`` on ``node``: every corosync of the cluster reads its own file again."""
+    """Run `corosync-cfgtool -R` on `node`, which makes all nodes reload their corosync.conf."""
 
     node: int
 
-    def do(self, world: World, event: int) -> None:
+    def apply(self, world: World, event: int) -> None:
         world.hosts[self.node].reload_conf(event)
 
 
-class QuorumDevice(Intervention, frozen=True, kw_only=True, tag="quorum_device"):
-    """The machine that has the extra vote loses its ``power``, or gets it back.
+class SetQdevicePower(Intervention, frozen=True, kw_only=True, tag="quorum_device"):
+    """Turn the QNetd host off or on, as set by `power`.
 
-    Who gets the vote it decides itself. Its lines are cut with ``cut`` and ``cut_one_way``, where it is node 0.
+    To cut its network connection instead, use `cut` or `cut_one_way` with node 0.
     """
 
     power: Literal["off", "on"] = "off"
 
-    def problem(self, conf: CorosyncConf) -> Problem:
+    def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if conf.quorum.device is None:
-            mend = "add 'device {' with a model to its quorum"
-            return "action", f"the cluster's corosync.conf has no quorum device; {mend}"
+            hint = "add 'device {' with a model to its quorum"
+            return "action", f"the cluster's corosync.conf has no quorum device; {hint}"
         return None
 
-    def needless(self, world: World) -> str:
-        is_so = world.device is not None and world.device.powered == (self.power == "on")
-        return f"the quorum device is {self.power} already" if is_so else ""
+    def explain_no_effect(self, world: World) -> str:
+        is_unchanged = world.qnetd is not None and world.qnetd.powered == (self.power == "on")
+        return f"the quorum device is {self.power} already" if is_unchanged else ""
 
-    def do(self, world: World, event: int) -> None:
-        if world.device is not None:
-            world.device.set_power(self.power == "on", event)
+    def apply(self, world: World, event: int) -> None:
+        if world.qnetd is not None:
+            world.qnetd.set_power(self.power == "on", event)
 
 
-class ExpectedVotes(Intervention, frozen=True, kw_only=True, tag="expected_votes"):
-    """An operator on ``node`` tells the cluster how many votes to expect (``pvecm expected VOTES``)."""
+class SetExpectedVotes(Intervention, frozen=True, kw_only=True, tag="expected_votes"):
+    """Run `pvecm expected` on `node` to set the expected votes to `votes`."""
 
     node: int
     votes: int
 
-    def problem(self, conf: CorosyncConf) -> Problem:
-        if not 1 <= self.votes <= VOTES_MAX:
-            return "votes", f"{self.votes} votes cannot be expected; use 1 to {VOTES_MAX}"
+    def validate_fields(self, conf: CorosyncConf) -> FieldError:
+        if not 1 <= self.votes <= MAX_EXPECTED_VOTES:
+            return "votes", f"{self.votes} votes cannot be expected; use 1 to {MAX_EXPECTED_VOTES}"
         return None
 
-    def do(self, world: World, event: int) -> None:
+    def apply(self, world: World, event: int) -> None:
         host = world.hosts[self.node]
-        host.processes.ask_corosync(
+        host.processes.call_corosync(
             event,
-            lambda daemon: daemon.ask_votequorum(world.now_ns, lambda service: service.set_expected(self.votes)),
+            lambda daemon: daemon.call_votequorum(world.now_ns, lambda service: service.set_expected(self.votes)),
             lambda error: host.record(event, ToolAnswered(f"pvecm expected {self.votes}", error.name)),
         )

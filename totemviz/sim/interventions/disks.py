@@ -1,12 +1,12 @@
-"""What can happen to a disk."""
+"""Disk faults and disk load."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Literal
 
 from totemviz.corosync.conf import CorosyncConf
-from totemviz.sim.interventions.base import Intervention, Problem
-from totemviz.sim.storage.disk_profiles import PROFILES, unknown_disk
+from totemviz.sim.interventions.base import FieldError, Intervention
+from totemviz.sim.storage.disk_profiles import DISK_PROFILES, find_profile_error
 from totemviz.units import SECOND, Duration
 
 if TYPE_CHECKING:
@@ -14,61 +14,61 @@ if TYPE_CHECKING:
 
 
 class StallDisk(Intervention, frozen=True, kw_only=True, tag="stall_disk"):
-    """The disk of ``node`` answers nothing for ``duration``."""
+    """Make the disk of `node` unresponsive for `duration`."""
 
     node: int
     duration: Duration
 
-    def do(self, world: World, event: int) -> None:
+    def apply(self, world: World, event: int) -> None:
         world.hosts[self.node].storage.stall(int(self.duration), event)
 
 
-class SetDisk(Intervention, frozen=True, kw_only=True, tag="set_disk"):
-    """Give ``node`` a disk of another profile; the data stays."""
+class SetDiskProfile(Intervention, frozen=True, kw_only=True, tag="set_disk"):
+    """Change the disk of `node` to another `profile`, such as `usb-stick`. The data is kept."""
 
     node: int
     profile: str
 
-    def problem(self, conf: CorosyncConf) -> Problem:
-        return ("profile", unknown) if (unknown := unknown_disk(self.profile)) else None
+    def validate_fields(self, conf: CorosyncConf) -> FieldError:
+        return ("profile", unknown) if (unknown := find_profile_error(self.profile)) else None
 
-    def do(self, world: World, event: int) -> None:
-        world.hosts[self.node].storage.change_disk(PROFILES[self.profile], event)
+    def apply(self, world: World, event: int) -> None:
+        world.hosts[self.node].storage.set_profile(DISK_PROFILES[self.profile], event)
 
 
-class LoadDisk(Intervention, frozen=True, kw_only=True, tag="disk_load"):
-    """Others on the host of ``node`` keep the queue of its disk full for ``duration``.
+class AddDiskLoad(Intervention, frozen=True, kw_only=True, tag="disk_load"):
+    """Keep the disk of `node` busy with other I/O for `duration`.
 
-    ``kind``: a ``backup`` with large requests, or ``vm-io``, small writes of guests.
+    `kind` is `backup` (large requests) or `vm-io` (small writes by guests).
     """
 
     node: int
     duration: Duration = Duration(60 * SECOND)
     kind: Literal["backup", "vm-io"] = "backup"
 
-    def do(self, world: World, event: int) -> None:
-        world.hosts[self.node].storage.load(self.kind, int(self.duration), event)
+    def apply(self, world: World, event: int) -> None:
+        world.hosts[self.node].storage.add_load(self.kind, int(self.duration), event)
 
 
-class DiskFault(Intervention, frozen=True, kw_only=True, tag="disk_fault"):
-    """The disk of ``node`` fails from now on, until it is mended.
+class InjectDiskFault(Intervention, frozen=True, kw_only=True, tag="disk_fault"):
+    """Make the disk of `node` fail until it is repaired.
 
-    ``fault``: ``full`` (ENOSPC), ``io_error`` (EIO), ``stuck`` (nothing is ever answered), ``slow`` (everything takes
-    ``factor`` times as long) or ``lies`` (acknowledges syncs it has not done).
+    `fault` is `full` (ENOSPC), `io_error` (EIO), `stuck` (requests never complete), `slow` (requests take `factor`
+    times as long), or `lies` (syncs are acknowledged but not performed).
     """
 
     node: int
     fault: Literal["full", "io_error", "stuck", "slow", "lies"]
     factor: int = 10
 
-    def do(self, world: World, event: int) -> None:
-        world.hosts[self.node].storage.fault(self.fault, self.factor, event)
+    def apply(self, world: World, event: int) -> None:
+        world.hosts[self.node].storage.inject_fault(self.fault, self.factor, event)
 
 
-class MendDisk(Intervention, frozen=True, kw_only=True, tag="mend_disk"):
-    """The disk of ``node`` works again, and answers what waited for it."""
+class RepairDisk(Intervention, frozen=True, kw_only=True, tag="mend_disk"):
+    """Repair the disk of `node`. Requests that were waiting then complete."""
 
     node: int
 
-    def do(self, world: World, event: int) -> None:
-        world.hosts[self.node].storage.mend(event)
+    def apply(self, world: World, event: int) -> None:
+        world.hosts[self.node].storage.repair(event)

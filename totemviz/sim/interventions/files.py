@@ -1,4 +1,4 @@
-"""What programs do below /etc/pve."""
+"""File operations in /etc/pve."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ if TYPE_CHECKING:
     from totemviz.sim.world import World
 
 
-class Write(Intervention, frozen=True, kw_only=True, tag="write"):
-    """A program on ``node`` writes ``content`` to a file below /etc/pve, as the shell's ``echo … > path`` does.
+class WriteFile(Intervention, frozen=True, kw_only=True, tag="write"):
+    """Write `content` to the file `path` in /etc/pve on `node`, like `echo ... > path`.
 
-    ``replace``: as Proxmox' own tools do, to a temporary file that is then renamed. ``count`` > 1 writes that many
-    files, ``every`` apart; ``{n}`` in path and content becomes their number.
+    With `replace`, a temporary file is written and then renamed, as the Proxmox VE tools do. The write is repeated
+    `count` times at the interval `every`, and `{n}` in the path or content is replaced by the number of the write.
     """
 
     node: int
@@ -25,7 +25,7 @@ class Write(Intervention, frozen=True, kw_only=True, tag="write"):
     count: int = 1
     every: Duration = Duration(1_000_000_000)
 
-    def do(self, world: World, event: int) -> None:
+    def apply(self, world: World, event: int) -> None:
         world.scheduler.after(0, self._write, world, event, 1)
 
     def _write(self, world: World, event: int, number: int) -> None:
@@ -36,31 +36,34 @@ class Write(Intervention, frozen=True, kw_only=True, tag="write"):
 
 
 class MakeDirectory(Intervention, frozen=True, kw_only=True, tag="mkdir"):
-    """``mkdir`` below /etc/pve on ``node``."""
+    """Create the directory `path` in /etc/pve on `node`."""
 
     node: int
     path: str
 
-    def do(self, world: World, event: int) -> None:
-        world.clients.change(self.node, "mkdir", self.path, "", event)
+    def apply(self, world: World, event: int) -> None:
+        world.clients.run_syscall(self.node, "mkdir", self.path, "", event)
 
 
-class Rename(Intervention, frozen=True, kw_only=True, tag="rename"):
-    """``mv`` below /etc/pve on ``node``: how a guest's configuration migrates between nodes."""
+class RenameFile(Intervention, frozen=True, kw_only=True, tag="rename"):
+    """Rename `path` to `to` in /etc/pve on `node`.
+
+    Moving a guest's configuration file to another node's directory transfers the guest to that node.
+    """
 
     node: int
     path: str
     to: str
 
-    def do(self, world: World, event: int) -> None:
-        world.clients.change(self.node, "rename", self.path, self.to, event)
+    def apply(self, world: World, event: int) -> None:
+        world.clients.run_syscall(self.node, "rename", self.path, self.to, event)
 
 
-class Delete(Intervention, frozen=True, kw_only=True, tag="delete"):
-    """``rm`` or ``rmdir`` below /etc/pve on ``node``."""
+class DeleteFile(Intervention, frozen=True, kw_only=True, tag="delete"):
+    """Delete the file or empty directory `path` in /etc/pve on `node`."""
 
     node: int
     path: str
 
-    def do(self, world: World, event: int) -> None:
-        world.clients.change(self.node, "delete", self.path, "", event)
+    def apply(self, world: World, event: int) -> None:
+        world.clients.run_syscall(self.node, "delete", self.path, "", event)

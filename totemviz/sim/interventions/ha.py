@@ -1,4 +1,4 @@
-"""What can happen to guests under HA and to what protects them, and what an administrator tells the HA manager."""
+"""High availability: HA commands, guest failures, shutdowns, and the watchdog."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from totemviz.corosync.conf import CorosyncConf
 from totemviz.ha import formats
 from totemviz.sim.host import pve_commands
 from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, PMXCFS
-from totemviz.sim.interventions.base import Intervention, Problem
+from totemviz.sim.interventions.base import FieldError, Intervention
 from totemviz.units import MS, Duration
 
 if TYPE_CHECKING:
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 _SID = r"(?P<sid>(?:(?:vm|ct):)?\d+)"
 _STATES = "started|stopped|disabled|ignored"
-_COMMANDS = (
+_COMMAND_PATTERNS = (
     rf"crm-command (?P<queued>(?:migrate|relocate) {_SID} \S+)",
     rf"crm-command (?P<queued>stop {_SID} \d+)",
     r"crm-command (?P<queued>disarm-ha (?:freeze|ignore)|arm-ha)",
@@ -28,118 +28,123 @@ _COMMANDS = (
 )
 
 
-class HaManager(Intervention, frozen=True, kw_only=True, tag="ha_manager"):
-    """``ha-manager`` with ``command`` on ``node``, as it is typed.
+class RunHaManager(Intervention, frozen=True, kw_only=True, tag="ha_manager"):
+    """Run `ha-manager` on `node` with the arguments in `command`.
 
-    ``crm-command migrate vm:110 pve2`` (without a stop) or ``relocate``, ``crm-command stop vm:110 30``,
-    ``crm-command node-maintenance enable pve3`` or ``disable``, ``crm-command disarm-ha freeze`` or ``ignore``, and
-    ``arm-ha``; ``set vm:110 --state stopped``, ``add vm:100``, ``remove vm:100``. The master obeys in its next round.
+    The supported commands are `add vm:100`, `remove vm:100`, `set vm:110 --state stopped`, and `crm-command` followed
+    by one of these: `migrate vm:110 pve2`, `relocate vm:110 pve2`, `stop vm:110 30`, `node-maintenance enable pve3` (or
+    `disable`), `disarm-ha freeze` (or `ignore`), and `arm-ha`. The HA master acts on the command in its next round.
     """
 
     node: int
     command: str
 
-    def problem(self, conf: CorosyncConf) -> Problem:
-        if self._found is None:
+    def validate_fields(self, conf: CorosyncConf) -> FieldError:
+        if self._command_match is None:
             return "command", f"unknown command {self.command!r}; use e.g. 'crm-command migrate vm:110 pve2'"
         return None
 
     @property
-    def _found(self) -> re.Match[str] | None:
+    def _command_match(self) -> re.Match[str] | None:
         command = " ".join(self.command.split())
-        return next((found for pattern in _COMMANDS if (found := re.fullmatch(pattern, command))), None)
+        return next((match for pattern in _COMMAND_PATTERNS if (match := re.fullmatch(pattern, command))), None)
 
-    def do(self, world: World, event: int) -> None:
-        assert self._found is not None
-        given = self._found.groupdict()
-        path, changed = formats.COMMANDS, _appended(given.get("queued") or "")
-        if given.get("switch"):
-            changed = _appended(f"{given['switch']}-node-maintenance {given['node']}")
-        elif verb := given.get("verb"):
-            sid = given["sid"] if ":" in given["sid"] else f"vm:{given['sid']}"
-            path, changed = formats.RESOURCES, _configured(verb, sid, given.get("state") or "started")
-        program = pve_commands.edit_file(world.hosts[self.node].processes.tool(), path, changed)
+    def apply(self, world: World, event: int) -> None:
+        assert self._command_match is not None
+        arguments = self._command_match.groupdict()
+        path, transform = formats.CRM_COMMANDS_PATH, _make_line_appender(arguments.get("queued") or "")
+        if arguments.get("switch"):
+            transform = _make_line_appender(f"{arguments['switch']}-node-maintenance {arguments['node']}")
+        elif verb := arguments.get("verb"):
+            sid = arguments["sid"] if ":" in arguments["sid"] else f"vm:{arguments['sid']}"
+            path, transform = (
+                formats.RESOURCES_PATH,
+                _make_resource_editor(verb, sid, arguments.get("state") or "started"),
+            )
+        program = pve_commands.edit_ha_file(world.hosts[self.node].processes.make_client_process(), path, transform)
         world.clients.run(self.node, path, program, event)
         world.start_ha(event)
 
 
-def _appended(line: str) -> Callable[[bytes], bytes]:
+def _make_line_appender(line: str) -> Callable[[bytes], bytes]:
     return lambda content: content + f"{line}\n".encode()
 
 
-def _configured(verb: str, sid: str, state: str) -> Callable[[bytes], bytes]:
-    def changed(content: bytes) -> bytes:
-        if verb == "add" and sid not in formats.resources_of(content):
+def _make_resource_editor(verb: str, sid: str, state: str) -> Callable[[bytes], bytes]:
+    def edit(content: bytes) -> bytes:
+        if verb == "add" and sid not in formats.parse_resources(content):
             content += f"{sid.replace(':', ': ')}\n\n".encode()
-        return formats.with_state(content, sid, "" if verb == "remove" else state)
+        return formats.set_resource_state(content, sid, "" if verb == "remove" else state)
 
-    return changed
+    return edit
 
 
 class CrashGuest(Intervention, frozen=True, kw_only=True, tag="crash_guest"):
-    """The process of the guest ``vmid`` ends, wherever it runs; 0: those of all guests on ``node``.
+    """Crash the guest `vmid` on `node`, or all guests on that node if `vmid` is 0.
 
-    ``starts``: whether it can be started again, only elsewhere, or nowhere, until ``mend_guest``.
+    `starts` sets where the guest can be restarted until it is repaired: `again` (on any node), `elsewhere` (only on
+    other nodes), or `nowhere`.
     """
 
     node: int
     vmid: int = 0
     starts: Literal["again", "elsewhere", "nowhere"] = "again"
 
-    def do(self, world: World, event: int) -> None:
-        for guest in world.guests.on(self.node, self.vmid):
-            world.guests.stopped(guest, self.node, "crashed", event)
+    def apply(self, world: World, event: int) -> None:
+        for guest in world.guests.list_running(self.node, self.vmid):
+            world.guests.mark_stopped(guest, self.node, "crashed", event)
             if self.starts != "again":
                 world.guests.broken.add((guest, self.node if self.starts == "elsewhere" else 0))
 
 
-class MendGuest(Intervention, frozen=True, kw_only=True, tag="mend_guest"):
-    """What kept the guest ``vmid`` from starting is repaired; 0: of all guests."""
+class RepairGuest(Intervention, frozen=True, kw_only=True, tag="mend_guest"):
+    """Allow the crashed guest `vmid` to start on any node again. 0 selects all guests."""
 
     vmid: int = 0
 
-    def do(self, world: World, event: int) -> None:
+    def apply(self, world: World, event: int) -> None:
         broken = world.guests.broken
-        world.guests.broken = {place for place in broken if self.vmid and not place[0].endswith(f":{self.vmid}")}
+        world.guests.broken = {entry for entry in broken if self.vmid and not entry[0].endswith(f":{self.vmid}")}
 
 
-class ShutDown(Intervention, frozen=True, kw_only=True, tag="shut_down"):
-    """``node`` goes down in order, or with ``reboot`` comes back; its HA manager sees to the guests first.
+class ShutDownNode(Intervention, frozen=True, kw_only=True, tag="shut_down"):
+    """Shut down `node` cleanly, and start it again if `reboot` is true.
 
-    ``policy`` says what becomes of them: freeze (they stop, and start here again), failover (others start them),
-    migrate (they move away first), conditional (freeze at a reboot, else failover). Empty: as datacenter.cfg has it.
+    `policy` sets what happens to its HA-managed guests: `freeze` (stop them until the node returns), `failover`
+    (recover them on other nodes), `migrate` (move them first), or `conditional` (freeze for a reboot, otherwise fail
+    over). If it is empty, datacenter.cfg applies.
     """
 
     node: int
     reboot: bool = False
     policy: Literal["", "freeze", "failover", "migrate", "conditional"] = ""
 
-    def do(self, world: World, event: int) -> None:
+    def apply(self, world: World, event: int) -> None:
         host, clients = world.hosts[self.node], world.clients
 
-        def go_down(_result: int, cause: int) -> None:
-            host.go_down("reboot" if self.reboot else "shutdown", cause)
+        def shut_down(_result: int, cause: int) -> None:
+            host.shut_down("reboot" if self.reboot else "shutdown", cause)
 
         if not self.policy:
-            go_down(0, event)
+            shut_down(0, event)
             return
-        process = host.processes.tool()
-        content = process.look(formats.DATACENTER) or b""
+        process = host.processes.make_client_process()
+        content = process.read_file(formats.DATACENTER_PATH) or b""
         option = f"shutdown_policy={self.policy}"
-        changed = pve_commands.with_option(content, "ha", option)
-        program = pve_commands.file_set_contents(process, formats.DATACENTER, changed)
-        clients.run(self.node, formats.DATACENTER, program, event, then=go_down)
+        changed = pve_commands.set_config_option(content, "ha", option)
+        program = pve_commands.file_set_contents(process, formats.DATACENTER_PATH, changed)
+        clients.run(self.node, formats.DATACENTER_PATH, program, event, on_done=shut_down)
 
 
 class RestartService(Intervention, frozen=True, kw_only=True, tag="restart_service"):
-    """``systemctl restart`` of ``process`` on ``node``, as an upgrade does it; it is gone for ``down``."""
+    """Run `systemctl restart` for `process` on `node`. The service stays stopped for `down`."""
 
-    processes = (COROSYNC, PMXCFS, *HA_DAEMONS[1:])
+    valid_processes = (COROSYNC, PMXCFS, *HA_DAEMONS[1:])
     node: int
     process: str = PMXCFS
     down: Duration = Duration(500 * MS)
 
-    def do(self, world: World, event: int) -> None:
+    def apply(self, world: World, event: int) -> None:
         host = world.hosts[self.node]
 
         def start(cause: int) -> None:
@@ -149,12 +154,12 @@ class RestartService(Intervention, frozen=True, kw_only=True, tag="restart_servi
 
 
 class BreakWatchdog(Intervention, frozen=True, kw_only=True, tag="break_watchdog"):
-    """The watchdog of ``node`` (0: of each) never resets it again: one sees what fencing is for."""
+    """Prevent the watchdog from resetting `node`, to show why fencing is needed. 0 selects all nodes."""
 
-    zero_is_every = True
+    zero_means_all_nodes = True
     node: int = 0
 
-    def do(self, world: World, event: int) -> None:
+    def apply(self, world: World, event: int) -> None:
         for host in world.hosts.values():
             if self.node in (0, host.nodeid):
-                host.ha.device.bites = False
+                host.ha.watchdog.is_working = False

@@ -1,4 +1,4 @@
-"""What can happen to a host and its daemons."""
+"""Failures and changes of nodes and their daemons."""
 
 from __future__ import annotations
 
@@ -7,129 +7,134 @@ from typing import TYPE_CHECKING
 from totemviz.corosync.conf import ConfError, CorosyncConf
 from totemviz.sim.conf_edits import with_node
 from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, HOST, PMXCFS
-from totemviz.sim.interventions.base import Intervention, Problem
-from totemviz.sim.limits import NODES_MAX
-from totemviz.units import Duration, Offset
+from totemviz.sim.interventions.base import FieldError, Intervention
+from totemviz.sim.limits import MAX_NODES
+from totemviz.units import Duration, SignedDuration
 
 if TYPE_CHECKING:
     from totemviz.sim.world import World
 
 
-def _nothing_to_end(world: World, nodeid: int, *processes: str) -> str:
-    """Why there is nothing to end on a node: none of these runs."""
-    if any(world.hosts[nodeid].processes.alive(process) for process in processes):
+def _explain_not_running(world: World, nodeid: int, *processes: str) -> str:
+    """Return an error message if none of the processes is running on the node, otherwise ""."""
+    if any(world.hosts[nodeid].processes.is_alive(process) for process in processes):
         return ""
     return f"{' and '.join(processes)} on node {nodeid}: nothing runs there; start it first"
 
 
-class Kill(Intervention, frozen=True, kw_only=True, tag="kill"):
-    """SIGKILL to corosync and pmxcfs on ``node``, or only to ``process``: a program, or a daemon of the HA manager."""
+class KillProcess(Intervention, frozen=True, kw_only=True, tag="kill"):
+    """Send SIGKILL to corosync and pmxcfs on `node`, or only to `process` if it is set.
 
-    processes = (COROSYNC, PMXCFS, *HA_DAEMONS)
+    `process` is `corosync`, `pmxcfs`, `pve-ha-crm`, `pve-ha-lrm`, or `watchdog-mux`.
+    """
+
+    valid_processes = (COROSYNC, PMXCFS, *HA_DAEMONS)
     node: int
     process: str = ""
 
-    def needless(self, world: World) -> str:
-        return _nothing_to_end(world, self.node, *((self.process,) if self.process else (COROSYNC, PMXCFS)))
+    def explain_no_effect(self, world: World) -> str:
+        return _explain_not_running(world, self.node, *((self.process,) if self.process else (COROSYNC, PMXCFS)))
 
-    def do(self, world: World, event: int) -> None:
+    def apply(self, world: World, event: int) -> None:
         for process in (self.process,) if self.process else (COROSYNC, PMXCFS):
             world.hosts[self.node].kill(process, event)
 
 
-class PowerCut(Intervention, frozen=True, kw_only=True, tag="power_cut"):
-    """The host of ``node`` loses power: all is gone at once, and its disk keeps what was durable.
+class CutPower(Intervention, frozen=True, kw_only=True, tag="power_cut"):
+    """Cut the power of `node`. Data that hasn't reached its disk is lost.
 
-    ``torn``: the drive was writing back at that moment, so of what was not synced some is kept, some lost and some
-    half written, by chance; a drive with power-loss protection tears nothing. ``restart`` boots the host again.
+    With `torn`, the disk was in the middle of writing, so unsynced data is randomly kept, lost, or partly written,
+    unless the disk has power-loss protection. Use `restart` to boot the node again.
     """
 
     node: int
     torn: bool = False
 
-    def do(self, world: World, event: int) -> None:
-        world.hosts[self.node].power_cut(event, world.stream(f"power/{self.node}/{event}") if self.torn else None)
+    def apply(self, world: World, event: int) -> None:
+        world.hosts[self.node].power_cut(event, world.make_rng(f"power/{self.node}/{event}") if self.torn else None)
 
 
-class Restart(Intervention, frozen=True, kw_only=True, tag="restart"):
-    """Start whatever does not run on ``node``; boot it if it has no power."""
+class StartNode(Intervention, frozen=True, kw_only=True, tag="restart"):
+    """Boot `node` if it is off, and start any of its daemons that aren't running."""
 
     node: int
 
-    def needless(self, world: World) -> str:
+    def explain_no_effect(self, world: World) -> str:
         processes = world.hosts[self.node].processes
-        if not all(map(processes.alive, (COROSYNC, PMXCFS))):
+        if not all(map(processes.is_alive, (COROSYNC, PMXCFS))):
             return ""
         is_stuck = any(processes.threads[name].blocked for name in (COROSYNC, PMXCFS))
         return f"node {self.node} runs already" + ("; what is stuck must be killed first" if is_stuck else "")
 
-    def do(self, world: World, event: int) -> None:
+    def apply(self, world: World, event: int) -> None:
         world.hosts[self.node].boot(event)
 
 
 class AddNode(Intervention, frozen=True, kw_only=True, tag="add_node"):
-    """A new node joins the cluster (``pvecm add``): every nodelist names it, its daemons start.
+    """Add a node to the cluster, as `pvecm add` does.
 
-    It gets the next free node id, the cluster's corosync.conf, and an empty /etc/pve, which it takes over from others.
+    The node gets the next node ID and the cluster's corosync.conf. It starts with an empty /etc/pve, and synchronizes
+    it from the other nodes.
     """
 
-    def problem(self, conf: CorosyncConf) -> Problem:
-        if len(conf.nodes) >= NODES_MAX:
-            return "action", f"the cluster has {NODES_MAX} nodes, and more cannot be run"
+    def validate_fields(self, conf: CorosyncConf) -> FieldError:
+        if len(conf.nodes) >= MAX_NODES:
+            return "action", f"the cluster has {MAX_NODES} nodes, and more cannot be run"
         try:
-            self.conf_after(conf)
+            self.get_resulting_conf(conf)
         except ConfError as error:
             return "action", error.message
         return None
 
-    def conf_after(self, conf: CorosyncConf) -> CorosyncConf:
+    def get_resulting_conf(self, conf: CorosyncConf) -> CorosyncConf:
         return with_node(conf, max(node.nodeid for node in conf.nodes) + 1)
 
-    def do(self, world: World, event: int) -> None:
+    def apply(self, world: World, event: int) -> None:
         world.add_node(event)
 
 
 class SkewClock(Intervention, frozen=True, kw_only=True, tag="skew_clock"):
-    """Set the wall clock of ``node``: from now on it is ``ahead`` of true time (behind if negative; 0: right).
+    """Set the wall clock of `node` to be `ahead` of true time.
 
-    Timers, corosync's among them, run on another clock.
+    A negative value sets the clock behind, and 0 corrects it. Corosync's timers use the monotonic clock, so they aren't
+    affected.
     """
 
     node: int
-    ahead: Offset = Offset(0)
+    ahead: SignedDuration = SignedDuration(0)
 
-    def do(self, world: World, event: int) -> None:
+    def apply(self, world: World, event: int) -> None:
         world.hosts[self.node].set_clock(int(self.ahead), event)
 
 
-class Leave(Intervention, frozen=True, kw_only=True, tag="leave"):
-    """Stop pmxcfs and corosync on ``node`` the clean way (SIGTERM)."""
+class StopClusterServices(Intervention, frozen=True, kw_only=True, tag="leave"):
+    """Stop pmxcfs and corosync on `node` cleanly, with SIGTERM."""
 
     node: int
 
-    def needless(self, world: World) -> str:
-        return _nothing_to_end(world, self.node, COROSYNC, PMXCFS)
+    def explain_no_effect(self, world: World) -> str:
+        return _explain_not_running(world, self.node, COROSYNC, PMXCFS)
 
-    def do(self, world: World, event: int) -> None:
-        world.hosts[self.node].leave(event)
+    def apply(self, world: World, event: int) -> None:
+        world.hosts[self.node].stop_cluster_services(event)
 
 
-class Pause(Intervention, frozen=True, kw_only=True, tag="pause"):
-    """SIGSTOP ``process`` on ``node``, SIGCONT after ``duration``.
+class PauseProcess(Intervention, frozen=True, kw_only=True, tag="pause"):
+    """Stop `process` on `node` with SIGSTOP, and continue it after `duration`.
 
-    ``process``: corosync, pmxcfs, pve-ha-lrm, pve-ha-crm, watchdog-mux, the name of a program, or ``host``: nothing on
-    the host runs, as in a virtual machine that is paused.
+    `process` is `corosync`, `pmxcfs`, `pve-ha-crm`, `pve-ha-lrm`, `watchdog-mux`, or `host`. `host` freezes the whole
+    node, like pausing a VM.
     """
 
-    processes = (COROSYNC, PMXCFS, *HA_DAEMONS, HOST)
+    valid_processes = (COROSYNC, PMXCFS, *HA_DAEMONS, HOST)
     node: int
     duration: Duration
     process: str = COROSYNC
 
-    def do(self, world: World, event: int) -> None:
+    def apply(self, world: World, event: int) -> None:
         processes = world.hosts[self.node].processes
         if self.process == HOST:
             processes.freeze(int(self.duration), event)
         else:
             processes.pause(self.process, int(self.duration), event)
-        world.reach_changed(event)
+        world.update_reachability(event)

@@ -1,4 +1,4 @@
-"""What can happen to links between nodes, and to single datagrams on them."""
+"""Network faults that affect links or individual packets."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from totemviz.corosync.conf import CorosyncConf
-from totemviz.narration.formatting import DATAGRAM_WORDS
-from totemviz.sim.interventions.base import Intervention, Problem
-from totemviz.sim.net.links import DEVICE, Drop
+from totemviz.narration.formatting import PACKET_LABELS
+from totemviz.sim.interventions.base import FieldError, Intervention
+from totemviz.sim.net.links import QNETD_ID, DropRule
 from totemviz.totem.wire import MCAST, ORF_TOKEN
 from totemviz.trace import events as ev
 from totemviz.units import SECOND, US, Duration
@@ -18,24 +18,24 @@ if TYPE_CHECKING:
     from totemviz.sim.world import World
 
 
-def change_links(world: World, event: int, chosen: Callable[[int, int], bool], **state: object) -> None:
-    """Give the links that are ``chosen`` (source, target) another state: fields of ``network.Link``.
+def change_links(world: World, event: int, is_selected: Callable[[int, int], bool], **state: object) -> None:
+    """Set the `Link` fields in `state` on each link for which `is_selected(source, target)` is true.
 
-    Nothing happens to a link that is in this state already: what changed it is why it is so.
+    A link that already has these values is skipped, so that it keeps its original cause.
     """
     for (source, target), link in world.network.links.items():
-        if chosen(source, target) and any(getattr(link, field) != value for field, value in state.items()):
+        if is_selected(source, target) and any(getattr(link, field) != value for field, value in state.items()):
             for field, value in state.items():
                 setattr(link, field, value)
             body = ev.LinkChanged(source, target, link.cut, link.loss_percent, link.delay_ns)
             link.changed_by = world.record(ev.WORLD, event, body)
-    world.reach_changed(event)
+    world.update_reachability(event)
 
 
-class OnLinks(Intervention, frozen=True, kw_only=True):
-    """Of links from ``source`` to ``target``; 0 stands for every node."""
+class LinkIntervention(Intervention, frozen=True, kw_only=True):
+    """A change to the links from `source` to `target`, where 0 selects all nodes."""
 
-    zero_is_every = True
+    zero_means_all_nodes = True
     source: int = 0
     target: int = 0
 
@@ -51,197 +51,198 @@ class OnLinks(Intervention, frozen=True, kw_only=True):
     def datagrams(self) -> str:
         return f"the datagrams on {self.links}" if self.source or self.target else "all datagrams"
 
-    def means(self, source: int, target: int) -> bool:
+    def selects(self, source: int, target: int) -> bool:
+        """Return whether this intervention applies to the link from `source` to `target`."""
         return self.source in (0, source) and self.target in (0, target)
 
 
-class Cut(Intervention, frozen=True, kw_only=True, tag="cut"):
-    """Cut every link between ``nodes`` and the rest of the cluster, both ways; 0 is the quorum device."""
+class CutLinks(Intervention, frozen=True, kw_only=True, tag="cut"):
+    """Isolate `nodes` from the rest of the cluster, in both directions. Node 0 is the QNetd host."""
 
-    zero_is_device = True
+    zero_means_qdevice = True
     nodes: tuple[int, ...]
 
-    def do(self, world: World, event: int) -> None:
+    def apply(self, world: World, event: int) -> None:
         change_links(world, event, lambda source, target: (source in self.nodes) != (target in self.nodes), cut=True)
 
 
-class CutOneWay(Intervention, frozen=True, kw_only=True, tag="cut_one_way"):
-    """Nothing that ``source`` sends reaches ``target`` any more; the other way still works. 0 is the quorum device."""
+class CutLinkOneWay(Intervention, frozen=True, kw_only=True, tag="cut_one_way"):
+    """Drop all packets from `source` to `target`, but not the reverse. Node 0 is the QNetd host."""
 
-    zero_is_device = True
+    zero_means_qdevice = True
     source: int
     target: int
 
-    def do(self, world: World, event: int) -> None:
+    def apply(self, world: World, event: int) -> None:
         change_links(world, event, lambda *link: link == (self.source, self.target), cut=True)
 
 
-class Heal(OnLinks, frozen=True, kw_only=True, tag="heal"):
-    """Links that were cut work again."""
+class RestoreLinks(LinkIntervention, frozen=True, kw_only=True, tag="heal"):
+    """Restore the links that were cut."""
 
-    def do(self, world: World, event: int) -> None:
-        change_links(world, event, lambda *link: self.means(*link) and world.network.links[link].cut, cut=False)
+    def apply(self, world: World, event: int) -> None:
+        change_links(world, event, lambda *link: self.selects(*link) and world.network.links[link].cut, cut=False)
         if world.knet is not None and not (self.source or self.target):
-            world.knet.mend(event)
+            world.knet.repair_switches(event)
 
 
-class Loss(OnLinks, frozen=True, kw_only=True, tag="loss"):
-    """From now on links lose ``percent`` of the datagrams."""
-
-    percent: float
-
-    def do(self, world: World, event: int) -> None:
-        change_links(world, event, self.means, loss_percent=self.percent)
-
-
-class Duplicate(OnLinks, frozen=True, kw_only=True, tag="duplicate"):
-    """From now on links deliver ``percent`` of the datagrams twice."""
+class SetPacketLoss(LinkIntervention, frozen=True, kw_only=True, tag="loss"):
+    """Drop `percent` percent of the packets from now on."""
 
     percent: float
 
-    def do(self, world: World, event: int) -> None:
-        change_links(world, event, self.means, duplicate_percent=self.percent)
+    def apply(self, world: World, event: int) -> None:
+        change_links(world, event, self.selects, loss_percent=self.percent)
 
 
-class Delay(OnLinks, frozen=True, kw_only=True, tag="delay"):
-    """From now on datagrams take ``delay``, and up to ``jitter`` longer; so that one can overtake another."""
+class SetPacketDuplication(LinkIntervention, frozen=True, kw_only=True, tag="duplicate"):
+    """Deliver `percent` percent of the packets twice from now on."""
+
+    percent: float
+
+    def apply(self, world: World, event: int) -> None:
+        change_links(world, event, self.selects, duplicate_percent=self.percent)
+
+
+class SetLinkDelay(LinkIntervention, frozen=True, kw_only=True, tag="delay"):
+    """Delay each packet by `delay` plus a random time of up to `jitter`, which can reorder packets."""
 
     delay: Duration
     jitter: Duration = Duration(0)
 
-    def do(self, world: World, event: int) -> None:
-        change_links(world, event, self.means, delay_ns=int(self.delay), jitter_ns=int(self.jitter))
+    def apply(self, world: World, event: int) -> None:
+        change_links(world, event, self.selects, delay_ns=int(self.delay), jitter_ns=int(self.jitter))
 
 
-def _gone_for(world: World, event: int, duration: int, chosen: Callable[[int, int], bool]) -> None:
-    """Cut the links that are ``chosen``, for so long; those that were cut before stay so."""
-    gone = {pair for pair, link in world.network.links.items() if chosen(*pair) and not link.cut}
-    change_links(world, event, lambda *pair: pair in gone, cut=True)
-    come_back = partial(change_links, cut=False)
-    world.scheduler.after(duration, come_back, world, event, lambda *pair: pair in gone)
+def _cut_temporarily(world: World, event: int, duration_ns: int, is_selected: Callable[[int, int], bool]) -> None:
+    """Cut the selected links for `duration_ns`. Links that were already cut stay cut afterward."""
+    affected = {pair for pair, link in world.network.links.items() if is_selected(*pair) and not link.cut}
+    change_links(world, event, lambda *pair: pair in affected, cut=True)
+    restore = partial(change_links, cut=False)
+    world.scheduler.after(duration_ns, restore, world, event, lambda *pair: pair in affected)
 
 
 class FailSwitch(Intervention, frozen=True, kw_only=True, tag="fail_switch"):
-    """The switch between all nodes fails for ``duration``: none hears another, unless corosync has a second link.
+    """Turn off the switch that connects all nodes for `duration`.
 
-    That one is taken to run over another switch, as it should; knet takes it once the first answers no
-    ping. Only the quorum device is not heard then.
+    If corosync has a redundant link, that link is assumed to use another switch. knet fails over to it when its pings
+    time out, and only the QNetd host stays unreachable.
     """
 
     duration: Duration
 
-    def do(self, world: World, event: int) -> None:
+    def apply(self, world: World, event: int) -> None:
         knet = world.knet if len(world.conf.links) > 1 else None
-        _gone_for(world, event, int(self.duration), lambda *pair: DEVICE in pair or knet is None)
+        _cut_temporarily(world, event, int(self.duration), lambda *pair: QNETD_ID in pair or knet is None)
         if knet is not None:
             link = world.conf.best_link(world.conf.links)
-            knet.fail(link, event)
-            world.scheduler.after(int(self.duration), knet.mend, event, event)
+            knet.fail_switch(link, event)
+            world.scheduler.after(int(self.duration), knet.repair_switches, event, event)
 
 
 class FlapLink(Intervention, frozen=True, kw_only=True, tag="flap_link"):
-    """The network card of ``node`` flaps for ``duration``: ``every`` so often its links are gone for ``down``."""
+    """Make the NIC of `node` flap for `duration`, going down for `down` at the interval `every`."""
 
     node: int
     duration: Duration = Duration(30 * SECOND)
     every: Duration = Duration(10 * SECOND)
     down: Duration = Duration(4 * SECOND)
 
-    def problem(self, conf: CorosyncConf) -> Problem:
+    def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if not 0 < self.down < self.every:
             return "down", f"{self.down} does not fit into {self.every}; use more than 0 and less than 'every'"
         return None
 
-    def do(self, world: World, event: int) -> None:
+    def apply(self, world: World, event: int) -> None:
         end_ns = world.now_ns + int(self.duration)
 
-        def go() -> None:
-            _gone_for(world, event, int(self.down), lambda *pair: self.node in pair)
+        def flap() -> None:
+            _cut_temporarily(world, event, int(self.down), lambda *pair: self.node in pair)
             if world.now_ns + int(self.every) < end_ns:
-                world.scheduler.after(int(self.every), go)
+                world.scheduler.after(int(self.every), flap)
 
-        go()
+        flap()
 
 
-class Tamper(Intervention, frozen=True, kw_only=True):
-    """Of one datagram in flight to ``target``: the last of its ``kind`` (mcast, orf_token …) that was sent.
+class PacketIntervention(Intervention, frozen=True, kw_only=True):
+    """A change to one packet that is in flight to `target`, where 0 selects all nodes.
 
-    Where ``sent`` names the event that sent it, it is that one. ``target`` 0: every copy of it that is still on its
-    way. A copy that has arrived is out of reach.
+    The packet is the last one of its `kind`, such as `mcast` or `orf_token`, or the one that was sent by the event with
+    the ID `sent`. Copies that have already arrived aren't affected.
     """
 
-    zero_is_every = True
+    zero_means_all_nodes = True
     sent: int = 0
     target: int = 0
     kind: str = ""
 
     @property
     def datagram(self) -> str:
-        what = DATAGRAM_WORDS[self.kind] if self.kind else f"the datagram of event {self.sent}"
-        return f"{what} to node {self.target}" if self.target else what
+        label = PACKET_LABELS[self.kind] if self.kind else f"the datagram of event {self.sent}"
+        return f"{label} to node {self.target}" if self.target else label
 
-    def problem(self, conf: CorosyncConf) -> Problem:
-        if self.kind not in DATAGRAM_WORDS and (self.kind or not self.sent):
-            return "kind", f"there is no datagram {self.kind!r}; use {', '.join(DATAGRAM_WORDS)}"
+    def validate_fields(self, conf: CorosyncConf) -> FieldError:
+        if self.kind not in PACKET_LABELS and (self.kind or not self.sent):
+            return "kind", f"there is no datagram {self.kind!r}; use {', '.join(PACKET_LABELS)}"
         return None
 
 
-class DropDatagram(Tamper, frozen=True, kw_only=True, tag="drop_datagram"):
-    """It is lost."""
+class DropPacket(PacketIntervention, frozen=True, kw_only=True, tag="drop_datagram"):
+    """Drop the packet."""
 
-    def do(self, world: World, event: int) -> None:
-        for flight in world.flights(self.sent, self.target, self.kind):
-            world.scheduler.withdraw(flight)
-            source, target, sent, data = flight.args
-            world.lost(source, target, sent, data, "dropped by hand", event)
+    def apply(self, world: World, event: int) -> None:
+        for packet in world.find_packets_in_flight(self.sent, self.target, self.kind):
+            world.scheduler.cancel(packet)
+            source, target, sent, data = packet.args
+            world.record_packet_drop(source, target, sent, data, "dropped by hand", event)
 
 
-class DelayDatagram(Tamper, frozen=True, kw_only=True, tag="delay_datagram"):
-    """It takes ``duration`` longer; what is sent later may overtake it."""
+class DelayPacket(PacketIntervention, frozen=True, kw_only=True, tag="delay_datagram"):
+    """Delay the packet by `duration`. Later packets can overtake it."""
 
     duration: Duration
 
-    def do(self, world: World, event: int) -> None:
-        for flight in world.flights(self.sent, self.target, self.kind):
-            world.scheduler.withdraw(flight)
-            world.scheduler.at(flight.time_ns + int(self.duration), flight.action, *flight.args)
-            world.obstacles.datagram_hindered(flight.args[3], event)
+    def apply(self, world: World, event: int) -> None:
+        for packet in world.find_packets_in_flight(self.sent, self.target, self.kind):
+            world.scheduler.cancel(packet)
+            world.scheduler.at(packet.time_ns + int(self.duration), packet.action, *packet.args)
+            world.stall_causes.note_packet_blocked(packet.args[3], event)
 
 
-class DuplicateDatagram(Tamper, frozen=True, kw_only=True, tag="duplicate_datagram"):
-    """It arrives twice, the second time ``duration`` after the first."""
+class DuplicatePacket(PacketIntervention, frozen=True, kw_only=True, tag="duplicate_datagram"):
+    """Deliver the packet twice, with the second copy arriving `duration` after the first."""
 
     duration: Duration = Duration(50 * US)
 
-    def do(self, world: World, event: int) -> None:
-        for flight in world.flights(self.sent, self.target, self.kind):
-            world.scheduler.at(flight.time_ns + int(self.duration), flight.action, *flight.args)
+    def apply(self, world: World, event: int) -> None:
+        for packet in world.find_packets_in_flight(self.sent, self.target, self.kind):
+            world.scheduler.at(packet.time_ns + int(self.duration), packet.action, *packet.args)
 
 
-class HoldDatagram(Tamper, frozen=True, kw_only=True, tag="hold_datagram"):
-    """The next datagram from the same node to the same node overtakes it; until then it is held."""
+class ReorderPacket(PacketIntervention, frozen=True, kw_only=True, tag="hold_datagram"):
+    """Hold the packet until the next packet on the same link has overtaken it."""
 
-    def do(self, world: World, event: int) -> None:
-        for flight in world.flights(self.sent, self.target, self.kind):
-            world.scheduler.withdraw(flight)
-            world.network.held.setdefault(flight.args[:2], []).append(flight.args)
-            world.obstacles.datagram_hindered(flight.args[3], event)
+    def apply(self, world: World, event: int) -> None:
+        for packet in world.find_packets_in_flight(self.sent, self.target, self.kind):
+            world.scheduler.cancel(packet)
+            world.network.held.setdefault(packet.args[:2], []).append(packet.args)
+            world.stall_causes.note_packet_blocked(packet.args[3], event)
 
 
 class DropToken(Intervention, frozen=True, kw_only=True, tag="drop_token"):
-    """The next ``count`` tokens sent are lost on the wire."""
+    """Drop the next `count` tokens that are sent."""
 
     count: int = 1
 
-    def do(self, world: World, event: int) -> None:
-        world.network.drops[ORF_TOKEN] = Drop(self.count, 0, event)
+    def apply(self, world: World, event: int) -> None:
+        world.network.drops[ORF_TOKEN] = DropRule(self.count, 0, event)
 
 
 class DropMessage(Intervention, frozen=True, kw_only=True, tag="drop_message"):
-    """The next multicast message is lost on its way to ``target`` (0: to everybody else)."""
+    """Drop the next multicast message on its way to `target`, or to all other nodes if that is 0."""
 
-    zero_is_every = True
+    zero_means_all_nodes = True
     target: int = 0
 
-    def do(self, world: World, event: int) -> None:
-        world.network.drops[MCAST] = Drop(1, self.target, event)
+    def apply(self, world: World, event: int) -> None:
+        world.network.drops[MCAST] = DropRule(1, self.target, event)

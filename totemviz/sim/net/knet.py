@@ -1,8 +1,10 @@
-"""knet's links, in a scenario that asks for their log and wherever there are several: which one carries what.
+"""Simulation of knet's link monitoring and failover.
 
-libknet pings each host every quarter of the token timeout, and takes a link down when the last pong is older than half
-of it (``threads_heartbeat.c: _handle_check_each``); until then it sends into a dead link, also where another one works.
-The pings are not simulated: what is known is when none could be answered. Links that only lose packets stay up.
+It is active if the cluster has redundant links, or if the scenario enables knet logging. libknet pings each host every
+quarter of the token timeout, and marks a link as down when the last pong is older than half the token timeout
+(`threads_heartbeat.c: _handle_check_each`). Until then, it keeps sending on the dead link, even if another link works.
+
+Individual pings aren't simulated, only the times at which they would fail. A link that merely loses packets stays up.
 """
 
 from __future__ import annotations
@@ -10,126 +12,131 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from totemviz.sim.host.threads import COROSYNC
-from totemviz.sim.net.links import DEVICE
-from totemviz.totem.effects import Level, Log
+from totemviz.sim.net.links import QNETD_ID
+from totemviz.totem.effects import Log, LogLevel
 from totemviz.trace.events import UNKNOWN, HostLinkChanged
 from totemviz.units import MS
 
 if TYPE_CHECKING:
     from totemviz.sim.world import World
 
-PASS_NS = 200 * MS
-"""From one look at all links to the next (KNET_THREADS_TIMER_RES)."""
+TIMER_RESOLUTION_NS = 200 * MS
+"""The interval at which knet checks its links (`KNET_THREADS_TIMER_RES`)."""
 
-PONGS = 3
-"""So many must come before a link is up again, unless a message proves it."""
+PONGS_FOR_LINK_UP = 3
+"""The number of pongs that bring a link back up, unless a data packet arrives first."""
 
-Way = tuple[int, int, int]
-"""A node, the host that it pings, and over which link."""
+KnetPath = tuple[int, int, int]
+"""The ID of a node, the ID of the host that it pings, and the link number."""
 
 
-class KnetLinks:
-    """Tells of hosts that a node cannot reach any more, and of those that it hears again."""
+class KnetLinkMonitor:
+    """Monitor that detects when knet links go down or come up, logs it, and selects the active link."""
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self._awaited: set[Way] = set()
-        self._down: set[Way] = set()
+        self._timing_out: set[KnetPath] = set()
+        self._down: set[KnetPath] = set()
         self._failed: dict[int, int] = {}
-        """The links whose switch is off, by the event that it failed by."""
+        """The numbers of the links whose switch has failed, by the ID of the failure event."""
 
-    def look(self, cause: int) -> None:
-        """A link or a daemon has changed: whoever gets no pong from now on will say so."""
-        for way in self._ways():
-            if not self._runs(way[0]):  # it begins anew, with the link that answers
-                self._down.discard(way)
-                self._world.network.links[way[:2]].dead_end = -1
-            elif way not in self._awaited | self._down and not self._reaches(way):
-                self._awaited.add(way)
-                self._world.scheduler.after(self._patience_ns(way), self._give_up, way, cause)
+    def check_links(self, cause: int) -> None:
+        """Start the timeout for each path that has become unreachable after a link or daemon change."""
+        for path in self._list_paths():
+            if not self._is_corosync_running(path[0]):  # When corosync runs again, it starts with a link that works.
+                self._down.discard(path)
+                self._world.network.links[path[:2]].switch_failure_event = -1
+            elif path not in self._timing_out | self._down and not self._is_reachable(path):
+                self._timing_out.add(path)
+                self._world.scheduler.after(self._get_detection_delay_ns(path), self._mark_down, path, cause)
 
-    def heard(self, node: int, host: int, cause: int) -> None:
-        """Something came from ``host``: if all links were down, they are up where pongs come, too."""
-        ways = [(node, host, link) for link in self._world.conf.links]
-        if self._down.issuperset(ways):
-            for way in ways:
-                self._come_back(way, cause)
+    def handle_packet(self, node: int, host: int, cause: int) -> None:
+        """Note a packet from `host`. If all links to that host were down, mark the working ones as up."""
+        paths = [(node, host, link) for link in self._world.conf.links]
+        if self._down.issuperset(paths):
+            for path in paths:
+                self._mark_up(path, cause)
 
-    def fail(self, link: int, event: int) -> None:
-        """The switch that a link runs over fails, and nothing else."""
+    def fail_switch(self, link: int, event: int) -> None:
+        """Fail the switch that carries the link with the number `link`."""
         self._failed[event] = link
-        for way in self._ways():
-            if way[2] == link == self._best(way):
-                self._world.network.links[way[:2]].dead_end = event
-        self.look(event)
+        for path in self._list_paths():
+            if path[2] == link == self._get_best_link(path):
+                self._world.network.links[path[:2]].switch_failure_event = event
+        self.check_links(event)
 
-    def mend(self, cause: int, *failures: int) -> None:
-        """The switches that failed by these events work again; all of them, if none is named."""
-        mended = {self._failed.pop(event) for event in failures or [*self._failed] if event in self._failed}
-        for way in self._ways():
-            if way[2] in mended - {*self._failed.values()}:
-                self._world.network.links[way[:2]].dead_end = -1
-                pong_ns = PONGS * self._every_ns - self._since_ping_ns(way[0])
-                self._world.scheduler.after(pong_ns, self._come_back, way, cause)
+    def repair_switches(self, cause: int, *failures: int) -> None:
+        """Repair the switches that failed at the event IDs `failures`, or all switches if none are given."""
+        repaired = {self._failed.pop(event) for event in failures or [*self._failed] if event in self._failed}
+        for path in self._list_paths():
+            if path[2] in repaired - {*self._failed.values()}:
+                self._world.network.links[path[:2]].switch_failure_event = -1
+                pong_ns = PONGS_FOR_LINK_UP * self._ping_interval_ns - self._since_ping_ns(path[0])
+                self._world.scheduler.after(pong_ns, self._mark_up, path, cause)
 
-    def _ways(self) -> list[Way]:
-        pairs = (pair for pair in self._world.network.links if DEVICE not in pair)
+    def _list_paths(self) -> list[KnetPath]:
+        pairs = (pair for pair in self._world.network.links if QNETD_ID not in pair)
         return [(*pair, link) for pair in pairs for link in self._world.conf.links]
 
-    def _come_back(self, way: Way, cause: int) -> None:
-        if way in self._down and self._reaches(way):
-            self._down.remove(way)
-            self._tell(way, cause, "up", f"rx: host: {way[1]} link: {way[2]} is up")
+    def _mark_up(self, path: KnetPath, cause: int) -> None:
+        if path in self._down and self._is_reachable(path):
+            self._down.remove(path)
+            self._record_change(path, cause, "up", f"rx: host: {path[1]} link: {path[2]} is up")
 
-    def _give_up(self, way: Way, cause: int) -> None:
-        self._awaited.discard(way)
-        if not self._runs(way[0]) or self._reaches(way):
+    def _mark_down(self, path: KnetPath, cause: int) -> None:
+        self._timing_out.discard(path)
+        if not self._is_corosync_running(path[0]) or self._is_reachable(path):
             return
-        self._down.add(way)
-        self._world.network.links[way[:2]].dead_end = -1
-        self._tell(way, cause, "down", f"link: host: {way[1]} link: {way[2]} is down")
+        self._down.add(path)
+        self._world.network.links[path[:2]].switch_failure_event = -1
+        self._record_change(path, cause, "down", f"link: host: {path[1]} link: {path[2]} is down")
 
-    def _tell(self, way: Way, cause: int, change: str, text: str) -> None:
-        """Say what became of a link, and which one carries the traffic now (``host.c: _host_dstcache_update_sync``)."""
-        world, (node, host, link), best = self._world, way, self._best(way)
+    def _record_change(self, path: KnetPath, cause: int, change: str, text: str) -> None:
+        """Record a link change and the resulting best link (`host.c: _host_dstcache_update_sync`)."""
+        world, (node, host, link), best = self._world, path, self._get_best_link(path)
         if len(world.conf.links) > 1:
-            there_and_back_ns = sum(world.network.links[pair].delay_ns for pair in ((node, host), (host, node)))
-            for number, what in ((link, change), (best, "best")):
-                latency_ns = UNKNOWN if what == "down" else there_and_back_ns
-                cause = world.record(node, cause, HostLinkChanged(host, number, what, latency_ns))
-        said = f"host: host: {host} (passive) best link: {best} (pri: {world.conf.link_priority(best)})"
-        world.record(node, cause, Log(Level.INFO, "KNET", text))
-        world.record(node, cause, Log(Level.INFO, "KNET", said))
+            round_trip_ns = sum(world.network.links[pair].delay_ns for pair in ((node, host), (host, node)))
+            for number, status in ((link, change), (best, "best")):
+                latency_ns = UNKNOWN if status == "down" else round_trip_ns
+                cause = world.record(node, cause, HostLinkChanged(host, number, status, latency_ns))
+        best_link_text = f"host: host: {host} (passive) best link: {best} (pri: {world.conf.link_priority(best)})"
+        world.record(node, cause, Log(LogLevel.INFO, "KNET", text))
+        world.record(node, cause, Log(LogLevel.INFO, "KNET", best_link_text))
         if (node, host, best) in self._down:
-            world.record(node, cause, Log(Level.WARNING, "KNET", f"host: host: {host} has no active links"))
+            world.record(node, cause, Log(LogLevel.WARNING, "KNET", f"host: host: {host} has no active links"))
 
-    def _best(self, way: Way) -> int:
-        """The link that carries the traffic to that host; where none is up the last one that was."""
+    def _get_best_link(self, path: KnetPath) -> int:
+        """Return the number of the active link to a host, or the link of `path` if all links are down."""
         conf = self._world.conf
-        return conf.best_link([link for link in conf.links if (*way[:2], link) not in self._down] or way[2:])
+        return conf.best_link([link for link in conf.links if (*path[:2], link) not in self._down] or path[2:])
 
-    def _runs(self, node: int) -> bool:
+    def _is_corosync_running(self, node: int) -> bool:
         processes = self._world.hosts[node].processes
         return processes.daemon is not None and not processes.threads[COROSYNC].paused
 
-    def _is_cut(self, way: Way) -> bool:
-        links, (node, host, link) = self._world.network.links, way
+    def _is_cut(self, path: KnetPath) -> bool:
+        links, (node, host, link) = self._world.network.links, path
         return links[node, host].cut or links[host, node].cut or link in self._failed.values()
 
-    def _reaches(self, way: Way) -> bool:
-        return self._runs(way[1]) and not self._is_cut(way)
+    def _is_reachable(self, path: KnetPath) -> bool:
+        return self._is_corosync_running(path[1]) and not self._is_cut(path)
 
     @property
-    def _every_ns(self) -> int:
-        return -(-self._world.conf.totem.token_ms * MS // 4 // PASS_NS) * PASS_NS
+    def _ping_interval_ns(self) -> int:
+        return -(-self._world.conf.totem.token_ms * MS // 4 // TIMER_RESOLUTION_NS) * TIMER_RESOLUTION_NS
 
     def _since_ping_ns(self, node: int) -> int:
-        every_ns = self._every_ns
-        return (self._world.now_ns + self._world.stream(f"knet/{node}").randrange(every_ns)) % every_ns
+        interval_ns = self._ping_interval_ns
+        return (self._world.now_ns + self._world.make_rng(f"knet/{node}").randrange(interval_ns)) % interval_ns
 
-    def _patience_ns(self, way: Way) -> int:
-        """How long until the link is down: a machine that runs without corosync refuses the next ping at once."""
-        processes, since_ping_ns = self._world.hosts[way[1]].processes, self._since_ping_ns(way[0])
-        if processes.powered and processes.daemon is None and not self._is_cut(way):
-            return self._every_ns - since_ping_ns
-        return -(-self._world.conf.totem.token_ms * MS // 2 // PASS_NS) * PASS_NS - since_ping_ns
+    def _get_detection_delay_ns(self, path: KnetPath) -> int:
+        """Return the time until a path is marked as down.
+
+        A host that is up but isn't running corosync rejects the next ping, which is faster than a timeout.
+        """
+        processes, since_ping_ns = self._world.hosts[path[1]].processes, self._since_ping_ns(path[0])
+        if processes.powered and processes.daemon is None and not self._is_cut(path):
+            return self._ping_interval_ns - since_ping_ns
+        return (
+            -(-self._world.conf.totem.token_ms * MS // 2 // TIMER_RESOLUTION_NS) * TIMER_RESOLUTION_NS - since_ping_ns
+        )

@@ -1,8 +1,8 @@
-"""The wires: one link per ordered pair of nodes, each with delay, jitter, loss, duplication, and a cut.
+"""Network links with delay, jitter, loss, and duplication, one for each ordered pair of nodes.
 
-A multicast is one copy per configured node, the sender's own copy included, which comes back through a local socket and
-never meets the wire (libknet: ``_dispatch_to_local``). Chance is drawn from one stream per link, and only where a link
-has some to give.
+A multicast sends one copy to each configured node. The sender's own copy goes through a local socket and never reaches
+the network (libknet `_dispatch_to_local`). Each link has its own random stream, which is used only if the link has
+jitter, loss, or duplication.
 """
 
 from __future__ import annotations
@@ -13,19 +13,19 @@ from random import Random
 
 import msgspec
 
-from totemviz.trace.events import BY_CHANCE
+from totemviz.trace.events import RANDOM_LOSS_REASON
 from totemviz.units import US, Duration
 
 LOOPBACK_NS = 5 * US
-DEVICE = 0
-"""The quorum device's end of a link: it is no node, and gets no datagrams."""
+QNETD_ID = 0
+"""The ID that represents the QNetd host in a link. It isn't a node and receives no Totem packets."""
 
 
 class NetworkSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """What every link does. The default delay is that of three real nodes, whose token went around in 0.16 ms.
+    """The initial `delay`, random `jitter`, and `loss_percent` of every link.
 
-    ``logged``: corosync logs which hosts it cannot reach over knet, and when it hears them again; with several links it
-    always does.
+    The default delay was measured on three real nodes, whose token rotation took 0.16 ms. With `logged`, corosync logs
+    when knet links go down and come up. It always does so if the cluster has redundant links.
     """
 
     delay: Duration = Duration(50 * US)
@@ -35,7 +35,11 @@ class NetworkSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_
 
 
 class Link(msgspec.Struct):
-    """State of the link from one node to another. ``changed_by`` is the event that last changed it, -1 for none."""
+    """The state of the link from one node to another.
+
+    Attributes:
+        changed_by: The ID of the event that last changed the link, or -1.
+    """
 
     delay_ns: int
     jitter_ns: int = 0
@@ -43,12 +47,12 @@ class Link(msgspec.Struct):
     duplicate_percent: float = 0.0
     cut: bool = False
     changed_by: int = -1
-    dead_end: int = -1
-    """The event that ended knet's link to there, while the sender still takes it; -1 for none."""
+    switch_failure_event: int = -1
+    """The ID of the event that broke the knet link that the sender is still using, or -1."""
 
 
-class Drop(msgspec.Struct):
-    """The next ``count`` datagrams of a type are lost on their way to ``target`` (0: to everybody else)."""
+class DropRule(msgspec.Struct):
+    """A rule that drops the next `count` packets of one type to `target`, or to all nodes if it is 0."""
 
     count: int
     target: int
@@ -56,7 +60,7 @@ class Drop(msgspec.Struct):
 
 
 class Network:
-    """All links of a cluster."""
+    """The links between all nodes, and between each node and the QNetd host."""
 
     def __init__(
         self,
@@ -64,38 +68,45 @@ class Network:
         link: Link,
         streams: Callable[[str], Random],
         schedule: Callable[..., None],
-        arrive: Callable[[int, int, int, bytes], None],
-        lose: Callable[[int, int, int, bytes, str, int], None],
+        on_arrival: Callable[[int, int, int, bytes], None],
+        on_drop: Callable[[int, int, int, bytes, str, int], None],
         *,
-        has_device: bool = False,
+        has_qdevice: bool = False,
     ) -> None:
-        """``schedule(delay_ns, action, *args)``; ``streams(name)`` gives the random stream of that name.
+        """Create the links.
 
-        ``arrive`` is given source, target, the id of the event that sent it, and the datagram; ``lose``, when a copy
-        will not arrive, also why, and the event that is to blame (-1: the dice).
+        Args:
+            nodeids: The IDs of the nodes.
+            link: The initial state of every link.
+            streams: Returns the random generator with a given name.
+            schedule: Called as `schedule(delay_ns, action, *args)`.
+            on_arrival: Called with (source, target, ID of the send event, packet).
+            on_drop: Called with the same arguments, plus the reason and the ID of the event that caused the drop, which
+                is -1 for random loss.
+            has_qdevice: Whether to add links to the QNetd host.
         """
         self._nodeids = tuple(nodeids)
-        self._others = (DEVICE,) if has_device else ()
-        self._schedule, self._arrive, self._lose = schedule, arrive, lose
+        self._others = (QNETD_ID,) if has_qdevice else ()
+        self._schedule, self._on_arrival, self._on_drop = schedule, on_arrival, on_drop
         self.links = {pair: msgspec.structs.replace(link) for pair in permutations((*self._nodeids, *self._others), 2)}
         self._link, self._named_stream = link, streams
         self._streams = {pair: streams(f"network/{pair[0]}→{pair[1]}") for pair in self.links}
-        self.drops: dict[int, Drop] = {}
-        """What somebody asked to lose, by the type of datagram."""
+        self.drops: dict[int, DropRule] = {}
+        """The active drop rules, by Totem packet type."""
         self.held: dict[tuple[int, int], list[tuple[int, int, int, bytes]]] = {}
-        """What waits until the next datagram has overtaken it, by link."""
+        """The packets that are held until the next packet overtakes them, by (source, target)."""
 
-    def add(self, nodeid: int) -> None:
-        """One node more, with links as they all were at the beginning."""
+    def add_node(self, nodeid: int) -> None:
+        """Add the links of a new node, with the initial link settings."""
         for pair in [pair for other in (*self._nodeids, *self._others) for pair in ((nodeid, other), (other, nodeid))]:
             self.links[pair] = msgspec.structs.replace(self._link)
             self._streams[pair] = self._named_stream(f"network/{pair[0]}→{pair[1]}")
         self._nodeids = (*self._nodeids, nodeid)
 
     def send(self, source: int, target: int, datagram: bytes, sent: int) -> None:
-        """Put a datagram on its way to ``target``, or to everybody if 0."""
+        """Send a packet to `target`, or to all nodes if it is 0. `sent` is the ID of the send event."""
         if target in (0, source):
-            self._schedule(LOOPBACK_NS, self._arrive, source, source, sent, datagram)
+            self._schedule(LOOPBACK_NS, self._on_arrival, source, source, sent, datagram)
         if target == source:
             return
         drop = self.drops.get(datagram[3])
@@ -105,26 +116,26 @@ class Network:
                 del self.drops[datagram[3]]
         for nodeid in (target,) if target else self._nodeids:
             if nodeid != source:
-                self._copy(source, nodeid, datagram, sent, drop)
+                self._send_copy(source, nodeid, datagram, sent, drop)
 
-    def _copy(self, source: int, target: int, datagram: bytes, sent: int, drop: Drop | None) -> None:
+    def _send_copy(self, source: int, target: int, datagram: bytes, sent: int, drop: DropRule | None) -> None:
         link, copy = self.links[source, target], (source, target, sent, datagram)
         if drop is not None and drop.target in (0, target):
-            self._lose(*copy, "dropped by hand", drop.cause)
+            self._on_drop(*copy, "dropped by hand", drop.cause)
             return
-        if link.cut or link.dead_end >= 0:
-            self._lose(*copy, "link is cut", link.changed_by if link.cut else link.dead_end)
+        if link.cut or link.switch_failure_event >= 0:
+            self._on_drop(*copy, "link is cut", link.changed_by if link.cut else link.switch_failure_event)
             return
         delay_ns = link.delay_ns
         if link.jitter_ns or link.loss_percent or link.duplicate_percent:
             stream = self._streams[source, target]
             if link.loss_percent and stream.random() * 100 < link.loss_percent:
-                self._lose(*copy, BY_CHANCE, -1)
+                self._on_drop(*copy, RANDOM_LOSS_REASON, -1)
                 return
             if link.jitter_ns:
                 delay_ns += stream.randrange(link.jitter_ns)
             if link.duplicate_percent and stream.random() * 100 < link.duplicate_percent:
-                self._schedule(delay_ns + link.delay_ns, self._arrive, *copy)
-        self._schedule(delay_ns, self._arrive, *copy)
+                self._schedule(delay_ns + link.delay_ns, self._on_arrival, *copy)
+        self._schedule(delay_ns, self._on_arrival, *copy)
         for late in self.held.pop((source, target), ()):
-            self._schedule(delay_ns + 1, self._arrive, *late)
+            self._schedule(delay_ns + 1, self._on_arrival, *late)

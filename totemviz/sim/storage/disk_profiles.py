@@ -1,12 +1,11 @@
-"""Storage devices as data: how long an fsync takes, how often it takes much longer, and who says so.
+"""Profiles of the fsync latency of typical storage devices.
 
-An fsync figure is a property of a device *and* of the file system, kernel and controller above it; published figures
-for the same class of device differ by a factor of ten. Each profile is therefore one plausible member of its class;
-``profiles.toml`` says what its figure rests on. Tails, stalls and the rates of large writes are estimates.
+Fsync latency also depends on the file system, kernel, and controller, and published results for one class of device
+vary by a factor of ten. Each profile is therefore only one plausible example. `disk_profiles.toml` gives its sources.
+Tail latencies, stalls, and transfer rates are estimates.
 
-Latency is drawn log-normally: half of all syncs are faster than the median, one in a hundred slower than the 99th
-percentile. On top of it a profile may *stall* now and then (garbage collection, block erase, a disk that spins up, a
-storage network that retransmits), which no bell curve tells.
+Latency follows a log-normal distribution. A profile can add occasional stalls, which represent garbage collection,
+block erases, spin-up, or retransmissions on a storage network.
 """
 
 from __future__ import annotations
@@ -19,22 +18,24 @@ from random import Random
 
 import msgspec
 
-# Decimal's ln and exp are correctly rounded everywhere; the C library's are not, and a draw must be the same to the
-# nanosecond on every machine.
-_EXACT = Context(prec=18)
-_ONE = 1 << 32
-_P99_SCORE = Decimal("2.303")  # the 99th percentile of the sum of twelve uniforms below, in standard deviations
+# Decimal's ln and exp are correctly rounded on every platform, unlike those of the C library. A sample must be
+# identical to the nanosecond on every machine.
+_DECIMAL_CONTEXT = Context(prec=18)
+_FIXED_POINT_ONE = 1 << 32
+_P99_SCORE = Decimal("2.303")  # The 99th percentile of a sum of 12 uniform values, in standard deviations.
 
 
 class DiskProfile(msgspec.Struct, frozen=True):
-    """One class of storage device. Times in nanoseconds.
+    """The performance characteristics of one class of storage device.
 
-    ``fsync_per_second`` is what a loop of write + fsync (pveperf's FSYNCS/SECOND) reports, stalls included;
-    ``sync_median_ns`` and ``sync_p99_ns`` are the bell curve alone.
-    A sync stalls ``stalls_per_million_syncs`` times in a million, for a uniformly drawn ``stall_min_ns`` to
-    ``stall_max_ns``.
-    With ``power_loss_protection`` the drive's own cache survives a power cut.
-    ``transfer_mb_per_second`` is the rate of large writes that go on for long: what a backup on this disk gets.
+    Attributes:
+        fsync_per_second: The rate that `pveperf` would report, including stalls.
+        sync_median_ns: The median sync latency, excluding stalls.
+        sync_p99_ns: The 99th percentile of the sync latency, excluding stalls.
+        stalls_per_million_syncs: How often a sync stalls, for a uniformly distributed time between `stall_min_ns` and
+            `stall_max_ns`.
+        transfer_mb_per_second: The sustained rate of large writes, such as those of a backup.
+        power_loss_protection: Whether the drive's cache survives a power loss.
     """
 
     name: str
@@ -48,35 +49,45 @@ class DiskProfile(msgspec.Struct, frozen=True):
     transfer_mb_per_second: int = 100
     power_loss_protection: bool = False
 
-    def draw_sync_ns(self, rng: Random) -> int:
-        """How long one sync takes, in nanoseconds, always at least 1.
+    def sample_sync_ns(self, rng: Random) -> int:
+        """Return a random sync latency in nanoseconds, which is at least 1.
 
-        Same generator state = same answer, on every platform: the standard normal score is the sum of twelve uniform
-        integers (mean removed), and the exponential is computed in exact decimal arithmetic.
+        The result is identical on all platforms. The normal variate is the sum of 12 uniform integers, and the
+        exponential is computed in decimal arithmetic.
         """
-        score = _EXACT.divide(Decimal(sum(rng.getrandbits(32) for _ in range(12)) - 6 * (_ONE - 1)), _ONE)
-        spread = _spread(self.sync_median_ns, self.sync_p99_ns)
-        latency_ns = int(_EXACT.multiply(self.sync_median_ns, _EXACT.exp(_EXACT.multiply(spread, score))))
-        if rng.getrandbits(32) * 1_000_000 < self.stalls_per_million_syncs * _ONE:
-            latency_ns += self.stall_min_ns + rng.getrandbits(32) * (self.stall_max_ns - self.stall_min_ns) // _ONE
+        score = _DECIMAL_CONTEXT.divide(
+            Decimal(sum(rng.getrandbits(32) for _ in range(12)) - 6 * (_FIXED_POINT_ONE - 1)), _FIXED_POINT_ONE
+        )
+        sigma = _compute_sigma(self.sync_median_ns, self.sync_p99_ns)
+        latency_ns = int(
+            _DECIMAL_CONTEXT.multiply(
+                self.sync_median_ns, _DECIMAL_CONTEXT.exp(_DECIMAL_CONTEXT.multiply(sigma, score))
+            )
+        )
+        if rng.getrandbits(32) * 1_000_000 < self.stalls_per_million_syncs * _FIXED_POINT_ONE:
+            latency_ns += (
+                self.stall_min_ns + rng.getrandbits(32) * (self.stall_max_ns - self.stall_min_ns) // _FIXED_POINT_ONE
+            )
         return max(1, latency_ns)
 
 
 @lru_cache
-def _spread(median_ns: int, p99_ns: int) -> Decimal:
-    """The log-normal's sigma, from its median and its 99th percentile."""
-    return _EXACT.divide(_EXACT.ln(_EXACT.divide(Decimal(p99_ns), Decimal(median_ns))), _P99_SCORE)
+def _compute_sigma(median_ns: int, p99_ns: int) -> Decimal:
+    """Return the sigma of a log-normal distribution with the given median and 99th percentile."""
+    return _DECIMAL_CONTEXT.divide(
+        _DECIMAL_CONTEXT.ln(_DECIMAL_CONTEXT.divide(Decimal(p99_ns), Decimal(median_ns))), _P99_SCORE
+    )
 
 
-def _profiles() -> dict[str, DiskProfile]:
+def _load_profiles() -> dict[str, DiskProfile]:
     table = tomllib.loads(Path(__file__).with_name("disk_profiles.toml").read_text(encoding="utf-8"))
     return {name: msgspec.convert({"name": name, **fields}, DiskProfile) for name, fields in table.items()}
 
 
-PROFILES = _profiles()
-"""All profiles by name, roughly in the order in which one would choose them."""
+DISK_PROFILES = _load_profiles()
+"""All disk profiles by name, roughly from most to least suitable for a cluster node."""
 
 
-def unknown_disk(name: str) -> str:
-    """Why there is no disk of this name; empty if there is one."""
-    return "" if name in PROFILES else f"unknown disk {name!r}; use one of {', '.join(PROFILES)}"
+def find_profile_error(name: str) -> str:
+    """Return an error message if there is no disk profile with this name, otherwise ""."""
+    return "" if name in DISK_PROFILES else f"unknown disk {name!r}; use one of {', '.join(DISK_PROFILES)}"

@@ -1,7 +1,7 @@
-"""What /etc/pve holds before the story begins: the tree of a small cluster that has been running for a while.
+"""The config.db with which the nodes of a simulation start.
 
-It is built by the same tree and the same database code that run later, once per run, and every disk starts with a copy.
-A scenario may name a config.db instead, of a real node or of an earlier run.
+By default, it is generated once per run with the regular pmxcfs code, and copied to every disk. A scenario can instead
+supply a config.db from a real node or an earlier run.
 """
 
 from __future__ import annotations
@@ -14,50 +14,56 @@ from random import Random
 import apsw
 
 from totemviz.corosync.conf import CorosyncConf, dump
-from totemviz.ha.formats import RESOURCES, config_path
+from totemviz.ha.formats import RESOURCES_PATH, guest_config_path
 from totemviz.pmxcfs.database import Database, DatabaseError
 from totemviz.pmxcfs.memdb import Memdb
-from totemviz.sim.host.pve_commands import GUEST_CONF
-from totemviz.sim.limits import DATABASE_BYTES_MAX
+from totemviz.sim.host.pve_commands import DEFAULT_GUEST_CONFIG
+from totemviz.sim.limits import MAX_DATABASE_BYTES
 from totemviz.sim.storage.disk import Disk
-from totemviz.sim.storage.disk_profiles import PROFILES
+from totemviz.sim.storage.disk_profiles import DISK_PROFILES
 
 CONFIG_DB = "config.db"
-SEED_WRITER = 1
-"""Node id stamped on the first entries."""
+INITIAL_WRITER = 1
+"""The node ID that is recorded as the writer of the initial entries."""
 
 STORAGE_CFG = b"dir: local\n\tpath /var/lib/vz\n\tcontent iso,vztmpl,backup\n"
 DATACENTER_CFG = b"keyboard: en-us\n"
 
 
-def seed_database(conf: CorosyncConf, epoch_s: int, guests: dict[str, str], *, protects: bool = True) -> bytes:
-    """A complete config.db for the nodes of ``conf``, files dated ``epoch_s``.
+def create_initial_database(
+    conf: CorosyncConf, epoch_s: int, guests: dict[str, str], *, protects: bool = True
+) -> bytes:
+    """Return the content of a config.db for a small, established cluster.
 
-    The ``guests``, each (``vm:100``) on the node of that name, which HA ``protects`` or not.
+    Args:
+        conf: The cluster's corosync configuration.
+        epoch_s: The modification time of all files, as a Unix time.
+        guests: The name of each guest's node, by service ID, such as `vm:100`.
+        protects: Whether to add the guests as HA resources.
     """
-    folders = ["nodes", "priv", "priv/lock", "ha", "virtual-guest"]
-    for name in dict.fromkeys(node.name for node in conf.nodes):  # two nodes may have one name, and then one folder
-        home = f"nodes/{name}"
-        folders += [home, f"{home}/qemu-server", f"{home}/lxc", f"{home}/priv"]
+    directories = ["nodes", "priv", "priv/lock", "ha", "virtual-guest"]
+    for name in dict.fromkeys(node.name for node in conf.nodes):  # Nodes with the same name share one directory.
+        node_dir = f"nodes/{name}"
+        directories += [node_dir, f"{node_dir}/qemu-server", f"{node_dir}/lxc", f"{node_dir}/priv"]
     files = {
         "corosync.conf": dump(conf).encode(),
         "storage.cfg": STORAGE_CFG,
         "datacenter.cfg": DATACENTER_CFG,
         "user.cfg": b"user:root@pam:1:0:::root@example.com:::\n",
     }
-    files |= {config_path(sid, node): GUEST_CONF for sid, node in guests.items()}
+    files |= {guest_config_path(sid, node): DEFAULT_GUEST_CONFIG for sid, node in guests.items()}
     if guests and protects:
-        files[RESOURCES] = "".join(f"{sid.replace(':', ': ')}\n\tstate started\n\n" for sid in guests).encode()
-    disk = Disk(PROFILES["nvme"], Random(0))
+        files[RESOURCES_PATH] = "".join(f"{sid.replace(':', ': ')}\n\tstate started\n\n" for sid in guests).encode()
+    disk = Disk(DISK_PROFILES["nvme"], Random(0))
     database = Database(lambda: disk.connect(CONFIG_DB), disk.drain_io)
     entries, _ = database.open(epoch_s)
     tree = Memdb(entries)
-    changes = [tree.mkdir(folder, SEED_WRITER, epoch_s).change for folder in folders]
+    changes = [tree.mkdir(directory, INITIAL_WRITER, epoch_s).change for directory in directories]
     for path, text in files.items():
-        if (created := tree.create(path, SEED_WRITER, epoch_s).change) is not None:
-            changes += [created, tree.write(path, text, SEED_WRITER, epoch_s).change]
+        if (created := tree.create(path, INITIAL_WRITER, epoch_s).change) is not None:
+            changes += [created, tree.write(path, text, INITIAL_WRITER, epoch_s).change]
     for change in changes:
-        if change is not None:  # a node may have a name that /etc/pve takes for no folder
+        if change is not None:  # A node's name might not be a valid directory name.
             database.write(change)
     database.close()
     content = disk.read_file(CONFIG_DB)
@@ -65,17 +71,21 @@ def seed_database(conf: CorosyncConf, epoch_s: int, guests: dict[str, str], *, p
     return content
 
 
-def disk_with(content: bytes, log: bytes) -> Disk:
-    """A disk in memory with a config.db and its write-ahead log."""
-    return Disk(PROFILES["nvme"], Random(0), {CONFIG_DB: content} | ({f"{CONFIG_DB}-wal": log} if log else {}))
+def make_scratch_disk(content: bytes, wal: bytes) -> Disk:
+    """Return an in-memory disk that holds a config.db and its write-ahead log, which can be empty."""
+    return Disk(DISK_PROFILES["nvme"], Random(0), {CONFIG_DB: content} | ({f"{CONFIG_DB}-wal": wal} if wal else {}))
 
 
-def loaded(content: bytes, log: bytes) -> Memdb:
-    """The tree that pmxcfs loads. Raises DatabaseError or DuplicateVmidError where it would not start.
+def load_memdb(content: bytes, wal: bytes) -> Memdb:
+    """Load a config.db and its write-ahead log as pmxcfs would, and return the tree.
 
-    Refused is also what SQLite would run when the tree is read: it may be without end.
+    Databases with views, triggers, or generated columns are rejected, because reading them might never end.
+
+    Raises:
+        DatabaseError: The database is invalid or empty.
+        DuplicateVmidError: Two guests have the same VMID.
     """
-    disk = disk_with(content, log)
+    disk = make_scratch_disk(content, wal)
     try:
         connection = disk.connect(CONFIG_DB)
         for kind, name, sql in connection.execute("SELECT type, name, sql FROM sqlite_master"):
@@ -92,24 +102,30 @@ def loaded(content: bytes, log: bytes) -> Memdb:
         disk.close()
 
 
-def packed(content: bytes, log: bytes) -> str:
-    """A config.db as a scenario keeps it, with its log folded in. Raises DatabaseError, DuplicateVmidError."""
-    loaded(content, log)
-    disk = disk_with(content, log)
+def pack_database(content: bytes, wal: bytes) -> str:
+    """Return a config.db and its write-ahead log as compressed base64 text, for use in a scenario.
+
+    Raises `DatabaseError` or `DuplicateVmidError` if pmxcfs couldn't load the database.
+    """
+    load_memdb(content, wal)
+    disk = make_scratch_disk(content, wal)
     try:
         return b64encode(zlib.compress(disk.export(CONFIG_DB), 9)).decode()
     finally:
         disk.close()
 
 
-def unpacked(text: str) -> bytes:
-    """The config.db that ``packed`` has packed. Raises DatabaseError, DuplicateVmidError if pmxcfs would not start."""
-    unpacker = zlib.decompressobj()
+def unpack_database(text: str) -> bytes:
+    """Return the config.db that `pack_database` encoded.
+
+    Raises `DatabaseError` or `DuplicateVmidError` if the data is damaged, too large, or unusable by pmxcfs.
+    """
+    decompressor = zlib.decompressobj()
     try:
-        content = unpacker.decompress(b64decode(text), DATABASE_BYTES_MAX)
+        content = decompressor.decompress(b64decode(text), MAX_DATABASE_BYTES)
     except (zlib.error, ValueError):
         raise DatabaseError("it is damaged") from None
-    if not unpacker.eof:
-        raise DatabaseError(f"it has more than {DATABASE_BYTES_MAX} bytes")
-    loaded(content, b"")
+    if not decompressor.eof:
+        raise DatabaseError(f"it has more than {MAX_DATABASE_BYTES} bytes")
+    load_memdb(content, b"")
     return content

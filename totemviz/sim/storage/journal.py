@@ -1,12 +1,11 @@
-"""What a host's kernel makes of its disk: the figures, each with its source, and when a change waits for the disk.
+"""A model of the file system journal, which determines when a buffered write blocks.
 
-A change of a file goes to memory, and costs next to nothing on the slowest disk. But a *journal* must take note of it,
-if only of the file's new time. A disk that hangs stops the journal in the middle of a commit, and from then on
-every change waits with it, until the disk answers. So a hung disk stops pmxcfs within seconds.
+A write normally goes only to memory, but the journal must record it, if only to update the file's mtime. If the disk
+hangs during a journal commit, every later write waits. A hung disk therefore blocks pmxcfs within seconds.
 
-Measured on Linux 6.18 with real file systems on a disk that hangs or is slow at will, below a program that writes as
-corosync and pmxcfs do, and below a node of a real HA cluster. A real drive's own driver gives up after a while (resets,
-then I/O errors); that was not measured, nor was ZFS.
+The constants were measured on Linux 6.18, with real file systems on a disk that could be stalled or slowed. The
+workloads were a program that writes like corosync and pmxcfs, and a node of a real HA cluster. Driver timeouts and ZFS
+were not measured.
 """
 
 from __future__ import annotations
@@ -15,58 +14,74 @@ from random import Random
 
 from totemviz.units import SECOND
 
-FLUSHER_WAKES_NS = 5 * SECOND
-"""Linux: ``dirty_writeback_centisecs`` 500."""
+FLUSHER_INTERVAL_NS = 5 * SECOND
+"""The interval between the kernel's writeback runs (`dirty_writeback_centisecs` = 500)."""
 
 DIRTY_EXPIRE_NS = 30 * SECOND
-"""What has been changed for so long is written out: ``dirty_expire_centisecs`` 3000. ZFS does it after 5 s."""
+"""The age at which dirty data is written back (`dirty_expire_centisecs` = 3000). ZFS uses 5 s."""
 
 REQUESTS_IN_FLIGHT = 16
-"""Of a backup: it has 16 workers (vzdump.conf: ``max-workers``)."""
+"""The number of concurrent requests of a backup (`max-workers` in vzdump.conf)."""
 
 BACKUP_REQUEST_BYTES = 1 << 20
-"""A backup reads and writes in large pieces; vzdump's are up to 1 MiB."""
+"""The size of a backup request. vzdump uses up to 1 MiB."""
 
-SYNC_TURNS = 8
-"""An fsync asks the disk several times, and waits each time for what is in flight. Measured on a stick with 10 MB/s
-that a backup reads: 11 to 13 s, at worst 21 s; one turn is 1.6 s."""
+SYNC_ROUND_TRIPS = 8
+"""The number of times that an fsync waits for all requests in flight.
 
-CREATE_TURNS_MAX = 3
-"""The same for a file that is created anew: 1.4 to 2.9 s, at worst 4.1 s. Guests' small writes never held one up."""
+On a 10 MB/s USB stick during a backup, one wait takes 1.6 s. An fsync took 11 to 13 s, and at most 21 s.
+"""
 
+MAX_CREATE_ROUND_TRIPS = 3
+"""The maximum number of times that recreating a file waits for all requests in flight.
 
-COMMIT_NS = 5 * SECOND
-"""ext4 with Debian's mount options (ext4(5): commit). On a host where something writes all the time, as journald does,
-SQLite's first change that waited began 0 to 6.4 s after the disk hung (23 runs), on a node with HA 0.9 to 7.7 s (10 of
-12 runs; in two the changes went on). Kernel stacks: write() waits for the journal to note the file's new time."""
-
-CREATE_NS = 2 * SECOND
-"""A file created anew waited in 22 of 22 runs from here on, in 1 of 4 before; and always if another one was created
-since the disk fell silent."""
+On a 10 MB/s USB stick during a backup, it took 1.4 to 2.9 s, and at most 4.1 s. Small writes by guests never delayed
+it.
+"""
 
 
-class Journal:
-    """The journal of a file system. ``rng`` draws at which moment its commits fall.
+COMMIT_INTERVAL_NS = 5 * SECOND
+"""The journal commit interval of ext4 with Debian's mount options (`commit` in ext4(5)).
 
-    It commits every ``commit_ns``, and hangs from then on if the disk does; None: nobody else writes on that disk.
+With a constant writer such as journald, SQLite first blocked 0 to 6.4 s after the disk hung (23 runs). On a node with
+HA, it blocked after 0.9 to 7.7 s in 10 of 12 runs, and didn't block in the other two. Kernel stacks showed `write()`
+waiting for the journal to record the new mtime.
+"""
+
+CREATE_BLOCKS_AFTER_NS = 2 * SECOND
+"""How long after a disk hangs the recreation of a file starts to block.
+
+It blocked in 22 of 22 runs after this time, and in 1 of 4 runs before it. It always blocked if another file had been
+created since the disk hung.
+"""
+
+
+class FileSystemJournal:
+    """The journal of one file system. `rng` determines the phase of its periodic commits.
+
+    Attributes:
+        commit_ns: The commit interval, or None if no other process writes to the disk.
     """
 
     def __init__(self, rng: Random | None = None) -> None:
-        self.commit_ns: int | None = COMMIT_NS
-        self.create_ns = CREATE_NS
-        self._phase_ns = rng.randrange(COMMIT_NS) if rng is not None else 0
+        self.commit_ns: int | None = COMMIT_INTERVAL_NS
+        self.create_ns = CREATE_BLOCKS_AFTER_NS
+        self._phase_ns = rng.randrange(COMMIT_INTERVAL_NS) if rng is not None else 0
         self._synced_ns = self._created_ns = -1
 
-    def synced(self, now_ns: int) -> None:
-        """Somebody asks for a sync: the journal commits at once."""
+    def note_sync(self, now_ns: int) -> None:
+        """Note a sync request, which makes the journal commit immediately."""
         self._synced_ns = now_ns
 
-    def waits(self, *, creates: bool, silent_since_ns: int, now_ns: int) -> bool:
-        """Whether a change begun now must wait, the disk being silent since then."""
+    def must_wait(self, *, creates: bool, silent_since_ns: int, now_ns: int) -> bool:
+        """Return whether a change at `now_ns` blocks on a disk that has hung since `silent_since_ns`.
+
+        If `creates` is true, this also records the creation of a file.
+        """
         if creates:
-            again = self._created_ns >= silent_since_ns
+            created_since_hang = self._created_ns >= silent_since_ns
             self._created_ns = now_ns
-            if again or now_ns - silent_since_ns >= self.create_ns:
+            if created_since_hang or now_ns - silent_since_ns >= self.create_ns:
                 return True
         commit_ns = self.commit_ns
         if commit_ns is None:

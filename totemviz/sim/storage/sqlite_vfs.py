@@ -1,16 +1,14 @@
-"""The file system SQLite sees: an APSW VFS over images in memory, which reports every operation SQLite issues.
+"""An in-memory SQLite VFS that reports every I/O operation to the simulated disk.
 
-A `DiskVfs` is one *process'* view of a disk. SQLite runs a whole transaction at one instant of virtual time, so its
-view runs ahead of the disk: the view has every operation at once, the disk gets them one by one as virtual time passes
-(`totemviz.sim.storage.disk`). When the process dies its view is abandoned with it; a connection that is still open then
-scribbles on an image nobody reads.
+A `DiskVfs` is one process's view of a disk. SQLite runs a whole transaction at a single virtual instant, so the view
+reflects each operation immediately, while the disk completes the operations over time. When the process dies, its view
+is abandoned, and open connections can no longer affect the disk.
 
-Two things are not what a real unix VFS does, and both are invisible to pmxcfs: APSW offers no shared memory, so WAL
-needs exclusive locking (pmxcfs is the only process on its database anyway) and there is no ``-shm`` file; and there are
-no locks: a database may be open once.
+There are two differences from the Unix VFS, and neither matters to pmxcfs. APSW offers no shared memory, so WAL mode
+needs exclusive locking and has no `-shm` file. There are also no file locks, so a database can be open only once.
 """
 
-# ruff: noqa: N802 -- SQLite names the methods it calls, and documents them
+# ruff: noqa: N802 -- SQLite defines the names of the VFS methods
 
 from __future__ import annotations
 
@@ -25,22 +23,22 @@ import msgspec
 from totemviz.pmxcfs.effects import DiskIo
 from totemviz.pmxcfs.linux_errno import Errno
 
-Files: TypeAlias = dict[str, bytearray]
-"""File contents by name."""
+FileContents: TypeAlias = dict[str, bytearray]
+"""File contents by file name."""
 
 _SQLITE_ERROR: dict[int, int] = {Errno.EIO: apsw.SQLITE_IOERR, Errno.ENOSPC: apsw.SQLITE_FULL}
-_EPOCH_DAY = 2440587.5  # 1970-01-01 as a Julian day: no clock is read here
+_EPOCH_DAY = 2440587.5  # 1970-01-01 as a Julian day. The real clock is never read.
 _serial = itertools.count(1)
 
 
-class Operation(msgspec.Struct, frozen=True, gc=False):
-    """One I/O with the data it carries. A truncate's ``io.offset`` is the new size; a sync carries nothing."""
+class DiskOperation(msgspec.Struct, frozen=True, gc=False):
+    """An I/O operation and the data that it writes. For a truncate, `io.offset` is the new size."""
 
     io: DiskIo
     data: bytes = b""
 
-    def apply(self, files: Files) -> None:
-        """Do to ``files`` what this operation does to a disk; gaps read as zeros. A sync changes no content."""
+    def apply(self, files: FileContents) -> None:
+        """Apply this operation to `files`. Gaps are filled with zeros, and a sync changes nothing."""
         io = self.io
         if io.op == "sync":
             return
@@ -57,46 +55,49 @@ class Operation(msgspec.Struct, frozen=True, gc=False):
 
 
 class DiskVfs(apsw.VFS):
-    """A registered VFS over ``files``. ``issue`` hears of each operation first and answers 0 or an errno."""
+    """A registered SQLite VFS that is backed by `files`.
 
-    def __init__(self, files: Files, issue: Callable[[Operation], int]) -> None:
+    `issue` is called before each operation. It returns 0 to accept the operation, or an errno to fail it.
+    """
+
+    def __init__(self, files: FileContents, issue: Callable[[DiskOperation], int]) -> None:
         self.name = f"totemviz-disk-{next(_serial)}"
         self.files = files
         self.databases: set[str] = set()
-        """Names of the databases open now."""
+        """The names of the databases that are currently open."""
         self.touched: set[str] = set()
-        """Names of all files SQLite ever opened here: databases, journals and WALs."""
+        """The names of all files that SQLite has opened, including journals and WALs."""
         self._issue = issue
         self._connections: list[apsw.Connection] = []
         super().__init__(self.name)
 
     def connect(self, name: str) -> apsw.Connection:
-        """Open database ``name``, creating it if absent, ready for WAL. Raises `apsw.BusyError` if it is open."""
+        """Open or create the database `name`. Raise `apsw.BusyError` if it is already open."""
         if name in self.databases:
             raise apsw.BusyError(f"{name} is open already: a virtual disk has no locks between connections")
         _seed_sqlite()
         connection = apsw.Connection(name, vfs=self.name)
-        # Without it SQLite wants shared memory for WAL and quietly stays in journal_mode=delete.
+        # Without exclusive locking, WAL needs shared memory, and SQLite silently keeps journal_mode=delete.
         if connection.pragma("locking_mode", "exclusive") != "exclusive":  # pragma: no cover
             raise RuntimeError("SQLite refused locking_mode=exclusive")
-        connection.pragma("temp_store", "memory")  # no scratch files
+        connection.pragma("temp_store", "memory")  # Avoid temporary files.
         self._connections.append(connection)
         return connection
 
     def abandon(self) -> None:
-        """The process is gone: report nothing any more, close what it left open and unregister."""
+        """Stop reporting operations, close all connections without a checkpoint, and unregister."""
         self._issue = lambda _: 0
         for connection in self._connections:
-            with suppress(apsw.ConnectionClosedError):  # its owner closed it in time
+            with suppress(apsw.ConnectionClosedError):  # The connection might already be closed.
                 connection.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
                 connection.close(True)
         self.unregister()
 
     def perform(self, op: str, file: str, offset: int = 0, length: int = 0, data: bytes = b"") -> None:
-        """Issue one operation and apply it to the view. Raises `apsw.IOError` or `apsw.FullError` if it is refused."""
-        operation = Operation(DiskIo(op, file, offset, length), data)
-        if refusal := self._issue(operation):
-            raise apsw.exception_for(_SQLITE_ERROR[refusal])
+        """Issue an operation and apply it. Raise `apsw.IOError` or `apsw.FullError` if the disk rejects it."""
+        operation = DiskOperation(DiskIo(op, file, offset, length), data)
+        if error_number := self._issue(operation):
+            raise apsw.exception_for(_SQLITE_ERROR[error_number])
         operation.apply(self.files)
 
     def xOpen(self, name: str | apsw.URIFilename | None, flags: list[int]) -> apsw.VFSFile:
@@ -109,7 +110,7 @@ class DiskVfs(apsw.VFS):
 
     def xDelete(self, filename: str, syncdir: bool) -> None:
         self.perform("delete", filename)
-        if syncdir:  # the unix VFS syncs the directory; what it costs is a sync
+        if syncdir:  # The Unix VFS syncs the directory, which costs as much as a file sync.
             self.perform("sync", filename)
 
     def xAccess(self, pathname: str, flags: int) -> bool:
@@ -135,7 +136,7 @@ class DiskVfs(apsw.VFS):
 
 
 class _DiskFile:
-    """An open file of a disk; SQLite is told of the same device as by its unix VFS."""
+    """An open file, which reports the same device characteristics as SQLite's Unix VFS."""
 
     def __init__(self, vfs: DiskVfs, file: str, is_database: bool) -> None:
         self._vfs = vfs
@@ -177,12 +178,13 @@ class _DiskFile:
         return 4096
 
     def xDeviceCharacteristics(self) -> int:
-        # Without powersafe overwrite SQLite pads every commit to a sector: more than twice the writes of a real pmxcfs.
+        # Without powersafe overwrite, SQLite pads each commit to a full sector, and makes more than twice as many
+        # writes as a real pmxcfs.
         return apsw.SQLITE_IOCAP_POWERSAFE_OVERWRITE | getattr(apsw, "SQLITE_IOCAP_SUBPAGE_READ", 0)
 
 
-class _Seed(apsw.VFS):
-    """The default VFS for the moment in which SQLite seeds its generator."""
+class _SeedVfs(apsw.VFS):
+    """A temporary default VFS that supplies a fixed seed to SQLite's random generator."""
 
     def __init__(self) -> None:
         super().__init__("totemviz-seed", makedefault=True)
@@ -192,11 +194,11 @@ class _Seed(apsw.VFS):
 
 
 def _seed_sqlite() -> None:
-    """Make SQLite's random numbers, and with them the salts in a WAL's header, the same in every run.
+    """Seed SQLite's random generator, so that the salts in a WAL header are the same in every run.
 
-    SQLite has one generator per process and seeds it from the *default* VFS, whatever VFS a connection uses.
+    SQLite has one generator per process, and always seeds it from the default VFS.
     """
-    seed = _Seed()
-    apsw.randomness(0)  # forget
-    apsw.randomness(1)  # seed
+    seed = _SeedVfs()
+    apsw.randomness(0)  # Reset the generator.
+    apsw.randomness(1)  # Reseed it from the temporary VFS.
     seed.unregister()

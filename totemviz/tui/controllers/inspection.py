@@ -1,4 +1,4 @@
-"""Asking the screen: what its words and keys mean, where a value comes from, which events have some words."""
+"""The controller for read-only actions: help, glossary, value origins, copying, and filtering."""
 
 from __future__ import annotations
 
@@ -7,95 +7,110 @@ from typing import TYPE_CHECKING
 
 from textual.widgets import Input
 
-from totemviz.analysis.provenance import Origin, origins, other_origins
-from totemviz.narration.event_text import sentence
-from totemviz.narration.formatting import span, who
+from totemviz.analysis.provenance import ValueOrigin, find_node_origins, iter_cluster_origins
+from totemviz.narration.event_text import describe_event
+from totemviz.narration.formatting import format_duration, format_node
 from totemviz.narration.glossary import GLOSSARY
-from totemviz.tui.screens.dialogs import Menu, Table
-from totemviz.tui.screens.glossary import Words
-from totemviz.tui.screens.help import about, help_lines
-from totemviz.tui.tabs.events import EventList, matcher
+from totemviz.tui.screens.dialogs import MenuDialog, TextDialog
+from totemviz.tui.screens.glossary import GlossaryDialog
+from totemviz.tui.screens.help import format_help, format_panel_help
+from totemviz.tui.tabs.events import EventListPanel, compile_event_filter
 from totemviz.tui.widgets.base import Panel
-from totemviz.tui.widgets.tab_bar import TabBar, Tabs
+from totemviz.tui.widgets.tab_bar import TabBar, TabContainer
 
 if TYPE_CHECKING:
-    from totemviz.tui.app import Cockpit
+    from totemviz.tui.app import TotemvizApp
 
 
-class Looking:
-    """The keys that only look."""
+class InspectionController:
+    """The controller for the keys that show information without changing the cluster."""
 
-    def __init__(self, cockpit: Cockpit) -> None:
-        self.app = cockpit
+    def __init__(self, app: TotemvizApp) -> None:
+        self.app = app
 
-    def help(self) -> None:
-        """All keys; first what the focused panel is about."""
-        panel, others = self.app.arrangement.focused_panel, self.app.lesson.other_keys()
-        first = [*([others, ""] if others else []), *(about(panel) if panel is not None else [])]
-        self.app.push_screen(Table("keys and signs", [*first, *help_lines(tuple(self.app.keys.values()))]))
+    def show_help(self) -> None:
+        """Show the help screen, starting with a description of the focused panel."""
+        panel, answer_keys = self.app.layout.focused_panel, self.app.lesson.describe_answer_keys()
+        intro = [*([answer_keys, ""] if answer_keys else []), *(format_panel_help(panel) if panel is not None else [])]
+        self.app.push_screen(TextDialog("keys and signs", [*intro, *format_help(tuple(self.app.keys.values()))]))
 
-    def words(self) -> None:
-        """What the words mean, first those on the screen."""
-        self.app.travel.pause()
-        lines = (line for panel in self.app.base.query(Panel) if panel.is_on_screen for line in panel.drawing.lines)
-        seen = "\n".join("".join(text for text, _ in line) for line in lines)
-        names = sorted(GLOSSARY, key=lambda name: re.search(rf"(?<!\w){re.escape(name)}(?!\w)", seen) is None)
-        self.app.push_screen(Words(names), lambda _: self.app.refresh_panels())
+    def show_glossary(self) -> None:
+        """Show the glossary, starting with the terms that are currently on screen."""
+        self.app.playback.pause()
+        lines = (
+            line for panel in self.app.main_screen.query(Panel) if panel.is_on_screen for line in panel.drawing.lines
+        )
+        screen_text = "\n".join("".join(text for text, _ in line) for line in lines)
+        names = sorted(GLOSSARY, key=lambda name: re.search(rf"(?<!\w){re.escape(name)}(?!\w)", screen_text) is None)
+        self.app.push_screen(GlossaryDialog(names), lambda _: self.app.refresh_panels())
 
-    def origins(self) -> None:
-        """What stands on the screen, each with the event that set it; enter goes there, and on as ``y`` does."""
-        cursor, view = self.app.session.cursor, self.app.session.cursor.view
-        nodeid = self.app.chosen or view.token.node or next(iter(view.nodes), 0)
-        if nodeid not in view.nodes:
+    def show_origins(self) -> None:
+        """List the displayed values with the event that set each one.
+
+        Selecting a value moves the cursor to its event and opens the why tab.
+        """
+        cursor, state = self.app.session.cursor, self.app.session.cursor.state
+        nodeid = self.app.selected_node or state.token.node or next(iter(state.nodes), 0)
+        if nodeid not in state.nodes:
             return
-        self.app.travel.pause()
-        own = [origin._replace(name=f"{who(view, nodeid)}: {origin.name}") for origin in origins(cursor, nodeid)]
+        self.app.playback.pause()
+        node_origins = [
+            origin._replace(name=f"{format_node(state, nodeid)}: {origin.name}")
+            for origin in find_node_origins(cursor, nodeid)
+        ]
         options = []
-        for origin in [*own, *other_origins(cursor)]:
-            told = "since before anything here"
+        for origin in [*node_origins, *iter_cluster_origins(cursor)]:
+            description = "since before anything here"
             if (event := origin.event) is not None:
-                told = f"{span(self.app.session.cursor_time_ns - event.time_ns)} ago: {sentence(event, view)}"
-            options.append((origin, f"{origin.name:<14} {origin.value:<13} {told}"))
+                description = f"{format_duration(self.app.session.cursor_time_ns - event.time_ns)} ago: {describe_event(event, state)}"
+            options.append((origin, f"{origin.name:<14} {origin.value:<13} {description}"))
 
-        def go(_: str, origin: Origin) -> None:
+        def on_select(_: str, origin: ValueOrigin) -> None:
             if origin.event is None:
                 self.app.refresh_panels()
                 return
-            here = cursor.position + 1
-            self.app.travel.picked = origin.event.id
+            event_number = cursor.position + 1
+            self.app.playback.picked_event_id = origin.event.id
             cursor.move_to(origin.event.id)
-            self.app.arrangement.open("why")
-            self.app.travel.arrived(quiet=True, notice=f"“{origin.name}” comes from here. g #{here} goes back.")
+            self.app.layout.open("why")
+            self.app.playback.refresh_after_move(
+                suppress_highlights=True, notice=f"“{origin.name}” comes from here. g #{event_number} goes back."
+            )
 
-        self.app.offer(Menu("where does it come from?", options, {"enter": "go there, and ask why"}), go)
+        self.app.show_menu(
+            MenuDialog("where does it come from?", options, {"enter": "go there, and ask why"}), on_select
+        )
 
-    def copy(self) -> None:
-        panel = self.app.arrangement.shown_panel
+    def copy_panel(self) -> None:
+        """Copy the text of the current panel to the clipboard."""
+        panel = self.app.layout.shown_panel
         lines = ["".join(text for text, _ in line).rstrip() for line in panel.drawing.lines]
         if not any(lines):
-            self.app.say("There is nothing to copy here: choose a panel with tab, or a click.")
+            self.app.show_notice("There is nothing to copy here: choose a panel with tab, or a click.")
             return
         self.app.copy_to_clipboard("\n".join(lines) + "\n")
-        self.app.say(f"Copied {len(lines)} lines of “{panel.border_title or (panel.id or '').removeprefix('page-')}”.")
+        self.app.show_notice(
+            f"Copied {len(lines)} lines of “{panel.border_title or (panel.id or '').removeprefix('page-')}”."
+        )
 
-    # ------------------------------------------------------------------------------------------------------ the filter
+    # Event filter
 
-    def ask_filter(self) -> None:
-        self.app.arrangement.open("events")
-        box = self.app.query_one(Tabs).filter_field()
-        box.display = True
-        self.app.screen.set_focus(box)  # at once: the next keys may be here already
+    def prompt_for_filter(self) -> None:
+        self.app.layout.open("events")
+        field = self.app.query_one(TabContainer).get_filter_input()
+        field.display = True
+        self.app.screen.set_focus(field)  # Set the focus immediately, because more keys might already be queued.
 
-    def filter(self, words: str) -> None:
-        """Show only events that have these words, in the list and in the diagram."""
-        self.app.keep = matcher(words, self.app.session.cursor.view)
-        self.app.query_one("#page-events", EventList).set_filter(self.app.keep)
+    def apply_filter(self, query: str) -> None:
+        """Show only the events that match `query` in the event list and the space-time diagram."""
+        self.app.event_filter = compile_event_filter(query, self.app.session.cursor.state)
+        self.app.query_one("#page-events", EventListPanel).set_filter(self.app.event_filter)
         bar = self.app.query_one(TabBar)
-        bar.filter_words = words.strip()
+        bar.filter_query = query.strip()
         bar.redraw()
 
-    def forget_filter(self) -> None:
-        for box in self.app.query("#filter").results(Input):
-            box.display = False
-            box.value = ""
-        self.filter("")
+    def clear_filter(self) -> None:
+        for field in self.app.query("#filter").results(Input):
+            field.display = False
+            field.value = ""
+        self.apply_filter("")

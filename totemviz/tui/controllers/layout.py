@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING
 from textual.screen import Screen
 from textual.widget import Widget
 
-from totemviz.tui.tabs import PAGES
+from totemviz.tui.tabs import TABS
 from totemviz.tui.widgets.base import Panel
 from totemviz.tui.widgets.node_table import table_rows
-from totemviz.tui.widgets.presentation import LECTURE, Lecture
-from totemviz.tui.widgets.tab_bar import Tabs
+from totemviz.tui.widgets.presentation import LECTURE, PresentationView
+from totemviz.tui.widgets.tab_bar import TabContainer
 
 if TYPE_CHECKING:
-    from totemviz.tui.app import Cockpit
+    from totemviz.tui.app import TotemvizApp
     from totemviz.tui.widgets.lesson import LessonPanel
 
 STYLES = Path(__file__).with_name("lesson.tcss")
@@ -29,7 +29,7 @@ PLACES = {
     "#right": {"stages", "writes"},
     "#top": {"ring", "stages", "writes"},
     "#nodes": {"nodes"},
-    "#tabs": {*PAGES},
+    "#tabs": {*TABS},
 }
 """Parts of the screen, each with what a step may show there; beside other panels there is room for the ring."""
 
@@ -57,25 +57,25 @@ PICTURE_COLUMNS, OTHER_ROWS = 42, 6
 """What the ring takes of a small screen, and all that stands over and under the two."""
 
 
-class Arrangement:
+class LayoutController:
     """Gives the panels their places."""
 
-    def __init__(self, cockpit: Cockpit) -> None:
-        self.app = cockpit
+    def __init__(self, app: TotemvizApp) -> None:
+        self.app = app
         self.few: frozenset[str] = frozenset()
-        """Of ``FEW`` what the lesson shows."""
+        """Of `FEW` what the lesson shows."""
         self._page = ""  # looked at in a lesson, in the place of what its step is about
         self.kept: frozenset[str] = frozenset()  # what free play shows; nothing: everything
         self.few_before: frozenset[str] = frozenset()
         """What it goes back to from everything; nothing: it never showed few things."""
         self._arranged: tuple[object, ...] | None = None
-        self.lecture: Lecture | None = None
+        self.lecture: PresentationView | None = None
         self.text: LessonPanel | None = None
         """What a lesson says. Both are made when somebody first wants them."""
 
     @property
     def base(self) -> Screen[object]:
-        return self.app.base
+        return self.app.main_screen
 
     @property
     def is_small(self) -> bool:
@@ -97,13 +97,19 @@ class Arrangement:
 
     def arrange(self) -> None:
         """What the lesson is about, or free play keeps, is on the screen; the rest steps back."""
-        run = self.app.leading
+        run = self.app.guiding_lesson
         place = (run, run.index if run is not None else None)
         if self._arranged is None or self._arranged[0] != place:
             self._page = ""
         if run is not None:
-            self._text().show(run, self.app.lesson.text, self.app.doors.next_lesson() if run.finished else None)
-        shown = self.kept if run is None else frozenset(run.lesson.shown(min(run.index, len(run.lesson.steps) - 1)))
+            self._text().show(
+                run, self.app.lesson.fill_placeholders, self.app.main_menu.find_next_lesson() if run.finished else None
+            )
+        shown = (
+            self.kept
+            if run is None
+            else frozenset(run.lesson.get_visible_panels(min(run.index, len(run.lesson.steps) - 1)))
+        )
         if (wanted := (place, shown, self._page, self.app.size, self.is_small)) == self._arranged:
             return
         self._arranged = wanted
@@ -115,14 +121,14 @@ class Arrangement:
         if shown:
             self._read_styles()
         is_large = shown > {"ring"} and shown <= {FEW.get(name, name) for name in LARGE}
-        page = next((name for name in PAGES if name in shown), "")
+        page = next((name for name in TABS if name in shown), "")
         self.base.set_class(bool(shown), TAKEN)
         self.base.set_class(has_text, TEXT)
         self.base.set_class(has_text and shown <= {"ring", "writes"}, QUIET)
         self.base.set_class(bool(page), PAGED)
         self.base.set_class(is_large, LECTURE)
         if is_large and self.lecture is None:
-            self.lecture = Lecture()
+            self.lecture = PresentationView()
             self.base.query_one("#body").mount(self.lecture, before=0)
         self.base.set_class(not has_text and "ring" in shown and self.is_small, PICTURED)
         self._place_table(has_text and self.is_small and shown == {"ring", "nodes"})
@@ -131,7 +137,7 @@ class Arrangement:
         if self.text is not None:
             self.text.set_class(not has_text, BACK)
         if page:
-            self.base.query_one(Tabs).open(page).focus()
+            self.base.query_one(TabContainer).open(page).focus()
 
     def _text(self) -> LessonPanel:
         """The panel of lessons: who takes none need not wait for it."""
@@ -152,12 +158,14 @@ class Arrangement:
 
     def _place_table(self, is_tabled: bool) -> None:
         """On a small screen a table stands below both the ring and the text, if that has room there."""
-        run, text = self.app.taken, self.text
+        run, text = self.app.active_lesson, self.text
         if text is None:
             return
-        rows = self.app.size.height - OTHER_ROWS - table_rows(self.app.session.cursor.view)
+        rows = self.app.size.height - OTHER_ROWS - table_rows(self.app.session.cursor.state)
         columns = self.app.size.width - PICTURE_COLUMNS
-        is_tabled &= run is not None and run.step is not None and text.rows_of(run.step, columns - 4) < rows
+        is_tabled &= (
+            run is not None and run.step is not None and text.estimate_step_height(run.step, columns - 4) < rows
+        )
         self.base.set_class(is_tabled, TABLED)
         if is_tabled:
             text.styles.offset, text.styles.width, text.styles.height = (PICTURE_COLUMNS, 0), columns, rows
@@ -177,7 +185,7 @@ class Arrangement:
 
     def keep_in_play(self, shown: Iterable[str]) -> None:
         """Who leaves a lesson keeps its panels and the ring; after one about the ring, what a lecture shows."""
-        parts = frozenset(shown) - PAGES.keys()
+        parts = frozenset(shown) - TABS.keys()
         self.keep(LARGE if parts and parts <= LARGE | {"writes"} else {"ring", *(parts or {"states"})})
 
     def large_panels(self) -> Iterable[Panel]:
@@ -189,9 +197,9 @@ class Arrangement:
     def open(self, page: str) -> None:
         """Show a page of the tabs; where few things are shown, in their place, or these again."""
         self.app.session.panel = page
-        if self.app.leading is None and not self.kept:
+        if self.app.guiding_lesson is None and not self.kept:
             self.app.refresh_panels()
-            self.app.screen.set_focus(self.base.query_one(Tabs).open(page))
+            self.app.screen.set_focus(self.base.query_one(TabContainer).open(page))
             return
         self._page = "" if page == self._page else page
         self.app.refresh_panels()
@@ -218,10 +226,10 @@ class Arrangement:
         """The panel that has the focus, else the page that is open; where few things are large, the ring."""
         if self.lecture is not None and self.is_large:
             return self.lecture.panels[0]
-        return self.focused_panel or self.base.query_one(f"#page-{self.base.query_one(Tabs).page}", Panel)
+        return self.focused_panel or self.base.query_one(f"#page-{self.base.query_one(TabContainer).active_tab}", Panel)
 
     def _show_alone(self, panel: Widget, top: Widget) -> None:
-        """Only this of all that ``top`` contains."""
+        """Only this of all that `top` contains."""
         self.base.add_class(ONE)
         inner = panel
         while inner is not top:

@@ -1,4 +1,4 @@
-"""Going through time: steps, jumps, playing forward and backward, stops. The cockpit has it."""
+"""The controller for moving through time: stepping, seeking, playing, and breakpoints."""
 
 from __future__ import annotations
 
@@ -10,340 +10,392 @@ from typing import TYPE_CHECKING, Any
 
 from textual.timer import Timer
 
-from totemviz.debugger.cursor import Step
-from totemviz.narration.formatting import grouped
-from totemviz.session.jobs import Instalments
+from totemviz.debugger.cursor import StepUnit
+from totemviz.narration.formatting import format_thousands
+from totemviz.session.jobs import Job
 from totemviz.session.session import Session
-from totemviz.tui.controllers.playback_clock import BUDGET_S, FRAMES_PER_SECOND, Player
-from totemviz.tui.render.glyphs import with_letters
+from totemviz.tui.controllers.playback_clock import FRAME_BUDGET_S, FRAMES_PER_SECOND, PlaybackClock
+from totemviz.tui.render.glyphs import replace_node_ids
 from totemviz.tui.screens import dialogs as ask
-from totemviz.tui.screens.dialogs import MADE_AGAIN, OPENED, RUNS_ON, Ask, Menu, Progress, Run
-from totemviz.tui.tabs import PAGES
-from totemviz.tui.tabs.events import matcher
+from totemviz.tui.screens.dialogs import (
+    ADVANCE_LABELS,
+    REPLAY_LABELS,
+    RESTORE_LABELS,
+    JobRunner,
+    MenuDialog,
+    ProgressDialog,
+    PromptDialog,
+)
+from totemviz.tui.tabs import TABS
+from totemviz.tui.tabs.events import compile_event_filter
 from totemviz.tui.widgets.scrubber import Scrubber
-from totemviz.units import CLOCK, MS, Duration, clock_ns
+from totemviz.units import MS, TIME_OF_DAY_PATTERN, Duration, parse_time_of_day
 
 if TYPE_CHECKING:
-    from totemviz.tui.app import Cockpit
+    from totemviz.tui.app import TotemvizApp
 
-STEP_WORDS = {
-    Step.HOP: "token hop",
-    Step.MEMBERSHIP: "new ring",
-    Step.STAGE: "stage of a token visit",
-    Step.DELIVERED: "message delivered everywhere",
-    Step.EVENTFUL: "end of the idle rounds",
+STEP_NAMES = {
+    StepUnit.HOP: "token hop",
+    StepUnit.MEMBERSHIP: "new ring",
+    StepUnit.STAGE: "stage of a token visit",
+    StepUnit.DELIVERED: "message delivered everywhere",
+    StepUnit.EVENTFUL: "end of the idle rounds",
 }
 TIME_STEP_NS = 100 * MS
-EVENTS_AT_A_TIME = 2_000_000
-"""A run that plays is held after so many new events: they take half a gigabyte."""
+MAX_EVENTS_PER_PLAY = 2_000_000
+"""Playback pauses after this many new events, which take about half a gigabyte of memory."""
 
-NEW = "new"
-BOOTING = "The cluster comes up …"
+NEW_BREAKPOINT = "new"
+BOOTING_NOTICE = "The cluster comes up …"
 BOOT_BUDGET_S, BOOT_PAUSE_S = 0.12, 0.005
 
 
-class Travel:
-    """Where in time the cockpit is: what moves the cursor, lets time run, and holds it."""
+class PlaybackController:
+    """The controller that moves the cursor, and starts and pauses playback.
 
-    def __init__(self, cockpit: Cockpit) -> None:
-        self.app = cockpit
-        self.player = Player(time.monotonic, cockpit.settings.speed)
-        self._frames: Timer | None = None
-        self._events_before = 0
-        self.booting: Iterator[int] | None = None
+    Attributes:
+        clock: The playback clock.
+        boot_job: The job that is booting the cluster on screen, or None.
+        now_ns: The displayed virtual time.
+        suppress_highlights: Whether the last move was a jump, so that changes aren't highlighted.
+    """
+
+    def __init__(self, app: TotemvizApp) -> None:
+        self.app = app
+        self.clock = PlaybackClock(time.monotonic, app.settings.speed)
+        self._frame_timer: Timer | None = None
+        self._event_count_at_start = 0
+        self.boot_job: Iterator[int] | None = None
         self.now_ns = 0
-        self.quiet = True
-        self.picked = -1
-        """The event that somebody went to, and none near it: why explains that one, and not the latest news."""
+        self.suppress_highlights = True
+        self.picked_event_id = -1
+        """The event that the user explicitly jumped to, or -1.
 
-    def arrived(self, quiet: bool = False, notice: str = "") -> None:
-        """The cursor moved: show it."""
+        The why tab explains this event instead of the latest notable one.
+        """
+
+    def refresh_after_move(self, suppress_highlights: bool = False, notice: str = "") -> None:
+        """Update the displayed time and the notice after the cursor has moved, and redraw."""
         self.now_ns = self.app.session.cursor_time_ns
-        self.quiet = quiet
+        self.suppress_highlights = suppress_highlights
         self.app.notice = notice
         self.app.refresh_panels()
 
-    def held(self) -> str:
-        """Why the run waits here, as whoever holds it says; empty if nobody does."""
-        if self.app.taken is not None and (told := self.app.lesson.held()) is not None:
-            return told
-        if self.app.story is not None and (told := self.app.story.held()):
-            return told
-        halt = self.app.session.halt
-        return f"Held: {halt.why}." if halt is not None else ""
+    def get_pause_notice(self) -> str:
+        """Return the reason why a lesson, demo, or breakpoint paused playback, or "" if none did."""
+        if self.app.active_lesson is not None and (notice := self.app.lesson.get_pause_notice()) is not None:
+            return notice
+        if self.app.demo is not None and (notice := self.app.demo.get_pause_notice()):
+            return notice
+        pause_reason = self.app.session.pause_reason
+        return f"Held: {pause_reason.text}." if pause_reason is not None else ""
 
-    # ------------------------------------------------------------------------------------------------------ booting
+    # Booting
 
-    def boot(self) -> None:
-        """Let the cluster come up, a slice at a time, while the screen is already there; whatever is done ends that."""
-        if self.booting is None or not self.app.is_running:  # the program is ending
+    def continue_boot(self) -> None:
+        """Run one time slice of `boot_job`, redraw, and schedule the next slice.
+
+        Stepping, playing, or an intervention cancels the job.
+        """
+        if self.boot_job is None or not self.app.is_running:  # The job was canceled, or the app is exiting.
             return
-        until_s = time.process_time() + BOOT_BUDGET_S  # on a busy machine more frames would only take longer
-        for _ in self.booting:
+        # Use CPU time, because more frames would only slow down a busy computer.
+        until_s = time.process_time() + BOOT_BUDGET_S
+        for _ in self.boot_job:
             if time.process_time() >= until_s:
-                self.app.session.come_to_end()
-                self.arrived(quiet=True, notice=BOOTING)
-                self.app.set_timer(BOOT_PAUSE_S, self.boot)
+                self.app.session.seek_to_simulated_end()
+                self.refresh_after_move(suppress_highlights=True, notice=BOOTING_NOTICE)
+                self.app.set_timer(BOOT_PAUSE_S, self.continue_boot)
                 return
-        self.booting = None
-        self.arrived(quiet=True, notice=self.held())
+        self.boot_job = None
+        self.refresh_after_move(suppress_highlights=True, notice=self.get_pause_notice())
 
-    def open_saved(self, work: Instalments[None]) -> None:
-        """Make a saved session again while the screen is already there; one that does not fit together ends the app."""
+    def restore_saved_session(self, job: Job[None]) -> None:
+        """Run the job that restores a saved session. If the session is inconsistent, exit the app."""
 
-        def opened(_: object) -> None:
-            self.app.keep_from_now(self.app.session)
-            self.arrived(quiet=True, notice=self.held())
-            if self.app.session.panel in PAGES:
-                self.app.arrangement.open(self.app.session.panel)
+        def on_done(_: object) -> None:
+            self.app.start_autosave(self.app.session)
+            self.refresh_after_move(suppress_highlights=True, notice=self.get_pause_notice())
+            if self.app.session.panel in TABS:
+                self.app.layout.open(self.app.session.panel)
 
-        def stopped() -> None:
-            self.app.keep_from_now(self.app.session)
-            self._stopped("Stopped: so far the saved run has come.")
+        def on_cancel() -> None:
+            self.app.start_autosave(self.app.session)
+            self._handle_cancel("Stopped: so far the saved run has come.")
 
-        def refused(error: Exception) -> None:
-            self.app.refused = error
+        def on_error(error: Exception) -> None:
+            self.app.load_error = error
             self.app.exit()
 
-        self.work(work, opened, OPENED, stopped, refused)
-        self.app.first = self.app.screen
+        self.run_job(job, on_done, RESTORE_LABELS, on_cancel, on_error)
+        self.app.startup_dialog = self.app.screen
 
-    # ------------------------------------------------------------------------------------------------- what grows
+    # Growing sessions
 
-    def watch(self, session: Session) -> None:
-        """Take in what comes, whatever is on the screen, and follow what goes on."""
+    def poll_session(self, session: Session) -> None:
+        """Keep reading the events of a growing session in the background, and play it if it is live."""
 
-        def take_in() -> None:
-            until_s = time.monotonic() + BUDGET_S
+        def read_events() -> None:
+            until_s = time.monotonic() + FRAME_BUDGET_S
             while session.grow() and time.monotonic() < until_s:
                 pass
-            if not session.grows:
+            if not session.is_growing:
                 timer.stop()
                 if self.app.session is session:
-                    self.app.doors.tell_what_happened()
-            if self.app.session is session and not self.player.playing:
+                    self.app.main_menu.show_report()
+            if self.app.session is session and not self.clock.playing:
                 self.app.refresh_panels()
 
-        timer = self.app.set_interval(1 / FRAMES_PER_SECOND, take_in, name="grows")
-        if session.goes_on:
-            self.play()
+        timer = self.app.set_interval(1 / FRAMES_PER_SECOND, read_events, name="grows")
+        if session.is_live:
+            self.toggle_play()
 
-    # ------------------------------------------------------------------------------------------------------ long work
+    # Long jobs
 
-    def work(
+    def run_job(
         self,
-        work: Instalments[Any],
-        done: Callable[[Any], None],
-        words: tuple[str, str] = MADE_AGAIN,
-        given_up: Callable[[], None] | None = None,
-        refused: Callable[[Exception], None] | None = None,
+        job: Job[Any],
+        on_done: Callable[[Any], None],
+        labels: tuple[str, str] = REPLAY_LABELS,
+        on_cancel: Callable[[], None] | None = None,
+        on_error: Callable[[Exception], None] | None = None,
     ) -> None:
-        """Do something that may take long: then behind a bar, and escape gives it up. ``done`` takes its result."""
-        run = Run(work)
+        """Run a job, and show a progress dialog if it doesn't finish quickly.
 
-        def ended(finished: bool | None) -> None:
-            if run.error is not None and refused is not None:
-                refused(run.error)
-            elif run.error is not None:
-                nodes = self.app.session.cursor.view.nodes.values()
-                self.app.say(f"That cannot be done: {with_letters(str(run.error), nodes)}.")
+        Args:
+            job: The job to run.
+            on_done: Called with the result of the job.
+            labels: The title and the cancel hint of the progress dialog.
+            on_cancel: Called if the user presses Escape. By default, a notice is shown.
+            on_error: Called with the exception if the job fails. By default, a notice is shown.
+        """
+        runner = JobRunner(job)
+
+        def on_close(finished: bool | None) -> None:
+            if runner.error is not None and on_error is not None:
+                on_error(runner.error)
+            elif runner.error is not None:
+                nodes = self.app.session.cursor.state.nodes.values()
+                self.app.show_notice(f"That cannot be done: {replace_node_ids(str(runner.error), nodes)}.")
             elif finished:
-                done(run.result)
-            elif given_up is not None:
-                given_up()
+                on_done(runner.result)
+            elif on_cancel is not None:
+                on_cancel()
             else:
-                self.app.say("Given up: nothing is changed.")
-            if finished and was_playing and not self.player.playing:
-                self.play()
+                self.app.show_notice("Given up: nothing is changed.")
+            if finished and was_playing and not self.clock.playing:
+                self.toggle_play()
 
-        was_playing = self.player.playing
-        if run.on(ask.AT_ONCE_S):
+        was_playing = self.clock.playing
+        if runner.run_for(ask.PROGRESS_DELAY_S):
             was_playing = False
-            ended(True)
+            on_close(True)
         else:
             self.pause()
-            self.app.push_screen(Progress(run, words), ended)
+            self.app.push_screen(ProgressDialog(runner, labels), on_close)
 
-    def _run_on(self, work: Instalments[bool], arrived: Callable[[bool], None]) -> None:
-        """Let the run go on, as far as may be; escape stops it where it is."""
-        self.work(work, arrived, RUNS_ON, partial(self._stopped, "Stopped: so far the run has come."))
+    def _run_forward_job(self, job: Job[bool], on_done: Callable[[bool], None]) -> None:
+        """Run a job that advances the session. If the user cancels it, stay at the point that it reached."""
+        self.run_job(job, on_done, ADVANCE_LABELS, partial(self._handle_cancel, "Stopped: so far the run has come."))
 
-    def _stopped(self, notice: str) -> None:
-        self.app.session.come_to_end()
-        self.arrived(quiet=True, notice=notice)
+    def _handle_cancel(self, notice: str) -> None:
+        self.app.session.seek_to_simulated_end()
+        self.refresh_after_move(suppress_highlights=True, notice=notice)
 
-    def _arrived_there(self, _more: bool = True) -> None:
-        self.arrived(quiet=True, notice=self.held())
+    def _finish_seek(self, _has_more: bool = True) -> None:
+        self.refresh_after_move(suppress_highlights=True, notice=self.get_pause_notice())
 
-    # -------------------------------------------------------------------------------------------------------- steps
+    # Stepping and seeking
 
     def step(self, unit: str) -> None:
-        """Forward to where the next such step ends."""
+        """Step forward by one `unit`, which is a `StepUnit` value such as "hop"."""
         self.pause()
-        step = self._seen(unit)
+        step = self._resolve_step_unit(unit)
 
-        def arrived(found: bool) -> None:
-            self.arrived(notice=self.held() or ("" if found else self._nothing_ahead(step)))
+        def on_done(has_moved: bool) -> None:
+            self.refresh_after_move(
+                notice=self.get_pause_notice() or ("" if has_moved else self._format_not_found(step))
+            )
 
-        self._run_on(self.app.session.going_forward(step), arrived)
+        self._run_forward_job(self.app.session.step_forward_job(step), on_done)
 
-    def _seen(self, unit: str) -> Step:
-        """Where nothing but the ring is in sight, a step is what can be seen there: the next node."""
-        step = Step(unit)
-        return Step.HOP if step in (Step.STAGE, Step.EVENT) and self.app.arrangement.is_quiet else step
+    def _resolve_step_unit(self, unit: str) -> StepUnit:
+        """Convert `unit` to a `StepUnit`, using a token hop if smaller steps aren't visible in this layout."""
+        step = StepUnit(unit)
+        return StepUnit.HOP if step in (StepUnit.STAGE, StepUnit.EVENT) and self.app.layout.is_quiet else step
 
-    def _nothing_ahead(self, step: Step) -> str:
+    def _format_not_found(self, step: StepUnit) -> str:
         if not self.app.session.can_intervene:
-            return f"There is no further {STEP_WORDS.get(step, step.value)} in this recording."
-        return f"No {STEP_WORDS.get(step, step.value)} in the next two minutes: change something with w or x."
+            return f"There is no further {STEP_NAMES.get(step, step.value)} in this recording."
+        return f"No {STEP_NAMES.get(step, step.value)} in the next two minutes: change something with w or x."
 
-    def back(self, unit: str) -> None:
-        """Back to where the previous such step ended."""
+    def step_back(self, unit: str) -> None:
+        """Step backward by one `unit`, which is a `StepUnit` value such as "hop"."""
         self.pause()
-        step = self._seen(unit)
-        found = self.app.session.back(step)
-        self.arrived(notice="" if found else f"There is no earlier {STEP_WORDS.get(step, step.value)}.")
+        step = self._resolve_step_unit(unit)
+        has_moved = self.app.session.step_back(step)
+        self.refresh_after_move(notice="" if has_moved else f"There is no earlier {STEP_NAMES.get(step, step.value)}.")
 
-    def by_time(self, sign: int) -> None:
-        self._go_on(sign * TIME_STEP_NS)
+    def step_time(self, direction: int) -> None:
+        """Move forward (`direction` is 1) or backward (-1) by `TIME_STEP_NS`."""
+        self._seek_by(direction * TIME_STEP_NS)
 
-    def to_time(self, time_ns: int) -> None:
-        """To the last event not later than that, as somebody dragged the bar there."""
+    def seek_to_time(self, time_ns: int) -> None:
+        """Move to the last event at or before `time_ns`."""
         self.pause()
         self.app.session.cursor.seek_time(time_ns)
-        self.arrived(quiet=True)
+        self.refresh_after_move(suppress_highlights=True)
 
-    def to_trouble(self, sign: int) -> None:
-        """To where the next trouble or new ring begins, or the one before, as the marks of the bar have them."""
-        ticks, timeline = self.app.base.query_one(Scrubber).ticks, self.app.session.timeline
+    def seek_to_anomaly(self, direction: int) -> None:
+        """Move to the next (`direction` is 1) or previous (-1) fault or membership change on the time bar."""
+        ticks, timeline = self.app.main_screen.query_one(Scrubber).ticks, self.app.session.timeline
         ticks.sync(timeline, len(timeline))
-        ways = [time_ns for time_ns in ticks.begins() if (time_ns - self.now_ns) * sign > 0]
-        if ways:
-            self.to_time(min(ways) if sign > 0 else max(ways))
+        candidates = [time_ns for time_ns in ticks.list_anomaly_times() if (time_ns - self.now_ns) * direction > 0]
+        if candidates:
+            self.seek_to_time(min(candidates) if direction > 0 else max(candidates))
         else:
-            self.app.say(f"No trouble is known {'after' if sign > 0 else 'before'} this moment.")
+            self.app.show_notice(f"No trouble is known {'after' if direction > 0 else 'before'} this moment.")
 
-    def to_start(self) -> None:
-        self.jump(0)
+    def seek_to_start(self) -> None:
+        self.seek_to_event(0)
 
-    def to_end(self) -> None:
-        """To the last event there is, and on with what goes on."""
-        self.jump(len(self.app.session.timeline) - 1, picked=False)
-        if self.app.session.goes_on:
-            self.play()
+    def seek_to_end(self) -> None:
+        """Move to the last event. In a live session, also start following new events."""
+        self.seek_to_event(len(self.app.session.timeline) - 1, picked=False)
+        if self.app.session.is_live:
+            self.toggle_play()
 
-    def jump(self, event_id: int, *, picked: bool = True) -> None:
-        """To any event, which somebody has picked or not; nothing is lit after a jump."""
+    def seek_to_event(self, event_id: int, *, picked: bool = True) -> None:
+        """Move to an event without highlighting changes. If `picked` is true, the why tab explains it."""
         self.pause()
-        self.picked = event_id if picked else -1
+        self.picked_event_id = event_id if picked else -1
         self.app.session.cursor.move_to(event_id)
-        self.arrived(quiet=True)
+        self.refresh_after_move(suppress_highlights=True)
 
-    def ask_place(self) -> None:
+    def prompt_for_target(self) -> None:
         hint = "12.3s · 00:51:38 · +2s · -500ms · #1204 · words to look for · -words: before here"
-        self.app.push_screen(Ask("where to?", hint, "", self.way_to), lambda go: go() if go is not None else None)
+        self.app.push_screen(
+            PromptDialog("where to?", hint, "", self.parse_target), lambda seek: seek() if seek is not None else None
+        )
 
-    def way_to(self, place: str) -> Callable[[], None]:
-        """What leads to a time, an event, or the next one with some words. Raises ValueError if nothing does."""
-        run = self.app.session.cursor.view.run
-        if re.fullmatch(CLOCK, place) and run is not None:
-            return partial(self._go_on, run.time_ns(clock_ns(place)) - self.app.session.cursor_time_ns)
-        if re.fullmatch(r"[+-]?\d.*", place):
-            span = place.lstrip("+-")
-            span_ns = int(Duration.parse(span if span[-1].isalpha() else f"{span}s"))
-            ahead_ns = {"+": span_ns, "-": -span_ns}.get(place[0], span_ns - self.app.session.cursor_time_ns)
-            return partial(self._go_on, ahead_ns)
-        if re.fullmatch(r"#\d+", place):
+    def parse_target(self, target: str) -> Callable[[], None]:
+        """Parse the input of the go-to prompt, and return a function that moves the cursor there.
+
+        The target is a time (`12.3s` or `00:51:38`), an offset (`+2s`), an event number (`#1204`), or text to search
+        for. A leading `-` searches backward.
+
+        Raises:
+            ValueError: The target is invalid, or no event matches it.
+        """
+        run = self.app.session.cursor.state.run
+        if re.fullmatch(TIME_OF_DAY_PATTERN, target) and run is not None:
+            return partial(
+                self._seek_by, run.to_run_time_ns(parse_time_of_day(target)) - self.app.session.cursor_time_ns
+            )
+        if re.fullmatch(r"[+-]?\d.*", target):
+            duration = target.lstrip("+-")
+            duration_ns = int(Duration.parse(duration if duration[-1].isalpha() else f"{duration}s"))
+            delta_ns = {"+": duration_ns, "-": -duration_ns}.get(
+                target[0], duration_ns - self.app.session.cursor_time_ns
+            )
+            return partial(self._seek_by, delta_ns)
+        if re.fullmatch(r"#\d+", target):
             last = len(self.app.session.timeline)
-            if not 1 <= int(place[1:]) <= last:
-                raise ValueError(f"there is no event {place}; the last one is #{last}")
-            return partial(self.jump, int(place[1:]) - 1)
-        backward, words = place.startswith("-"), place.removeprefix("-").strip()
-        if (keep := matcher(words, self.app.session.cursor.view)) is None:
+            if not 1 <= int(target[1:]) <= last:
+                raise ValueError(f"there is no event {target}; the last one is #{last}")
+            return partial(self.seek_to_event, int(target[1:]) - 1)
+        backward, query = target.startswith("-"), target.removeprefix("-").strip()
+        if (matches := compile_event_filter(query, self.app.session.cursor.state)) is None:
             raise ValueError("type a time, an event number after #, or words")
-        if (found := self.app.session.cursor.find_event(keep, backward=backward)) is None:
-            where, other = ("before", words) if backward else ("after", f"-{words}")
-            raise ValueError(f"no event {where} this one has “{words}”; {other} looks the other way")
-        return partial(self.jump, found)
+        if (event_id := self.app.session.cursor.find_event(matches, backward=backward)) is None:
+            direction, opposite_query = ("before", query) if backward else ("after", f"-{query}")
+            raise ValueError(f"no event {direction} this one has “{query}”; {opposite_query} looks the other way")
+        return partial(self.seek_to_event, event_id)
 
-    def _go_on(self, ahead_ns: int) -> None:
-        """On by so much time, or back."""
+    def _seek_by(self, delta_ns: int) -> None:
+        """Move forward by `delta_ns` of virtual time, or backward if it is negative."""
         self.pause()
-        if ahead_ns >= 0:
-            self._run_on(self.app.session.advancing(ahead_ns), self._arrived_there)
+        if delta_ns >= 0:
+            self._run_forward_job(self.app.session.advance_job(delta_ns), self._finish_seek)
         else:
-            self.app.session.retreat(-ahead_ns)
-            self._arrived_there()
+            self.app.session.rewind(-delta_ns)
+            self._finish_seek()
 
-    # ------------------------------------------------------------------------------------------------------ playing
+    # Playing
 
-    def play(self, backward: bool = False) -> None:
-        """Let time run, or run backwards, or stop it."""
-        self.booting = None
-        if self.player.playing:
+    def toggle_play(self, backward: bool = False) -> None:
+        """Start playback, or pause it if it is already running."""
+        self.boot_job = None
+        if self.clock.playing:
             self.pause()
             self.app.refresh_panels()
             return
         if not backward:
             self.app.session.start_following()
         if (
-            not (backward or self.app.session.can_intervene or self.app.session.follows)
+            not (backward or self.app.session.can_intervene or self.app.session.is_following)
             and self.app.session.cursor.at_end
         ):
-            self.app.say("This is the end of the recording; home goes back to its begin.")
+            self.app.show_notice("This is the end of the recording; home goes back to its begin.")
             return
         self.app.notice = ""
-        self.player.start(max(self.now_ns, self.app.session.cursor_time_ns), backward=backward)
-        self._events_before = len(self.app.session.timeline)
-        self._frames = self.app.set_interval(1 / FRAMES_PER_SECOND, self._frame, name="frames")
+        self.clock.start(max(self.now_ns, self.app.session.cursor_time_ns), backward=backward)
+        self._event_count_at_start = len(self.app.session.timeline)
+        self._frame_timer = self.app.set_interval(1 / FRAMES_PER_SECOND, self._play_frame, name="frames")
         self.app.refresh_panels()
 
     def pause(self) -> None:
-        """Stop the frames; nothing runs any more."""
-        self.booting = None
-        self.player.stop()
-        self.app.session.follows = False
-        if self._frames is not None:
-            self._frames.stop()
-            self._frames = None
+        """Stop playback, booting, and the following of a live session."""
+        self.boot_job = None
+        self.clock.stop()
+        self.app.session.is_following = False
+        if self._frame_timer is not None:
+            self._frame_timer.stop()
+            self._frame_timer = None
 
-    def _frame(self) -> None:
-        if not self.player.playing:
+    def _play_frame(self) -> None:
+        if not self.clock.playing:
             return
         if (
-            self.app.screen is not self.app.base and not self.app.session.follows
-        ):  # nobody sees what happens behind a dialog
-            self.player.start(self.player.time_ns, backward=self.player.backward)
+            self.app.screen is not self.app.main_screen and not self.app.session.is_following
+        ):  # Don't advance while a dialog covers the screen.
+            self.clock.start(self.clock.time_ns, backward=self.clock.backward)
             return
-        more = self.player.frame(self.app.session)
-        self.now_ns = self.player.time_ns
-        self.quiet = True
-        if not more:
+        has_more = self.clock.advance_frame(self.app.session)
+        self.now_ns = self.clock.time_ns
+        self.suppress_highlights = True
+        if not has_more:
             self.pause()
             self.now_ns = self.app.session.cursor_time_ns
-            self.app.notice = self.held()
-        elif self.app.session.can_intervene and len(self.app.session.timeline) - self._events_before > EVENTS_AT_A_TIME:
+            self.app.notice = self.get_pause_notice()
+        elif (
+            self.app.session.can_intervene
+            and len(self.app.session.timeline) - self._event_count_at_start > MAX_EVENTS_PER_PLAY
+        ):
             self.pause()
-            self.app.notice = f"Held: {grouped(EVENTS_AT_A_TIME)} more events are in memory now. Space goes on."
+            self.app.notice = (
+                f"Held: {format_thousands(MAX_EVENTS_PER_PLAY)} more events are in memory now. Space goes on."
+            )
         self.app.refresh_panels()
 
     def change_speed(self, steps: int) -> None:
-        self.player.change_speed(steps)
-        self.app.say(f"{self.player.speed:g}×: that many virtual seconds pass in a second while it runs.")
+        self.clock.change_speed(steps)
+        self.app.show_notice(f"{self.clock.speed:g}×: that many virtual seconds pass in a second while it runs.")
 
-    # -------------------------------------------------------------------------------------------------------- stops
+    # Breakpoints
 
-    def ask_stops(self) -> None:
-        options = [*((text, text) for text in self.app.session.stops), (NEW, "new …")]
-        self.app.offer(
-            Menu("stops: what holds the run", options, {"enter": "new", "d": "forget", "n": "new"}), self._change_stop
+    def show_breakpoints(self) -> None:
+        options = [*((text, text) for text in self.app.session.breakpoints), (NEW_BREAKPOINT, "new …")]
+        self.app.show_menu(
+            MenuDialog("stops: what holds the run", options, {"enter": "new", "d": "forget", "n": "new"}),
+            self._handle_breakpoint_choice,
         )
 
-    def _change_stop(self, key: str, chosen: str) -> None:
-        if key == "d" and chosen != NEW:
-            del self.app.session.stops[chosen]
-            self.ask_stops()
+    def _handle_breakpoint_choice(self, key: str, selection: str) -> None:
+        if key == "d" and selection != NEW_BREAKPOINT:
+            del self.app.session.breakpoints[selection]
+            self.show_breakpoints()
             return
         hint = 'membership_installed · log("failed") · node(B).state == GATHER · token.age > 2s · fsync(3) > 500ms'
-        ask = Ask("stop where this becomes true", hint, "", self.app.session.stop_where)
-        self.app.push_screen(ask, lambda _: self.ask_stops())
+        dialog = PromptDialog("stop where this becomes true", hint, "", self.app.session.add_breakpoint)
+        self.app.push_screen(dialog, lambda _: self.show_breakpoints())

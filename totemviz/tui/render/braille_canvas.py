@@ -9,7 +9,7 @@ from typing import TypeAlias
 
 from rich.cells import cell_len, set_cell_size
 
-from totemviz.tui.render.spans import PLAIN, Line, measured
+from totemviz.tui.render.spans import PLAIN, Line, escape_and_measure
 
 BRAILLE = 0x2800
 Point: TypeAlias = tuple[float, float]
@@ -25,7 +25,7 @@ def cell_of(point: Point) -> tuple[int, int]:
 
 
 class Canvas:
-    """``width`` × ``height`` cells; dots have coordinates up to 2·width × 4·height."""
+    """`width` × `height` cells; dots have coordinates up to 2·width × 4·height."""
 
     def __init__(self, width: int, height: int) -> None:
         self.width = width
@@ -56,7 +56,7 @@ class Canvas:
     def line(
         self, start: Point, end: Point, role: str, share: float = 1.0, *, since: float = 0.0, every: int = 1
     ) -> None:
-        """Draw a straight line between two dots, or the part ``since`` … ``share``; of its dots ``every`` so many."""
+        """Draw a straight line between two dots, or the part `since` … `share`; of its dots `every` so many."""
         (x1, y1), (x2, y2) = start, end
         row = int(y1) >> 2
         for column, below, bits in _stroke(x1, y1 - 4 * row, x2, y2 - 4 * row, since, share, every):
@@ -102,8 +102,8 @@ def _stroke(
 
 @lru_cache(1 << 12)
 def _cells(text: str, most: int) -> tuple[str, ...]:
-    """What stands in each cell of a text: behind a wide character nothing. It is cut if it takes more than ``most``."""
-    text, width = measured(text)
+    """What stands in each cell of a text: behind a wide character nothing. It is cut if it takes more than `most`."""
+    text, width = escape_and_measure(text)
     if width > most:
         text = set_cell_size(text, most)
     return tuple(text) if text.isascii() else tuple(cell for one in text for cell in (one, "")[: cell_len(one)])

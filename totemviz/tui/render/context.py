@@ -1,4 +1,4 @@
-"""What every panel is given to draw: one moment of a session."""
+"""The render context that the app passes to every panel."""
 
 from __future__ import annotations
 
@@ -7,49 +7,56 @@ from collections.abc import Callable
 import msgspec
 
 from totemviz.session.session import Session
-from totemviz.state.cluster import ClusterView
-from totemviz.state.node import NodeView
+from totemviz.state.cluster import ClusterState
+from totemviz.state.node import NodeSnapshot
 from totemviz.trace.events import Event
 from totemviz.trace.timeline import Timeline
-from totemviz.tui.render.glyphs import with_letters
+from totemviz.tui.render.glyphs import replace_node_ids
 
 
-class Moment(msgspec.Struct, frozen=True):
-    """The cursor's view, and what the person in front of it has chosen.
+class RenderContext(msgspec.Struct, frozen=True):
+    """The session and the UI state that panels need to draw one frame.
 
-    ``now_ns`` is the clock on screen: the time of the last event, or later while the run plays through a pause.
-    ``marked``: the nodes that the key for a partition would split off.
-    ``speed``: virtual seconds a second; ``is_late``: this machine cannot keep it up.
-    ``plain``: a first lesson, in which only words stand that it has explained.
-    ``few``: of ``states`` and ``visit`` those of which a lesson shows the nodes, or the stages, with few figures.
-    ``lecture``: nothing but the ring and its messages, large: no guests, no disks.
-    ``secret``: a lesson asks what has happened, so nothing but the logs may tell.
-    ``taught``: a lesson leads: enter goes on with it, and it has no branches.
-    ``keep``: what somebody has filtered for. ``picked``: the event that somebody went to, -1 if none.
-    ``quiet``: the cursor got here by a jump or by playing, so nothing is to be lit as changed.
+    Attributes:
+        session: The session on screen.
+        now_ns: The displayed virtual time. During playback, it can be later than the last event.
+        selected_node: The ID of the selected node, or 0 for none.
+        marked_nodes: The IDs of the nodes that the partition key would separate from the rest.
+        playing: Whether playback is running.
+        speed: The playback speed, in virtual seconds per real second.
+        is_lagging: Whether this computer is too slow for the playback speed.
+        suppress_highlights: Don't highlight changes, because the cursor jumped or is playing.
+        notice: A one-line message for the user, or "".
+        beginner_mode: Show only the terms that the first lessons have explained.
+        simplified_panels: The panels that show fewer values: "states" (nodes) or "visit" (stages).
+        presentation_mode: Show only the ring and its messages, enlarged, without guests or disks.
+        hides_cause: A lesson asks what happened, so only the logs and status output can be shown.
+        in_lesson: Whether a lesson is guiding the user, which hides branches and takes over Enter.
+        event_filter: The predicate for the user's event filter, or None.
+        picked_event_id: The event that the user explicitly jumped to, or -1.
     """
 
     session: Session
     now_ns: int
-    chosen: int = 0
-    marked: frozenset[int] = frozenset()
+    selected_node: int = 0
+    marked_nodes: frozenset[int] = frozenset()
     playing: bool = False
     speed: float = 1.0
-    is_late: bool = False
-    quiet: bool = False
+    is_lagging: bool = False
+    suppress_highlights: bool = False
     notice: str = ""
-    plain: bool = False
-    few: frozenset[str] = frozenset()
-    lecture: bool = False
-    secret: bool = False
-    taught: bool = False
-    keep: Callable[[Event], bool] | None = None
-    picked: int = -1
+    beginner_mode: bool = False
+    simplified_panels: frozenset[str] = frozenset()
+    presentation_mode: bool = False
+    hides_cause: bool = False
+    in_lesson: bool = False
+    event_filter: Callable[[Event], bool] | None = None
+    picked_event_id: int = -1
 
     @property
-    def view(self) -> ClusterView:
-        """The cluster at the cursor."""
-        return self.session.cursor.view
+    def state(self) -> ClusterState:
+        """The cluster state at the cursor."""
+        return self.session.cursor.state
 
     @property
     def timeline(self) -> Timeline:
@@ -57,26 +64,28 @@ class Moment(msgspec.Struct, frozen=True):
 
     @property
     def position(self) -> int:
-        """Id of the event at the cursor, -1 before the first."""
+        """The ID of the event at the cursor, or -1 before the first event."""
         return self.session.cursor.position
 
     @property
-    def nodes(self) -> list[NodeView]:
-        """All nodes by ascending node id."""
-        return [node for _, node in sorted(self.view.nodes.items())]
+    def nodes(self) -> list[NodeSnapshot]:
+        """All nodes, sorted by node ID."""
+        return [node for _, node in sorted(self.state.nodes.items())]
 
     @property
-    def branch(self) -> str:
-        """Name of the branch on screen with the letters of nodes; empty where there is only one."""
+    def branch_name(self) -> str:
+        """The display name of the current branch, or "" if there is only one branch."""
         branch = self.session.branch
-        return with_letters(branch.name, self.nodes) if branch is not None and len(self.session.branches) > 1 else ""
+        return (
+            replace_node_ids(branch.name, self.nodes) if branch is not None and len(self.session.branches) > 1 else ""
+        )
 
     @property
-    def recorded(self) -> bool:
-        """Whether this is a recording, so that some things are unknown."""
-        return self.view.run is not None and self.view.run.world == "recorded"
+    def is_recording(self) -> bool:
+        """Whether the session is a recording, in which some values are unknown."""
+        return self.state.run is not None and self.state.run.world == "recorded"
 
 
-def shown_node(chosen: int, view: ClusterView) -> int:
-    """The node that the page is about; 0 if none is known."""
-    return chosen or view.token.node or min(view.nodes, default=0)
+def choose_displayed_node(selected_node: int, state: ClusterState) -> int:
+    """Return the ID of the selected node, or else the token holder, or else the first node, or 0."""
+    return selected_node or state.token.node or min(state.nodes, default=0)

@@ -1,33 +1,33 @@
-"""The shapes that stand for a node's state and for the token, the same in every panel."""
+"""The glyphs and labels for nodes and the token that all panels share."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable
 
-from totemviz.narration.event_text import Sign
-from totemviz.narration.formatting import node_state
-from totemviz.state.cluster import ClusterView
-from totemviz.state.node import NodeView
+from totemviz.narration.event_text import EventGlyph
+from totemviz.narration.formatting import format_node_state
+from totemviz.state.cluster import ClusterState
+from totemviz.state.node import NodeSnapshot
 from totemviz.tui.render.spans import (
-    BLOCKED_MARK,
-    CHOSEN,
+    BLOCKED_GLYPH,
     DIM,
-    DOWN_MARK,
-    GATHER_MARK,
-    HEAD,
-    OPERATIONAL_MARK,
+    DOWN_GLYPH,
+    ERROR,
+    GATHER_GLYPH,
+    HEADING,
+    OPERATIONAL_GLYPH,
     PLAIN,
+    SELECTED,
     TOKEN,
-    TOKEN_MARK,
-    TROUBLE,
-    UNKNOWN_MARK,
-    YOU,
+    TOKEN_GLYPH,
+    UNKNOWN_GLYPH,
+    USER,
     Line,
     Span,
 )
 
-SHORT_STATES = {
+SHORT_STATE_NAMES = {
     "operational": "oper.",
     "gather": "gather",
     "recovery": "recov.",
@@ -35,65 +35,68 @@ SHORT_STATES = {
     "starting": "starts",
 }
 
-PLAIN_STATES = {"gather": "searches", "commit": "joins", "recovery": "joins"}
+BEGINNER_STATE_NAMES = {"gather": "searches", "commit": "joins", "recovery": "joins"}
 
-SIGNS: dict[Sign, Span] = {
+EVENT_GLYPHS: dict[EventGlyph, Span] = {
     "event": ("●", ""),
-    "you": ("▲", YOU),
-    "death": (DOWN_MARK, TROUBLE),
-    "still": ("▒", TROUBLE),
-    "token": (TOKEN_MARK, TOKEN),
-    "ring": (OPERATIONAL_MARK, ""),
-    "search": (GATHER_MARK, ""),
+    "you": ("▲", USER),
+    "death": (DOWN_GLYPH, ERROR),
+    "still": ("▒", ERROR),
+    "token": (TOKEN_GLYPH, TOKEN),
+    "ring": (OPERATIONAL_GLYPH, ""),
+    "search": (GATHER_GLYPH, ""),
 }
-"""The shape of an event's sign and its role; without one it has the role of the event's words."""
+"""The glyph and role for each category of event. An empty role means the role of the event's text."""
 
 
-def letter(node: NodeView) -> str:
-    """The letter a node goes by, else its name."""
+def node_letter(node: NodeSnapshot) -> str:
+    """Return the letter that labels a node, or its name if it has no letter."""
     return node.info.letter or node.info.name
 
 
-def own_name(node: NodeView) -> str:
-    """What the admin calls a node that goes by a letter, behind a blank; empty if that is only ``pve1``."""
-    return "" if node.info.name in (letter(node), f"pve{node.info.nodeid}") else f" {node.info.name}"
+def format_hostname_suffix(node: NodeSnapshot) -> str:
+    """Return the node's hostname with a leading space, or "" if the name is its label or `pve<ID>`."""
+    return "" if node.info.name in (node_letter(node), f"pve{node.info.nodeid}") else f" {node.info.name}"
 
 
-def with_letters(text: str, nodes: Iterable[NodeView]) -> str:
-    """The text of an intervention, which speaks of ``node 3``, with the letters that the nodes go by."""
-    letters = {str(node.info.nodeid): letter(node) for node in nodes}
-    return re.sub(r"\bnode (\d+)\b", lambda found: letters.get(found[1], found[0]), text)
+def replace_node_ids(text: str, nodes: Iterable[NodeSnapshot]) -> str:
+    """Replace phrases such as "node 3" in `text` with the letter of that node."""
+    letters = {str(node.info.nodeid): node_letter(node) for node in nodes}
+    return re.sub(r"\bnode (\d+)\b", lambda match: letters.get(match[1], match[0]), text)
 
 
-def state_mark(node: NodeView) -> Span:
-    """○ operational, ◌ looking for members, joining or silent, ✖ down, ? not shown by a recording."""
+def state_glyph(node: NodeSnapshot) -> Span:
+    """Return the span for a node's state: ○ operational, ✖ down, ? unknown, or ◌ for any other."""
     if node.state == "OPERATIONAL":
-        return OPERATIONAL_MARK, PLAIN
+        return OPERATIONAL_GLYPH, PLAIN
     if node.state == "DOWN":
-        return DOWN_MARK, TROUBLE
+        return DOWN_GLYPH, ERROR
     if node.state:
-        return GATHER_MARK, TROUBLE if node.state in ("GATHER", "SILENT") else DIM
-    return UNKNOWN_MARK, DIM
+        return GATHER_GLYPH, ERROR if node.state in ("GATHER", "SILENT") else DIM
+    return UNKNOWN_GLYPH, DIM
 
 
-def named(view: ClusterView, node: NodeView, chosen: int) -> Span:
-    """The node's letter: who is chosen stands out, and who has the token."""
+def draw_node_label(state: ClusterState, node: NodeSnapshot, selected_node: int) -> Span:
+    """Return a span with the node's letter, emphasized if the node is selected or holds the token."""
     nodeid = node.info.nodeid
-    return letter(node), CHOSEN if nodeid == chosen else TOKEN if view.has_token(nodeid) else HEAD
+    return node_letter(node), SELECTED if nodeid == selected_node else TOKEN if state.has_token(nodeid) else HEADING
 
 
-def marks(view: ClusterView, node: NodeView) -> Line:
-    """The node's mark: ◆ if it has the token, else its state; ⏳ behind it if it is blocked."""
-    line: Line = [(TOKEN_MARK, TOKEN) if view.has_token(node.info.nodeid) else state_mark(node)]
+def draw_status_glyphs(state: ClusterState, node: NodeSnapshot) -> Line:
+    """Return ◆ if the node holds the token or else its state glyph, followed by ⏳ if it is blocked."""
+    line: Line = [(TOKEN_GLYPH, TOKEN) if state.has_token(node.info.nodeid) else state_glyph(node)]
     if node.is_blocked:
-        line.append((BLOCKED_MARK, TROUBLE))
+        line.append((BLOCKED_GLYPH, ERROR))
     return line
 
 
-def state_word(node: NodeView, short: bool = False, *, taught: bool = False) -> Span:
-    """The state in a word, lit up only when it is not the normal one; in a lesson in an everyday one."""
-    word = node_state(node)
-    role = DIM if word in ("operational", "?") else TROUBLE if word in ("gather", "silent", "down") else PLAIN
-    if taught:
-        word = PLAIN_STATES.get(word, word)
-    return SHORT_STATES.get(word, word) if short else word, role
+def draw_state_name(node: NodeSnapshot, short: bool = False, *, in_lesson: bool = False) -> Span:
+    """Return a span with the name of the node's state, dimmed if it is operational or unknown.
+
+    `short` abbreviates the name. `in_lesson` replaces protocol terms with everyday words.
+    """
+    name = format_node_state(node)
+    role = DIM if name in ("operational", "?") else ERROR if name in ("gather", "silent", "down") else PLAIN
+    if in_lesson:
+        name = BEGINNER_STATE_NAMES.get(name, name)
+    return SHORT_STATE_NAMES.get(name, name) if short else name, role

@@ -1,7 +1,8 @@
-"""Drawings as plain data: lines of (text, role) pairs, so that what a panel shows can be tested without a terminal.
+"""Styled text as plain data, and functions to measure, clip, and wrap it.
 
-A *role* says what a piece of text means (``token``, ``trouble``, ``you``, ``changed``, …); the theme decides how a
-role looks, and shape or letter always says the same thing too. A *hit* is a part of a drawing that can be clicked.
+A panel draws lines of (text, role) spans, so its output can be tested without a terminal. A *role* is the meaning of
+the text, such as `TOKEN` or `ERROR`, and the theme maps it to a style. A glyph or word always conveys the same meaning
+without color.
 """
 
 from __future__ import annotations
@@ -14,30 +15,31 @@ from typing import NamedTuple, TypeAlias
 
 from rich.cells import cell_len, set_cell_size
 
-from totemviz.sanitize import shown
+from totemviz.sanitize import escape_controls
 
 Span: TypeAlias = tuple[str, str]
 Line: TypeAlias = list[Span]
 
-PLAIN, DIM, FAINT, HEAD = "plain", "dim", "faint", "head"
-TOKEN, TROUBLE, YOU, GOOD, CHANGED = "token", "trouble", "you", "good", "changed"
+PLAIN, DIM, FAINT, HEADING = "plain", "dim", "faint", "head"
+TOKEN, ERROR, USER, SUCCESS, CHANGED = "token", "trouble", "you", "good", "changed"
 ALARM = "alarm"
-NOW, KEY, CURSOR, CURSOR_DIM, CHOSEN = "now", "key", "cursor", "cursor-dim", "chosen"
-ON_CURSOR, ON_TROUBLE, ON_FORMING, ON_BLOCKED = "@cursor", "@trouble", "@forming", "@blocked"
-"""Grounds: added to a role, they say what lies under the text."""
+NOW, KEY, CURSOR, CURSOR_DIM, SELECTED = "now", "key", "cursor", "cursor-dim", "chosen"
+ON_CURSOR, ON_ERROR, ON_FORMING, ON_BLOCKED = "@cursor", "@trouble", "@forming", "@blocked"
+"""Backgrounds. Append one to a role to shade the cells behind the text."""
 
-OPERATIONAL_MARK, GATHER_MARK, TOKEN_MARK, BLOCKED_MARK, DOWN_MARK = "○", "◌", "◆", "⏳", "✖"
-YES, PENDING, UNKNOWN_MARK, ASKS, ARRIVED = "✓", "·", "?", "?", "•"
-
-
-LINK_BASE = 1 << 32
-"""A link is told to a menu as source × this + target: node ids have 32 bits."""
+OPERATIONAL_GLYPH, GATHER_GLYPH, TOKEN_GLYPH, BLOCKED_GLYPH, DOWN_GLYPH = "○", "◌", "◆", "⏳", "✖"
+DONE_GLYPH, PENDING_GLYPH, UNKNOWN_GLYPH, REQUESTED_GLYPH, ARRIVED_GLYPH = "✓", "·", "?", "?", "•"
 
 
-class Hit(NamedTuple):
-    """A clickable stretch of one line; ``kind`` names what ``value`` is.
+LINK_ID_BASE = 1 << 32
+"""A link is encoded in one integer as `source * LINK_ID_BASE + target`. Node IDs have 32 bits."""
 
-    ``node`` (its id), ``event`` (its id), ``flight`` (the event that sent a datagram), ``link`` (see ``LINK_BASE``).
+
+class ClickRegion(NamedTuple):
+    """A clickable part of one line in a drawing.
+
+    `kind` gives the meaning of `value`: "node" (a node ID), "event" (an event ID), "flight" (the ID of the event that
+    sent a packet), "link" (see `LINK_ID_BASE`), or "page" or "key" (the index of a tab or key binding).
     """
 
     x: int
@@ -48,109 +50,123 @@ class Hit(NamedTuple):
 
 
 class Drawing(NamedTuple):
-    """What a panel shows."""
+    """The lines that a panel shows, and their clickable regions."""
 
     lines: list[Line]
-    hits: tuple[Hit, ...] = ()
+    regions: tuple[ClickRegion, ...] = ()
 
 
 @lru_cache(1 << 14)
-def measured(text: str) -> tuple[str, int]:
-    """The text as a terminal may have it, and the cells it takes. A frame asks for the same ones again and again."""
-    text = shown(text)
+def escape_and_measure(text: str) -> tuple[str, int]:
+    """Return `text` with control characters escaped, and its width in terminal cells.
+
+    Results are cached, because each frame measures the same strings repeatedly.
+    """
+    text = escape_controls(text)
     return text, cell_len(text)
 
 
-def fit(text: str, width: int) -> str:
-    """Exactly ``width`` cells: cut with ``…``, or padded."""
+def fit_text(text: str, width: int) -> str:
+    """Pad `text`, or truncate it with an ellipsis, to exactly `width` cells."""
     if width <= 0:
         return ""
-    text, cells = measured(text)
+    text, cells = escape_and_measure(text)
     if cells > width:
         return set_cell_size(text, width - 1) + "…"
     return text + " " * (width - cells)
 
 
 def line_width(line: Iterable[Span]) -> int:
-    """Cells a line takes."""
-    return sum([measured(text)[1] for text, _ in line])
+    """Return the width of a line in terminal cells."""
+    return sum([escape_and_measure(text)[1] for text, _ in line])
 
 
-def clip(line: Line, width: int) -> Line:
-    """The line cut to ``width`` cells, the last one ``…`` if anything was cut."""
-    out: Line = []
-    left = width
+def clip_line(line: Line, width: int) -> Line:
+    """Truncate a line to at most `width` cells. A span that is cut short ends with an ellipsis."""
+    clipped: Line = []
+    remaining = width
     for raw, role in line:
-        text, cells = measured(raw)
-        if cells > left:
-            if left > 0:
-                out.append((fit(text, left), role))
-            return out
-        out.append((text, role))
-        left -= cells
-    return out
+        text, cells = escape_and_measure(raw)
+        if cells > remaining:
+            if remaining > 0:
+                clipped.append((fit_text(text, remaining), role))
+            return clipped
+        clipped.append((text, role))
+        remaining -= cells
+    return clipped
 
 
-def cell(spans: Line, width: int) -> Line:
-    """A table cell: the spans clipped and padded to exactly ``width`` cells."""
-    clipped = clip(spans, width)
-    room = width - line_width(clipped)
-    return [*clipped, (" " * room, PLAIN)] if room > 0 else clipped
+def fit_line(spans: Line, width: int) -> Line:
+    """Truncate or pad a line to exactly `width` cells."""
+    clipped = clip_line(spans, width)
+    padding = width - line_width(clipped)
+    return [*clipped, (" " * padding, PLAIN)] if padding > 0 else clipped
 
 
-def beside(left: list[Line], right: list[Line], width: int) -> list[Line]:
-    """Two columns, the left one of so many cells."""
-    nothing: Line = []
-    return [[*cell(one, width), *other] for one, other in zip_longest(left, right, fillvalue=nothing)]
+def join_columns(left: list[Line], right: list[Line], width: int) -> list[Line]:
+    """Place two lists of lines side by side, giving the left column `width` cells."""
+    empty: Line = []
+    return [
+        [*fit_line(left_line, width), *right_line]
+        for left_line, right_line in zip_longest(left, right, fillvalue=empty)
+    ]
 
 
-def wrap(text: str, width: int, rows: int) -> list[str]:
-    """The text in at most ``rows`` lines of ``width`` cells, broken at spaces; what does not fit ends in ``…``."""
+def wrap_text(text: str, width: int, rows: int) -> list[str]:
+    """Wrap `text` at spaces into at most `rows` lines of `width` cells, with an ellipsis on overflow."""
     lines: list[str] = []
     current = ""
-    words = shown(text).split(" ")
+    words = escape_controls(text).split(" ")
     for index, word in enumerate(words):
         longer = f"{current} {word}" if current else word
         if cell_len(longer) <= width:
             current = longer
             continue
         if len(lines) == rows - 1:
-            lines.append(fit(" ".join([current, *words[index:]]), width))
+            lines.append(fit_text(" ".join([current, *words[index:]]), width))
             return lines
         lines.append(current)
         current = word
     return [*lines, current]
 
 
-def shortened(text: str, width: int, rows: int = 1) -> list[str]:
-    """Wrapped; what is too long ends after a sentence, or a part of one, and not in the middle of a word."""
-    parts = re.split(r"(?<=[.;:]) ", shown(text))
+def wrap_sentences(text: str, width: int, rows: int = 1) -> list[str]:
+    """Wrap `text` into at most `rows` lines, dropping whole sentences or clauses that don't fit.
+
+    If that would leave less than half a line, the text is truncated with an ellipsis instead, but not inside a command
+    in backticks.
+    """
+    parts = re.split(r"(?<=[.;:]) ", escape_controls(text))
     for count in range(len(parts), 0, -1):
         short = " ".join(parts[:count])
         if count < len(parts):
             short = short.rstrip(".;:") + ("." if text.endswith(".") else "")
         if cell_len(short) < width // 2:
-            break  # better cut than hardly anything
-        lines = wrap(short, width, rows)
+            break  # Truncating is better than showing almost nothing.
+        lines = wrap_text(short, width, rows)
         if cell_len(" ".join(lines)) >= cell_len(short):
             return lines
-    lines = wrap(text, width, rows)
+    lines = wrap_text(text, width, rows)
     before, _, command = " ".join(lines).rpartition("`")
-    return wrap(f"{before.rstrip()} …", width, rows) if command and before.count("`") % 2 == 0 < len(before) else lines
+    return (
+        wrap_text(f"{before.rstrip()} …", width, rows)
+        if command and before.count("`") % 2 == 0 < len(before)
+        else lines
+    )
 
 
-def bar(share: float, width: int) -> Line:
-    """``█████░░░``; what is nearly over is trouble."""
-    full = round(max(0.0, min(1.0, share)) * width)
-    return [("█" * full, TROUBLE if share < 0.25 else DIM), ("░" * (width - full), FAINT)]
+def draw_countdown_bar(fraction: float, width: int) -> Line:
+    """Draw a bar that is filled to `fraction` (0 to 1), in the error style below one quarter."""
+    full = round(max(0.0, min(1.0, fraction)) * width)
+    return [("█" * full, ERROR if fraction < 0.25 else DIM), ("░" * (width - full), FAINT)]
 
 
-def clock(time_ns: int) -> str:
-    """``12.345 678``: seconds, milliseconds and microseconds since the run began."""
+def format_virtual_time(time_ns: int) -> str:
+    """Format a virtual time as seconds with microsecond precision, such as `12.345 678`."""
     micros = time_ns // 1000
     return f"{micros // 1_000_000}.{micros // 1000 % 1000:03} {micros % 1000:03}"
 
 
-def number(value: int) -> str:
-    """The number; ``?`` for one that a recording cannot show."""
-    return str(value) if value >= 0 else UNKNOWN_MARK
+def format_optional_number(value: int) -> str:
+    """Format a number, or return "?" for a negative one, which means that the value is unknown."""
+    return str(value) if value >= 0 else UNKNOWN_GLYPH

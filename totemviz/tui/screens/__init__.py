@@ -1,1 +1,1 @@
-"""What opens over the cockpit and gives an answer, or nothing: ``ask`` has the small general ones."""
+"""Modal screens: generic dialogs, the help screen, the glossary, and the fault menu."""

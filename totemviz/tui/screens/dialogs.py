@@ -1,6 +1,6 @@
-"""Small dialogs: one line that is checked while it is entered, a list to choose from, a table to read.
+"""Generic modal dialogs: a text prompt, a menu, a text viewer, and a progress bar.
 
-And a bar: long work is done in instalments between frames, and escape gives it up with nothing changed.
+The progress dialog runs a long job in chunks between frames. Escape cancels the job.
 """
 
 from __future__ import annotations
@@ -19,11 +19,14 @@ from textual.screen import ModalScreen, ScreenResultType
 from textual.widgets import Input, Label, OptionList, Static
 from textual.widgets.option_list import Option
 
-from totemviz.session.jobs import Instalments
+from totemviz.session.jobs import Job
 
 
-class Modal(ModalScreen[ScreenResultType]):
-    """A dialog that escape leaves, once: a second Enter may be on its way already when the first is taken."""
+class Dialog(ModalScreen[ScreenResultType]):
+    """A modal screen that closes on Escape and ignores repeated attempts to dismiss it.
+
+    A second Enter can already be queued while the first one is being handled.
+    """
 
     BINDINGS: ClassVar[list[BindingType]] = [Binding("escape", "leave", "leave", show=False)]
 
@@ -31,23 +34,31 @@ class Modal(ModalScreen[ScreenResultType]):
         return super().dismiss(result) if self.is_current else AwaitComplete()
 
     def action_leave(self) -> None:
-        """Without an answer."""
+        """Close the dialog without a result."""
         self.dismiss(None)
 
 
-TABLE_EDGES, TABLE_FRAME = 5, 12
-"""Frame, margin and scrollbar of a table; columns of the screen that its text had better leave free."""
-LEAVES = "esc leave"
-TEXT_MAX = 65_536
-"""Characters of a text that is typed or pasted into a line of several."""
+TEXT_DIALOG_CHROME, TEXT_DIALOG_MARGIN = 5, 12
+"""The columns for a text dialog's border and scrollbar, and the total margin around its text."""
+DEFAULT_CANCEL_HINT = "esc leave"
+MAX_FIELD_CHARS = 65_536
+"""Maximum number of characters in each of the extra fields of a prompt."""
 
 
 T = TypeVar("T")
 
 
-class Ask(Modal[T | None]):
-    """A line to fill in, or some ``more`` (what, what is proposed). ``read`` makes of them what is wanted, or says why
-    it cannot (ValueError). ``takes_text``: whole texts when pasted.
+class PromptDialog(Dialog[T | None]):
+    """A dialog with one or more text fields. Its result is the parsed input, or None if canceled.
+
+    Args:
+        title: The title of the dialog.
+        hint: The label of the first field.
+        value: The initial text of the first field.
+        parse: Converts the texts of all fields to the result. If it raises `ValueError`, the dialog shows the message
+            and stays open.
+        *extra_fields: The (label, initial text) of each additional field.
+        accepts_multiline: Submit a multiline paste immediately and unchanged.
     """
 
     def __init__(
@@ -55,16 +66,16 @@ class Ask(Modal[T | None]):
         title: str,
         hint: str,
         value: str,
-        read: Callable[..., T],
-        *more: tuple[str, str],
-        takes_text: bool = False,
+        parse: Callable[..., T],
+        *extra_fields: tuple[str, str],
+        accepts_multiline: bool = False,
     ) -> None:
         super().__init__()
-        self.takes_text = takes_text
-        self._title, self._lines, self._read = title, ((hint, value), *more), read
+        self.accepts_multiline = accepts_multiline
+        self._title, self._fields, self._parse = title, ((hint, value), *extra_fields), parse
 
     def compose(self) -> ComposeResult:
-        first, *more = self._lines
+        first, *more = self._fields
         with Vertical(classes="box") as box:
             box.border_title = self._title
             box.border_subtitle = f"enter · {'tab next field · ' if more else ''}esc leave"
@@ -72,86 +83,107 @@ class Ask(Modal[T | None]):
             yield Input(first[1], id="line", compact=True)
             for number, (hint, value) in enumerate(more, start=2):
                 yield Label(Content(hint))
-                yield Input(value, id=f"line-{number}", compact=True, max_length=TEXT_MAX)
+                yield Input(value, id=f"line-{number}", compact=True, max_length=MAX_FIELD_CHARS)
             yield Label("", id="mistake")
 
     def on_mount(self) -> None:
         self.query(Input).focus()
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
-        """Enter takes what stood there then, however fast somebody types on."""
+        """Submit the text that the field had when Enter was pressed, even if the user kept typing."""
         event.stop()
-        self.take(*(event.value if line is event.input else line.value for line in self.query(Input)))
+        self.submit(*(event.value if field is event.input else field.value for field in self.query(Input)))
 
-    def take(self, *values: str) -> None:
-        """As if it had been entered."""
+    def submit(self, *values: str) -> None:
+        """Parse one value per field, and then close the dialog or show the error."""
         try:
-            answer = self._read(*(value.strip() for value in values))
+            answer = self._parse(*(value.strip() for value in values))
         except ValueError as error:
             self.query_one("#mistake", Label).update(Content(str(error)))
         else:
             self.dismiss(answer)
 
     def on_input_changed(self, event: Input.Changed) -> None:
-        """What is typed here is nobody else's business."""
+        """Keep the event from reaching the app's filter handler."""
         event.stop()
 
 
-class Menu(Modal[tuple[str, T] | None]):
-    """A list of (what it stands for, text), None only to be read. Gives (key, that): ``enter``, or one of ``keys``."""
+class MenuDialog(Dialog[tuple[str, T] | None]):
+    """A list of options. Its result is (key pressed, value of the option), or None if canceled.
+
+    Args:
+        title: The title of the dialog.
+        options: The (value, label) of each option. A value of None makes the option a heading.
+        keys: The keys that choose the highlighted option, with their descriptions.
+        initial_index: The option that is highlighted first.
+        classes: CSS classes for the screen.
+        cancel_hint: The text that describes how to close the menu.
+    """
 
     def __init__(
         self,
         title: str,
         options: Sequence[tuple[T | None, str]],
         keys: Mapping[str, str],
-        at: int = 0,
+        initial_index: int = 0,
         classes: str = "",
-        leave: str = LEAVES,
+        cancel_hint: str = DEFAULT_CANCEL_HINT,
     ) -> None:
         super().__init__(classes=classes)
-        self._title, self._options, self._keys, self._at, self._leave = title, options, keys, at, leave
+        self._title, self._options, self._keys, self._initial_index, self._cancel_hint = (
+            title,
+            options,
+            keys,
+            initial_index,
+            cancel_hint,
+        )
 
     def compose(self) -> ComposeResult:
         with Vertical(classes="box") as box:
             box.border_title = self._title
-            box.border_subtitle = " · ".join([*(f"{key} {what}" for key, what in self._keys.items()), self._leave])
+            box.border_subtitle = " · ".join(
+                [*(f"{key} {description}" for key, description in self._keys.items()), self._cancel_hint]
+            )
             yield OptionList(
                 *(
-                    Option(Content.styled(text, "$secondary" if one is None else ""), disabled=one is None)
-                    for one, text in self._options
+                    Option(Content.styled(text, "$secondary" if value is None else ""), disabled=value is None)
+                    for value, text in self._options
                 ),
                 compact=True,
             )
 
     def on_mount(self) -> None:
-        for options in self.query(OptionList):  # there is none when the program is being left
+        for options in self.query(OptionList):  # The list doesn't exist if the app is already exiting.
             options.focus()
-            options.highlighted = self._at if self._options else None
+            options.highlighted = self._initial_index if self._options else None
 
     def on_option_list_option_selected(self, event: OptionList.OptionSelected) -> None:
         event.stop()
-        self._take("enter", event.option_index)
+        self._select("enter", event.option_index)
 
     def on_key(self, event: events.Key) -> None:
-        """One of the keys, or a line's first letter; the screen below must not take it for one of its own."""
+        """Choose an option with one of the menu's keys, or by its first letter if that is unique."""
         highlighted = self.query_one(OptionList).highlighted
-        begin = [at for at, (one, text) in enumerate(self._options) if one is not None and text[0].lower() == event.key]
+        matches = [
+            index
+            for index, (value, text) in enumerate(self._options)
+            if value is not None and text[0].lower() == event.key
+        ]
         if event.key in self._keys and event.key != "enter" and highlighted is not None:
             event.stop()
-            self._take(event.key, highlighted)
-        elif len(begin) == 1:
+            self._select(event.key, highlighted)
+        elif len(matches) == 1:
             event.stop()
-            self._take("enter", begin[0])
+            self._select("enter", matches[0])
 
-    def _take(self, key: str, index: int) -> None:
-        chosen = self._options[index][0]
-        assert chosen is not None, "what is only to be read cannot be chosen"
-        self.dismiss((key, chosen))
+    def _select(self, key: str, index: int) -> None:
+        value = self._options[index][0]
+        assert value is not None, "what is only to be read cannot be chosen"
+        self.dismiss((key, value))
 
 
-class Table(Modal[None]):
-    """Lines to read."""
+class TextDialog(Dialog[None]):
+    """A dialog that shows scrollable, read-only lines of text."""
 
     BINDINGS: ClassVar[list[BindingType]] = [Binding("enter,space,question_mark,f1", "leave", "leave", show=False)]
 
@@ -163,36 +195,43 @@ class Table(Modal[None]):
         with VerticalScroll(classes="box table") as box:
             box.border_title = self._title
             box.border_subtitle = "↑ ↓ · esc leave"
-            box.styles.width = max(map(len, self._lines)) + TABLE_EDGES
+            box.styles.width = max(map(len, self._lines)) + TEXT_DIALOG_CHROME
             yield Static(Content("\n".join(self._lines)))
 
     def on_mount(self) -> None:
         self.query(VerticalScroll).focus()
 
 
-AT_ONCE_S = 0.2
-"""Work that takes less needs no bar."""
+PROGRESS_DELAY_S = 0.2
+"""Jobs that finish within this time don't show a progress dialog."""
 
-INSTALMENT_S = 0.04
+JOB_SLICE_S = 0.04
 FRAMES_PER_SECOND = 15
-BAR = 50
+PROGRESS_BAR_WIDTH = 50
 
 
-class Run:
-    """Work that is going on; once it has ended, its ``result``, or the ``error`` it raised."""
+class JobRunner:
+    """A runner that advances a job in time slices and records its outcome.
 
-    def __init__(self, work: Instalments[Any]) -> None:
-        self.work = work
-        self.share = 0.0
+    Attributes:
+        job: The job to run.
+        progress: The completed fraction, from 0 to 1.
+        result: The return value of the job, once it has finished.
+        error: The `OSError`, `RuntimeError`, or `ValueError` that ended the job, or None.
+    """
+
+    def __init__(self, job: Job[Any]) -> None:
+        self.job = job
+        self.progress = 0.0
         self.result: Any = None
         self.error: Exception | None = None
 
-    def on(self, seconds: float) -> bool:
-        """Go on for some time; True at its end."""
+    def run_for(self, seconds: float) -> bool:
+        """Run the job for about `seconds` of real time, and return whether it has finished or failed."""
         until_s = time.monotonic() + seconds
         try:
             while time.monotonic() < until_s:
-                self.share = next(self.work)
+                self.progress = next(self.job)
         except StopIteration as done:
             self.result = done.value
         except (OSError, RuntimeError, ValueError) as error:
@@ -202,44 +241,44 @@ class Run:
         return True
 
 
-MADE_AGAIN = ("the run is made again", "esc give it up: nothing is changed")
-OPENED = ("the saved run is made again", "esc stop here")
-RUNS_ON = ("the run goes on", "esc stop here")
-"""What a bar says: what goes on, and what giving up means."""
+REPLAY_LABELS = ("the run is made again", "esc give it up: nothing is changed")
+RESTORE_LABELS = ("the saved run is made again", "esc stop here")
+ADVANCE_LABELS = ("the run goes on", "esc stop here")
+"""The (title, cancel hint) of the progress dialog for each kind of job."""
 
 
-class Progress(Modal[bool]):
-    """The bar. Gives True at the end of the work, None if it was given up."""
+class ProgressDialog(Dialog[bool]):
+    """A dialog that runs a job behind a progress bar. Its result is True, or None if canceled."""
 
     BINDINGS: ClassVar[list[BindingType]] = [Binding("escape", "leave", "give it up", show=False)]
 
-    def __init__(self, run: Run, words: tuple[str, str]) -> None:
+    def __init__(self, runner: JobRunner, labels: tuple[str, str]) -> None:
         super().__init__()
-        self._run, self._words = run, words
+        self._runner, self._labels = runner, labels
 
     def compose(self) -> ComposeResult:
         with Vertical(classes="box") as box:
-            box.border_title, box.border_subtitle = self._words
+            box.border_title, box.border_subtitle = self._labels
             yield Label("", id="bar")
 
     def on_mount(self) -> None:
         self._draw()
-        self.set_interval(1 / FRAMES_PER_SECOND, self._go_on)
+        self.set_interval(1 / FRAMES_PER_SECOND, self._run_slice)
 
     def _draw(self) -> None:
-        full = round(self._run.share * BAR)
-        text = f"{'█' * full}{'░' * (BAR - full)} {self._run.share:4.0%}"
+        full = round(self._runner.progress * PROGRESS_BAR_WIDTH)
+        text = f"{'█' * full}{'░' * (PROGRESS_BAR_WIDTH - full)} {self._runner.progress:4.0%}"
         self.query_one("#bar", Label).update(Content(text))
 
-    def _go_on(self) -> None:
+    def _run_slice(self) -> None:
         if not self.is_current:
             return
-        if self._run.on(INSTALMENT_S):
+        if self._runner.run_for(JOB_SLICE_S):
             self.dismiss(True)
         else:
             self._draw()
 
     def action_leave(self) -> None:
-        """Nothing of it has been seen by anybody yet."""
-        self._run.work.close()
+        """Cancel the job and close the dialog."""
+        self._runner.job.close()
         self.dismiss(None)

@@ -1,7 +1,4 @@
-"""What can be done to a cluster, by menu: a table of faults for nodes and links, one for a datagram in flight.
-
-What people type about one is made into its fields here; what is typed wrong is said with the mend.
-"""
+"""The fault menu for nodes, links, and packets in flight, and the parser for its typed parameters."""
 
 from __future__ import annotations
 
@@ -26,196 +23,242 @@ from totemviz.errors import UserError
 from totemviz.pmxcfs.corosync_conf import HOST_PATH
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import COROSYNC
-from totemviz.sim.interventions import KINDS, Intervention, Write
-from totemviz.sim.storage.disk_profiles import PROFILES
-from totemviz.sim.strict_toml import decode_duration, split_place
-from totemviz.state.node import NodeView
-from totemviz.state.token import Flight
-from totemviz.tui.render.glyphs import letter
-from totemviz.tui.screens.dialogs import Ask, Modal
+from totemviz.sim.interventions import INTERVENTION_TYPES, Intervention, WriteFile
+from totemviz.sim.storage.disk_profiles import DISK_PROFILES
+from totemviz.sim.strict_toml import decode_duration, parse_validation_error
+from totemviz.state.node import NodeSnapshot
+from totemviz.state.token import InFlightPacket
+from totemviz.tui.render.glyphs import node_letter
+from totemviz.tui.screens.dialogs import Dialog, PromptDialog
 
-SHORT = {"here": HOST_PATH}
-"""Words that stand for something longer."""
+VALUE_ALIASES = {"here": HOST_PATH}
+"""Abbreviations that the user can type in place of a field value."""
 
-_NODE_LAST = re.compile(r"(crm-command\s+(?:(?:migrate|relocate)\s+\S+|node-maintenance\s+\S+)\s+)(.+)")
-
-
-class EntryError(UserError):
-    """Something typed wrong, in one line with the mend."""
+_HA_COMMAND_WITH_NODE = re.compile(r"(crm-command\s+(?:(?:migrate|relocate)\s+\S+|node-maintenance\s+\S+)\s+)(.+)")
 
 
-def find_node(text: str, nodes: list[NodeView]) -> int:
-    """The node meant by a letter, a name or an id, also with “node” before it. Raises EntryError."""
-    for said in (text.lower(), text.lower().removeprefix("node").strip()):
+class FaultInputError(UserError):
+    """Invalid input in a fault prompt. The one-line message includes the fix."""
+
+
+def find_node(text: str, nodes: list[NodeSnapshot]) -> int:
+    """Return the ID of the node that `text` names by letter, name, or ID, optionally after "node".
+
+    Raises:
+        FaultInputError: There is no such node.
+    """
+    for candidate in (text.lower(), text.lower().removeprefix("node").strip()):
         for node in nodes:
-            if said in (letter(node).lower(), node.info.name.lower(), str(node.info.nodeid)):
+            if candidate in (node_letter(node).lower(), node.info.name.lower(), str(node.info.nodeid)):
                 return node.info.nodeid
-    raise EntryError(f"there is no node “{text}”; type one of {', '.join(map(letter, nodes))}")
+    raise FaultInputError(f"there is no node “{text}”; type one of {', '.join(map(node_letter, nodes))}")
 
 
-def write_from(nodes: list[NodeView], node: str, path: str, content: str) -> tuple[Write]:
-    """A file to write below /etc/pve. Raises EntryError."""
+def parse_write(nodes: list[NodeSnapshot], node: str, path: str, content: str) -> tuple[WriteFile]:
+    """Build a `Write` intervention from the three fields of the write prompt.
+
+    Raises:
+        FaultInputError: The node or the path is invalid.
+    """
     path = path.removeprefix("/etc/pve").strip("/")
     if not path:
-        raise EntryError("a path is missing, e.g. qemu-server/100.conf")
+        raise FaultInputError("a path is missing, e.g. qemu-server/100.conf")
     if any(part in ("", ".", "..") for part in path.split("/")):
-        raise EntryError(f"“{path}” is not a plain path; leave out empty parts, . and ..")
-    return (Write(node=find_node(node, nodes), path=path, content=content.replace(r"\n", "\n")),)
+        raise FaultInputError(f"“{path}” is not a plain path; leave out empty parts, . and ..")
+    return (WriteFile(node=find_node(node, nodes), path=path, content=content.replace(r"\n", "\n")),)
 
 
-def intervention_from(
+def parse_intervention(
     text: str,
     kind: type[Intervention] | None,
-    nodes: list[NodeView],
-    given: Mapping[str, object],
+    nodes: list[NodeSnapshot],
+    fixed_fields: Mapping[str, object],
     example: str,
 ) -> Intervention:
-    """An intervention as typed: ``vmid=100 takes=3s``; without a ``kind`` the text names it: ``action=kill``.
+    """Build an intervention from typed parameters such as `vmid=100 takes=3s`.
 
-    Words without a field's name go into the fields that are not ``given``, in their order. Nodes go by letter, name or
-    id. Raises EntryError, with the ``example`` if there is no better mend.
+    Args:
+        text: The user's input. Values without a name fill the remaining fields in order.
+        kind: The intervention class, or None if the text names it, as in `action=kill`.
+        nodes: The nodes, which the text can refer to by letter, name, or ID.
+        fixed_fields: The field values that the menu has already set.
+        example: Valid input to suggest in error messages.
+
+    Raises:
+        FaultInputError: The input is invalid.
     """
     try:
         words = shlex.split(text)
     except ValueError:
-        raise EntryError("a quotation mark is missing; write e.g. message='two words'") from None
+        raise FaultInputError("a quotation mark is missing; write e.g. message='two words'") from None
     if kind is None:
         action = next((word for word in words if word.startswith("action=")), "")
-        kind = KINDS.get(action.removeprefix("action="))
+        kind = INTERVENTION_TYPES.get(action.removeprefix("action="))
         if kind is None:
-            raise EntryError(f"which action? type e.g. {example}; totemviz run --actions lists them")
+            raise FaultInputError(f"which action? type e.g. {example}; totemviz run --actions lists them")
         words.remove(action)
     fields = [field for field in kind.__struct_fields__ if field not in Intervention.__struct_fields__]
-    values: dict[str, object] = {field: value for field, value in given.items() if field in fields}
-    waiting = [field for field in fields if field not in given]
-    values |= {field: _value(field, word, nodes) for field, word in _sorted(words, fields, waiting, example)}
+    values: dict[str, object] = {field: value for field, value in fixed_fields.items() if field in fields}
+    positional = [field for field in fields if field not in fixed_fields]
+    values |= {
+        field: _convert_value(field, word, nodes) for field, word in _assign_fields(words, fields, positional, example)
+    }
     try:
         return msgspec.convert(values, kind, strict=False, dec_hook=decode_duration)
     except msgspec.ValidationError as error:
-        what, place = split_place(str(error))
-        mend = "" if "e.g." in what else f"; type e.g. {example}"
-        raise EntryError(f"{f'{place[0]}: ' if place else ''}{what}{mend}") from None
+        message, location = parse_validation_error(str(error))
+        hint = "" if "e.g." in message else f"; type e.g. {example}"
+        raise FaultInputError(f"{f'{location[0]}: ' if location else ''}{message}{hint}") from None
 
 
-def _sorted(words: list[str], fields: list[str], waiting: list[str], example: str) -> Iterator[tuple[str, str]]:
-    """(field, what was typed for it); words without a name are for the fields that are ``waiting``."""
-    if waiting in (["nodes"], ["command"]):  # they take all there is
+def _assign_fields(
+    words: list[str], fields: list[str], positional: list[str], example: str
+) -> Iterator[tuple[str, str]]:
+    """Yield (field name, typed value) pairs. Values without a name consume the `positional` fields."""
+    if positional in (["nodes"], ["command"]):  # These fields take the whole input.
         words = [" ".join(words)] if words else []
     for word in words:
         name, equals, value = word.partition("=")
         if equals and name in fields:
             yield name, value
-        elif waiting[:2] == ["key", "value"]:
+        elif positional[:2] == ["key", "value"]:
             if not equals:
-                raise EntryError(f"“{word}” is not key=value; type e.g. {example}")
+                raise FaultInputError(f"“{word}” is not key=value; type e.g. {example}")
             yield from zip(("key", "value"), (name, value), strict=True)
-            del waiting[:2]
+            del positional[:2]
         elif equals:
-            raise EntryError(f"there is no field “{name}” here; use {', '.join(fields)}")
-        elif waiting:
-            yield waiting.pop(0), SHORT.get(word, word)
+            raise FaultInputError(f"there is no field “{name}” here; use {', '.join(fields)}")
+        elif positional:
+            yield positional.pop(0), VALUE_ALIASES.get(word, word)
         else:
-            raise EntryError(f"“{word}” is not field=value; type e.g. {example}")
+            raise FaultInputError(f"“{word}” is not field=value; type e.g. {example}")
 
 
-def _value(field: str, word: str, nodes: list[NodeView]) -> object:
+def _convert_value(field: str, word: str, nodes: list[NodeSnapshot]) -> object:
     if field in ("node", "source", "target") and word != "0":
         return find_node(word, nodes)
     if field == "nodes":
-        said = re.findall(r"[^\s,]+", re.sub(r"\b(nodes?|and)\s", "", word))
-        side = tuple(dict.fromkeys(find_node(one, nodes) for one in said))
+        names = re.findall(r"[^\s,]+", re.sub(r"\b(nodes?|and)\s", "", word))
+        side = tuple(dict.fromkeys(find_node(name, nodes) for name in names))
         if len(side) == len(nodes):
-            raise EntryError("nobody would be left on the other side; leave a node out")
+            raise FaultInputError("nobody would be left on the other side; leave a node out")
         return side
-    if field == "command" and (told := _NODE_LAST.fullmatch(word)):  # HA knows a node by its own name alone
-        nodeid = find_node(told[2], nodes)
-        return told[1] + next(node.info.name for node in nodes if node.info.nodeid == nodeid)
+    # The HA manager accepts only real node names.
+    if field == "command" and (match := _HA_COMMAND_WITH_NODE.fullmatch(word)):
+        nodeid = find_node(match[2], nodes)
+        return match[1] + next(node.info.name for node in nodes if node.info.nodeid == nodeid)
     return word.removesuffix("%" if field.endswith("percent") else "")
 
 
-class Fault(NamedTuple):
-    """A line of the fault menu: an intervention, and what is asked about it, if anything.
+class FaultMenuItem(NamedTuple):
+    """An entry in the fault menu.
 
-    ``default`` stands in the line people type into. The node which the label names goes into the field ``where``.
-    Without a ``kind`` the text names the action, as in a scenario.
+    Attributes:
+        key: The shortcut key.
+        label: The menu text. `{node}` is replaced with the selected node.
+        kind: The intervention class, or None if the user types the action, as in a scenario.
+        prompt: The question that asks for parameters, or "" if there are none.
+        default: The initial text of the prompt.
+        fixed_fields: The field values that this entry always sets.
+        node_field: The field that receives the selected node.
     """
 
     key: str
     label: str
     kind: type[Intervention] | None
-    ask: str = ""
+    prompt: str = ""
     default: str = ""
-    given: Mapping[str, object] = {}
-    where: str = "node"
+    fixed_fields: Mapping[str, object] = {}
+    node_field: str = "node"
 
-    def does(self, deed: Intervention) -> bool:
-        """Whether this line is for such a deed."""
-        is_given = all(getattr(deed, field, None) == value for field, value in self.given.items())
-        of_all = "process" in self.given or getattr(deed, "process", "") in ("", COROSYNC)
-        return self.kind is type(deed) and is_given and of_all
+    def matches(self, intervention: Intervention) -> bool:
+        """Return whether this entry can produce `intervention`."""
+        has_fixed_fields = all(
+            getattr(intervention, field, None) == value for field, value in self.fixed_fields.items()
+        )
+        has_same_process = "process" in self.fixed_fields or getattr(intervention, "process", "") in ("", COROSYNC)
+        return self.kind is type(intervention) and has_fixed_fields and has_same_process
 
-    def make(self, node: int, text: str, nodes: list[NodeView]) -> Intervention:
-        """The intervention on ``node`` with what was typed, a bare number in the unit offered. Raises EntryError.
+    def build_intervention(self, node: int, text: str, nodes: list[NodeSnapshot]) -> Intervention:
+        """Build this entry's intervention for `node` from the text that the user typed.
 
-        The command that the label names may be there, too: people paste whole lines.
+        A number without a unit takes the unit of the default value. The text can start with the command in the label,
+        because users often paste whole command lines.
+
+        Raises:
+            FaultInputError: The text is invalid.
         """
         text = text.strip().removeprefix(self.label.partition(",")[0]).strip()
-        given = re.fullmatch(r"([-+.\d]+)\s*(\w*)", text)
-        if given and (unit := re.fullmatch(r"\d+([a-z]+)", self.default)):
-            text = f"{given[1]}{given[2] or unit[1]}"
-        chosen = {self.where: (node,) if self.where == "nodes" else node} if "{node}" in self.label else {}
-        return intervention_from(text, self.kind, nodes, {**chosen, **self.given}, self.default)
+        number = re.fullmatch(r"([-+.\d]+)\s*(\w*)", text)
+        if number and (unit := re.fullmatch(r"\d+([a-z]+)", self.default)):
+            text = f"{number[1]}{number[2] or unit[1]}"
+        node_fields = (
+            {self.node_field: (node,) if self.node_field == "nodes" else node} if "{node}" in self.label else {}
+        )
+        return parse_intervention(text, self.kind, nodes, {**node_fields, **self.fixed_fields}, self.default)
 
 
-def flight_faults(flight: Flight, source: str, target: str) -> tuple[Fault, ...]:
-    """What can be done to a datagram in flight, and to the link it is on."""
-    it = {"sent": flight.sent, "target": flight.target, "kind": flight.kind}
+def list_packet_faults(packet: InFlightPacket, source: str, target: str) -> tuple[FaultMenuItem, ...]:
+    """Return the menu entries for a packet in flight and its link. `source` and `target` are labels."""
+    fields = {"sent": packet.send_event_id, "target": packet.target, "kind": packet.kind}
     return (
-        Fault("d", "drop it", do.DropDatagram, given=it),
-        Fault("l", "let it take longer", do.DelayDatagram, "how much?", "500ms", it),
-        Fault("o", "let the next one overtake it", do.HoldDatagram, given=it),
-        Fault("2", "let it arrive twice", do.DuplicateDatagram, given=it),
-        *link_faults(flight.source, flight.target, f"the link {source} → {target}"),
+        FaultMenuItem("d", "drop it", do.DropPacket, fixed_fields=fields),
+        FaultMenuItem("l", "let it take longer", do.DelayPacket, "how much?", "500ms", fields),
+        FaultMenuItem("o", "let the next one overtake it", do.ReorderPacket, fixed_fields=fields),
+        FaultMenuItem("2", "let it arrive twice", do.DuplicatePacket, fixed_fields=fields),
+        *list_link_faults(packet.source, packet.target, f"the link {source} → {target}"),
     )
 
 
-def link_faults(source: int, target: int, way: str) -> tuple[Fault, ...]:
-    """What can be done to one link, or to all from a node or to a node (0: any)."""
-    it = {"source": source, "target": target}
+def list_link_faults(source: int, target: int, link_name: str) -> tuple[FaultMenuItem, ...]:
+    """Return the menu entries for the links from `source` to `target`, where 0 means any node."""
+    fields = {"source": source, "target": target}
     return (
-        *((Fault("c", f"cut {way}", do.CutOneWay, given=it),) if source and target else ()),
-        Fault("h", f"mend {way}", do.Heal, given=it),
-        Fault("p", f"{way} loses datagrams", do.Loss, "how many percent?", "20", it),
-        Fault("s", f"{way} is slow", do.Delay, "how slow?", "20ms", it),
+        *(
+            (FaultMenuItem("c", f"cut {link_name}", do.CutLinkOneWay, fixed_fields=fields),)
+            if source and target
+            else ()
+        ),
+        FaultMenuItem("h", f"mend {link_name}", do.RestoreLinks, fixed_fields=fields),
+        FaultMenuItem("p", f"{link_name} loses datagrams", do.SetPacketLoss, "how many percent?", "20", fields),
+        FaultMenuItem("s", f"{link_name} is slow", do.SetLinkDelay, "how slow?", "20ms", fields),
     )
 
 
-THE_DEVICE = "the quorum device"
-"""Only where there is one."""
+QDEVICE_GROUP = "the quorum device"
+"""The name of the menu group that is shown only if the cluster has a QDevice."""
 
-GROUPS = {
-    name: tuple(Fault(key, **{**row, "kind": KINDS.get(row.get("kind", ""))}) for key, row in group.items())
+FAULT_GROUPS = {
+    name: tuple(
+        FaultMenuItem(key, **{**row, "kind": INTERVENTION_TYPES.get(row.get("kind", ""))}) for key, row in group.items()
+    )
     for name, group in tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8")).items()
 }
-MENU = tuple(fault for group in GROUPS.values() for fault in group)
+ALL_FAULTS = tuple(fault for group in FAULT_GROUPS.values() for fault in group)
 
 
-class Taught(NamedTuple):
-    """What a lesson says: the ``deeds`` it needs, the ``node`` it names (0: none), its ``text``."""
+class LessonHints(NamedTuple):
+    """The active lesson's suggestions for the fault menu.
 
-    deeds: Sequence[Intervention] = ()
+    Attributes:
+        interventions: The interventions that the lesson needs.
+        node: The ID of the node that the task mentions, or 0.
+        text: The task text. A command that it quotes becomes the default of the matching prompt.
+    """
+
+    interventions: Sequence[Intervention] = ()
     node: int = 0
     text: str = ""
 
 
-NOTHING_TAUGHT = Taught()
+NO_LESSON_HINTS = LessonHints()
 
-EVERY_NODE = 0
-"""What stands for all of them where a node is chosen."""
+ALL_NODES = 0
+"""The node ID that selects all nodes in the menu."""
 
 
-class FaultMenu(Modal[tuple[Intervention, ...]]):
-    """Choose a node (left, right), or all, and what happens to it."""
+class FaultMenu(Dialog[tuple[Intervention, ...]]):
+    """A dialog for choosing a fault and its target node. Its result is a tuple of interventions."""
 
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("left", "other_node(-1)", "other node", show=False),
@@ -224,38 +267,49 @@ class FaultMenu(Modal[tuple[Intervention, ...]]):
 
     def __init__(
         self,
-        nodes: list[NodeView],
-        chosen: int,
-        faults: tuple[Fault, ...] = MENU,
+        nodes: list[NodeSnapshot],
+        selected_node: int,
+        faults: tuple[FaultMenuItem, ...] = ALL_FAULTS,
         title: str = "what shall happen?",
         *,
-        taught: Taught = NOTHING_TAUGHT,
-        problem: Callable[[Intervention], str] = lambda _: "",
-        at: str = "",
+        hints: LessonHints = NO_LESSON_HINTS,
+        check: Callable[[Intervention], str] = lambda _: "",
+        initial_key: str = "",
     ) -> None:
-        """What is ``taught`` stands on top, and a command that was told need not be typed again.
+        """Create the menu.
 
-        The cursor is on the fault whose key is ``at``.
-
-        ``problem`` tells why something cannot be done; what was typed then stays to be mended.
+        Args:
+            nodes: The nodes to choose from.
+            selected_node: The ID of the initial target. If there is no such node, the first is used.
+            faults: The menu entries.
+            title: The title of the dialog.
+            hints: The lesson's suggestions. Its faults are listed first.
+            check: Returns why an intervention is impossible, or "". The prompt shows the reason.
+            initial_key: The key of the entry to highlight, or "" for the first entry.
         """
         super().__init__()
         ids = [node.info.nodeid for node in nodes]
-        self.nodes, self.node = nodes, chosen if chosen in ids else ids[0]
-        self.faults, self._title, self._taught, self._problem = faults, title, taught, problem
-        self._at = at
+        self.nodes, self.node = nodes, selected_node if selected_node in ids else ids[0]
+        self.faults, self._title, self._hints, self._check = faults, title, hints, check
+        self._initial_key = initial_key
         self._groups = {"": faults}
-        names_node = any("{node}" in fault.label for fault in faults)
-        self._letters = {letter(node).lower(): node.info.nodeid for node in nodes if names_node}
-        spare = iter("1234567890")
+        has_node_choice = any("{node}" in fault.label for fault in faults)
+        self._letters = {node_letter(node).lower(): node.info.nodeid for node in nodes if has_node_choice}
+        spare_keys = iter("1234567890")
         self._keys = {
-            fault.key: next(spare, " ") if fault.key.lower() in self._letters else fault.key for fault in faults
+            fault.key: next(spare_keys, " ") if fault.key.lower() in self._letters else fault.key for fault in faults
         }
-        if faults is MENU:
-            lesson = tuple(fault for fault in MENU if any(fault.does(deed) for deed in taught.deeds))
-            rest = {name: tuple(fault for fault in group if fault not in lesson) for name, group in GROUPS.items()}
-            if problem(do.Cut(nodes=(0,))):
-                del rest[THE_DEVICE]
+        if faults is ALL_FAULTS:
+            lesson = tuple(
+                fault
+                for fault in ALL_FAULTS
+                if any(fault.matches(intervention) for intervention in hints.interventions)
+            )
+            rest = {
+                name: tuple(fault for fault in group if fault not in lesson) for name, group in FAULT_GROUPS.items()
+            }
+            if check(do.CutLinks(nodes=(0,))):
+                del rest[QDEVICE_GROUP]
             self._groups = {"in this lesson": lesson, **rest} if lesson else rest
 
     def compose(self) -> ComposeResult:
@@ -266,18 +320,18 @@ class FaultMenu(Modal[tuple[Intervention, ...]]):
             yield OptionList(id="faults", compact=True)
 
     def on_mount(self) -> None:
-        self._fill()
+        self._populate()
         faults = self.query_one("#faults", OptionList)
         faults.focus()
-        if self._at:
-            faults.highlighted = faults.get_option_index(self._at)
+        if self._initial_key:
+            faults.highlighted = faults.get_option_index(self._initial_key)
 
-    def _fill(self) -> None:
-        known = [*((node.info.nodeid, letter(node)) for node in self.nodes), (EVERY_NODE, "all")]
-        names = [f"[{name}]" if nodeid == self.node else f" {name} " for nodeid, name in known]
-        who = self.query_one("#who", Label)
-        who.display = bool(self._letters)
-        who.update(Content(f"node  {' '.join(names)}"))
+    def _populate(self) -> None:
+        targets = [*((node.info.nodeid, node_letter(node)) for node in self.nodes), (ALL_NODES, "all")]
+        names = [f"[{name}]" if nodeid == self.node else f" {name} " for nodeid, name in targets]
+        node_line = self.query_one("#who", Label)
+        node_line.display = bool(self._letters)
+        node_line.update(Content(f"node  {' '.join(names)}"))
         options = self.query_one("#faults", OptionList)
         highlighted = options.highlighted
         options.clear_options()
@@ -285,28 +339,29 @@ class FaultMenu(Modal[tuple[Intervention, ...]]):
             if name:
                 options.add_option(Option(Content.styled(name, "$secondary"), disabled=True))
             options.add_options(
-                Option(Content(f"{self._keys[fault.key]}  {self._told(fault)}"), id=fault.key) for fault in group
+                Option(Content(f"{self._keys[fault.key]}  {self._format_label(fault)}"), id=fault.key)
+                for fault in group
             )
         first = next(index for index, option in enumerate(options.options) if not option.disabled)
         options.highlighted = min(max(highlighted or 0, first), options.option_count - 1)
 
-    def _told(self, fault: Fault) -> str:
-        names = (letter(node) for node in self.nodes if node.info.nodeid == self.node)
+    def _format_label(self, fault: FaultMenuItem) -> str:
+        names = (node_letter(node) for node in self.nodes if node.info.nodeid == self.node)
         return fault.label.format(node=next(names, "every node"))
 
     def action_other_node(self, step: int) -> None:
-        """The node the menu speaks of."""
-        ids = [*(node.info.nodeid for node in self.nodes), EVERY_NODE]
+        """Select the next (`step` is 1) or previous (-1) target node."""
+        ids = [*(node.info.nodeid for node in self.nodes), ALL_NODES]
         self.node = ids[(ids.index(self.node) + step) % len(ids)]
-        self._fill()
+        self._populate()
 
     def on_key(self, event: events.Key) -> None:
-        """A letter chooses its node, else its fault; the screen below must not take it for one of its own."""
+        """Select a node by its letter or a fault by its shortcut, and keep the key from reaching the app."""
         fault = next((fault for fault in self.faults if self._keys[fault.key] == event.key), None)
         if node := self._letters.get(event.key.lower()):
             event.stop()
             self.node = node
-            self._fill()
+            self._populate()
         elif fault is not None:
             event.stop()
             self._choose(fault)
@@ -314,29 +369,33 @@ class FaultMenu(Modal[tuple[Intervention, ...]]):
     def on_option_list_option_selected(self, event: OptionList.OptionSelected) -> None:
         self._choose(next(fault for fault in self.faults if fault.key == event.option.id))
 
-    def _choose(self, fault: Fault) -> None:
-        """Take it, once what it asks is answered."""
-        if not fault.ask:
-            self.dismiss(self._deeds(fault, ""))
+    def _choose(self, fault: FaultMenuItem) -> None:
+        """Prompt for the fault's parameters if it has any, and then close the menu with the result."""
+        if not fault.prompt:
+            self.dismiss(self._build_interventions(fault, ""))
             return
-        told = re.search(rf"`{re.escape(fault.ask.removesuffix('…'))}([^`]+)`", self._taught.text)
-        half = " ".join(letter(node) for node in self.nodes[: max(1, len(self.nodes) // 2)])
-        offered = told[1] if told else fault.default.format(half=half)
+        quoted = re.search(rf"`{re.escape(fault.prompt.removesuffix('…'))}([^`]+)`", self._hints.text)
+        half = " ".join(node_letter(node) for node in self.nodes[: max(1, len(self.nodes) // 2)])
+        default = quoted[1] if quoted else fault.default.format(half=half)
         self.query_one(".box").display = False
-        question = fault.ask.format(disks=", ".join(PROFILES))
-        ask = Ask(self._told(fault), question, offered, partial(self._deeds, fault))
+        question = fault.prompt.format(disks=", ".join(DISK_PROFILES))
+        dialog = PromptDialog(self._format_label(fault), question, default, partial(self._build_interventions, fault))
 
-        def answered(deeds: tuple[Intervention, ...] | None) -> None:
-            self.dismiss(deeds or ())
+        def on_close(interventions: tuple[Intervention, ...] | None) -> None:
+            self.dismiss(interventions or ())
 
-        self.app.push_screen(ask, answered)
+        self.app.push_screen(dialog, on_close)
 
-    def _deeds(self, fault: Fault, text: str) -> tuple[Intervention, ...]:
-        """On one node, or on all where it can be done. Raises EntryError."""
-        every = self.node == EVERY_NODE and "{node}" in fault.label
-        ids = [node.info.nodeid for node in self.nodes] if every else [self.node or self.nodes[0].info.nodeid]
-        wanted = [fault.make(nodeid, text, self.nodes) for nodeid in ids]
-        able = [deed for deed in wanted if not self._problem(deed)]
-        if fault.ask and not able:
-            raise EntryError(self._problem(wanted[0]))
-        return tuple(able or wanted[:1])
+    def _build_interventions(self, fault: FaultMenuItem, text: str) -> tuple[Intervention, ...]:
+        """Build the intervention for the selected node, or for all nodes on which it is possible.
+
+        Raises:
+            FaultInputError: The text is invalid, or the intervention isn't possible on any node.
+        """
+        on_all_nodes = self.node == ALL_NODES and "{node}" in fault.label
+        ids = [node.info.nodeid for node in self.nodes] if on_all_nodes else [self.node or self.nodes[0].info.nodeid]
+        candidates = [fault.build_intervention(nodeid, text, self.nodes) for nodeid in ids]
+        possible = [intervention for intervention in candidates if not self._check(intervention)]
+        if fault.prompt and not possible:
+            raise FaultInputError(self._check(candidates[0]))
+        return tuple(possible or candidates[:1])

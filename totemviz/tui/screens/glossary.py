@@ -1,4 +1,4 @@
-"""What the words mean: a list that is searched while one types."""
+"""The glossary dialog, which is filtered as the user types."""
 
 from __future__ import annotations
 
@@ -14,20 +14,23 @@ from textual.widgets import Input, Static
 
 from totemviz.narration.glossary import GLOSSARY
 from totemviz.tui.render.spans import KEY
-from totemviz.tui.screens.dialogs import Modal
-from totemviz.tui.theme import look
+from totemviz.tui.screens.dialogs import Dialog
+from totemviz.tui.theme import get_role_style
 
-NAME = 15
+TERM_COLUMN_WIDTH = 15
 
 
-class Words(Modal[None]):
-    """The glossary, in the order of ``names``; what is typed leaves those that have it, in the word itself first."""
+class GlossaryDialog(Dialog[None]):
+    """A searchable list of glossary entries, in the order of `names`.
+
+    Entries whose term matches the search are listed before those that match only in the definition.
+    """
 
     BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("down", "turn(2)", show=False, priority=True),
-        Binding("up", "turn(-2)", show=False, priority=True),
-        Binding("pagedown", "turn(10)", show=False, priority=True),
-        Binding("pageup", "turn(-10)", show=False, priority=True),
+        Binding("down", "scroll_list(2)", show=False, priority=True),
+        Binding("up", "scroll_list(-2)", show=False, priority=True),
+        Binding("pagedown", "scroll_list(10)", show=False, priority=True),
+        Binding("pageup", "scroll_list(-10)", show=False, priority=True),
         Binding("enter", "leave", show=False, priority=True),
     ]
 
@@ -44,19 +47,19 @@ class Words(Modal[None]):
 
     def on_input_changed(self, event: Input.Changed) -> None:
         event.stop()
-        asked, table = event.value.strip().lower(), Table.grid("", "", padding=(0, 1, 1, 0))
-        table.columns[0].width = NAME
-        found = [name for name in self._names if asked in f"{name} {GLOSSARY[name]}".lower()]
-        for name in sorted(found, key=lambda name: asked not in name.lower()):
-            table.add_row(Text(name, look(KEY, self.app.current_theme)), GLOSSARY[name])
-        self.query_one(Static).update(table if found else "No word here is like that.")
+        query, table = event.value.strip().lower(), Table.grid("", "", padding=(0, 1, 1, 0))
+        table.columns[0].width = TERM_COLUMN_WIDTH
+        matches = [name for name in self._names if query in f"{name} {GLOSSARY[name]}".lower()]
+        for name in sorted(matches, key=lambda name: query not in name.lower()):
+            table.add_row(Text(name, get_role_style(KEY, self.app.current_theme)), GLOSSARY[name])
+        self.query_one(Static).update(table if matches else "No word here is like that.")
         self.query_one("#words").scroll_home(animate=False)
 
     def on_mount(self) -> None:
-        for line in self.query(Input):
-            line.focus()
-            self.on_input_changed(Input.Changed(line, ""))
+        for field in self.query(Input):
+            field.focus()
+            self.on_input_changed(Input.Changed(field, ""))
 
-    def action_turn(self, lines: int) -> None:
-        """On in the list, or back."""
+    def action_scroll_list(self, lines: int) -> None:
+        """Scroll the list by `lines`, or up if `lines` is negative."""
         self.query_one("#words").scroll_relative(y=lines, animate=False)

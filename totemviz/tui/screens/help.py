@@ -1,20 +1,35 @@
-"""All keys and all signs on one page of 80 columns, made from the table of keys; first, the panel in focus."""
+"""The text of the help screen, which lists all keys and glyphs in 80 columns."""
 
 from __future__ import annotations
 
 from itertools import zip_longest
 
-from totemviz.tui.keymap import DO, LESSON, LOOK, PROGRAM, TIME, Key
-from totemviz.tui.render.spans import BLOCKED_MARK, DOWN_MARK, GATHER_MARK, OPERATIONAL_MARK, TOKEN_MARK, fit, wrap
+from totemviz.tui.keymap import (
+    APP_GROUP,
+    INSPECTION_GROUP,
+    INTERVENTION_GROUP,
+    LESSON_GROUP,
+    PLAYBACK_GROUP,
+    KeyBinding,
+)
+from totemviz.tui.render.spans import (
+    BLOCKED_GLYPH,
+    DOWN_GLYPH,
+    GATHER_GLYPH,
+    OPERATIONAL_GLYPH,
+    TOKEN_GLYPH,
+    fit_text,
+    wrap_text,
+)
 from totemviz.tui.widgets.base import Panel
 
-COLUMN = 36
-SIGNS = (
-    (TOKEN_MARK, "the token is here"),
-    (OPERATIONAL_MARK, "operational: in a ring"),
-    (GATHER_MARK, "looks for members, or starts"),
-    (BLOCKED_MARK, "blocked, waits for its disk"),
-    (DOWN_MARK, "down, or lost on the way"),
+COLUMN_WIDTH = 36
+GLYPH_LEGEND = (
+    (TOKEN_GLYPH, "the token is here"),
+    (OPERATIONAL_GLYPH, "operational: in a ring"),
+    (GATHER_GLYPH, "looks for members, or starts"),
+    (BLOCKED_GLYPH, "blocked, waits for its disk"),
+    (DOWN_GLYPH, "down, or lost on the way"),
     ("■ □", "a VM runs; is off, or waits"),
     ("◧ ◫", "a VM starts; is frozen"),
     ("╳", "a cut link"),
@@ -24,7 +39,7 @@ SIGNS = (
     ("· ✓", "not yet, done"),
     ("?", "a recording does not show it"),
 )
-MOUSE = (
+USAGE_TIPS = (
     "[ ] are Shift, { } Ctrl with ← →, too: not every keyboard has them.",
     "Click a node to choose it, an event to go there,",
     "a link of the ring for its loss and delay; drag the ● on the time bar.",
@@ -32,25 +47,32 @@ MOUSE = (
 )
 
 
-def _key_lines(keys: tuple[Key, ...], group: str) -> list[str]:
-    return [group, *(f"  {fit(key.shown, 6)}{key.help}" for key in keys if key.group == group), ""]
+def _format_key_group(keys: tuple[KeyBinding, ...], group: str) -> list[str]:
+    return [group, *(f"  {fit_text(key.label, 6)}{key.help}" for key in keys if key.group == group), ""]
 
 
-def about(panel: Panel) -> list[str]:
-    """What a panel is about, and the keys that work only in it."""
-    own = [binding for _, binding in panel._bindings if binding.description]
-    lines = wrap(panel.about, 2 * COLUMN, 9)
-    return [*lines, *(f"  {fit(binding.key.split(',')[0], 10)}{binding.description}" for binding in own), ""]
+def format_panel_help(panel: Panel) -> list[str]:
+    """Return the lines that describe a panel and the keys that work only in that panel."""
+    bindings = [binding for _, binding in panel._bindings if binding.description]
+    lines = wrap_text(panel.help_text, 2 * COLUMN_WIDTH, 9)
+    return [*lines, *(f"  {fit_text(binding.key.split(',')[0], 10)}{binding.description}" for binding in bindings), ""]
 
 
-def help_lines(keys: tuple[Key, ...]) -> list[str]:
-    """All keys and signs, two columns."""
-    left = [*_key_lines(keys, TIME), *_key_lines(keys, DO)]
-    right = [*_key_lines(keys, LOOK), *_key_lines(keys, PROGRAM), *_key_lines(keys, LESSON)]
-    signs = [f"  {fit(sign, 6)}{words}" for sign, words in SIGNS]
-    half = (len(signs) + 1) // 2
-    return [*_beside(left, right), "Signs", *_beside(signs[:half], signs[half:]), "", *MOUSE]
+def format_help(keys: tuple[KeyBinding, ...]) -> list[str]:
+    """Return the lines that list all keys and glyphs, in two columns."""
+    left = [*_format_key_group(keys, PLAYBACK_GROUP), *_format_key_group(keys, INTERVENTION_GROUP)]
+    right = [
+        *_format_key_group(keys, INSPECTION_GROUP),
+        *_format_key_group(keys, APP_GROUP),
+        *_format_key_group(keys, LESSON_GROUP),
+    ]
+    legend = [f"  {fit_text(glyph, 6)}{meaning}" for glyph, meaning in GLYPH_LEGEND]
+    half = (len(legend) + 1) // 2
+    return [*_join_columns(left, right), "Signs", *_join_columns(legend[:half], legend[half:]), "", *USAGE_TIPS]
 
 
-def _beside(left: list[str], right: list[str]) -> list[str]:
-    return [f"{fit(a, COLUMN)} {fit(b, COLUMN)}".rstrip() for a, b in zip_longest(left, right, fillvalue="")]
+def _join_columns(left: list[str], right: list[str]) -> list[str]:
+    return [
+        f"{fit_text(a, COLUMN_WIDTH)} {fit_text(b, COLUMN_WIDTH)}".rstrip()
+        for a, b in zip_longest(left, right, fillvalue="")
+    ]

@@ -1,4 +1,4 @@
-"""Lists of events that draw only the lines in sight, however long the run is."""
+"""The event list tab, which draws only the visible rows and so handles runs of any length."""
 
 from __future__ import annotations
 
@@ -10,187 +10,211 @@ from typing import ClassVar
 from rich.cells import cell_len
 from textual.binding import Binding, BindingType
 
-from totemviz.narration.event_text import look_of, sentence
-from totemviz.narration.formatting import who
-from totemviz.state.cluster import ClusterView
-from totemviz.trace.events import Event, kind_of
-from totemviz.trace.incremental_index import BUDGET_EVENTS, Follower
+from totemviz.narration.event_text import describe_event, get_event_style
+from totemviz.narration.formatting import format_node
+from totemviz.state.cluster import ClusterState
+from totemviz.trace.events import Event, get_event_kind
+from totemviz.trace.incremental_index import MAX_EVENTS_PER_SYNC, IncrementalIndex
 from totemviz.trace.timeline import Timeline
-from totemviz.tui.render.context import Moment
-from totemviz.tui.render.spans import CURSOR, CURSOR_DIM, DIM, HEAD, TOKEN, Drawing, Hit, Line, clip, clock, fit, wrap
-from totemviz.tui.widgets.base import Moving, Page
+from totemviz.tui.render.context import RenderContext
+from totemviz.tui.render.spans import (
+    CURSOR,
+    CURSOR_DIM,
+    DIM,
+    HEADING,
+    TOKEN,
+    ClickRegion,
+    Drawing,
+    Line,
+    clip_line,
+    fit_text,
+    format_virtual_time,
+    wrap_text,
+)
+from totemviz.tui.widgets.base import ScrollablePanel, TabSpec
 
 
-class EventIndex(Follower):
-    """Row number ↔ event id of the events that ``keep`` accepts (None: of all)."""
+class FilteredEventIndex(IncrementalIndex):
+    """A mapping between row numbers and the IDs of the events that match a predicate.
 
-    def __init__(self, keep: Callable[[Event], bool] | None = None) -> None:
-        self._keep = keep
+    A predicate of None matches all events.
+    """
+
+    def __init__(self, predicate: Callable[[Event], bool] | None = None) -> None:
+        self._predicate = predicate
         super().__init__()
 
-    def _restart(self) -> None:
+    def _reset(self) -> None:
         self._ids: list[int] = []
 
-    def sync(self, timeline: Timeline, budget: int = BUDGET_EVENTS) -> bool:
-        return super().sync(timeline, budget if self._keep is not None else len(timeline))
+    def sync(self, timeline: Timeline, budget: int = MAX_EVENTS_PER_SYNC) -> bool:
+        return super().sync(timeline, budget if self._predicate is not None else len(timeline))
 
-    def _look(self, timeline: Timeline, first: int, end: int) -> None:
-        if (keep := self._keep) is not None:
-            self._ids += (event.id for event in timeline.between(first, end) if keep(event))
+    def _add_range(self, timeline: Timeline, first: int, end: int) -> None:
+        if (predicate := self._predicate) is not None:
+            self._ids += (event.id for event in timeline.iter_range(first, end) if predicate(event))
 
     def __len__(self) -> int:
-        return self._seen if self._keep is None else len(self._ids)
+        return self._processed_count if self._predicate is None else len(self._ids)
 
-    def reaches(self, event_id: int) -> bool:
-        """Whether this event has been looked at."""
-        return event_id < self._seen
+    def has_scanned(self, event_id: int) -> bool:
+        """Return whether the index has been built up to and including this event."""
+        return event_id < self._processed_count
 
-    def event_id(self, row: int) -> int:
-        return row if self._keep is None else self._ids[row]
+    def get_event_id(self, row: int) -> int:
+        return row if self._predicate is None else self._ids[row]
 
-    def row_of(self, event_id: int) -> int:
-        """Row of the event, or of the last one shown before it; -1 if there is none."""
-        if self._keep is None:
-            return min(event_id, self._seen - 1)
+    def find_row(self, event_id: int) -> int:
+        """Return the row of the last matching event at or before `event_id`, or -1 if there is none."""
+        if self._predicate is None:
+            return min(event_id, self._processed_count - 1)
         return bisect_right(self._ids, event_id) - 1
 
 
-MORE_SECONDS = 0.02
-READING = "being read …"
-NAME_MAX = 12
-STAMP_CELLS = 16
-"""Before the name of a line's node."""
+INDEXING_REDRAW_DELAY_S = 0.02
+LOADING_TEXT = "being read …"
+MAX_NAME_WIDTH = 12
+TIMESTAMP_WIDTH = 16
+"""The number of cells in front of the node name in each row."""
 
-WHOLE_ROWS = 2
-
-
-def name_cells(moment: Moment) -> int:
-    """How wide the column of the nodes is."""
-    return min(NAME_MAX, max((len(who(moment.view, nodeid)) for nodeid in moment.view.nodes), default=1)) + 2
+FULL_TEXT_ROWS = 2
 
 
-class EventList(Moving):
-    """Follows the cursor; with the focus, up and down look around and enter goes there."""
+def measure_name_column(context: RenderContext) -> int:
+    """Return the width of the node name column, in cells."""
+    return (
+        min(MAX_NAME_WIDTH, max((len(format_node(context.state, nodeid)) for nodeid in context.state.nodes), default=1))
+        + 2
+    )
 
-    page = Page("events", "2", "events")
-    about = "Every event, one a line. ↑ ↓ look around without moving in time, enter goes there, / filters."
+
+class EventListPanel(ScrollablePanel):
+    """A list of events that follows the cursor.
+
+    When the list has the focus, the arrow keys browse without moving the cursor, and Enter seeks to the browsed event.
+    """
+
+    tab = TabSpec("events", "2", "events")
+    help_text = "Every event, one a line. ↑ ↓ look around without moving in time, enter goes there, / filters."
 
     BINDINGS: ClassVar[list[BindingType]] = [Binding("enter", "go", "put the cursor here", show=False)]
 
-    def __init__(self, *, id: str | None = None, keep: Callable[[Event], bool] | None = None) -> None:
+    def __init__(self, *, id: str | None = None, predicate: Callable[[Event], bool] | None = None) -> None:
         super().__init__(id=id)
-        self.index = EventIndex(keep)
-        self.looking: int | None = None
+        self.index = FilteredEventIndex(predicate)
+        self.browsed_row: int | None = None
         self._position = -2
 
-    # ------------------------------------------------------------------------------------------------- subclasses
+    # Methods for subclasses
 
-    def text(self, event: Event, view: ClusterView) -> str:
-        """The words of a line."""
-        return sentence(event, view)
+    def format_event(self, event: Event, state: ClusterState) -> str:
+        """Return the text of an event's row."""
+        return describe_event(event, state)
 
-    def stamp(self, event: Event, moment: Moment) -> str:
-        """Its time, in 13 cells."""
-        return f"{clock(event.time_ns):>13}"
+    def format_timestamp(self, event: Event, context: RenderContext) -> str:
+        """Return the time of an event, formatted to 13 cells."""
+        return f"{format_virtual_time(event.time_ns):>13}"
 
-    def begin_at(self, moment: Moment) -> int | None:
-        """The row to look at while nobody has chosen one; None: that of the cursor."""
+    def choose_initial_row(self, context: RenderContext) -> int | None:
+        """Return the row to browse after the cursor has moved, or None to follow the cursor."""
         return None
 
-    def nothing(self) -> str:
-        """What an empty list says."""
+    def format_empty_message(self) -> str:
+        """Return the text to show when the list is empty."""
         return "nothing yet"
 
-    # ---------------------------------------------------------------------------------------------------- drawing
+    # Drawing
 
-    def set_filter(self, keep: Callable[[Event], bool] | None) -> None:
-        """Show only the events that ``keep`` accepts."""
-        self.index = EventIndex(keep)
-        self.looking = None
+    def set_filter(self, predicate: Callable[[Event], bool] | None) -> None:
+        """Show only the events that match `predicate`, or all events if it is None."""
+        self.index = FilteredEventIndex(predicate)
+        self.browsed_row = None
         self.redraw()
 
-    def draw(self, moment: Moment, width: int, height: int) -> Drawing:
-        timeline = moment.timeline
-        if not (is_read := self.index.sync(timeline)):
-            self.set_timer(MORE_SECONDS, self.redraw)
-        if moment.position != self._position:
-            self._position = moment.position
-            self.looking = self.begin_at(moment)
+    def draw(self, context: RenderContext, width: int, height: int) -> Drawing:
+        timeline = context.timeline
+        if not (is_indexed := self.index.sync(timeline)):
+            self.set_timer(INDEXING_REDRAW_DELAY_S, self.redraw)
+        if context.position != self._position:
+            self._position = context.position
+            self.browsed_row = self.choose_initial_row(context)
         rows = len(self.index)
-        if not rows or not (is_read or self.index.reaches(moment.position)):
-            return Drawing([[(f" {self.nothing() if is_read else READING}", DIM)]])
-        current = self.index.row_of(moment.position)
-        centre = current if self.looking is None else self.looking
-        whole = self._whole(timeline[self.index.event_id(centre)], moment, width) if centre >= 0 else []
-        height -= len(whole)
-        top = max(0, min(centre - height * 2 // 3, rows - height))
+        if not rows or not (is_indexed or self.index.has_scanned(context.position)):
+            return Drawing([[(f" {self.format_empty_message() if is_indexed else LOADING_TEXT}", DIM)]])
+        current = self.index.find_row(context.position)
+        center = current if self.browsed_row is None else self.browsed_row
+        full_text = (
+            self._draw_full_text(timeline[self.index.get_event_id(center)], context, width) if center >= 0 else []
+        )
+        height -= len(full_text)
+        top = max(0, min(center - height * 2 // 3, rows - height))
         lines: list[Line] = []
-        hits = []
+        regions = []
         for row in range(top, min(rows, top + height)):
-            event = timeline[self.index.event_id(row)]
-            lines.append(self._line(event, moment, width, row == current, row == self.looking))
-            hits.append(Hit(0, row - top, width, "event", event.id))
-        lines += [[] for _ in range(height - len(lines))] if whole else []
-        return Drawing([*lines, *whole], tuple(hits))
+            event = timeline[self.index.get_event_id(row)]
+            lines.append(self._draw_row(event, context, width, row == current, row == self.browsed_row))
+            regions.append(ClickRegion(0, row - top, width, "event", event.id))
+        lines += [[] for _ in range(height - len(lines))] if full_text else []
+        return Drawing([*lines, *full_text], tuple(regions))
 
-    def _whole(self, event: Event, moment: Moment, width: int) -> list[Line]:
-        """The words of the line looked at, where the list has no room for all of them."""
-        text = self.text(event, moment.view)
-        if moment.playing or cell_len(text) <= width - STAMP_CELLS - name_cells(moment):
+    def _draw_full_text(self, event: Event, context: RenderContext, width: int) -> list[Line]:
+        """Return the wrapped text of an event that is too long for its row, or no lines if it fits."""
+        text = self.format_event(event, context.state)
+        if context.playing or cell_len(text) <= width - TIMESTAMP_WIDTH - measure_name_column(context):
             return []
-        return [[(f" {part}", HEAD)] for part in wrap(text, width - 2, WHOLE_ROWS)]
+        return [[(f" {part}", HEADING)] for part in wrap_text(text, width - 2, FULL_TEXT_ROWS)]
 
-    def _line(self, event: Event, moment: Moment, width: int, current: bool, looked_at: bool) -> Line:
-        text = self.text(event, moment.view)
-        name = fit(who(moment.view, event.node) if event.node else "", name_cells(moment))
-        ahead, when = event.id > moment.position, self.stamp(event, moment)
-        look = look_of(event)
-        if current and event.id == moment.position:
-            whole = f"▸{when}  {name}{text}"
-            return [(fit(whole, width), CURSOR)]
-        if looked_at:
-            return [(fit(f"›{when}  {name}{text}", width), CURSOR_DIM)]
-        letter = DIM if ahead else TOKEN if look.sign == "token" else HEAD
-        return clip([(f" {when}  ", DIM), (name, letter), (text, DIM if ahead else look.role)], width)
+    def _draw_row(self, event: Event, context: RenderContext, width: int, current: bool, is_browsed: bool) -> Line:
+        text = self.format_event(event, context.state)
+        name = fit_text(format_node(context.state, event.node) if event.node else "", measure_name_column(context))
+        is_future, timestamp = event.id > context.position, self.format_timestamp(event, context)
+        style = get_event_style(event)
+        if current and event.id == context.position:
+            row_text = f"▸{timestamp}  {name}{text}"
+            return [(fit_text(row_text, width), CURSOR)]
+        if is_browsed:
+            return [(fit_text(f"›{timestamp}  {name}{text}", width), CURSOR_DIM)]
+        name_role = DIM if is_future else TOKEN if style.glyph == "token" else HEADING
+        return clip_line([(f" {timestamp}  ", DIM), (name, name_role), (text, DIM if is_future else style.role)], width)
 
-    # ------------------------------------------------------------------------------------------------------ moving
+    # Navigation
 
     def action_move(self, lines: int) -> None:
-        if self.moment is None or not len(self.index):
+        if self.context is None or not len(self.index):
             return
-        row = self.index.row_of(self.moment.position) if self.looking is None else self.looking
-        self.looking = max(0, min(len(self.index) - 1, row + lines))
+        row = self.index.find_row(self.context.position) if self.browsed_row is None else self.browsed_row
+        self.browsed_row = max(0, min(len(self.index) - 1, row + lines))
         self.redraw()
 
     def action_go(self) -> None:
-        """Put the cursor on the line looked at; while nobody has chosen one, on the last before it."""
-        position = self.moment.position if self.moment is not None else -1
-        row = self.index.row_of(position) if self.looking is None else self.looking
+        """Seek to the browsed event, or to the last listed event at or before the cursor."""
+        position = self.context.position if self.context is not None else -1
+        row = self.index.find_row(position) if self.browsed_row is None else self.browsed_row
         if 0 <= row < len(self.index):
-            self.post_message(self.Chosen("event", self.index.event_id(row)))
+            self.post_message(self.Clicked("event", self.index.get_event_id(row)))
 
 
-def matcher(words: str, view: ClusterView) -> Callable[[Event], bool] | None:
-    """The filter for what was typed: a node's letter (capital) picks the node, all other words must occur.
+def compile_event_filter(query: str, state: ClusterState) -> Callable[[Event], bool] | None:
+    """Return a predicate for the events that match a filter query, or None if the query is empty.
 
-    Words are looked for in the event's kind and in its sentence, a number not within another one; None for an empty
-    filter.
+    A node letter (case-sensitive) restricts the filter to that node. Every other word must occur in the kind or the
+    description of the event. Numbers match only whole numbers.
     """
-    letters = {(node.info.letter or node.info.name): nodeid for nodeid, node in view.nodes.items()}
-    nodes = {letters[word] for word in words.split() if word in letters}
-    wanted = [word.lower() for word in words.split() if word not in letters]
-    needles = [re.compile(rf"(?<!\d){word}(?!\d)" if word.isdigit() else re.escape(word)) for word in wanted]
-    if not nodes and not needles:
+    letters = {(node.info.letter or node.info.name): nodeid for nodeid, node in state.nodes.items()}
+    nodes = {letters[word] for word in query.split() if word in letters}
+    terms = [word.lower() for word in query.split() if word not in letters]
+    patterns = [re.compile(rf"(?<!\d){word}(?!\d)" if word.isdigit() else re.escape(word)) for word in terms]
+    if not nodes and not patterns:
         return None
 
-    def keep(event: Event) -> bool:
+    def matches(event: Event) -> bool:
         if nodes and event.node not in nodes:
             return False
-        kind = kind_of(event.body)
-        missing = [needle for needle in needles if not needle.search(kind)]
+        kind = get_event_kind(event.body)
+        missing = [pattern for pattern in patterns if not pattern.search(kind)]
         if not missing:
             return True
-        text = sentence(event, view).lower()
-        return all(needle.search(text) for needle in missing)
+        text = describe_event(event, state).lower()
+        return all(pattern.search(text) for pattern in missing)
 
-    return keep
+    return matches

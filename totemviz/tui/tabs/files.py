@@ -1,170 +1,176 @@
-"""The files page: /etc/pve of a node as its pmxcfs has it, compared with another node, entry by entry."""
+"""The files tab, which shows /etc/pve on one node and compares it with another node."""
 
 from __future__ import annotations
 
 import difflib
 
-from totemviz.narration.formatting import plural, who
-from totemviz.pmxcfs.index import Entry
-from totemviz.state.file_trees import Tree, Trees
-from totemviz.trace.timeline import recorded_as
+from totemviz.narration.formatting import format_count, format_node
+from totemviz.pmxcfs.index import TreeEntry
+from totemviz.state.file_trees import FileTree, FileTreeIndex
+from totemviz.trace.timeline import detect_recording_source
 from totemviz.tui.render import glyphs
-from totemviz.tui.render.context import Moment
+from totemviz.tui.render.context import RenderContext
 from totemviz.tui.render.spans import (
-    CHOSEN,
     CURSOR,
     DIM,
+    ERROR,
     FAINT,
-    GOOD,
-    HEAD,
+    HEADING,
     PLAIN,
-    TROUBLE,
+    SELECTED,
+    SUCCESS,
+    ClickRegion,
     Drawing,
-    Hit,
     Line,
-    cell,
-    clip,
+    clip_line,
+    fit_line,
 )
-from totemviz.tui.widgets.base import Moving, Page
+from totemviz.tui.widgets.base import ScrollablePanel, TabSpec
 
-TREE_MIN, TREE_MAX = 36, 64
-SAME, DIFFERS, ONLY_HERE, ONLY_THERE = " ", "≠", "+", "−"
-MARK_ROLES = {SAME: FAINT, DIFFERS: TROUBLE, ONLY_HERE: GOOD, ONLY_THERE: TROUBLE}
-CONTENT_LINES = 400
+MIN_TREE_WIDTH, MAX_TREE_WIDTH = 36, 64
+SAME, DIFFERS, ONLY_LOCAL, ONLY_ON_PEER = " ", "≠", "+", "−"
+MARK_ROLES = {SAME: FAINT, DIFFERS: ERROR, ONLY_LOCAL: SUCCESS, ONLY_ON_PEER: ERROR}
+MAX_CONTENT_LINES = 400
 
 
-def compared(here: Tree, there: Tree) -> dict[str, str]:
-    """Every path on either node, in the order of a tree, with what sets the two apart."""
-    found: dict[str, str] = {}
-    for path in sorted({*here, *there}, key=lambda path: path.split("/")):
-        if path not in there:
-            found[path] = ONLY_HERE
-        elif path not in here:
-            found[path] = ONLY_THERE
+def compare_trees(tree: FileTree, peer_tree: FileTree) -> dict[str, str]:
+    """Map each path in either tree to `SAME`, `DIFFERS`, `ONLY_LOCAL`, or `ONLY_ON_PEER`, in tree order."""
+    marks: dict[str, str] = {}
+    for path in sorted({*tree, *peer_tree}, key=lambda path: path.split("/")):
+        if path not in peer_tree:
+            marks[path] = ONLY_LOCAL
+        elif path not in tree:
+            marks[path] = ONLY_ON_PEER
         else:
-            found[path] = SAME if here[path] == there[path] else DIFFERS
-    return found
+            marks[path] = SAME if tree[path] == peer_tree[path] else DIFFERS
+    return marks
 
 
-class FilesPanel(Moving):
-    """A tree on the left, what the chosen entry holds (or how it differs) on the right."""
+class FilesPanel(ScrollablePanel):
+    """A directory tree on the left, and the content or diff of the selected entry on the right."""
 
-    page = Page("files", "7", "files of /etc/pve, compared")
-    about = (
+    tab = TabSpec("files", "7", "files of /etc/pve, compared")
+    help_text = (
         "/etc/pve of the chosen node as its pmxcfs has it, compared with another node: ≠ differs, + only "
         "here, − only there; on the right what the entry holds or how it differs."
     )
 
     def __init__(self, *, id: str | None = None) -> None:
         super().__init__(id=id)
-        self.picked = ""
-        self._trees = Trees()
+        self.selected_path = ""
+        self._trees = FileTreeIndex()
         self._paths: list[str] = []
 
-    def draw(self, moment: Moment, width: int, height: int) -> Drawing:
-        if not self._trees.sync(moment.timeline):
+    def draw(self, context: RenderContext, width: int, height: int) -> Drawing:
+        if not self._trees.sync(context.timeline):
             self.set_timer(0.02, self.redraw)
-        view = moment.view
-        nodeid = moment.chosen or view.token.node or min(view.nodes, default=0)
-        here = self._trees.at(nodeid, moment.position)
-        if here is None:
-            source = recorded_as(moment.timeline)
-            why = f"a {source} does not show it" if moment.recorded else "pmxcfs does not run there"
-            return Drawing([clip([(f" No tree of /etc/pve is known of {who(view, nodeid)}: {why}.", DIM)], width)])
-        other = self._other(moment, nodeid)
-        there = self._trees.at(other, moment.position) if other else None
-        state = compared(here, there if there is not None else here)
-        self._paths = list(state)
-        if self.picked not in state:
-            self.picked = next((path for path, mark in state.items() if mark != SAME), self._paths[0] if state else "")
-        left = max(TREE_MIN, min(TREE_MAX, width // 2))
+        state = context.state
+        nodeid = context.selected_node or state.token.node or min(state.nodes, default=0)
+        tree = self._trees.get_tree(nodeid, context.position)
+        if tree is None:
+            source = detect_recording_source(context.timeline)
+            reason = f"a {source} does not show it" if context.is_recording else "pmxcfs does not run there"
+            return Drawing(
+                [clip_line([(f" No tree of /etc/pve is known of {format_node(state, nodeid)}: {reason}.", DIM)], width)]
+            )
+        peer_id = self._choose_peer(context, nodeid)
+        peer_tree = self._trees.get_tree(peer_id, context.position) if peer_id else None
+        marks = compare_trees(tree, peer_tree if peer_tree is not None else tree)
+        self._paths = list(marks)
+        if self.selected_path not in marks:
+            self.selected_path = next(
+                (path for path, mark in marks.items() if mark != SAME), self._paths[0] if marks else ""
+            )
+        tree_width = max(MIN_TREE_WIDTH, min(MAX_TREE_WIDTH, width // 2))
         rows = height - 1
-        at = self._paths.index(self.picked) if self._paths else 0
-        top = max(0, min(at - rows // 2, len(self._paths) - rows))
-        content = self._content(here, there, rows)
-        lines = [clip(_head(moment, nodeid, other, here, there, state), width)]
-        hits = []
+        selected_index = self._paths.index(self.selected_path) if self._paths else 0
+        top = max(0, min(selected_index - rows // 2, len(self._paths) - rows))
+        content = self._draw_content(tree, peer_tree, rows)
+        lines = [clip_line(_draw_heading(context, nodeid, peer_id, tree, peer_tree, marks), width)]
+        regions = []
         for row in range(rows):
             line: Line = [("", PLAIN)]
             if top + row < len(self._paths):
                 path = self._paths[top + row]
-                entry = here.get(path) or (there or {})[path]
-                line = _row(path, entry, state[path], path == self.picked, left)
-                hits.append(Hit(0, row + 1, left, "path", top + row))
+                entry = tree.get(path) or (peer_tree or {})[path]
+                line = _draw_entry(path, entry, marks[path], path == self.selected_path, tree_width)
+                regions.append(ClickRegion(0, row + 1, tree_width, "path", top + row))
             right = content[row] if row < len(content) else []
-            lines.append(clip([*cell(line, left), ("│ ", FAINT), *right], width))
-        return Drawing(lines, tuple(hits))
+            lines.append(clip_line([*fit_line(line, tree_width), ("│ ", FAINT), *right], width))
+        return Drawing(lines, tuple(regions))
 
-    def _other(self, moment: Moment, nodeid: int) -> int:
-        """The node to compare with: the other one with the newest tree."""
-        others = [node for node in moment.nodes if node.info.nodeid != nodeid]
-        known = [node for node in others if self._trees.at(node.info.nodeid, moment.position) is not None]
+    def _choose_peer(self, context: RenderContext, nodeid: int) -> int:
+        """Return the ID of the other node that has the newest tree, or 0 if no other tree is known."""
+        others = [node for node in context.nodes if node.info.nodeid != nodeid]
+        known = [node for node in others if self._trees.get_tree(node.info.nodeid, context.position) is not None]
         return max(known, key=lambda node: node.version).info.nodeid if known else 0
 
-    def _content(self, here: Tree, there: Tree | None, rows: int) -> list[Line]:
-        mine, yours = here.get(self.picked), (there or {}).get(self.picked)
-        entry = mine if mine is not None else yours
+    def _draw_content(self, tree: FileTree, peer_tree: FileTree | None, rows: int) -> list[Line]:
+        local, remote = tree.get(self.selected_path), (peer_tree or {}).get(self.selected_path)
+        entry = local if local is not None else remote
         if entry is not None and entry.is_directory:
-            count = sum(path.startswith(self.picked + "/") for path in here)
-            return [[(f"a directory with {plural(count, 'entry').replace('entrys', 'entries')}", DIM)]]
-        if there is not None and mine != yours:
-            return _difference(mine, yours)[:rows]
-        return [[(line, PLAIN)] for line in _lines(mine)[:rows]]
+            count = sum(path.startswith(self.selected_path + "/") for path in tree)
+            return [[(f"a directory with {format_count(count, 'entry').replace('entrys', 'entries')}", DIM)]]
+        if peer_tree is not None and local != remote:
+            return _draw_diff(local, remote)[:rows]
+        return [[(line, PLAIN)] for line in _decode_lines(local)[:rows]]
 
-    # ------------------------------------------------------------------------------------------------------ moving
+    # Navigation
 
     def action_move(self, lines: int) -> None:
         if self._paths:
-            at = self._paths.index(self.picked) + lines if self.picked in self._paths else 0
-            self.picked = self._paths[max(0, min(len(self._paths) - 1, at))]
+            index = self._paths.index(self.selected_path) + lines if self.selected_path in self._paths else 0
+            self.selected_path = self._paths[max(0, min(len(self._paths) - 1, index))]
             self.redraw()
 
-    def was_hit(self, hit: Hit, button: int = 1) -> None:
-        self.picked = self._paths[hit.value]
+    def handle_click(self, region: ClickRegion, button: int = 1) -> None:
+        self.selected_path = self._paths[region.value]
         self.redraw()
 
 
-def _head(moment: Moment, nodeid: int, other: int, here: Tree, there: Tree | None, state: dict[str, str]) -> Line:
-    node = moment.view.nodes[nodeid]
-    line: Line = [(f" {glyphs.letter(node)} ", CHOSEN if moment.chosen == nodeid else HEAD)]
-    line.append((f" /etc/pve, version {node.version}, {len(here)} entries", PLAIN))
-    if other and there is not None:
-        peer = moment.view.nodes[other]
-        different = sum(mark != SAME for mark in state.values())
-        line += [("   compared with ", DIM), (glyphs.letter(peer), HEAD), (f" (version {peer.version}): ", DIM)]
+def _draw_heading(
+    context: RenderContext, nodeid: int, peer_id: int, tree: FileTree, peer_tree: FileTree | None, marks: dict[str, str]
+) -> Line:
+    node = context.state.nodes[nodeid]
+    line: Line = [(f" {glyphs.node_letter(node)} ", SELECTED if context.selected_node == nodeid else HEADING)]
+    line.append((f" /etc/pve, version {node.version}, {len(tree)} entries", PLAIN))
+    if peer_id and peer_tree is not None:
+        peer = context.state.nodes[peer_id]
+        different = sum(mark != SAME for mark in marks.values())
+        line += [("   compared with ", DIM), (glyphs.node_letter(peer), HEADING), (f" (version {peer.version}): ", DIM)]
         line.append(
-            (f"{different} differ{'s' if different == 1 else ''}", TROUBLE) if different else ("the same", GOOD)
+            (f"{different} differ{'s' if different == 1 else ''}", ERROR) if different else ("the same", SUCCESS)
         )
     return line
 
 
-def _row(path: str, entry: Entry, mark: str, picked: bool, width: int) -> Line:
+def _draw_entry(path: str, entry: TreeEntry, mark: str, is_selected: bool, width: int) -> Line:
     depth = path.count("/")
     name = entry.name + ("/" if entry.is_directory else "")
-    tail = f"v{entry.version}"
+    version = f"v{entry.version}"
     size = "" if entry.is_directory else f"{entry.size} B"
-    role = CURSOR if picked else HEAD if entry.is_directory else PLAIN
+    role = CURSOR if is_selected else HEADING if entry.is_directory else PLAIN
     left: Line = [(f"{mark} ", MARK_ROLES[mark]), (f"{'  ' * depth}{name}", role)]
-    right = f"{size:>8} {tail:>6} "
-    return [*cell(left, width - len(right)), (right, DIM)]
+    right = f"{size:>8} {version:>6} "
+    return [*fit_line(left, width - len(right)), (right, DIM)]
 
 
-def _lines(entry: Entry | None) -> list[str]:
+def _decode_lines(entry: TreeEntry | None) -> list[str]:
     if entry is None:
         return []
     try:
-        return entry.data.decode().expandtabs().split("\n")[:CONTENT_LINES]
+        return entry.data.decode().expandtabs().split("\n")[:MAX_CONTENT_LINES]
     except UnicodeDecodeError:
         return [entry.data[start : start + 16].hex(" ") for start in range(0, min(len(entry.data), 4096), 16)]
 
 
-def _difference(mine: Entry | None, yours: Entry | None) -> list[Line]:
-    """What one has and the other has not: ``+`` here, ``−`` there."""
+def _draw_diff(local: TreeEntry | None, remote: TreeEntry | None) -> list[Line]:
+    """Draw a line diff of two entries, with `+` for lines only in `local` and `−` for those in `remote`."""
     lines: list[Line] = []
-    if mine is not None and yours is not None:
-        lines.append([(f"version {mine.version} here, {yours.version} there", DIM)])
-    for line in difflib.ndiff(_lines(yours), _lines(mine)):
+    if local is not None and remote is not None:
+        lines.append([(f"version {local.version} here, {remote.version} there", DIM)])
+    for line in difflib.ndiff(_decode_lines(remote), _decode_lines(local)):
         if line[0] != "?":
-            sign = {"+": ONLY_HERE, "-": ONLY_THERE}.get(line[0], " ")
+            sign = {"+": ONLY_LOCAL, "-": ONLY_ON_PEER}.get(line[0], " ")
             lines.append([(f"{sign} ", MARK_ROLES[sign]), (line[2:], PLAIN if sign != " " else DIM)])
     return lines

@@ -1,118 +1,122 @@
-"""The log page: what the daemons wrote, as an admin sees it, and under it what the line looked at means."""
+"""The log tab, which shows the daemons' log messages and explains the current message."""
 
 from __future__ import annotations
 
-from totemviz.narration.event_text import sentence
-from totemviz.narration.formatting import wall_time, who
-from totemviz.state.cluster import ClusterView
+from totemviz.narration.event_text import describe_event
+from totemviz.narration.formatting import format_node, format_wall_time
+from totemviz.state.cluster import ClusterState
 from totemviz.totem import effects as totem
-from totemviz.totem.effects import Level
+from totemviz.totem.effects import LogLevel
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
-from totemviz.tui.render.context import Moment
-from totemviz.tui.render.spans import DIM, FAINT, HEAD, PLAIN, Drawing, Line, clip, line_width, wrap
-from totemviz.tui.tabs.events import EventIndex, EventList
-from totemviz.tui.widgets.base import Page
+from totemviz.tui.render.context import RenderContext
+from totemviz.tui.render.spans import DIM, FAINT, HEADING, PLAIN, Drawing, Line, clip_line, line_width, wrap_text
+from totemviz.tui.tabs.events import EventListPanel, FilteredEventIndex
+from totemviz.tui.widgets.base import TabSpec
 
-EXPLAINED_FROM_ROWS = 7
-MEANING_ROWS = 2
+MIN_HEIGHT_FOR_EXPLANATION = 7
+EXPLANATION_ROWS = 2
 
 
-class LogList(EventList):
-    """The log lines of the chosen node, or of all."""
+class LogPanel(EventListPanel):
+    """The log messages of the selected node, or of all nodes if none is selected."""
 
-    page = Page("log", "3", "log of corosync and pmxcfs", secret="log")
-    about = (
+    tab = TabSpec("log", "3", "log of corosync and pmxcfs", challenge_name="log")
+    help_text = (
         "What corosync and pmxcfs write to their logs; of the chosen node, if one is chosen. Under it: "
         "what the line looked at means, and which function prints it."
     )
 
     def __init__(self, *, id: str | None = None) -> None:
-        super().__init__(id=id, keep=self._is_log)
+        super().__init__(id=id, predicate=self._is_log)
         self._node = self._since_ns = 0
-        self._clocks = EventIndex(lambda event: isinstance(event.body, ev.ClockSet))
+        self._clock_changes = FilteredEventIndex(lambda event: isinstance(event.body, ev.ClockSet))
 
-    def show(self, moment: Moment) -> None:
-        if (moment.chosen, moment.secret) != (self._node, self._since_ns > 0):
-            self._node, self._since_ns = moment.chosen, 0
-            if moment.secret:
-                from totemviz.lessons.variants import UP_NS  # noqa: PLC0415 - a lesson runs, so it is there
+    def show(self, context: RenderContext) -> None:
+        if (context.selected_node, context.hides_cause) != (self._node, self._since_ns > 0):
+            self._node, self._since_ns = context.selected_node, 0
+            if context.hides_cause:
+                from totemviz.lessons.variants import STARTUP_NS  # noqa: PLC0415 - already loaded during a lesson
 
-                self._since_ns = UP_NS
+                self._since_ns = STARTUP_NS
             self.set_filter(self._is_log)
-        super().show(moment)
+        super().show(context)
 
-    def stamp(self, event: Event, moment: Moment) -> str:
-        """What the node's own clock showed, in a run that has a date."""
-        if moment.view.run is None or not moment.view.run.epoch_ns:
-            return super().stamp(event, moment)
-        return f" {wall_time(moment.view, event.time_ns + self._ahead_ns(event))}"
+    def format_timestamp(self, event: Event, context: RenderContext) -> str:
+        """Return the time on the node's own wall clock, or the virtual time if the run has no date."""
+        if context.state.run is None or not context.state.run.epoch_ns:
+            return super().format_timestamp(event, context)
+        return f" {format_wall_time(context.state, event.time_ns + self._get_clock_offset_ns(event))}"
 
-    def begin_at(self, moment: Moment) -> int | None:
-        """A riddle is read from its beginning."""
-        return 0 if moment.secret else None
+    def choose_initial_row(self, context: RenderContext) -> int | None:
+        """Start at the first message during a challenge. Otherwise, follow the cursor."""
+        return 0 if context.hides_cause else None
 
     def _is_log(self, event: Event) -> bool:
         body = event.body
         if not isinstance(body, totem.Log) or self._node not in (0, event.node) or event.time_ns < self._since_ns:
             return False
-        return body.level not in (Level.DEBUG, Level.TRACE)
+        return body.level not in (LogLevel.DEBUG, LogLevel.TRACE)
 
-    def nothing(self) -> str:
-        if self.moment is not None and self.moment.secret:
-            return f"{who(self.moment.view, self._node)} wrote nothing." if self._node else "Nobody wrote anything."
+    def format_empty_message(self) -> str:
+        if self.context is not None and self.context.hides_cause:
+            return (
+                f"{format_node(self.context.state, self._node)} wrote nothing."
+                if self._node
+                else "Nobody wrote anything."
+            )
         return "no log line yet"
 
-    # ---------------------------------------------------------------------------------------------------- drawing
+    # Drawing
 
-    def text(self, event: Event, view: ClusterView) -> str:
+    def format_event(self, event: Event, state: ClusterState) -> str:
         body = event.body
         assert isinstance(body, totem.Log)
-        loud = "" if body.level in (Level.INFO, Level.NOTICE) else f"{body.level}: "
-        return f"[{body.subsystem:<6}] {loud}{body.text}"
+        level = "" if body.level in (LogLevel.INFO, LogLevel.NOTICE) else f"{body.level}: "
+        return f"[{body.subsystem:<6}] {level}{body.text}"
 
-    def _ahead_ns(self, event: Event) -> int:
-        """How far the node's wall clock was ahead when it wrote the line."""
-        assert self.moment is not None
-        self._clocks.sync(self.moment.timeline)
-        for row in range(self._clocks.row_of(event.id), -1, -1):
-            clock = self.moment.timeline[self._clocks.event_id(row)]
-            if clock.node == event.node and isinstance(clock.body, ev.ClockSet):
-                return clock.body.ahead_ns
+    def _get_clock_offset_ns(self, event: Event) -> int:
+        """Return how far the node's wall clock was ahead when the node logged the message."""
+        assert self.context is not None
+        self._clock_changes.sync(self.context.timeline)
+        for row in range(self._clock_changes.find_row(event.id), -1, -1):
+            change = self.context.timeline[self._clock_changes.get_event_id(row)]
+            if change.node == event.node and isinstance(change.body, ev.ClockSet):
+                return change.body.ahead_ns
         return 0
 
-    def draw(self, moment: Moment, width: int, height: int) -> Drawing:
-        if height < EXPLAINED_FROM_ROWS:
-            return super().draw(moment, width, height)
-        rows = height - MEANING_ROWS - 2
-        drawing = super().draw(moment, width, rows)
+    def draw(self, context: RenderContext, width: int, height: int) -> Drawing:
+        if height < MIN_HEIGHT_FOR_EXPLANATION:
+            return super().draw(context, width, height)
+        rows = height - EXPLANATION_ROWS - 2
+        drawing = super().draw(context, width, rows)
         if not len(self.index):
             return drawing
-        row = self.index.row_of(moment.position) if self.looking is None else self.looking
+        row = self.index.find_row(context.position) if self.browsed_row is None else self.browsed_row
         if row < 0:
             return drawing
-        event = moment.timeline[self.index.event_id(row)]
+        event = context.timeline[self.index.get_event_id(row)]
         lines: list[Line] = [*drawing.lines, *([] for _ in range(rows - len(drawing.lines)))]
-        return Drawing([*lines, *explained(event, moment, width)], drawing.hits)
+        return Drawing([*lines, *draw_log_explanation(event, context, width)], drawing.regions)
 
 
-def explained(event: Event, moment: Moment, width: int) -> list[Line]:
-    """What a log line means, what printed it, and the event behind it: ``MEANING_ROWS`` + 2 rows."""
+def draw_log_explanation(event: Event, context: RenderContext, width: int) -> list[Line]:
+    """Draw the meaning, source function, and cause of a log message in `EXPLANATION_ROWS` + 2 rows."""
     body = event.body
     assert isinstance(body, totem.Log)
-    from totemviz.logcatalog.matcher import meaning_of  # noqa: PLC0415 - all known lines: whoever opens no log waits for none
+    from totemviz.logcatalog.matcher import find_template  # noqa: PLC0415 - the catalog is slow to load
 
-    meaning = meaning_of(body)
-    told = meaning.text if meaning is not None else "This line is in no table."
-    place: Line = [("─ ", FAINT), (meaning.source if meaning is not None else "?", HEAD), (" printed it ", DIM)]
-    place.append(("─" * max(0, width - line_width(place)), FAINT))
-    texts = wrap(told, width - 2, MEANING_ROWS)
-    lines = [clip(place, width), *([(f" {text}", PLAIN)] for text in texts)]
-    lines += [[] for _ in range(MEANING_ROWS - len(texts))]
-    if moment.secret:
+    meaning = find_template(body)
+    explanation = meaning.text if meaning is not None else "This line is in no table."
+    heading: Line = [("─ ", FAINT), (meaning.source if meaning is not None else "?", HEADING), (" printed it ", DIM)]
+    heading.append(("─" * max(0, width - line_width(heading)), FAINT))
+    texts = wrap_text(explanation, width - 2, EXPLANATION_ROWS)
+    lines = [clip_line(heading, width), *([(f" {text}", PLAIN)] for text in texts)]
+    lines += [[] for _ in range(EXPLANATION_ROWS - len(texts))]
+    if context.hides_cause:
         return [*lines, []]
-    behind = moment.timeline[event.cause] if event.cause >= 0 else None
-    because = sentence(behind, moment.view) if behind is not None else "nothing that is shown"
-    keys = "" if moment.taught else "   (enter goes there)"
-    lines.append(clip([(" behind it: ", DIM), (because, PLAIN), (keys, FAINT)], width))
+    cause = context.timeline[event.cause] if event.cause >= 0 else None
+    cause_text = describe_event(cause, context.state) if cause is not None else "nothing that is shown"
+    key_hint = "" if context.in_lesson else "   (enter goes there)"
+    lines.append(clip_line([(" behind it: ", DIM), (cause_text, PLAIN), (key_hint, FAINT)], width))
     return lines

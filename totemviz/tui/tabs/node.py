@@ -1,238 +1,287 @@
-"""What is known of one node: the one chosen, else the one at the token, else the first."""
+"""The node tab, which shows the details of the selected node, the token holder, or the first node."""
 
 from __future__ import annotations
 
 import math
 
-from totemviz.analysis.causal_chain import last_of_kind
+from totemviz.analysis.causal_chain import find_last_event
 from totemviz.corosync.effects import CpgConfchg, QuorumChanged
-from totemviz.narration.formatting import DISK_TROUBLE_WORDS, GATHER_WORDS, clock_words, names, plural, span, votes, who
-from totemviz.state.file_trees import Trees
-from totemviz.state.node import NodeView
-from totemviz.state.watchdog import danger
+from totemviz.narration.formatting import (
+    DISK_FAULT_LABELS,
+    GATHER_REASONS,
+    format_clock_skew,
+    format_count,
+    format_duration,
+    format_node,
+    format_nodes,
+    format_votes,
+)
+from totemviz.state.file_trees import FileTreeIndex
+from totemviz.state.node import NodeSnapshot
+from totemviz.state.watchdog import get_watchdog_countdown
 from totemviz.totem.effects import TotemTimer
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
 from totemviz.tui.render import glyphs
-from totemviz.tui.render.context import Moment, shown_node
-from totemviz.tui.render.spans import DIM, GOOD, HEAD, PLAIN, TROUBLE, Drawing, Line, bar, beside, number
-from totemviz.tui.tabs.events import EventIndex
+from totemviz.tui.render.context import RenderContext, choose_displayed_node
+from totemviz.tui.render.spans import (
+    DIM,
+    ERROR,
+    HEADING,
+    PLAIN,
+    SUCCESS,
+    Drawing,
+    Line,
+    draw_countdown_bar,
+    format_optional_number,
+    join_columns,
+)
+from totemviz.tui.tabs.events import FilteredEventIndex
 from totemviz.tui.widgets import message_order
-from totemviz.tui.widgets.base import Page, TextPanel
+from totemviz.tui.widgets.base import TabSpec, TextPanel
 from totemviz.units import MS, SECOND
 
-TOLD = (CpgConfchg, ev.ProcessKilled, ev.FsyncStarted, ev.FsyncFinished)
-LABEL = 16
-BAR = 20
+RELEVANT_EVENT_TYPES = (CpgConfchg, ev.ProcessKilled, ev.FsyncStarted, ev.FsyncFinished)
+LABEL_WIDTH = 16
+TIMER_BAR_WIDTH = 20
 SLOW_FSYNC_NS = 100 * MS
-FSYNCS = 40
-EIGHTHS = "▁▂▃▄▅▆▇█"
-"""Of the time that a sync took, from 100 µs to a second: two for each power of ten."""
+FSYNC_HISTORY_LENGTH = 40
+SPARKLINE_GLYPHS = "▁▂▃▄▅▆▇█"
+"""Bars for fsync durations from 100 µs to 1 s, with two steps for each power of ten."""
 LOOK_BACK_EVENTS = 3_000
-URGENT = (TotemTimer.TOKEN_LOSS, TotemTimer.CONSENSUS, TotemTimer.TOKEN_WARNING)
-"""Timers whose end is bad news; the others run out all the time."""
-TWO_COLUMNS_FROM = 110
+CRITICAL_TIMERS = (TotemTimer.TOKEN_LOSS, TotemTimer.CONSENSUS, TotemTimer.TOKEN_WARNING)
+"""The timers whose expiry indicates a problem. The others expire routinely."""
+MIN_WIDTH_FOR_TWO_COLUMNS = 110
 
 
-class Inspector(TextPanel):
-    """One node in words, or its console while a lesson asks what has happened."""
+class NodeDetailsPanel(TextPanel):
+    """The details of one node. During a challenge, it shows the output of status commands instead."""
 
-    page = Page("node", "8", "one node in full", secret="status")
-    about = "More about the chosen node."
+    tab = TabSpec("node", "8", "one node in full", challenge_name="status")
+    help_text = "More about the chosen node."
 
     def __init__(self, *, id: str | None = None) -> None:
         super().__init__(id=id)
-        self._trees = Trees()
-        self._told = EventIndex(lambda event: isinstance(event.body, TOLD))
+        self._trees = FileTreeIndex()
+        self._relevant_events = FilteredEventIndex(lambda event: isinstance(event.body, RELEVANT_EVENT_TYPES))
 
-    def content(self, moment: Moment, width: int) -> Drawing:
-        nodeid = shown_node(moment.chosen, moment.view)
-        node = moment.view.nodes.get(nodeid)
+    def draw_content(self, context: RenderContext, width: int) -> Drawing:
+        nodeid = choose_displayed_node(context.selected_node, context.state)
+        node = context.state.nodes.get(nodeid)
         if node is None:
             return Drawing([[(" No node is known yet.", DIM)]])
-        if moment.secret:
-            while not self._trees.sync(moment.timeline):
+        if context.hides_cause:
+            while not self._trees.sync(context.timeline):
                 pass
-            return Drawing(console(moment, nodeid, self._trees))
-        if not self._told.sync(moment.timeline):
+            return Drawing(draw_status_commands(context, nodeid, self._trees))
+        if not self._relevant_events.sync(context.timeline):
             self.set_timer(0.02, self.redraw)
-        head: Line = [(f" {glyphs.letter(node)} ", HEAD), (f"{node.info.name}, node id {nodeid}", PLAIN)]
-        hint = "" if moment.chosen else "   (click a node or press n to choose another)"
-        head += [(f", {plural(node.info.votes, 'vote')}", DIM), (hint, DIM)]
-        latest = self._latest(moment, nodeid)
-        column = width if width < TWO_COLUMNS_FROM else width // 2
-        ring = _ring(node, moment, column)
-        above = [*_groups(moment, latest), *_pmxcfs(node, moment), *_disk(node, moment.now_ns)]
-        above += _syncs(moment.now_ns, latest)
-        return Drawing([head, *([*ring, *above] if width < TWO_COLUMNS_FROM else beside(ring, above, width // 2))])
+        head: Line = [(f" {glyphs.node_letter(node)} ", HEADING), (f"{node.info.name}, node id {nodeid}", PLAIN)]
+        hint = "" if context.selected_node else "   (click a node or press n to choose another)"
+        head += [(f", {format_count(node.info.votes, 'vote')}", DIM), (hint, DIM)]
+        recent_events = self._list_recent_events(context, nodeid)
+        column_width = width if width < MIN_WIDTH_FOR_TWO_COLUMNS else width // 2
+        totem_lines = _draw_totem_state(node, context, column_width)
+        service_lines = [
+            *_draw_cpg_groups(context, recent_events),
+            *_draw_quorum_and_pmxcfs(node, context),
+            *_draw_disk(node, context.now_ns),
+        ]
+        service_lines += _draw_fsync_history(context.now_ns, recent_events)
+        return Drawing(
+            [
+                head,
+                *(
+                    [*totem_lines, *service_lines]
+                    if width < MIN_WIDTH_FOR_TWO_COLUMNS
+                    else join_columns(totem_lines, service_lines, width // 2)
+                ),
+            ]
+        )
 
-    def _latest(self, moment: Moment, nodeid: int) -> list[Event]:
-        """What the page tells of this node, the oldest first."""
-        rows = range(self._told.row_of(moment.position), -1, -1)
-        events = (moment.timeline[self._told.event_id(row)] for row in rows[:LOOK_BACK_EVENTS])
+    def _list_recent_events(self, context: RenderContext, nodeid: int) -> list[Event]:
+        """Return the node's recent events of the `RELEVANT_EVENT_TYPES`, oldest first."""
+        rows = range(self._relevant_events.find_row(context.position), -1, -1)
+        events = (context.timeline[self._relevant_events.get_event_id(row)] for row in rows[:LOOK_BACK_EVENTS])
         return [event for event in events if event.node == nodeid][::-1]
 
 
-def _groups(moment: Moment, latest: list[Event]) -> list[Line]:
-    """The members of each CPG group, by node and process."""
+def _draw_cpg_groups(context: RenderContext, recent_events: list[Event]) -> list[Line]:
+    """Draw the members of each CPG group as node/PID pairs."""
     groups: dict[str, str] = {}
-    for event in latest:
+    for event in recent_events:
         if isinstance(event.body, CpgConfchg):
-            members = (f"{who(moment.view, member.nodeid)}/{member.pid}" for member in event.body.members)
+            members = (f"{format_node(context.state, member.nodeid)}/{member.pid}" for member in event.body.members)
             groups[event.body.group] = " ".join(members) or "nobody"
         elif isinstance(event.body, ev.ProcessKilled) and event.body.process in ("corosync", "pmxcfs"):
             groups.clear()
-    lines = [_fact("", f"{group}: {members}") for group, members in sorted(groups.items())]
-    return [[(f" {'CPG groups':<{LABEL}}", DIM), *lines[0][1:]], *lines[1:]] if lines else []
+    lines = [_draw_field("", f"{group}: {members}") for group, members in sorted(groups.items())]
+    return [[(f" {'CPG groups':<{LABEL_WIDTH}}", DIM), *lines[0][1:]], *lines[1:]] if lines else []
 
 
-def _syncs(now_ns: int, latest: list[Event]) -> list[Line]:
-    """Who waits for the disk, in the order of its queue, and how long the latest syncs took."""
+def _draw_fsync_history(now_ns: int, recent_events: list[Event]) -> list[Line]:
+    """Draw the processes that are waiting for the disk, and a sparkline of recent fsync durations."""
     waiting: dict[str, Event] = {}
-    took: list[int] = []
-    for event in latest:
+    durations_ns: list[int] = []
+    for event in recent_events:
         match event.body:
             case ev.FsyncStarted(process=process):
                 waiting[process] = event
             case ev.FsyncFinished(process=process, took_ns=took_ns):
                 waiting.pop(process, None)
-                took.append(took_ns)
+                durations_ns.append(took_ns)
             case ev.ProcessKilled(process=process):
                 waiting.pop(process, None)
-    queue = ", ".join(f"{process} for {span(now_ns - event.time_ns)}" for process, event in waiting.items())
-    lines = [_fact("disk queue", queue or "none of its programs waits", PLAIN if queue else DIM)]
-    if took:
-        heights = (round(2 * math.log10(max(1, took_ns) / (MS / 10))) for took_ns in took[-FSYNCS:])
-        bars = "".join(EIGHTHS[max(0, min(7, height))] for height in heights)
-        lines.append(_fact("fsync history", bars))
+    queue = ", ".join(f"{process} for {format_duration(now_ns - event.time_ns)}" for process, event in waiting.items())
+    lines = [_draw_field("disk queue", queue or "none of its programs waits", PLAIN if queue else DIM)]
+    if durations_ns:
+        heights = (
+            round(2 * math.log10(max(1, took_ns) / (MS / 10))) for took_ns in durations_ns[-FSYNC_HISTORY_LENGTH:]
+        )
+        bars = "".join(SPARKLINE_GLYPHS[max(0, min(7, height))] for height in heights)
+        lines.append(_draw_field("fsync history", bars))
     return lines
 
 
-def _fact(label: str, text: str, role: str = PLAIN) -> Line:
-    return [(f" {label:<{LABEL}}", DIM), (text, role)]
+def _draw_field(label: str, text: str, role: str = PLAIN) -> Line:
+    return [(f" {label:<{LABEL_WIDTH}}", DIM), (text, role)]
 
 
-def _timers(node: NodeView, moment: Moment) -> list[Line]:
-    """A bar with the time left for every timer that runs."""
-    from totemviz.state.timers import timers_of  # noqa: PLC0415 - few look at a node before the first frame
+def _draw_timers(node: NodeSnapshot, context: RenderContext) -> list[Line]:
+    """Draw a countdown bar for each running timer."""
+    from totemviz.state.timers import list_running_timers  # noqa: PLC0415 - not needed for the first frame
 
     lines: list[Line] = []
-    for timer in timers_of(node, moment.view, moment.timeline, moment.now_ns):
-        left_ns = max(0, timer.deadline_ns - moment.now_ns)
-        share = left_ns / timer.length_ns
-        text = f" {span(left_ns)} of {span(timer.length_ns)}" if left_ns else " ran out"
-        urgent = share < 0.25 and timer.name in URGENT
-        lines.append([*_fact(timer.name, ""), *bar(share, BAR), (text, TROUBLE if urgent else PLAIN)])
+    for timer in list_running_timers(node, context.state, context.timeline, context.now_ns):
+        left_ns = max(0, timer.deadline_ns - context.now_ns)
+        fraction = left_ns / timer.length_ns
+        text = f" {format_duration(left_ns)} of {format_duration(timer.length_ns)}" if left_ns else " ran out"
+        urgent = fraction < 0.25 and timer.name in CRITICAL_TIMERS
+        lines.append(
+            [
+                *_draw_field(timer.name, ""),
+                *draw_countdown_bar(fraction, TIMER_BAR_WIDTH),
+                (text, ERROR if urgent else PLAIN),
+            ]
+        )
     return lines
 
 
-def _messages(node: NodeView, moment: Moment, width: int) -> list[Line]:
-    """Which messages it has of the one order: in figures, and as in the table of nodes but further back."""
+def _draw_messages(node: NodeSnapshot, context: RenderContext, width: int) -> list[Line]:
+    """Draw the node's aru and a chart of the messages that the node has received."""
     nodeid = node.info.nodeid
-    ring_id = next((ring for ring, nodeids in message_order.groups(moment.view).items() if nodeid in nodeids), None)
-    shown = message_order.Order(moment.view, ring_id, width - LABEL - 1)
-    if not (row := shown.row(nodeid)):
+    ring_id = next((ring for ring, nodeids in message_order.groups(context.state).items() if nodeid in nodeids), None)
+    chart = message_order.Order(context.state, ring_id, width - LABEL_WIDTH - 1)
+    if not (row := chart.row(nodeid)):
         return []
-    aru = moment.view.messages.aru(nodeid, ring_id)
-    told = f"all up to {number(aru)} (aru), the newest is {shown.top}"
-    return [_fact("messages", told), [*_fact("", ""), *shown.ruler()], [*_fact("", ""), *row]]
+    aru = context.state.multicasts.get_aru(nodeid, ring_id)
+    summary = f"all up to {format_optional_number(aru)} (aru), the newest is {chart.top}"
+    return [_draw_field("messages", summary), [*_draw_field("", ""), *chart.ruler()], [*_draw_field("", ""), *row]]
 
 
-def _ring(node: NodeView, moment: Moment, width: int) -> list[Line]:
-    view, now_ns = moment.view, moment.now_ns
-    word, role = glyphs.state_word(node)
-    why = f": {GATHER_WORDS.get(node.state_text, node.state_text)}" if node.state_text else ""
-    lines = [_fact("state", f"{word}{why}, for {span(max(0, now_ns - node.state_since_ns))}", role)]
-    lines.append(_fact("ring", f"{node.ring_id} of {names(view, node.ring_members)}" if node.ring_members else "none"))
+def _draw_totem_state(node: NodeSnapshot, context: RenderContext, width: int) -> list[Line]:
+    state, now_ns = context.state, context.now_ns
+    state_name, role = glyphs.draw_state_name(node)
+    reason = f": {GATHER_REASONS.get(node.state_text, node.state_text)}" if node.state_text else ""
+    lines = [
+        _draw_field("state", f"{state_name}{reason}, for {format_duration(max(0, now_ns - node.state_since_ns))}", role)
+    ]
+    lines.append(
+        _draw_field(
+            "ring", f"{node.ring_id} of {format_nodes(state, node.ring_members)}" if node.ring_members else "none"
+        )
+    )
     if node.proc and node.state != "OPERATIONAL":
-        lines.append(_fact("candidates", names(view, node.proc)))
+        lines.append(_draw_field("candidates", format_nodes(state, node.proc)))
     if node.failed and node.state != "OPERATIONAL":
-        lines.append(_fact("given up on", names(view, node.failed), TROUBLE))
+        lines.append(_draw_field("given up on", format_nodes(state, node.failed), ERROR))
     if node.is_blocked:
-        who_waits = " and ".join(node.blocked_processes) or "a thread"
-        since = span(now_ns - node.blocked_since_ns)
-        lines.append(_fact("blocked", f"{who_waits} for {since}: {node.blocked_why}", TROUBLE))
-        lines.append(_fact("", f"{plural(node.waiting, 'input')} waiting", TROUBLE))
-    lines += _timers(node, moment)
-    lines.append(_fact("send queue", f"{number(node.queue)} waiting"))
-    return lines + _messages(node, moment, width)
+        blocked = " and ".join(node.blocked_processes) or "a thread"
+        since = format_duration(now_ns - node.blocked_since_ns)
+        lines.append(_draw_field("blocked", f"{blocked} for {since}: {node.blocked_reason}", ERROR))
+        lines.append(_draw_field("", f"{format_count(node.queued_packets, 'input')} waiting", ERROR))
+    lines += _draw_timers(node, context)
+    lines.append(_draw_field("send queue", f"{format_optional_number(node.queue)} waiting"))
+    return lines + _draw_messages(node, context, width)
 
 
-def _pmxcfs(node: NodeView, moment: Moment) -> list[Line]:
+def _draw_quorum_and_pmxcfs(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     if node.quorate is None:
-        lines = [_fact("quorum", "?" if moment.recorded else "not told yet", DIM)]
+        lines = [_draw_field("quorum", "?" if context.is_recording else "not told yet", DIM)]
     else:
-        state = (" ✓", GOOD) if node.quorate else (" ✖ /etc/pve is read-only here", TROUBLE)
-        members = [moment.view.nodes[nodeid] for nodeid in node.members if nodeid in moment.view.nodes]
-        parts = [(glyphs.letter(member), member.info.votes) for member in members]
-        parts += [("quorum device", node.device_votes)] if node.device_votes else []
+        status = (" ✓", SUCCESS) if node.quorate else (" ✖ /etc/pve is read-only here", ERROR)
+        members = [context.state.nodes[nodeid] for nodeid in node.members if nodeid in context.state.nodes]
+        parts = [(glyphs.node_letter(member), member.info.votes) for member in members]
+        parts += [("quorum device", node.qdevice_votes)] if node.qdevice_votes else []
         is_sum = len(parts) > 1 and sum(count for _, count in parts) == node.votes
         summed = f"{' + '.join(f'{name} {count}' for name, count in parts)} = " if is_sum else ""
-        lines = [[*_fact("quorum", f"{summed}{votes(node)}"), state]]
+        lines = [[*_draw_field("quorum", f"{summed}{format_votes(node)}"), status]]
     mode = node.dcdb_mode.lower().replace("_", " ") or (
-        "runs" if node.pmxcfs_alive else "?" if moment.recorded else "down"
+        "runs" if node.pmxcfs_alive else "?" if context.is_recording else "down"
     )
-    lines.append(_fact("pmxcfs", mode, TROUBLE if mode == "down" else PLAIN))
-    text = f"version {number(node.version)}, durable up to {number(node.durable_version)} · 7: its tree"
-    lines.append(_fact("/etc/pve", text, PLAIN if node.version == node.durable_version else TROUBLE))
+    lines.append(_draw_field("pmxcfs", mode, ERROR if mode == "down" else PLAIN))
+    text = f"version {format_optional_number(node.version)}, durable up to {format_optional_number(node.durable_version)} · 7: its tree"
+    lines.append(_draw_field("/etc/pve", text, PLAIN if node.version == node.durable_version else ERROR))
     if node.lrm_state:
-        lines.append(_high_availability(node, moment.now_ns))
+        lines.append(_draw_ha_status(node, context.now_ns))
     if node.clock_ahead_ns:
-        lines.append(_fact("wall clock", clock_words(node.clock_ahead_ns), TROUBLE))
+        lines.append(_draw_field("wall clock", format_clock_skew(node.clock_ahead_ns), ERROR))
     return lines
 
 
-def _high_availability(node: NodeView, now_ns: int) -> Line:
-    """The HA manager: its state, and how long its watchdog still waits for it."""
+def _draw_ha_status(node: NodeSnapshot, now_ns: int) -> Line:
+    """Draw the state of the node's LRM and the time left on its watchdog."""
     text = node.lrm_state.replace("_", " ")
     if node.watchdog_fed_ns < 0:
-        return _fact("HA manager", text)
-    text += f", fed its watchdog {span(now_ns - node.watchdog_fed_ns)} ago"
-    if (threat := danger(node, now_ns)) is not None:
-        text += f": this node is reset in {span(threat.left_ns)}"
-    return _fact("HA manager", text, TROUBLE if threat is not None else PLAIN)
+        return _draw_field("HA manager", text)
+    text += f", fed its watchdog {format_duration(now_ns - node.watchdog_fed_ns)} ago"
+    if (countdown := get_watchdog_countdown(node, now_ns)) is not None:
+        text += f": this node is reset in {format_duration(countdown.left_ns)}"
+    return _draw_field("HA manager", text, ERROR if countdown is not None else PLAIN)
 
 
-def _disk(node: NodeView, now_ns: int) -> list[Line]:
-    """What it is, what is the matter with it, and how long it takes."""
+def _draw_disk(node: NodeSnapshot, now_ns: int) -> list[Line]:
+    """Draw the node's disk type, any disk fault, and the duration of the current or last fsync."""
     if not node.disk:
-        return [_fact("disk", "?", DIM)]
-    trouble = DISK_TROUBLE_WORDS.get(node.disk_trouble, node.disk_trouble)
+        return [_draw_field("disk", "?", DIM)]
+    fault = DISK_FAULT_LABELS.get(node.disk_fault, node.disk_fault)
     if node.stalled_until_ns > now_ns:
-        trouble = f"stalled for another {span(node.stalled_until_ns - now_ns)}"
+        fault = f"stalled for another {format_duration(node.stalled_until_ns - now_ns)}"
     if node.loaded_until_ns > now_ns:
-        trouble = trouble or f"others on the host take it for another {span(node.loaded_until_ns - now_ns)}"
-    lines = [_fact("disk", f"{node.disk}, {trouble}" if trouble else node.disk, TROUBLE if trouble else PLAIN)]
+        fault = fault or f"others on the host take it for another {format_duration(node.loaded_until_ns - now_ns)}"
+    lines = [_draw_field("disk", f"{node.disk}, {fault}" if fault else node.disk, ERROR if fault else PLAIN)]
     if node.fsync_since_ns >= 0 and node.state != "DOWN":
         waits_ns = now_ns - node.fsync_since_ns
-        lines.append(_fact("fsync", f"waits for {span(waits_ns)}", TROUBLE if waits_ns > SLOW_FSYNC_NS else PLAIN))
+        lines.append(
+            _draw_field("fsync", f"waits for {format_duration(waits_ns)}", ERROR if waits_ns > SLOW_FSYNC_NS else PLAIN)
+        )
     elif node.last_fsync_ns >= 0:
-        lines.append(_fact("fsync", f"the last of {node.fsyncs} took {span(node.last_fsync_ns)}"))
+        lines.append(_draw_field("fsync", f"the last of {node.fsync_count} took {format_duration(node.last_fsync_ns)}"))
     return lines
 
 
-def console(moment: Moment, nodeid: int, trees: Trees) -> list[Line]:
-    """``pvecm status`` and ``ha-manager status`` as the node prints them at the cursor."""
-    from totemviz.narration.status_commands import cluster_status, ha_status  # noqa: PLC0415 - only who solves a riddle asks it
+def draw_status_commands(context: RenderContext, nodeid: int, trees: FileTreeIndex) -> list[Line]:
+    """Draw the output of `ha-manager status` and `pvecm status` on a node at the cursor."""
+    from totemviz.narration.status_commands import render_ha_manager_status, render_pvecm_status  # noqa: PLC0415 - needed only in challenges
 
-    node = moment.view.nodes[nodeid]
+    node = context.state.nodes[nodeid]
     name = node.info.name
     if not (node.corosync_alive or node.pmxcfs_alive):
         return [[(f" {name} does not answer: it is off, or booting.", PLAIN)]]
-    tree = trees.at(nodeid, moment.position)
-    last = last_of_kind(moment.timeline, "quorum_changed", nodeid, moment.position)
-    quorum = moment.timeline[last].body if last is not None else None
-    began_ns = moment.view.run.began_ns if moment.view.run is not None else 0
-    now_s = (began_ns + moment.now_ns + node.clock_ahead_ns) // SECOND
+    tree = trees.get_tree(nodeid, context.position)
+    last = find_last_event(context.timeline, "quorum_changed", nodeid, context.position)
+    quorum = context.timeline[last].body if last is not None else None
+    began_ns = context.state.run.effective_epoch_ns if context.state.run is not None else 0
+    now_s = (began_ns + context.now_ns + node.clock_ahead_ns) // SECOND
     assert isinstance(quorum, QuorumChanged | None)
-    told = {
-        "ha-manager status": "\n".join(ha_status(node, tree, now_s)),
-        "pvecm status": cluster_status(node, quorum, tree, now_s),
+    outputs = {
+        "ha-manager status": "\n".join(render_ha_manager_status(node, tree, now_s)),
+        "pvecm status": render_pvecm_status(node, quorum, tree, now_s),
     }
     lines: list[Line] = []
-    for command, text in told.items():
+    for command, text in outputs.items():
         lines += [
-            [(f" root@{name}:~# ", DIM), (command, HEAD)],
+            [(f" root@{name}:~# ", DIM), (command, HEADING)],
             *([(f" {line}", PLAIN)] for line in text.splitlines()),
             [],
         ]

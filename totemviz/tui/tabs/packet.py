@@ -1,4 +1,4 @@
-"""The datagram at the cursor: each field's bytes beside its name and value."""
+"""The packet tab, which shows the bytes, name, and value of each field of the current packet."""
 
 from __future__ import annotations
 
@@ -7,35 +7,35 @@ import struct
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from totemviz.narration.formatting import DATAGRAM_WORDS, who
+from totemviz.narration.formatting import PACKET_LABELS, format_node
 from totemviz.totem import wire
 from totemviz.trace import events as ev
-from totemviz.trace.dissect import layers
+from totemviz.trace.dissect import dissect_multicast
 from totemviz.trace.events import Event
 from totemviz.trace.timeline import Timeline
-from totemviz.tui.render.context import Moment
-from totemviz.tui.render.spans import DIM, FAINT, HEAD, PLAIN, TOKEN, TROUBLE, Drawing, Line, beside
-from totemviz.tui.widgets.base import Page, TextPanel
+from totemviz.tui.render.context import RenderContext
+from totemviz.tui.render.spans import DIM, ERROR, FAINT, HEADING, PLAIN, TOKEN, Drawing, Line, join_columns
+from totemviz.tui.widgets.base import TabSpec, TextPanel
 
-LOOK_BACK = 400
-DUMP_BYTES = 512
+MAX_CAUSE_DEPTH = 400
+MAX_DUMP_BYTES = 512
 
 
-RING = "ring_id.rep:I ring_id.seq:Q"
-FIRST = "magic:H version:B type:B encapsulated:B nodeid:I target_nodeid:I"
-BODIES = {
-    "orf_token": f"seq:I token_seq:I aru:I aru_addr:I {RING} backlog:I fcc:I retrans_flg:i rtr_list_entries:i",
-    "mcast": f"system_from:I seq:I this_seqno:i {RING} node_id:I guarantee:i",
-    "memb_merge_detect": f"system_from:I {RING}",
+RING_ID_FIELDS = "ring_id.rep:I ring_id.seq:Q"
+HEADER_FIELDS = "magic:H version:B type:B encapsulated:B nodeid:I target_nodeid:I"
+BODY_FIELDS = {
+    "orf_token": f"seq:I token_seq:I aru:I aru_addr:I {RING_ID_FIELDS} backlog:I fcc:I retrans_flg:i rtr_list_entries:i",
+    "mcast": f"system_from:I seq:I this_seqno:i {RING_ID_FIELDS} node_id:I guarantee:i",
+    "memb_merge_detect": f"system_from:I {RING_ID_FIELDS}",
     "memb_join": "system_from:I proc_list_entries:I failed_list_entries:I ring_seq:Q",
-    "memb_commit_token": f"token_seq:I {RING} retrans_flg:I memb_index:i addr_entries:i",
-    "token_hold_cancel": RING,
+    "memb_commit_token": f"token_seq:I {RING_ID_FIELDS} retrans_flg:I memb_index:i addr_entries:i",
+    "token_hold_cancel": RING_ID_FIELDS,
 }
-"""The fields that follow each other in a message, each with its code for ``struct``; lists come behind them."""
+"""The fixed fields of each message type, as `name:code` with a `struct` format code. Lists follow them."""
 
 
-class Field(NamedTuple):
-    """A piece of a datagram."""
+class PacketField(NamedTuple):
+    """One field of a packet, with its byte offset, raw bytes, and decoded value."""
 
     offset: int
     name: str
@@ -43,37 +43,37 @@ class Field(NamedTuple):
     value: int
 
 
-def _lists(message: wire.Message) -> Iterator[str]:
-    """The fields behind the fixed part."""
+def _iter_list_fields(message: wire.TotemMessage) -> Iterator[str]:
+    """Yield `name:code` for each field in the variable-length part of a message."""
 
-    def each(name: str, count: int, *fields: str) -> Iterator[str]:
+    def repeat_fields(name: str, count: int, *fields: str) -> Iterator[str]:
         return (f"{name}[{index}]{field}" for index in range(count) for field in fields)
 
-    ring = [f".{field}" for field in RING.split()]
+    ring = [f".{field}" for field in RING_ID_FIELDS.split()]
     match message:
         case wire.Token():
-            yield from each("rtr", len(message.rtr), *ring, ".seq:I")
+            yield from repeat_fields("rtr", len(message.rtr), *ring, ".seq:I")
         case wire.Join():
-            yield from each("proc", len(message.proc), ":I")
-            yield from each("failed", len(message.failed), ":I")
+            yield from repeat_fields("proc", len(message.proc), ":I")
+            yield from repeat_fields("failed", len(message.failed), ":I")
         case wire.CommitToken():
-            yield from each("addr", len(message.addr), ":I")
-            yield from each("memb", len(message.addr), *ring, ".aru:I", ".high_delivered:I", ".received_flg:I")
+            yield from repeat_fields("addr", len(message.addr), ":I")
+            yield from repeat_fields("memb", len(message.addr), *ring, ".aru:I", ".high_delivered:I", ".received_flg:I")
 
 
-def dissect(data: bytes) -> Iterator[Field]:
-    """Every named field of a datagram. Raises wire.WireError as the decoder does."""
+def dissect_packet(data: bytes) -> Iterator[PacketField]:
+    """Yield the fields of a Totem packet, or raise `wire.WireError` if the packet is malformed."""
     message, offset = wire.decode(data), 0
-    for field in (*FIRST.split(), *BODIES[wire.TYPE_NAMES[data[3]]].split(), *_lists(message)):
+    for field in (*HEADER_FIELDS.split(), *BODY_FIELDS[wire.TYPE_NAMES[data[3]]].split(), *_iter_list_fields(message)):
         name, _, code = field.rpartition(":")
         raw = data[offset : offset + struct.calcsize(f"<{code}")]
-        yield Field(offset, name, raw, *struct.unpack(f"<{code}", raw))
+        yield PacketField(offset, name, raw, *struct.unpack(f"<{code}", raw))
         offset += len(raw)
 
 
-def datagram_at(timeline: Timeline, position: int) -> Event | None:
-    """The datagram the cursor is about: sent at it, or the nearest one on its way back through the causes."""
-    for _ in range(LOOK_BACK):
+def find_related_packet(timeline: Timeline, position: int) -> Event | None:
+    """Return the nearest `DatagramSent` event in the chain of causes from `position`, or None."""
+    for _ in range(MAX_CAUSE_DEPTH):
         if not 0 <= position < len(timeline):
             return None
         event: Event = timeline[position]
@@ -87,29 +87,29 @@ def datagram_at(timeline: Timeline, position: int) -> Event | None:
     return None
 
 
-class BytesPanel(TextPanel):
-    """Offset, bytes, name, value."""
+class PacketPanel(TextPanel):
+    """A table of the offset, bytes, name, and value of each field in the current packet."""
 
-    page = Page("bytes", "4", "bytes of the datagram")
-    about = "What the datagram of the event says, layer by layer, and its bytes."
+    tab = TabSpec("bytes", "4", "bytes of the datagram")
+    help_text = "What the datagram of the event says, layer by layer, and its bytes."
 
-    def content(self, moment: Moment, width: int) -> Drawing:
-        event = datagram_at(moment.timeline, moment.position)
+    def draw_content(self, context: RenderContext, width: int) -> Drawing:
+        event = find_related_packet(context.timeline, context.position)
         if event is None or not isinstance(event.body, ev.DatagramSent):
             return Drawing([[(" No datagram led to this event.", DIM)]])
         body = event.body
-        route = f"{who(moment.view, body.source)} → {who(moment.view, body.target)}"
-        size = f", {len(body.data)} bytes" + ("" if event.id == moment.position else f" (event {event.id})")
+        route = f"{format_node(context.state, body.source)} → {format_node(context.state, body.target)}"
+        size = f", {len(body.data)} bytes" + ("" if event.id == context.position else f" (event {event.id})")
         head: Line = [
-            (f" {body.kind}", HEAD),
-            (f"  {DATAGRAM_WORDS.get(body.kind, body.kind)}: {route}", PLAIN),
+            (f" {body.kind}", HEADING),
+            (f"  {PACKET_LABELS.get(body.kind, body.kind)}: {route}", PLAIN),
             (size, DIM),
         ]
         try:
-            fields = list(dissect(body.data))
+            fields = list(dissect_packet(body.data))
         except wire.WireError as error:
-            return Drawing([head, [(f" corosync drops it: {error}", TROUBLE)], *_dump(body.data, 0)])
-        shown: list[Line] = [
+            return Drawing([head, [(f" corosync drops it: {error}", ERROR)], *_draw_hex_dump(body.data, 0)])
+        field_lines: list[Line] = [
             [
                 (f" {field.offset:>4}  ", FAINT),
                 (f"{field.raw.hex(' '):<24}", DIM),
@@ -118,38 +118,41 @@ class BytesPanel(TextPanel):
                     f"{field.value:#06x}      " if field.name == "magic" else f"{field.value:<12}",
                     TOKEN if field.name in ("seq", "token_seq", "aru") else PLAIN,
                 ),
-                (_meaning(moment, field), DIM),
+                (_annotate_field(context, field), DIM),
             ]
             for field in fields
         ]
-        half = (len(shown) + 1) // 2
-        lines = [head, *(shown if width < 150 else beside(shown[:half], shown[half:], width // 2))]
+        half = (len(field_lines) + 1) // 2
+        lines = [
+            head,
+            *(field_lines if width < 150 else join_columns(field_lines[:half], field_lines[half:], width // 2)),
+        ]
         if (end := fields[-1].offset + len(fields[-1].raw)) < len(body.data):
             message = wire.decode(body.data)
             if isinstance(message, wire.Mcast):
-                for layer in layers(message):
-                    name: Line = [(f" {'  ' * layer.depth}└ ", FAINT), (layer.name, HEAD)]
+                for layer in dissect_multicast(message):
+                    name: Line = [(f" {'  ' * layer.depth}└ ", FAINT), (layer.name, HEADING)]
                     lines.append([*name, (f", {layer.size} bytes  ", DIM), (layer.fields, PLAIN)])
-            lines += [[(f" payload, {len(body.data) - end} bytes:", DIM)], *_dump(body.data, end)]
+            lines += [[(f" payload, {len(body.data) - end} bytes:", DIM)], *_draw_hex_dump(body.data, end)]
         return Drawing(lines)
 
 
-def _meaning(moment: Moment, field: Field) -> str:
+def _annotate_field(context: RenderContext, field: PacketField) -> str:
     if field.name == "type":
         return wire.TYPE_NAMES[field.value]
     is_node = re.fullmatch(
         r"(?:target_)?nodeid|system_from|aru_addr|ring_id.rep|(?:proc|failed|addr)\[\d+\]", field.name
     )
-    return who(moment.view, field.value) if is_node and field.value in moment.view.nodes else ""
+    return format_node(context.state, field.value) if is_node and field.value in context.state.nodes else ""
 
 
-def _dump(data: bytes, start: int) -> list[Line]:
-    """A classic hex dump."""
+def _draw_hex_dump(data: bytes, start: int) -> list[Line]:
+    """Draw a hex dump of at most `MAX_DUMP_BYTES` bytes, beginning at the offset `start`."""
     lines: list[Line] = []
-    for offset in range(start, min(len(data), start + DUMP_BYTES), 16):
+    for offset in range(start, min(len(data), start + MAX_DUMP_BYTES), 16):
         row = data[offset : offset + 16]
         text = "".join(chr(byte) if 32 <= byte < 127 else "·" for byte in row)
         lines.append([(f" {offset:>4}  ", FAINT), (f"{row.hex(' '):<48} ", DIM), (text, PLAIN)])
-    if len(data) - start > DUMP_BYTES:
-        lines.append([(f"       … {len(data) - start - DUMP_BYTES} bytes more", DIM)])
+    if len(data) - start > MAX_DUMP_BYTES:
+        lines.append([(f"       … {len(data) - start - MAX_DUMP_BYTES} bytes more", DIM)])
     return lines

@@ -1,7 +1,7 @@
-"""The code page: the function of ours that said what the event says, its lines lit, and its namesake in corosync.
+"""The source tab, which shows the function that emitted the current event and its upstream equivalent.
 
-Nothing is recorded for it while a run is made: an event's kind is the name of a struct, and the sources say where such
-a struct is made. A log line is found by its words.
+Nothing is recorded for this tab during a run. The function is found by searching the source code for the place that
+constructs the event's class or, for a log message, for its text.
 """
 
 from __future__ import annotations
@@ -17,24 +17,37 @@ from typing import NamedTuple
 import totemviz
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
-from totemviz.trace.events import Event, kind_of
-from totemviz.tui.render.context import Moment
-from totemviz.tui.render.spans import DIM, FAINT, GOOD, HEAD, ON_CURSOR, PLAIN, TOKEN, YOU, Drawing, Line, line_width
-from totemviz.tui.widgets.base import Page, TextPanel
+from totemviz.trace.events import Event, get_event_kind
+from totemviz.tui.render.context import RenderContext
+from totemviz.tui.render.spans import (
+    DIM,
+    FAINT,
+    HEADING,
+    ON_CURSOR,
+    PLAIN,
+    SUCCESS,
+    TOKEN,
+    USER,
+    Drawing,
+    Line,
+    line_width,
+)
+from totemviz.tui.widgets.base import TabSpec, TextPanel
 
-ROOT = Path(totemviz.__file__).parent
-ROOMS = ("totem", "corosync", "pmxcfs", "ha", "sim")
-FILES = {"totem": "totemsrp.c", "cpg": "cpg.c", "votequorum": "votequorum.c", "dfsm": "dfsm.c"}
-FILES |= dict.fromkeys(("dcdb", "corosync_conf"), "dcdb.c")
+PACKAGE_ROOT = Path(totemviz.__file__).parent
+SOURCE_PACKAGES = ("totem", "corosync", "pmxcfs", "ha", "sim")
+UPSTREAM_FILES = {"totem": "totemsrp.c", "cpg": "cpg.c", "votequorum": "votequorum.c", "dfsm": "dfsm.c"}
+"""The upstream file for docstrings that cite only a function name, by totemviz package or module."""
+UPSTREAM_FILES |= dict.fromkeys(("dcdb", "corosync_conf"), "dcdb.c")
 """Where the real function is that a docstring names alone, by our room or module."""
 
-CITATION = r"`((?:[\w/]+/)?[\w-]+\.(?:c|pm|h): [\w, ]+)`|\(`+(\w+_\w+)`"
+CITATION_PATTERN = r"`((?:[\w/]+/)?[\w-]+\.(?:c|pm|h): [\w, ]+)`|\(`+(\w+_\w+)`"
 """Matches a reference to the upstream source in a docstring, with or without the file name."""
 
-OWN_LETTERS = 6
-"""A text in the source with fewer letters of its own says nothing about where a log line comes from."""
+MIN_LITERAL_LENGTH = 6
+"""String literals with fewer fixed characters than this are too short to identify a log message."""
 
-WIRE_CLASSES = {
+PACKET_CONSTRUCTORS = {
     "orf_token": "(?:re)?send_token",
     "mcast": "Mcast",
     "memb_join": "Join",
@@ -44,8 +57,16 @@ WIRE_CLASSES = {
 }
 
 
-class Function(NamedTuple):
-    """A function or a table of ours: its file below ``totemviz/``, its name, its lines, and those that matter now."""
+class SourceFunction(NamedTuple):
+    """A function or top-level assignment in the totemviz source code.
+
+    Attributes:
+        path: The file, relative to the `totemviz` package.
+        name: The qualified name.
+        first: The number of the first line, counting from 1.
+        last: The number of the last line.
+        marked: The numbers of the lines to highlight.
+    """
 
     path: str
     name: str
@@ -53,35 +74,39 @@ class Function(NamedTuple):
     last: int
     marked: tuple[int, ...] = ()
 
-    def lines(self) -> list[str]:
-        return _lines(self.path)[self.first - 1 : self.last]
+    def read_lines(self) -> list[str]:
+        return _read_source_lines(self.path)[self.first - 1 : self.last]
 
     @property
-    def counterpart(self) -> str:
-        """``file.c: function`` of the real programs, empty if only a simulation has such a thing."""
-        told = re.search(CITATION, "\n".join(self.lines()[:24]))
-        file = next((FILES[part] for part in re.split(r"[/.]", self.path) if part in FILES), "")
-        return (told[1] or (f"{file}: {told[2]}" if file else "")) if told else ""
+    def upstream_reference(self) -> str:
+        """The upstream function that the docstring cites, as `file.c: function`, or "" if there is none."""
+        match = re.search(CITATION_PATTERN, "\n".join(self.read_lines()[:24]))
+        file = next((UPSTREAM_FILES[part] for part in re.split(r"[/.]", self.path) if part in UPSTREAM_FILES), "")
+        return (match[1] or (f"{file}: {match[2]}" if file else "")) if match else ""
 
 
 @cache
-def _lines(path: str) -> list[str]:
-    return (ROOT / path).read_text(encoding="utf-8").split("\n")
+def _read_source_lines(path: str) -> list[str]:
+    return (PACKAGE_ROOT / path).read_text(encoding="utf-8").split("\n")
 
 
-def _syntax_tree(path: str) -> ast.Module:
-    return ast.parse("\n".join(_lines(path)))
+def _parse_source(path: str) -> ast.Module:
+    return ast.parse("\n".join(_read_source_lines(path)))
 
 
 @lru_cache(maxsize=1)
-def _files() -> tuple[str, ...]:
-    return tuple(str(file.relative_to(ROOT)) for room in ROOMS for file in sorted((ROOT / room).rglob("*.py")))
+def _list_source_files() -> tuple[str, ...]:
+    return tuple(
+        str(file.relative_to(PACKAGE_ROOT))
+        for package in SOURCE_PACKAGES
+        for file in sorted((PACKAGE_ROOT / package).rglob("*.py"))
+    )
 
 
 @lru_cache(maxsize=128)
-def _functions(path: str) -> tuple[Function, ...]:
-    """All functions and tables of a file, inner ones behind those around them."""
-    found: list[Function] = []
+def _list_functions(path: str) -> tuple[SourceFunction, ...]:
+    """Return the functions and top-level assignments in a file, with outer functions before inner ones."""
+    functions: list[SourceFunction] = []
 
     def walk(node: ast.AST, names: tuple[str, ...]) -> None:
         for child in ast.iter_child_nodes(node):
@@ -91,32 +116,42 @@ def _functions(path: str) -> tuple[Function, ...]:
             is_outside = isinstance(node, ast.Module | ast.ClassDef)
             if isinstance(child, ast.FunctionDef) or (isinstance(child, ast.Assign) and is_outside):
                 name = ".".join(inner) if isinstance(child, ast.FunctionDef) else ast.unparse(child.targets[0])
-                found.append(Function(path, name, child.lineno, child.end_lineno or child.lineno))
+                functions.append(SourceFunction(path, name, child.lineno, child.end_lineno or child.lineno))
             walk(child, inner)
 
-    walk(_syntax_tree(path), ())
-    return tuple(found)
+    walk(_parse_source(path), ())
+    return tuple(functions)
 
 
-def _around(places: list[tuple[str, int]]) -> tuple[Function, ...]:
-    """The innermost functions around lines, with these marked."""
-    found: dict[Function, list[int]] = defaultdict(list)
-    for path, line in places:
-        around = [function for function in _functions(path) if function.first <= line <= function.last]
-        if around:
-            found[around[-1]].append(line)
-    return tuple(function._replace(marked=tuple(lines)) for function, lines in found.items())
+def _find_enclosing_functions(locations: list[tuple[str, int]]) -> tuple[SourceFunction, ...]:
+    """Return the innermost function around each (path, line number), with those lines marked."""
+    marked_lines: dict[SourceFunction, list[int]] = defaultdict(list)
+    for path, line in locations:
+        enclosing = [function for function in _list_functions(path) if function.first <= line <= function.last]
+        if enclosing:
+            marked_lines[enclosing[-1]].append(line)
+    return tuple(function._replace(marked=tuple(lines)) for function, lines in marked_lines.items())
 
 
 @lru_cache(maxsize=256)
-def makers_of(name: str, room: str = "") -> tuple[Function, ...]:
-    """The functions (of one room) that make such a struct, or call such a function."""
-    made = re.compile(rf"^(?!\s*(?:class|def|case)\b).*\b{name}\(")
-    paths = (path for path in _files() if path.startswith(room) and path != "totem/wire.py")
-    return _around([(path, at) for path in paths for at, line in enumerate(_lines(path), 1) if made.match(line)])
+def find_callers(name: str, package: str = "") -> tuple[SourceFunction, ...]:
+    """Return the functions that call `name`, a regular expression for a class or function name.
+
+    `package` restricts the search to paths with that prefix.
+    """
+    call_pattern = re.compile(rf"^(?!\s*(?:class|def|case)\b).*\b{name}\(")
+    paths = (path for path in _list_source_files() if path.startswith(package) and path != "totem/wire.py")
+    return _find_enclosing_functions(
+        [
+            (path, number)
+            for path in paths
+            for number, line in enumerate(_read_source_lines(path), 1)
+            if call_pattern.match(line)
+        ]
+    )
 
 
-def _literals(node: ast.AST) -> Iterator[tuple[int, tuple[str, ...]]]:
+def _iter_string_literals(node: ast.AST) -> Iterator[tuple[int, tuple[str, ...]]]:
     """Yield the line number and the fixed parts of every string literal below `node`, except docstrings."""
     match node:
         case ast.Expr(value=ast.Constant()):
@@ -128,67 +163,79 @@ def _literals(node: ast.AST) -> Iterator[tuple[int, tuple[str, ...]]]:
             yield node.lineno, tuple(part.replace("\n", "") for part in parts)
         case _:
             for child in ast.iter_child_nodes(node):
-                yield from _literals(child)
+                yield from _iter_string_literals(child)
 
 
 @lru_cache(maxsize=1)
-def _texts() -> tuple[tuple[tuple[str, int], tuple[str, ...]], ...]:
-    """Every text in our sources that may be one of a log: where, and its parts between what is filled in."""
-    texts = (((path, line), parts) for path in _files() for line, parts in _literals(_syntax_tree(path)))
-    return tuple((place, parts) for place, parts in texts if sum(map(len, parts)) >= OWN_LETTERS)
+def _list_log_literals() -> tuple[tuple[tuple[str, int], tuple[str, ...]], ...]:
+    """Return ((path, line number), fixed parts) for each string literal that could be a log message."""
+    texts = (
+        ((path, line), parts)
+        for path in _list_source_files()
+        for line, parts in _iter_string_literals(_parse_source(path))
+    )
+    return tuple((location, parts) for location, parts in texts if sum(map(len, parts)) >= MIN_LITERAL_LENGTH)
 
 
 @lru_cache(maxsize=256)
-def makers_of_line(text: str) -> tuple[Function, ...]:
-    """The function (or table) with the text that a log line begins with, else with one that is a part of it."""
+def find_log_source(text: str) -> tuple[SourceFunction, ...]:
+    """Return the function whose string literal best matches a log message, or an empty tuple.
 
-    def share(found: tuple[object, tuple[str, ...]]) -> tuple[bool, int]:
-        return found[1][0] != "" and text.startswith(found[1][0]), sum(map(len, found[1]))
+    Literals that match the start of the message are preferred, and then longer ones.
+    """
 
-    found = max((one for one in _texts() if all(part in text for part in one[1])), key=share, default=None)
-    return _around([found[0]]) if found is not None else ()
+    def score(candidate: tuple[object, tuple[str, ...]]) -> tuple[bool, int]:
+        return candidate[1][0] != "" and text.startswith(candidate[1][0]), sum(map(len, candidate[1]))
+
+    candidate = max(
+        (literal for literal in _list_log_literals() if all(part in text for part in literal[1])),
+        key=score,
+        default=None,
+    )
+    return _find_enclosing_functions([candidate[0]]) if candidate is not None else ()
 
 
-def functions_of(event: Event) -> tuple[Function, ...]:
-    """Where an event was said: usually one function, sometimes a few that say the same."""
+def find_event_sources(event: Event) -> tuple[SourceFunction, ...]:
+    """Return the functions that could have emitted an event. Usually, there is only one."""
     body = event.body
     match body:
         case totem.Log():
-            return makers_of_line(body.text)
+            return find_log_source(body.text)
         case totem.StateEntered():
-            entered = makers_of("observe_state")
-            return tuple(place for place in entered if place.name == f"enter_{body.state.lower()}") or entered
+            entered = find_callers("emit_state_entered")
+            return tuple(function for function in entered if function.name == f"enter_{body.state.lower()}") or entered
         case ev.DatagramSent():
-            return makers_of(WIRE_CLASSES.get(body.kind, "Send"), "totem/")
-    return makers_of(type(body).__name__)
+            return find_callers(PACKET_CONSTRUCTORS.get(body.kind, "SendPacket"), "totem/")
+    return find_callers(type(body).__name__)
 
 
-def counterpart_of(event: Event, function: Function) -> str:
-    """The real function; for a log line the one that prints it."""
+def find_upstream_reference(event: Event, function: SourceFunction) -> str:
+    """Return the upstream equivalent of `function`, or the upstream function that logs the message."""
     if isinstance(event.body, totem.Log):
-        from totemviz.logcatalog.matcher import meaning_of  # noqa: PLC0415 - all known lines, and few look at the code
+        from totemviz.logcatalog.matcher import find_template  # noqa: PLC0415 - the catalog is slow to load
 
-        meaning = meaning_of(event.body)
-        return meaning.source if meaning is not None else function.counterpart
-    return function.counterpart
+        meaning = find_template(event.body)
+        return meaning.source if meaning is not None else function.upstream_reference
+    return function.upstream_reference
 
 
-FUNCTIONS_MAX = 4
-ABOVE = 3
+MAX_FUNCTIONS = 4
+MIN_CONTEXT_LINES = 3
 
-ROLES = {"Comment": DIM, "Literal.String": GOOD, "Keyword": YOU, "Operator.Word": YOU}
-ROLES |= {"Name.Function": HEAD, "Name.Class": HEAD}
+SYNTAX_ROLES = {"Comment": DIM, "Literal.String": SUCCESS, "Keyword": USER, "Operator.Word": USER}
+"""The span role for each Pygments token type."""
+SYNTAX_ROLES |= {"Name.Function": HEADING, "Name.Class": HEADING}
 """By Pygments' names of tokens."""
 
 
 @lru_cache(maxsize=64)
-def highlighted(function: Function) -> tuple[Line, ...]:
-    """The lines of a function as spans with roles."""
-    from pygments.lexers.python import PythonLexer  # noqa: PLC0415 - few look at the code
+def highlight_syntax(function: SourceFunction) -> tuple[Line, ...]:
+    """Return the source lines of a function as syntax-highlighted spans."""
+    from pygments.lexers.python import PythonLexer  # noqa: PLC0415 - slow to import
     from pygments.token import string_to_tokentype  # noqa: PLC0415
 
-    roles = {string_to_tokentype(name): role for name, role in ROLES.items()}
-    source = "\n".join(function.lines())
+    roles = {string_to_tokentype(name): role for name, role in SYNTAX_ROLES.items()}
+    source = "\n".join(function.read_lines())
     lines: list[Line] = [[]]
     for token, text in PythonLexer(stripnl=False, ensurenl=False).get_tokens(source):
         role = next((role for kind, role in roles.items() if token in kind), PLAIN)
@@ -200,36 +247,38 @@ def highlighted(function: Function) -> tuple[Line, ...]:
     return tuple(lines)
 
 
-class CodePanel(TextPanel):
-    """The function, or the few that say the same."""
+class SourcePanel(TextPanel):
+    """The source code of the functions that could have emitted the current event."""
 
-    page = Page("code", "5", "code behind the event")
-    about = "Our function that said what the event says, and its name in corosync or pmxcfs."
+    tab = TabSpec("code", "5", "code behind the event")
+    help_text = "Our function that said what the event says, and its name in corosync or pmxcfs."
 
-    def content(self, moment: Moment, width: int) -> Drawing:
-        event = moment.view.last
+    def draw_content(self, context: RenderContext, width: int) -> Drawing:
+        event = context.state.last_event
         if event is None:
             return Drawing([[(" Nothing has happened yet.", DIM)]])
-        functions = functions_of(event)[:FUNCTIONS_MAX]
+        functions = find_event_sources(event)[:MAX_FUNCTIONS]
         if not functions:
-            return Drawing([[(f" No function of ours says {kind_of(event.body)}.", DIM)]])
+            return Drawing([[(f" No function of ours says {get_event_kind(event.body)}.", DIM)]])
         note = "the machine that said this ran on a real node; this is what ours would have run"
         lines: list[Line] = []
         for function in functions:
-            lines += _function(function, counterpart_of(event, function), note if moment.recorded else "", width)
+            lines += _draw_function(
+                function, find_upstream_reference(event, function), note if context.is_recording else "", width
+            )
         return Drawing(lines)
 
-    def first_row(self, moment: Moment, lines: list[Line], height: int) -> int:
-        """The lit lines come into sight by themselves."""
-        lit = next((row for row, line in enumerate(lines) if any(ON_CURSOR in role for _, role in line)), 0)
-        return lit - max(ABOVE, height // 2) if lit >= height - 1 else 0
+    def choose_top_row(self, context: RenderContext, lines: list[Line], height: int) -> int:
+        """Scroll so that the first highlighted line is visible."""
+        marked_row = next((row for row, line in enumerate(lines) if any(ON_CURSOR in role for _, role in line)), 0)
+        return marked_row - max(MIN_CONTEXT_LINES, height // 2) if marked_row >= height - 1 else 0
 
 
-def _function(function: Function, counterpart: str, note: str, width: int) -> list[Line]:
-    """A heading and the numbered source."""
-    head: Line = [("─ ", FAINT), (f"totemviz/{function.path}: {function.name}", HEAD)]
-    if counterpart:
-        head += [("  in the real one ", DIM), (counterpart, TOKEN)]
+def _draw_function(function: SourceFunction, upstream_reference: str, note: str, width: int) -> list[Line]:
+    """Draw a heading and the numbered source lines of a function."""
+    head: Line = [("─ ", FAINT), (f"totemviz/{function.path}: {function.name}", HEADING)]
+    if upstream_reference:
+        head += [("  in the real one ", DIM), (upstream_reference, TOKEN)]
     else:
         head.append(("  only a simulation has this", DIM))
     if note:
@@ -237,11 +286,11 @@ def _function(function: Function, counterpart: str, note: str, width: int) -> li
     head.append((" ", DIM))
     head.append(("─" * max(0, width - line_width(head)), FAINT))
     lines: list[Line] = [head]
-    for number, source in enumerate(highlighted(function), start=function.first):
-        lit = number in function.marked
-        line: Line = [(f"{'▸' if lit else ' '}{number:>4} ", TOKEN if lit else FAINT), *source]
-        if lit:
-            room = max(0, width - line_width(line))
-            line = [(text, role + ON_CURSOR) for text, role in [*line, (" " * room, PLAIN)]]
+    for number, source in enumerate(highlight_syntax(function), start=function.first):
+        is_marked = number in function.marked
+        line: Line = [(f"{'▸' if is_marked else ' '}{number:>4} ", TOKEN if is_marked else FAINT), *source]
+        if is_marked:
+            padding = max(0, width - line_width(line))
+            line = [(text, role + ON_CURSOR) for text, role in [*line, (" " * padding, PLAIN)]]
         lines.append(line)
     return lines

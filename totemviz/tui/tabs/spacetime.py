@@ -1,6 +1,7 @@
-"""The space-time diagram: nodes as columns, time as one reads, states as shading; beside each row, what happens in it.
+"""The space-time diagram tab, with one column per node and time running downward.
 
-What a row is tells ``rows.py``. A click on one goes to its event. What lies ahead of the cursor is drawn faintly.
+Node states are shaded, and labels beside each row describe its events. Clicking a row seeks to its event. Events after
+the cursor are drawn faintly. `spacetime_model` groups the events into rows.
 """
 
 from __future__ import annotations
@@ -12,75 +13,83 @@ from typing import Any, ClassVar
 
 from textual.binding import Binding, BindingType
 
-from totemviz.narration.formatting import span
+from totemviz.narration.formatting import format_duration
 from totemviz.totem import effects as totem
 from totemviz.trace.events import Event
 from totemviz.tui.render import glyphs
 from totemviz.tui.render.braille_canvas import Canvas
-from totemviz.tui.render.context import Moment
+from totemviz.tui.render.context import RenderContext
 from totemviz.tui.render.spans import (
     CURSOR,
     DIM,
-    DOWN_MARK,
+    DOWN_GLYPH,
+    ERROR,
     FAINT,
-    HEAD,
+    HEADING,
     ON_BLOCKED,
     ON_CURSOR,
+    ON_ERROR,
     ON_FORMING,
-    ON_TROUBLE,
     PLAIN,
     TOKEN,
-    TOKEN_MARK,
-    TROUBLE,
+    TOKEN_GLYPH,
+    ClickRegion,
     Drawing,
-    Hit,
     Line,
-    clip,
-    clock,
-    measured,
+    clip_line,
+    escape_and_measure,
+    format_virtual_time,
 )
-from totemviz.tui.tabs.events import EventIndex
+from totemviz.tui.tabs.events import FilteredEventIndex
 from totemviz.tui.tabs.spacetime_model import (
-    GAP_NS,
-    TOKENS,
-    Flight,
-    Lifelines,
-    Row,
-    Rows,
-    folded,
+    ROW_GAP_NS,
+    TOKEN_KINDS,
+    DiagramPacket,
+    DiagramRow,
+    LifelineIndex,
+    RowBuilder,
+    collapse_repeats,
+    describe_row,
+    get_event_label,
     has_arrived,
-    label_of,
-    told,
 )
-from totemviz.tui.widgets.base import Moving, Page
+from totemviz.tui.widgets.base import ScrollablePanel, TabSpec
 
-GUTTER = 13
-NARROWEST, WIDEST = 2, 14
-"""Cells from one node to the next."""
-CHUNK, SIZES = 256, (1, 4)
-"""A picture is made of the events of the cursor's chunk, of two before it and of one after it; if that is too little
-for it, of greater ones."""
-STORY, ROTATIONS, EVERYTHING = range(3)
-"""How much is shown, by zoom."""
-STORY_ROWS = 100
-MORE_SECONDS = 0.02
-SENDER = "●"
+TIME_COLUMN_WIDTH = 13
+MIN_COLUMN_SPACING, MAX_COLUMN_SPACING = 2, 14
+"""The limits for the distance between two node columns, in cells."""
+CHUNK_EVENTS, CHUNK_SCALES = 256, (1, 4)
+"""The base size of a chunk of events, and the factors by which it can be scaled.
 
-LOOKS = {
+The diagram is built from the cursor's chunk, the two chunks before it, and the one after it. If they don't fill the
+panel, the next larger scale is used.
+"""
+ZOOM_NOTABLE_EVENTS, ZOOM_ROTATIONS, ZOOM_ALL_PACKETS = range(3)
+"""The zoom levels, from the least to the most detailed."""
+NOTABLE_EVENT_WINDOW = 100
+INDEXING_REDRAW_DELAY_S = 0.02
+SENDER_GLYPH = "●"
+
+PACKET_LINE_STYLES = {
     "orf_token": ("━", TOKEN),
     "again": ("━", TOKEN),
     "memb_commit_token": ("═", TOKEN),
-    "mcast": ("─", HEAD),
-    "memb_join": ("╌", TROUBLE),
+    "mcast": ("─", HEADING),
+    "memb_join": ("╌", ERROR),
 }
-LIVES = {"GATHER": ("┊", ON_TROUBLE), "COMMIT": ("║", ON_FORMING), "RECOVERY": ("║", ON_FORMING), "DOWN": (" ", "")}
+LIFELINE_STYLES = {
+    "GATHER": ("┊", ON_ERROR),
+    "COMMIT": ("║", ON_FORMING),
+    "RECOVERY": ("║", ON_FORMING),
+    "DOWN": (" ", ""),
+}
 
 
-class SpaceTime(Moving):
-    """Follows the cursor; with the focus, up and down go from row to row, r shows more or less."""
+class SpaceTimePanel(ScrollablePanel):
+    """A space-time diagram that follows the cursor. The arrow keys step by row, and `r` zooms."""
 
-    page = Page("space-time", "1", "space-time diagram")
-    about = (
+    tab = TabSpec("space-time", "1", "space-time diagram")
+    help_text = (
         "Time runs as you read. The token ◆ goes to the right, and from the last node on in the next "
         "row; thin lines are messages from ● to everybody, grounds are states. ↑ ↓ go from row to row."
     )
@@ -91,212 +100,264 @@ class SpaceTime(Moving):
 
     def __init__(self, *, id: str | None = None) -> None:
         super().__init__(id=id)
-        self.zoom = ROTATIONS
-        self._lives = Lifelines()
-        self._story = EventIndex(lambda event: label_of(event) is not None)
-        self._made: dict[int, tuple[tuple[Any, ...], Rows]] = {}
-        self._kept: tuple[tuple[Any, ...], dict[tuple[int, ...], Line]] = ((), {})
-        self._ends: list[int] = []
+        self.zoom = ZOOM_ROTATIONS
+        self._lifelines = LifelineIndex()
+        self._notable_events = FilteredEventIndex(lambda event: get_event_label(event) is not None)
+        self._builders: dict[int, tuple[tuple[Any, ...], RowBuilder]] = {}
+        self._line_cache: tuple[tuple[Any, ...], dict[tuple[int, ...], Line]] = ((), {})
+        self._last_event_ids: list[int] = []
         self._current = 0
 
-    def _stretch(self, moment: Moment, size: int) -> Rows:
-        """The rows around the cursor. They are made once for a whole stretch, so that a step costs little."""
-        timeline, nodes = moment.timeline, tuple(node.info.nodeid for node in moment.nodes)
-        if self.zoom == STORY:
-            if not self._story.sync(timeline):
-                self.set_timer(MORE_SECONDS, self.redraw)
-            here, rows = self._story.row_of(moment.position), Rows(nodes)
-            some = range(max(0, here - STORY_ROWS), min(len(self._story), here + STORY_ROWS))
-            events = [timeline[self._story.event_id(number)] for number in some]
+    def _build_rows(self, context: RenderContext, scale: int) -> RowBuilder:
+        """Build the rows around the cursor. They are cached per chunk, so that stepping is cheap."""
+        timeline, nodes = context.timeline, tuple(node.info.nodeid for node in context.nodes)
+        if self.zoom == ZOOM_NOTABLE_EVENTS:
+            if not self._notable_events.sync(timeline):
+                self.set_timer(INDEXING_REDRAW_DELAY_S, self.redraw)
+            current, builder = self._notable_events.find_row(context.position), RowBuilder(nodes)
+            window = range(
+                max(0, current - NOTABLE_EVENT_WINDOW), min(len(self._notable_events), current + NOTABLE_EVENT_WINDOW)
+            )
+            events = [timeline[self._notable_events.get_event_id(number)] for number in window]
         else:
-            chunk = size * (CHUNK + 2 * len(nodes) ** 2)  # everybody hears everybody
-            number = moment.position // chunk
-            made_of = timeline, number, nodes, self.zoom, moment.keep
-            if size not in self._made or self._made[size][0] != made_of:
-                self._made[size] = made_of, Rows(nodes, max(0, number - 2) * chunk, every=self.zoom == EVERYTHING)
-            rows = self._made[size][1]
-            events = timeline[rows.end : (number + 2) * chunk]
-        rows.take(events, moment.keep)
-        return rows
+            # The number of events per round grows quadratically with the number of nodes.
+            chunk = scale * (CHUNK_EVENTS + 2 * len(nodes) ** 2)
+            number = context.position // chunk
+            cache_key = timeline, number, nodes, self.zoom, context.event_filter
+            if scale not in self._builders or self._builders[scale][0] != cache_key:
+                self._builders[scale] = (
+                    cache_key,
+                    RowBuilder(nodes, max(0, number - 2) * chunk, all_packets=self.zoom == ZOOM_ALL_PACKETS),
+                )
+            builder = self._builders[scale][1]
+            events = timeline[builder.end : (number + 2) * chunk]
+        builder.add_events(events, context.event_filter)
+        return builder
 
-    def _around(self, moment: Moment, above: int) -> tuple[list[Row], int, int]:
-        """Rows that fill the room above the cursor, if there are so many; which is its own; the end of the last one."""
-        for size in SIZES:
-            found = self._stretch(moment, size)
-            number = max(0, bisect_right(found.rows, moment.position, key=lambda row: row.first.id) - 1)
-            here = found.rows[number : number + 1]
-            rows = [*folded(found.rows, here)] if self.zoom == ROTATIONS else found.rows
-            current = rows.index(here[0]) if here else 0
+    def _select_rows(self, context: RenderContext, above: int) -> tuple[list[DiagramRow], int, int]:
+        """Return the rows to draw, with at least `above` rows before the cursor if that many exist.
+
+        Returns:
+            The rows, the index of the cursor's row, and the ID of the first event after the last row.
+        """
+        for scale in CHUNK_SCALES:
+            builder = self._build_rows(context, scale)
+            number = max(0, bisect_right(builder.rows, context.position, key=lambda row: row.first.id) - 1)
+            cursor_rows = builder.rows[number : number + 1]
+            rows = [*collapse_repeats(builder.rows, cursor_rows)] if self.zoom == ZOOM_ROTATIONS else builder.rows
+            current = rows.index(cursor_rows[0]) if cursor_rows else 0
             if current >= above:
-                return rows, current, found.end
-        if here and self.zoom == ROTATIONS:  # there is room to see the token go round
-            newest = found.rows[max(0, number - above + current) : number]
-            rows = [*folded(found.rows, {*here, *(row for row in newest if row.kind == "orf_token")})]
-            current = rows.index(here[0])
-        return rows, current, found.end
+                return rows, current, builder.end
+        # There is space left, so show the latest token rotations uncollapsed.
+        if cursor_rows and self.zoom == ZOOM_ROTATIONS:
+            newest = builder.rows[max(0, number - above + current) : number]
+            rows = [
+                *collapse_repeats(builder.rows, {*cursor_rows, *(row for row in newest if row.kind == "orf_token")})
+            ]
+            current = rows.index(cursor_rows[0])
+        return rows, current, builder.end
 
-    def draw(self, moment: Moment, width: int, height: int) -> Drawing:
-        if not self._lives.sync(moment.timeline):
-            self.set_timer(MORE_SECONDS, self.redraw)
+    def draw(self, context: RenderContext, width: int, height: int) -> Drawing:
+        if not self._lifelines.sync(context.timeline):
+            self.set_timer(INDEXING_REDRAW_DELAY_S, self.redraw)
         above = (height - 1) * 2 // 3
-        rows, current, end = self._around(moment, above)
-        if not rows or not moment.nodes or height < 2 or width < GUTTER + NARROWEST * len(moment.nodes):
-            return Drawing([[(" nothing yet" if moment.keep is None else " nothing like that near here", DIM)]])
+        rows, current, end = self._select_rows(context, above)
+        if (
+            not rows
+            or not context.nodes
+            or height < 2
+            or width < TIME_COLUMN_WIDTH + MIN_COLUMN_SPACING * len(context.nodes)
+        ):
+            return Drawing(
+                [[(" nothing yet" if context.event_filter is None else " nothing like that near here", DIM)]]
+            )
         top = max(0, min(current - above, len(rows) - height + 1))
-        after = [*(row.first.id for row in rows[top + 1 : top + height]), end]
+        next_ids = [*(row.first.id for row in rows[top + 1 : top + height]), end]
         rows = rows[top : top + height - 1]
-        self._ends, self._current = [event_id - 1 for event_id in after[: len(rows)]], current - top
-        made_of = moment.timeline, moment.keep, self.zoom, width, tuple(glyphs.letter(node) for node in moment.nodes)
-        if self._kept[0] != made_of:
-            self._kept = made_of, {}
-        pairs = [*zip(rows, self._ends, strict=True)]
-        picture = _Picture(pairs, self._current, moment, self._lives, width, self._kept[1])
-        return Drawing([picture.head(), *picture.lines()], tuple(picture.hits()))
+        self._last_event_ids, self._current = [event_id - 1 for event_id in next_ids[: len(rows)]], current - top
+        cache_key = (
+            context.timeline,
+            context.event_filter,
+            self.zoom,
+            width,
+            tuple(glyphs.node_letter(node) for node in context.nodes),
+        )
+        if self._line_cache[0] != cache_key:
+            self._line_cache = cache_key, {}
+        pairs = [*zip(rows, self._last_event_ids, strict=True)]
+        renderer = _DiagramRenderer(pairs, self._current, context, self._lifelines, width, self._line_cache[1])
+        return Drawing([renderer.draw_heading(), *renderer.draw_rows()], tuple(renderer.iter_click_regions()))
 
     def action_zoom(self) -> None:
-        """More; after all there is, only the story."""
-        self.zoom = (self.zoom + 1) % len((STORY, ROTATIONS, EVERYTHING))
+        """Switch to the next more detailed zoom level, wrapping around to the least detailed."""
+        self.zoom = (self.zoom + 1) % len((ZOOM_NOTABLE_EVENTS, ZOOM_ROTATIONS, ZOOM_ALL_PACKETS))
         self.redraw()
 
     def action_move(self, lines: int) -> None:
-        if self._ends:
-            at = max(0, min(len(self._ends) - 1, self._current + lines))
-            self.post_message(self.Chosen("event", self._ends[at]))
+        if self._last_event_ids:
+            index = max(0, min(len(self._last_event_ids) - 1, self._current + lines))
+            self.post_message(self.Clicked("event", self._last_event_ids[index]))
 
 
-class _Picture:
-    """One drawing of some rows, each with the last event before the next one.
+class _DiagramRenderer:
+    """A renderer for one frame of the diagram.
 
-    ``kept``: how rows look that are over or lie ahead: a step changes the others only.
+    Args:
+        rows: The visible rows, each with the ID of the last event before the next row.
+        current: The index of the cursor's row.
+        context: The render context.
+        lifelines: The index of node states.
+        width: The width in cells.
+        cache: Rendered rows that are entirely before or after the cursor. It is updated in place.
     """
 
     def __init__(
         self,
-        rows: list[tuple[Row, int]],
+        rows: list[tuple[DiagramRow, int]],
         current: int,
-        moment: Moment,
-        lives: Lifelines,
+        context: RenderContext,
+        lifelines: LifelineIndex,
         width: int,
-        kept: dict[tuple[int, ...], Line],
+        cache: dict[tuple[int, ...], Line],
     ) -> None:
-        self.width, self.kept = width, kept
-        self.rows, self.current, self.moment, self.lives = rows, current, moment, lives
-        self.position = moment.position
-        self.names = {node.info.nodeid: glyphs.letter(node) for node in moment.nodes}
-        self.step = max(NARROWEST, min(WIDEST, (width * 6 // 10 - GUTTER) // len(self.names)))
-        self.columns = {nodeid: GUTTER + 1 + i * self.step for i, nodeid in enumerate(self.names)}
+        self.width, self.cache = width, cache
+        self.rows, self.current, self.context, self.lifelines = rows, current, context, lifelines
+        self.position = context.position
+        self.names = {node.info.nodeid: glyphs.node_letter(node) for node in context.nodes}
+        self.column_spacing = max(
+            MIN_COLUMN_SPACING, min(MAX_COLUMN_SPACING, (width * 6 // 10 - TIME_COLUMN_WIDTH) // len(self.names))
+        )
+        self.columns = {nodeid: TIME_COLUMN_WIDTH + 1 + i * self.column_spacing for i, nodeid in enumerate(self.names)}
         self.canvas = Canvas(width, 1)
 
-    def head(self) -> Line:
-        """The names of the columns."""
+    def draw_heading(self) -> Line:
+        """Draw the line that labels the node columns."""
         canvas = Canvas(self.width, 1)
-        for node in self.moment.nodes:
-            x, (name, role) = self.columns[node.info.nodeid], glyphs.named(self.moment.view, node, self.moment.chosen)
-            more = f" {node.info.name}" if node.info.name != name else ""
-            for text, its_role in (
-                (name[: max(1, self.step - 2)], role),
-                *glyphs.marks(self.moment.view, node),
-                (more, DIM),
+        for node in self.context.nodes:
+            x, (name, role) = (
+                self.columns[node.info.nodeid],
+                glyphs.draw_node_label(self.context.state, node, self.context.selected_node),
+            )
+            hostname = f" {node.info.name}" if node.info.name != name else ""
+            for text, text_role in (
+                (name[: max(1, self.column_spacing - 2)], role),
+                *glyphs.draw_status_glyphs(self.context.state, node),
+                (hostname, DIM),
             ):
-                if x + (width := measured(text)[1]) < self.columns[node.info.nodeid] + self.step:
-                    x = canvas.text(x, 0, text, its_role) + width
+                if x + (width := escape_and_measure(text)[1]) < self.columns[node.info.nodeid] + self.column_spacing:
+                    x = canvas.text(x, 0, text, text_role) + width
         return canvas.lines()[0]
 
-    def lines(self) -> Iterator[Line]:
-        """All rows: their time, the nodes' lives, what is sent, and words."""
-        before_ns = -1
+    def draw_rows(self) -> Iterator[Line]:
+        """Yield one line per row, with its time, lifelines, packets, and labels."""
+        previous_ns = -1
         for y, (row, last_id) in enumerate(self.rows):
-            ends = [end.id for flight in row.flights for end in flight.ends.values()]
-            is_ahead, is_over = row.first.id > self.position, max(last_id, *ends, 0) <= self.position
-            key = row.first.id, last_id, row.times, len(row.labels), len(ends), before_ns, is_ahead
-            is_kept = y != self.current and (is_ahead or is_over)
-            line = self.kept.get(key) if is_kept else None
+            ends = [end.id for packet in row.packets for end in packet.outcomes.values()]
+            is_future, is_past = row.first.id > self.position, max(last_id, *ends, 0) <= self.position
+            key = row.first.id, last_id, row.repeat_count, len(row.labels), len(ends), previous_ns, is_future
+            is_cacheable = y != self.current and (is_future or is_past)
+            line = self.cache.get(key) if is_cacheable else None
             if line is None:
-                line = self._line(row, last_id, before_ns, is_current=y == self.current)
-                if is_kept:
-                    self.kept[key] = line
+                line = self._draw_row(row, last_id, previous_ns, is_current=y == self.current)
+                if is_cacheable:
+                    self.cache[key] = line
             yield line
-            before_ns = max(row.first.time_ns, self.moment.view.time_ns) if y == self.current else row.first.time_ns
+            previous_ns = max(row.first.time_ns, self.context.state.time_ns) if y == self.current else row.first.time_ns
 
-    def _line(self, row: Row, last_id: int, before_ns: int, *, is_current: bool) -> Line:
+    def _draw_row(self, row: DiagramRow, last_id: int, previous_ns: int, *, is_current: bool) -> Line:
         self.canvas, time_ns = Canvas(self.width, 1), row.first.time_ns
         if is_current:
             self.canvas.shade(0, 0, self.width, ON_CURSOR)
-            text, role = f"▸{clock(max(time_ns, self.moment.view.time_ns)):>{GUTTER - 2}}", CURSOR
-        elif before_ns < 0:
-            text, role = clock(time_ns), DIM
+            text, role = (
+                f"▸{format_virtual_time(max(time_ns, self.context.state.time_ns)):>{TIME_COLUMN_WIDTH - 2}}",
+                CURSOR,
+            )
+        elif previous_ns < 0:
+            text, role = format_virtual_time(time_ns), DIM
         else:
-            text = f"+{span(time_ns - before_ns)}" if time_ns > before_ns else ""
-            role = PLAIN if time_ns - before_ns >= GAP_NS else DIM
-        self.canvas.text(0, 0, f"{text:>{GUTTER - 1}}", self._seen(row.first, role))
-        self._draw_lives(row.first, last_id)
-        signs = [self._draw_flight(row.kind, flight, is_current=is_current) for flight in row.flights]
-        for x, sign, role in sorted(chain(*signs), key=lambda sign: sign[1] == SENDER):
-            self.canvas.text(x, 0, sign, role)
-        self._draw_words(row)
+            text = f"+{format_duration(time_ns - previous_ns)}" if time_ns > previous_ns else ""
+            role = PLAIN if time_ns - previous_ns >= ROW_GAP_NS else DIM
+        self.canvas.text(0, 0, f"{text:>{TIME_COLUMN_WIDTH - 1}}", self._fade_if_future(row.first, role))
+        self._draw_lifelines(row.first, last_id)
+        markers = [self._draw_packet(row.kind, packet, is_current=is_current) for packet in row.packets]
+        for x, glyph, role in sorted(chain(*markers), key=lambda glyph: glyph[1] == SENDER_GLYPH):
+            self.canvas.text(x, 0, glyph, role)
+        self._draw_labels(row)
         return self.canvas.lines()[0]
 
-    def _seen(self, event: Event, role: str) -> str:
+    def _fade_if_future(self, event: Event, role: str) -> str:
         return role if event.id <= self.position else FAINT
 
-    def _draw_lives(self, first: Event, last_id: int) -> None:
-        is_ahead = first.id > self.position
+    def _draw_lifelines(self, first: Event, last_id: int) -> None:
+        is_future = first.id > self.position
         for nodeid, x in self.columns.items():
-            life = self.lives.at(nodeid, last_id if is_ahead else min(last_id, self.position))
-            sign, ground = LIVES.get(life.state, ("│", ""))
-            if life.blocked and life.state != "DOWN":
-                sign, ground = "▒", ON_BLOCKED
-            if ground and not is_ahead:
-                self.canvas.shade(x - 1, 0, 3, ground)
-            self.canvas.text(x, 0, sign, self._seen(first, TROUBLE if ground in (ON_TROUBLE, ON_BLOCKED) else DIM))
+            lifeline = self.lifelines.get_state(nodeid, last_id if is_future else min(last_id, self.position))
+            glyph, background = LIFELINE_STYLES.get(lifeline.state, ("│", ""))
+            if lifeline.blocked and lifeline.state != "DOWN":
+                glyph, background = "▒", ON_BLOCKED
+            if background and not is_future:
+                self.canvas.shade(x - 1, 0, 3, background)
+            self.canvas.text(
+                x, 0, glyph, self._fade_if_future(first, ERROR if background in (ON_ERROR, ON_BLOCKED) else DIM)
+            )
 
-    def _draw_flight(self, kind: str, flight: Flight, *, is_current: bool) -> Iterator[tuple[int, str, str]]:
-        """Its line, solid as far as it came. Yields what stands on it, for that is drawn over all lines."""
-        body: Any = flight.sent.body
-        x, is_token = self.columns[flight.sent.node], kind in TOKENS
-        line, role = LOOKS.get(kind, ("┄", DIM))
-        role = self._seen(flight.sent, role)
+    def _draw_packet(self, kind: str, packet: DiagramPacket, *, is_current: bool) -> Iterator[tuple[int, str, str]]:
+        """Draw a packet's line, which is solid as far as the packet has traveled.
+
+        Yields:
+            (x, glyph, role) for each marker. The caller draws the markers on top of all lines.
+        """
+        body: Any = packet.sent.body
+        x, is_token = self.columns[packet.sent.node], kind in TOKEN_KINDS
+        line, role = PACKET_LINE_STYLES.get(kind, ("┄", DIM))
+        role = self._fade_if_future(packet.sent, role)
         dotted, solid = [x], [x]
-        for target in (body.target,) if body.target else self.columns.keys() - {flight.sent.node}:
-            end, to = flight.ends.get(target), self.columns.get(target, x)
-            if not (is_token or has_arrived(end) or self.lives.has_part(target, flight, kind)):
+        for target in (body.target,) if body.target else self.columns.keys() - {packet.sent.node}:
+            end, target_x = packet.outcomes.get(target), self.columns.get(target, x)
+            if not (is_token or has_arrived(end) or self.lifelines.is_recipient(target, packet, kind)):
                 continue
-            if wraps := is_token and to <= x:  # it goes on in the next row
-                to = x + min(self.step - 1, 4)
-            there = (x + to) // 2 if is_token else to
-            if end is None or flight.sent.id <= self.position < end.id:
-                dotted.append(to)
+            if wraps := is_token and target_x <= x:  # The token continues in the next row.
+                target_x = x + min(self.column_spacing - 1, 4)
+            marker_x = (x + target_x) // 2 if is_token else target_x
+            if end is None or packet.sent.id <= self.position < end.id:
+                dotted.append(target_x)
                 if is_token and (end is not None or is_current):
-                    solid.append(there)
-                    yield there, TOKEN_MARK, role
+                    solid.append(marker_x)
+                    yield marker_x, TOKEN_GLYPH, role
             elif not has_arrived(end):
-                (solid if is_token else dotted).append(there)
-                yield there, DOWN_MARK, self._seen(end, TROUBLE)
+                (solid if is_token else dotted).append(marker_x)
+                yield marker_x, DOWN_GLYPH, self._fade_if_future(end, ERROR)
             else:
-                solid.append(to)
-                is_taken = isinstance(end.body, totem.TokenReceived) and not wraps
-                yield to, TOKEN_MARK if is_taken else "▸" if to > x else "◂", role
-        for sign, reached in (("┄", dotted), (line, solid)):
-            self.canvas.text(min(reached), 0, sign * (max(reached) - min(reached)), role)
-        yield x, TOKEN_MARK if is_token else SENDER, role
+                solid.append(target_x)
+                is_accepted = isinstance(end.body, totem.TokenReceived) and not wraps
+                yield target_x, TOKEN_GLYPH if is_accepted else "▸" if target_x > x else "◂", role
+        for glyph, reached in (("┄", dotted), (line, solid)):
+            self.canvas.text(min(reached), 0, glyph * (max(reached) - min(reached)), role)
+        yield x, TOKEN_GLYPH if is_token else SENDER_GLYPH, role
 
-    def _draw_words(self, row: Row) -> None:
-        x = max(self.columns.values()) + min(self.step, 6) + 1
+    def _draw_labels(self, row: DiagramRow) -> None:
+        x = max(self.columns.values()) + min(self.column_spacing, 6) + 1
         line: Line = []
-        for who, words, role, is_ahead in told(row, self.names, self.position):
-            text = glyphs.with_letters(words, self.moment.nodes)
-            line += [(who and f"{who} ", FAINT if is_ahead else HEAD), (f"{text}   ", FAINT if is_ahead else role)]
-        for text, role in clip(line, self.width - x):
-            x = self.canvas.text(x, 0, text, role) + measured(text)[1] if text else x
+        for node_names, label, role, is_future in describe_row(row, self.names, self.position):
+            text = glyphs.replace_node_ids(label, self.context.nodes)
+            line += [
+                (node_names and f"{node_names} ", FAINT if is_future else HEADING),
+                (f"{text}   ", FAINT if is_future else role),
+            ]
+        for text, role in clip_line(line, self.width - x):
+            x = self.canvas.text(x, 0, text, role) + escape_and_measure(text)[1] if text else x
 
-    def hits(self) -> Iterator[Hit]:
-        """Every row leads to its events: beside a lifeline to that node's, elsewhere to its end."""
+    def iter_click_regions(self) -> Iterator[ClickRegion]:
+        """Yield the click regions. A lifeline seeks to that node's event, and the rest to the row's end."""
         for nodeid, x in self.columns.items():
-            yield Hit(x, 0, self.step, "node", nodeid)
+            yield ClickRegion(x, 0, self.column_spacing, "node", nodeid)
         for y, (row, last_id) in enumerate(self.rows, start=1):
-            own = {event.node: event.id for event, _ in row.labels}
-            for flight in row.flights:
-                own |= {flight.sent.node: flight.sent.id, **{nodeid: end.id for nodeid, end in flight.ends.items()}}
-            for nodeid in own.keys() & self.columns.keys():
-                yield Hit(self.columns[nodeid] - 1, y, self.step, "event", own[nodeid])
-            yield Hit(0, y, self.width, "event", last_id)
+            event_by_node = {event.node: event.id for event, _ in row.labels}
+            for packet in row.packets:
+                event_by_node |= {
+                    packet.sent.node: packet.sent.id,
+                    **{nodeid: end.id for nodeid, end in packet.outcomes.items()},
+                }
+            for nodeid in event_by_node.keys() & self.columns.keys():
+                yield ClickRegion(self.columns[nodeid] - 1, y, self.column_spacing, "event", event_by_node[nodeid])
+            yield ClickRegion(0, y, self.width, "event", last_id)

@@ -1,12 +1,12 @@
-"""A stretch of a run as *rows*: a way of the token, a message, or words alone. The space-time diagram is made of them.
+"""The model of the space-time diagram, which groups events into rows.
 
-Virtual time is far too uneven for a ruler: a token hop takes 50 µs, a lost token three seconds. But a ring has a clock
-of its own, its token. So time runs as one reads: the token runs to the right through a row, and from the last node on
-to the first one of the next row. Whatever else is sent has a row of its own, under all that its sender had heard. Two
-rings that hear nothing of each other turn side by side. What only happens again (an idle rotation, a join that asks the
-same) is counted in one row.
+A linear time axis wouldn't work, because a token hop takes 50 µs and a token loss takes three seconds. Instead, the
+token acts as the clock. It moves from left to right through a row, and wraps from the last node to the first node of
+the next row. Every other packet gets its own row, below everything that its sender had received. Two separate rings are
+drawn side by side. Repetitions, such as idle rotations or identical join messages, are collapsed into one row with a
+count.
 
-Beside that, ``Lifelines``: the state of each node at any event.
+`LifelineIndex` provides the state of each node at any event.
 """
 
 from __future__ import annotations
@@ -21,287 +21,335 @@ from typing import Any, NamedTuple
 import msgspec
 
 from totemviz.corosync import effects as corosync
-from totemviz.narration.formatting import AGAIN, DATAGRAM_WORDS, numbers, span, write_name
+from totemviz.narration.formatting import (
+    PACKET_LABELS,
+    RETRANSMIT_TIMEOUT,
+    format_duration,
+    format_seqs,
+    format_write_number,
+)
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.totem import effects as totem
 from totemviz.totem import wire
 from totemviz.totem.effects import RingId
 from totemviz.trace import events as ev
-from totemviz.trace.dissect import file_of
+from totemviz.trace.dissect import extract_file_path
 from totemviz.trace.events import Event
-from totemviz.trace.incremental_index import Follower
-from totemviz.tui.render.spans import DIM, GOOD, HEAD, PLAIN, TROUBLE, YOU, Span
+from totemviz.trace.incremental_index import IncrementalIndex
+from totemviz.tui.render.spans import DIM, ERROR, HEADING, PLAIN, SUCCESS, USER, Span
 from totemviz.units import MS
 
-GAP_NS = 2 * MS
-"""After such a silence a row is over."""
+ROW_GAP_NS = 2 * MS
+"""A pause of at least this length starts a new row."""
 
-LATE_NS = 100 * MS
-"""What takes longer is told when it arrives."""
+LATE_ARRIVAL_NS = 100 * MS
+"""A packet that takes at least this long gets a label when it arrives."""
 
-DEPTH = 4
-"""So many rows are looked at for room."""
+LOOKBACK_ROWS = 4
+"""The number of recent rows that are searched for space for a packet."""
 
-NAMED_MAX = 5
+MAX_NAMED_NODES = 5
 SLOW_FSYNC_NS = 20 * MS
 FATAL_TIMERS = ("token loss", "consensus")
-STATES = {"GATHER": ("GATHER", TROUBLE), "COMMIT": ("COMMIT", PLAIN), "RECOVERY": ("RECOVERY", PLAIN)}
-TOKENS = ("orf_token", "again", "memb_commit_token")
-QUIET = ("token_hold_cancel", "memb_merge_detect")
-"""Left out, as a token is that has been there: nothing comes of them but that the token goes on."""
+STATE_LABELS = {"GATHER": ("GATHER", ERROR), "COMMIT": ("COMMIT", PLAIN), "RECOVERY": ("RECOVERY", PLAIN)}
+TOKEN_KINDS = ("orf_token", "again", "memb_commit_token")
+HIDDEN_PACKET_KINDS = ("token_hold_cancel", "memb_merge_detect")
+"""Packets that only keep the token moving. Like duplicate tokens, they appear only at the highest zoom level."""
 
-_SEQ, _NUMBER, _RTR = slice(13, 17), slice(17, 21), slice(53, None)
-"""In a token: the last message, its own number, what is asked for. A message has its number where the token has it."""
+_SEQ, _TOKEN_SEQ, _RTR = slice(13, 17), slice(17, 21), slice(53, None)
+"""The positions of `seq`, `token_seq`, and the retransmit list in a token.
+
+In a multicast message, `seq` is at `_TOKEN_SEQ`.
+"""
 
 
-class Flight(NamedTuple):
-    """A datagram, and how it ended at each node. A token that was accepted ended in a ``TokenReceived``."""
+class DiagramPacket(NamedTuple):
+    """A sent packet and its outcome at each receiver.
+
+    Attributes:
+        sent: The `DatagramSent` event.
+        outcomes: The receive, queue, or drop event by node ID, or `TokenReceived` for an accepted token.
+    """
 
     sent: Event
-    ends: dict[int, Event]
+    outcomes: dict[int, Event]
 
 
-def has_arrived(end: Event | None) -> bool:
-    """Whether a copy got to its node, as far as is known."""
-    return end is not None and type(end.body) is not ev.DatagramDropped
+def has_arrived(outcome: Event | None) -> bool:
+    """Return whether a packet is known to have reached a node, given its outcome at that node."""
+    return outcome is not None and type(outcome.body) is not ev.DatagramDropped
 
 
-class Row(msgspec.Struct, eq=False):
-    """One row. ``kind`` is that of its datagrams, ``again`` of a token that nobody answered, empty if it has none.
+class DiagramRow(msgspec.Struct, eq=False):
+    """One row of the space-time diagram.
 
-    ``news``: it is more than what happened before; else ``times`` such rows may have become one. In ``passed`` each
-    column has a bit through which a token runs in it, and in ``open`` each from which it may run on.
+    Attributes:
+        first: The first event in the row.
+        until_ns: The time of the last event in the row.
+        kind: The packet type, "again" for a retransmitted token, or "" if the row has no packets.
+        packets: The packets that are drawn in the row.
+        labels: The events that are described beside the row, with their labels.
+        is_notable: Whether the row is more than a repetition, so that it is never collapsed.
+        repeat_count: The number of repetitions that a collapsed row represents.
+        passed_mask: One bit for each column that a token passes through in this row.
+        open_mask: One bit for each column from which a token can continue in this row.
     """
 
     first: Event
     until_ns: int
     kind: str = ""
-    flights: list[Flight] = []
+    packets: list[DiagramPacket] = []
     labels: list[tuple[Event, Span]] = []
-    news: bool = False
-    times: int = 1
-    passed: int = 0
-    open: int = 0
+    is_notable: bool = False
+    repeat_count: int = 1
+    passed_mask: int = 0
+    open_mask: int = 0
 
 
-class Rows:
-    """Makes rows of events, of which ``end`` is the next. ``every``: also of what is QUIET."""
+class RowBuilder:
+    """An incremental builder that arranges events into diagram rows.
 
-    def __init__(self, nodes: Iterable[int], end: int = 0, *, every: bool = False) -> None:
-        self.rows: list[Row] = []
+    Args:
+        nodes: The node IDs, in column order.
+        end: The ID of the next event to be added.
+        all_packets: Also include duplicate tokens and the `HIDDEN_PACKET_KINDS`.
+    """
+
+    def __init__(self, nodes: Iterable[int], end: int = 0, *, all_packets: bool = False) -> None:
+        self.rows: list[DiagramRow] = []
         self.end = end
-        self._bits = {nodeid: 1 << column for column, nodeid in enumerate(nodes)}
-        self._every = every
-        self._flights: dict[int, tuple[Flight, int]] = {}  # with its row, by the event that sent it or got it
-        self._heard, self._spoke = (defaultdict[int, int](lambda: -1) for _ in range(2))  # the last such row of a node
-        self._floor = 0  # the row of the last words: what comes later stands not above it
-        self._before: dict[tuple[int, str], bytes] = {}
-        self._accepted: dict[int, int] = {}
+        self._column_bits = {nodeid: 1 << column for column, nodeid in enumerate(nodes)}
+        self._all_packets = all_packets
+        # Each packet and its row number, by the ID of its send or receive event.
+        self._packets: dict[int, tuple[DiagramPacket, int]] = {}
+        self._last_receive_row, self._last_send_row = (defaultdict[int, int](lambda: -1) for _ in range(2))
+        self._min_row = 0  # The last row that a label started. Later events can't be placed above it.
+        self._previous_content: dict[tuple[int, str], bytes] = {}
+        self._accepted_token_seq: dict[int, int] = {}
         self._released = -1, ""
 
-    def take(self, events: Sequence[Event], keep: Callable[[Event], bool] | None = None) -> None:
-        """The next events, without those that ``keep`` refuses."""
+    def add_events(self, events: Sequence[Event], predicate: Callable[[Event], bool] | None = None) -> None:
+        """Add the next events to the rows, skipping those that don't match `predicate`."""
         for event in events:
             body: Any = event.body
             kind = type(body)
-            if kind not in _KINDS or (keep is not None and not keep(event)):
+            if kind not in _RELEVANT_TYPES or (predicate is not None and not predicate(event)):
                 continue
             if kind is ev.DatagramSent:
-                if event.node in self._bits:
-                    self._send(event, body)
-            elif kind in _ENDS:
-                if body.sent in self._flights:
-                    self._end(event, *self._flights[body.sent])
+                if event.node in self._column_bits:
+                    self._add_packet(event, body)
+            elif kind in _OUTCOME_TYPES:
+                if body.sent in self._packets:
+                    self._add_outcome(event, *self._packets[body.sent])
             elif kind is totem.TokenReceived:
-                self._accepted[event.node] = body.token_seq
-                ends = self._flights[event.cause][0].ends if event.cause in self._flights else {}
-                if event.node in ends and ends[event.node].id == event.cause:
-                    ends[event.node] = event
+                self._accepted_token_seq[event.node] = body.token_seq
+                outcomes = self._packets[event.cause][0].outcomes if event.cause in self._packets else {}
+                if event.node in outcomes and outcomes[event.node].id == event.cause:
+                    outcomes[event.node] = event
             elif kind is totem.TokenReleased:
                 self._released = event.id, body.reason
-            elif (label := label_of(event)) is not None:
-                self._say(event, label)
+            elif (label := get_event_label(event)) is not None:
+                self._add_label(event, label)
         if events:
             self.end = events[-1].id + 1
 
-    def _send(self, event: Event, body: ev.DatagramSent) -> None:
+    def _add_packet(self, event: Event, body: ev.DatagramSent) -> None:
         node, target, kind, data = event.node, body.target, body.kind, body.data
         if kind == "orf_token" and event.cause == self._released[0]:
-            if self._released[1] == AGAIN:
+            if self._released[1] == RETRANSMIT_TIMEOUT:
                 kind = "again"
-            elif not self._every and int.from_bytes(data[_NUMBER], "little") <= self._accepted.get(target, -1):
+            elif not self._all_packets and int.from_bytes(data[_TOKEN_SEQ], "little") <= self._accepted_token_seq.get(
+                target, -1
+            ):
                 return
-        elif kind in QUIET and not self._every:
+        elif kind in HIDDEN_PACKET_KINDS and not self._all_packets:
             return
-        here, there = self._bits[node], self._bits.get(target, 0)
-        number = max(self._heard[node] + 1, self._spoke[node])
-        if kind in TOKENS:
-            number = max(number - 1, self._spoke[node], self._heard[target], self._spoke[target])
-        way = 2 * there - here if there > here else here
-        number = max(number, self._floor, len(self.rows) - DEPTH)
-        while number < len(self.rows) and not self._takes(number, event, kind, here, way):
+        source_bit, target_bit = self._column_bits[node], self._column_bits.get(target, 0)
+        number = max(self._last_receive_row[node] + 1, self._last_send_row[node])
+        if kind in TOKEN_KINDS:
+            number = max(
+                number - 1, self._last_send_row[node], self._last_receive_row[target], self._last_send_row[target]
+            )
+        path_mask = 2 * target_bit - source_bit if target_bit > source_bit else source_bit
+        number = max(number, self._min_row, len(self.rows) - LOOKBACK_ROWS)
+        while number < len(self.rows) and not self._has_space(number, event, kind, source_bit, path_mask):
             number += 1
-        row = self._row(number, event)
+        row = self._extend_row(number, event)
         row.kind = kind
-        row.flights.append(Flight(event, {}))
-        self._flights[event.id] = row.flights[-1], number
-        self._spoke[node] = number
-        row.passed |= way
-        row.open = row.open & ~here | (there if there > here else 0)
-        says = data[_SEQ] + data[_RTR] if kind == "orf_token" else data
-        row.news |= kind == "mcast" or (kind != "again" and self._before.get((node, kind), says) != says)
-        self._before[node, kind] = says
+        row.packets.append(DiagramPacket(event, {}))
+        self._packets[event.id] = row.packets[-1], number
+        self._last_send_row[node] = number
+        row.passed_mask |= path_mask
+        row.open_mask = row.open_mask & ~source_bit | (target_bit if target_bit > source_bit else 0)
+        content = data[_SEQ] + data[_RTR] if kind == "orf_token" else data
+        row.is_notable |= kind == "mcast" or (
+            kind != "again" and self._previous_content.get((node, kind), content) != content
+        )
+        self._previous_content[node, kind] = content
 
-    def _takes(self, number: int, event: Event, kind: str, here: int, way: int) -> bool:
-        """Whether there is room for a datagram in a row."""
+    def _has_space(self, number: int, event: Event, kind: str, source_bit: int, path_mask: int) -> bool:
+        """Return whether the row with the index `number` has space for a packet."""
         row = self.rows[number]
-        if event.time_ns - row.until_ns >= GAP_NS or row.kind not in ("", kind):
+        if event.time_ns - row.until_ns >= ROW_GAP_NS or row.kind not in ("", kind):
             return False
         if not row.kind:
-            return any(said.node == event.node for said, _ in row.labels)
-        if kind in TOKENS:
-            free = here if here & row.open else 0 if self._heard[event.node] < number else -1
-            return row.passed & way == free
-        return kind != "mcast" or row.flights[0].sent.node == event.node
+            return any(labeled.node == event.node for labeled, _ in row.labels)
+        if kind in TOKEN_KINDS:
+            free = (
+                source_bit if source_bit & row.open_mask else 0 if self._last_receive_row[event.node] < number else -1
+            )
+            return row.passed_mask & path_mask == free
+        return kind != "mcast" or row.packets[0].sent.node == event.node
 
-    def _end(self, event: Event, flight: Flight, number: int) -> None:
+    def _add_outcome(self, event: Event, packet: DiagramPacket, number: int) -> None:
         body: Any = event.body
         node = body.target if type(body) is ev.DatagramDropped else event.node
-        if node == flight.sent.node and flight.sent.body.target == 0:  # type: ignore[attr-defined]
-            return  # everybody hears himself
-        flight.ends.setdefault(node, event)
-        row = self._row(number, event)
-        row.news |= type(body) is ev.DatagramDropped and row.kind == "orf_token"
+        if node == packet.sent.node and packet.sent.body.target == 0:  # type: ignore[attr-defined]
+            return  # Don't draw the copy of a multicast that the sender receives.
+        packet.outcomes.setdefault(node, event)
+        row = self._extend_row(number, event)
+        row.is_notable |= type(body) is ev.DatagramDropped and row.kind == "orf_token"
         if type(body) is ev.DatagramReceived:
-            self._flights[event.id] = flight, number
-            self._heard[node] = max(self._heard[node], number)
-            if event.time_ns - flight.sent.time_ns >= LATE_NS:
-                self._say(event, (f"gets {DATAGRAM_WORDS[body.kind]} only now", PLAIN))
+            self._packets[event.id] = packet, number
+            self._last_receive_row[node] = max(self._last_receive_row[node], number)
+            if event.time_ns - packet.sent.time_ns >= LATE_ARRIVAL_NS:
+                self._add_label(event, (f"gets {PACKET_LABELS[body.kind]} only now", PLAIN))
 
-    def _say(self, event: Event, label: Span) -> None:
+    def _add_label(self, event: Event, label: Span) -> None:
         number = len(self.rows) - 1
         row = self.rows[-1] if self.rows else None
-        is_loud = event.node == 0 or label[1] in (TROUBLE, YOU)
-        is_heard = row is not None and (row.kind not in ("", "memb_join") or self._heard[event.node] == number)
-        if row is None or event.time_ns - row.until_ns >= GAP_NS or (is_loud and is_heard):
-            self._floor = number = number + 1
-        self._spoke[event.node] = number
-        row = self._row(number, event)
+        is_prominent = event.node == 0 or label[1] in (ERROR, USER)
+        is_occupied = row is not None and (
+            row.kind not in ("", "memb_join") or self._last_receive_row[event.node] == number
+        )
+        if row is None or event.time_ns - row.until_ns >= ROW_GAP_NS or (is_prominent and is_occupied):
+            self._min_row = number = number + 1
+        self._last_send_row[event.node] = number
+        row = self._extend_row(number, event)
         row.labels.append((event, label))
-        row.news = True
+        row.is_notable = True
 
-    def _row(self, number: int, event: Event) -> Row:
-        """The row with this number, a new one if there is none, now that something is in it."""
+    def _extend_row(self, number: int, event: Event) -> DiagramRow:
+        """Return the row with the index `number`, creating it if needed, and extend it to the event's time."""
         if number == len(self.rows):
-            self.rows.append(Row(event, event.time_ns))
+            self.rows.append(DiagramRow(event, event.time_ns))
         self.rows[number].until_ns = event.time_ns
         return self.rows[number]
 
 
-def folded(rows: Iterable[Row], apart: Collection[Row] = ()) -> Iterator[Row]:
-    """The same with one row for all that only happens again. Those in ``apart`` stay by themselves."""
-    for (kind, is_apart), some in groupby(rows, lambda row: (row.kind, row.news or row in apart)):
-        run = [*some]
-        if is_apart or len(run) == 1:
+def collapse_repeats(rows: Iterable[DiagramRow], keep_separate: Collection[DiagramRow] = ()) -> Iterator[DiagramRow]:
+    """Yield the rows with each run of repetitions collapsed into one, except for `keep_separate`."""
+    for (kind, is_separate), group in groupby(rows, lambda row: (row.kind, row.is_notable or row in keep_separate)):
+        run = [*group]
+        if is_separate or len(run) == 1:
             yield from run
             continue
-        flights = [flight for row in run[-DEPTH:] for flight in row.flights]
-        latest = {flight.sent.node: flight for flight in sorted(flights, key=lambda flight: len(flight.ends) > 0)}
-        times = sum(len(row.flights) for row in run) // len(latest)
-        yield Row(run[0].first, run[-1].until_ns, kind, [*latest.values()], times=times)
+        packets = [packet for row in run[-LOOKBACK_ROWS:] for packet in row.packets]
+        latest = {packet.sent.node: packet for packet in sorted(packets, key=lambda packet: len(packet.outcomes) > 0)}
+        count = sum(len(row.packets) for row in run) // len(latest)
+        yield DiagramRow(run[0].first, run[-1].until_ns, kind, [*latest.values()], repeat_count=count)
 
 
-# ----------------------------------------------------------------------------------------------------------- words
+# Labels
 
 
-def told(row: Row, names: Mapping[int, str], position: int) -> Iterator[tuple[str, str, str, bool]]:
-    """Who did what in a row: names, words and their role, and whether it lies ahead."""
-    if row.kind == "orf_token" and row.times > 1:
-        yield "", f"{row.times} rotations like this", DIM, row.first.id > position
+def describe_row(row: DiagramRow, names: Mapping[int, str], position: int) -> Iterator[tuple[str, str, str, bool]]:
+    """Yield (node names, text, role, is after `position`) for each label of a row.
+
+    Nodes with the same label are listed together. The names are "" if they repeat those of the previous label.
+    """
+    if row.kind == "orf_token" and row.repeat_count > 1:
+        yield "", f"{row.repeat_count} rotations like this", DIM, row.first.id > position
         return
-    things = [(event.id, event.node, label) for event, label in row.labels]
-    if words := _sent(row):
-        things += [(row.flights[0].sent.id, flight.sent.node, (words, PLAIN)) for flight in row.flights]
-    said: dict[tuple[Span, bool], dict[str, None]] = {}
-    for event_id, nodeid, label in sorted(things):
-        said.setdefault((label, event_id > position), {})[names.get(nodeid, "")] = None
-    before = ""
-    for ((text, role), is_ahead), some in said.items():
-        who = " ".join(some) if len(some) <= NAMED_MAX else f"{len(some)} nodes"
-        yield "" if who == before or text[0] == "▲" else who, text, role, is_ahead
-        before = who
+    entries = [(event.id, event.node, label) for event, label in row.labels]
+    if packet_text := _describe_packets(row):
+        entries += [(row.packets[0].sent.id, packet.sent.node, (packet_text, PLAIN)) for packet in row.packets]
+    names_by_label: dict[tuple[Span, bool], dict[str, None]] = {}
+    for event_id, nodeid, label in sorted(entries):
+        names_by_label.setdefault((label, event_id > position), {})[names.get(nodeid, "")] = None
+    previous_names = ""
+    for ((text, role), is_future), group in names_by_label.items():
+        node_names = " ".join(group) if len(group) <= MAX_NAMED_NODES else f"{len(group)} nodes"
+        yield "" if node_names == previous_names or text[0] == "▲" else node_names, text, role, is_future
+        previous_names = node_names
 
 
-def _sent(row: Row) -> str:
-    """What a row's datagrams are; nothing is said of a token that goes its way."""
+def _describe_packets(row: DiagramRow) -> str:
+    """Return the label for the packets in a row, or "" for a regular token or a row without packets."""
     if row.kind in ("", "orf_token"):
         return ""
-    words = DATAGRAM_WORDS.get(row.kind, "the token again")
+    text = PACKET_LABELS.get(row.kind, "the token again")
     if row.kind == "mcast":
-        datas = [flight.sent.body.data for flight in row.flights]  # type: ignore[attr-defined]
-        carried = [_carried(data) for data in datas]
+        payloads = [packet.sent.body.data for packet in row.packets]  # type: ignore[attr-defined]
+        carried = [_extract_encapsulated(data) for data in payloads]
         is_old = None not in carried
-        datas = [data for data in carried if data is not None] or datas
-        first, last = (int.from_bytes(data[_NUMBER], "little") for data in (datas[0], datas[-1]))
-        words = f"messages {first}–{last}" if last > first else f"message {first}"
-        words = f"old {words}" if is_old else words
-        words += f": {file.rsplit('/', 1)[-1]}" if (file := file_of(datas[0])) else ""
-    return f"→ {words}" + (f", {row.times}×" if row.times > 1 else "")
+        payloads = [data for data in carried if data is not None] or payloads
+        first, last = (int.from_bytes(data[_TOKEN_SEQ], "little") for data in (payloads[0], payloads[-1]))
+        text = f"messages {first}–{last}" if last > first else f"message {first}"
+        text = f"old {text}" if is_old else text
+        text += f": {file.rsplit('/', 1)[-1]}" if (file := extract_file_path(payloads[0])) else ""
+    return f"→ {text}" + (f", {row.repeat_count}×" if row.repeat_count > 1 else "")
 
 
 @lru_cache(1 << 10)
-def _carried(data: bytes) -> bytes | None:
-    """The message of the old ring that one of recovery carries; None if it carries none."""
+def _extract_encapsulated(data: bytes) -> bytes | None:
+    """Return the old ring's message that a recovery message encapsulates, or None if there is none."""
     message = wire.decode(data)
     return message.payload if isinstance(message, wire.Mcast) and message.encapsulated == wire.ENCAPSULATED else None
 
 
-def label_of(event: Event) -> Span | None:
-    """What is said of an event in a few words; None: nothing."""
+def get_event_label(event: Event) -> Span | None:
+    """Return the short label for an event in the diagram, or None if the event isn't labeled."""
     label = _LABELS.get(type(event.body))
     return label(event.body) if label is not None else None
 
 
-def _written(body: ev.WriteFinished) -> Span:
+def _label_finished_write(body: ev.WriteFinished) -> Span:
     if body.result is None:
-        return f"{write_name(body.write)} ✖ dies", TROUBLE
+        return f"{format_write_number(body.write)} ✖ dies", ERROR
     if body.result < 0:
-        return f"{write_name(body.write)} ✖ failed", TROUBLE
-    return f"{write_name(body.write)} ✓ {span(body.took_ns)}", GOOD
+        return f"{format_write_number(body.write)} ✖ failed", ERROR
+    return f"{format_write_number(body.write)} ✓ {format_duration(body.took_ns)}", SUCCESS
 
 
 _LABELS: dict[type, Callable[[Any], Span | None]] = {
-    ev.Intervened: lambda body: (f"▲ {body.text}", YOU) if body.action != "write" else None,
+    ev.Intervened: lambda body: (f"▲ {body.text}", USER) if body.action != "write" else None,
     ev.ProcessStarted: lambda body: (f"{body.process} starts", PLAIN),
-    ev.ProcessKilled: lambda body: (f"✖ {body.process} dies", TROUBLE),
-    ev.ProcessBlocked: lambda body: (f"⏳ {body.why}", TROUBLE),
-    ev.ProcessResumed: lambda body: (f"goes on after {span(body.blocked_ns)}", PLAIN),
-    ev.FsyncFinished: lambda body: (f"fsync {span(body.took_ns)}", TROUBLE) if body.took_ns > SLOW_FSYNC_NS else None,
-    ev.TimerExpired: lambda body: (f"{body.timer} timer", TROUBLE) if body.timer in FATAL_TIMERS else None,
-    ev.DeviceVoted: lambda body: ("quorum device ✓", GOOD) if body.votes else (f"quorum device {body.vote}", TROUBLE),
-    ev.WriteStarted: lambda body: (f"{write_name(body.write)} ✎ {body.path.rsplit('/', 1)[-1]}", YOU),
-    ev.WriteFinished: _written,
-    totem.StateEntered: lambda body: STATES.get(body.state),
-    totem.MembershipInstalled: lambda body: (f"ring {body.ring_id} of {len(body.members)}", HEAD),
-    totem.RetransmitChecked: lambda body: (f"asks for {numbers(body.requested)}", TROUBLE) if body.requested else None,
-    corosync.QuorumChanged: lambda body: ("quorum ✓", GOOD) if body.quorate else ("quorum lost", TROUBLE),
-    corosync.DaemonExited: lambda body: ("corosync ends", TROUBLE),
+    ev.ProcessKilled: lambda body: (f"✖ {body.process} dies", ERROR),
+    ev.ProcessBlocked: lambda body: (f"⏳ {body.why}", ERROR),
+    ev.ProcessResumed: lambda body: (f"goes on after {format_duration(body.blocked_ns)}", PLAIN),
+    ev.FsyncFinished: lambda body: (
+        (f"fsync {format_duration(body.took_ns)}", ERROR) if body.took_ns > SLOW_FSYNC_NS else None
+    ),
+    ev.TimerExpired: lambda body: (f"{body.timer} timer", ERROR) if body.timer in FATAL_TIMERS else None,
+    ev.QdeviceVoted: lambda body: ("quorum device ✓", SUCCESS) if body.votes else (f"quorum device {body.vote}", ERROR),
+    ev.WriteStarted: lambda body: (f"{format_write_number(body.write)} ✎ {body.path.rsplit('/', 1)[-1]}", USER),
+    ev.WriteFinished: _label_finished_write,
+    totem.StateEntered: lambda body: STATE_LABELS.get(body.state),
+    totem.MembershipInstalled: lambda body: (f"ring {body.ring_id} of {len(body.members)}", HEADING),
+    totem.RetransmitChecked: lambda body: (
+        (f"asks for {format_seqs(body.requested)}", ERROR) if body.requested else None
+    ),
+    corosync.QuorumChanged: lambda body: ("quorum ✓", SUCCESS) if body.quorate else ("quorum lost", ERROR),
+    corosync.DaemonExited: lambda body: ("corosync ends", ERROR),
     pmxcfs.ChangeApplied: lambda body: (
-        (f"{body.operation} → v{body.version}", PLAIN) if body.result >= 0 else (f"{body.operation} refused", TROUBLE)
+        (f"{body.operation} → v{body.version}", PLAIN) if body.result >= 0 else (f"{body.operation} refused", ERROR)
     ),
     pmxcfs.DfsmModeChanged: lambda body: (
         (f"pmxcfs {body.mode.lower()}", DIM) if body.machine == "dcdb" and body.mode in ("SYNCED", "ERROR") else None
     ),
 }
-_ENDS = frozenset({ev.DatagramReceived, ev.DatagramDropped, ev.DatagramQueued})
-_KINDS = frozenset({ev.DatagramSent, totem.TokenReceived, totem.TokenReleased}) | _ENDS | _LABELS.keys()
-"""There are more events of all other kinds."""
+_OUTCOME_TYPES = frozenset({ev.DatagramReceived, ev.DatagramDropped, ev.DatagramQueued})
+_RELEVANT_TYPES = (
+    frozenset({ev.DatagramSent, totem.TokenReceived, totem.TokenReleased}) | _OUTCOME_TYPES | _LABELS.keys()
+)
+"""The event types that affect the diagram. Most events are of other types and are skipped early."""
 
 
-class Life(NamedTuple):
-    """A node's membership state, if it is blocked, and its ring.
+class LifelineState(NamedTuple):
+    """The state of a node at one point on its lifeline.
 
-    ``state``: ``DOWN``, ``STARTING``, corosync's four, empty if it is not shown.
+    `state` is "DOWN", "STARTING", one of the four Totem states, or "" if it is unknown.
     """
 
     state: str = ""
@@ -309,8 +357,8 @@ class Life(NamedTuple):
     ring_id: RingId | None = None
 
 
-class Lifelines(Follower):
-    """The changes of state of every node, found once per event however often they are asked for."""
+class LifelineIndex(IncrementalIndex):
+    """An index of the state changes of every node."""
 
     kinds = frozenset(
         {
@@ -324,39 +372,45 @@ class Lifelines(Follower):
         }
     )
 
-    def _restart(self) -> None:
+    def _reset(self) -> None:
         self._ids: dict[int, list[int]] = {}
-        self._lives: dict[int, list[Life]] = {}
+        self._states: dict[int, list[LifelineState]] = {}
 
-    def at(self, node: int, event_id: int) -> Life:
-        """The life of a node just after an event."""
+    def get_state(self, node: int, event_id: int) -> LifelineState:
+        """Return the state of a node just after an event."""
         index = bisect_right(self._ids.get(node, ()), event_id)
-        return self._lives[node][index - 1] if index else Life()
+        return self._states[node][index - 1] if index else LifelineState()
 
-    def has_part(self, node: int, flight: Flight, kind: str) -> bool:
-        """Whether a copy is for a node: it lives, and is in the ring of a message; a join asks everybody."""
-        here, there = (self.at(nodeid, flight.sent.id) for nodeid in (flight.sent.node, node))
-        is_apart = kind == "mcast" and None not in (here.ring_id, there.ring_id) and here.ring_id != there.ring_id
-        return not is_apart and (there.state != "DOWN" or kind == "memb_join")
+    def is_recipient(self, node: int, packet: DiagramPacket, kind: str) -> bool:
+        """Return whether a multicast packet should be drawn to `node`.
 
-    def _take(self, event: Event) -> None:
+        Join messages go to all nodes. Other packets go only to running nodes, and regular messages only within the
+        sender's ring.
+        """
+        sender, receiver = (self.get_state(nodeid, packet.sent.id) for nodeid in (packet.sent.node, node))
+        in_other_ring = (
+            kind == "mcast" and None not in (sender.ring_id, receiver.ring_id) and sender.ring_id != receiver.ring_id
+        )
+        return not in_other_ring and (receiver.state != "DOWN" or kind == "memb_join")
+
+    def _add_event(self, event: Event) -> None:
         body, node = event.body, event.node
-        lives = self._lives.setdefault(node, [])
-        now = lives[-1] if lives else Life()
+        states = self._states.setdefault(node, [])
+        current = states[-1] if states else LifelineState()
         match body:
             case totem.StateEntered():
-                now = now._replace(state=body.state)
+                current = current._replace(state=body.state)
             case totem.MembershipInstalled():
-                now = now._replace(ring_id=body.ring_id)
+                current = current._replace(ring_id=body.ring_id)
             case ev.ProcessStarted(process="corosync"):
-                now = Life("STARTING")
+                current = LifelineState("STARTING")
             case ev.ProcessKilled(process="corosync") | corosync.DaemonExited():
-                now = Life("DOWN")
-            case ev.ProcessBlocked() if now.state != "DOWN":
-                now = now._replace(blocked=True)
+                current = LifelineState("DOWN")
+            case ev.ProcessBlocked() if current.state != "DOWN":
+                current = current._replace(blocked=True)
             case ev.ProcessResumed():
-                now = now._replace(blocked=False)
+                current = current._replace(blocked=False)
             case _:
                 return
-        lives.append(now)
+        states.append(current)
         self._ids.setdefault(node, []).append(event.id)

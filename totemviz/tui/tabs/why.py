@@ -1,8 +1,8 @@
-"""Why did this happen? The causes of the event at the cursor, back to the first, drawn and told.
+"""The why tab, which draws the chain of causes that led to the current event.
 
-The story is ``trace.why``'s. It is a small graph: a lane per node, time flowing down, an arrow from each cause to its
-effect. Beside the main line stands what else somebody did that led there, with a fainter arrow. Ordinary steps are
-folded into one row. To the right of the lanes each event is told in its sentence.
+The chain comes from `totemviz.analysis.causal_chain`. It is drawn with one lane per node, time running downward, and an
+arrow from each cause to its effect. Other interventions that contributed have fainter arrows. Routine steps are
+collapsed into one row. Each event is described to the right of the lanes.
 """
 
 from __future__ import annotations
@@ -11,197 +11,240 @@ from collections.abc import Iterable, Iterator
 from itertools import pairwise
 from typing import NamedTuple
 
-from totemviz.analysis.causal_chain import BEGINNINGS, Link, Story, story
-from totemviz.analysis.causal_graph import Causes
-from totemviz.analysis.focus_event import subject
-from totemviz.narration.event_text import look_of, sentence
-from totemviz.narration.formatting import folded_words, wall_time, who
-from totemviz.state.cluster import ClusterView
+from totemviz.analysis.causal_chain import ROOT_CAUSE_NOTES, CausalChain, ChainStep, build_causal_chain
+from totemviz.analysis.causal_graph import CausalGraph
+from totemviz.analysis.focus_event import find_focus_event
+from totemviz.narration.event_text import describe_event, get_event_style
+from totemviz.narration.formatting import format_collapsed_steps, format_node, format_wall_time
+from totemviz.state.cluster import ClusterState
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
 from totemviz.tui.render.braille_canvas import Canvas
-from totemviz.tui.render.context import Moment
-from totemviz.tui.render.glyphs import SIGNS
-from totemviz.tui.render.spans import CHOSEN, CURSOR, DIM, FAINT, HEAD, PLAIN, YOU, Drawing, Hit, Line, clock, fit, wrap
-from totemviz.tui.tabs.events import MORE_SECONDS
-from totemviz.tui.widgets.base import Page, TextPanel
+from totemviz.tui.render.context import RenderContext
+from totemviz.tui.render.glyphs import EVENT_GLYPHS
+from totemviz.tui.render.spans import (
+    CURSOR,
+    DIM,
+    FAINT,
+    HEADING,
+    PLAIN,
+    SELECTED,
+    USER,
+    ClickRegion,
+    Drawing,
+    Line,
+    fit_text,
+    format_virtual_time,
+    wrap_text,
+)
+from totemviz.tui.tabs.events import INDEXING_REDRAW_DELAY_S
+from totemviz.tui.widgets.base import TabSpec, TextPanel
 
-GUTTER = 15
-LANES_WIDE, LANE_WIDE, LANE_NARROW, LANE_MOST = 6, 6, 4, 12
-SENTENCE_MIN = 56
-"""Below this the sentences have no room beside the lanes."""
+TIME_COLUMN_WIDTH = 15
+MAX_WIDE_LANES, WIDE_LANE_WIDTH, NARROW_LANE_WIDTH, MAX_LANE_WIDTH = 6, 6, 4, 12
+MIN_TEXT_WIDTH = 56
+"""If the lanes leave fewer cells than this for the descriptions, all nodes share one lane."""
 
-SENTENCE_ROWS = 4
+MAX_TEXT_ROWS = 4
 
-ASIDE_LINKS = 1000
-"""Causes followed from one that a rule has put aside, to find a deed it goes back to."""
+MAX_SIDE_CHAIN_LENGTH = 1000
+"""Maximum number of causes that are followed to trace a secondary cause back to an intervention."""
 
-ROUTINE = ("", "because", "sent")
+ROUTINE_RELATIONS = ("", "because", "sent")
 
 
-class _Row(NamedTuple):
-    """A row: an event, ordinary steps that are folded, or more words of the row above.
+class _GraphRow(NamedTuple):
+    """A row of the graph: an event, collapsed steps, or a continuation of the text above.
 
-    ``aside``: not on the main line; ``prefix``: how it came.
+    Attributes:
+        event: The event, or None for collapsed steps and continuation rows.
+        lane: The ID of the node in whose lane the row is drawn.
+        is_secondary: Whether the event is outside the main chain.
+        collapsed_steps: The number of routine steps that the row represents.
+        prefix: The text that describes how the previous event led to this one.
     """
 
     event: Event | None
     lane: int
-    aside: bool = False
-    folded: int = 0
+    is_secondary: bool = False
+    collapsed_steps: int = 0
     prefix: str = ""
 
 
-def besides(link: Link, tale: Story, causes: Causes) -> list[Event]:
-    """Deeds to which the causes go back that a rule has put aside for a better one, and the main line does not."""
-    told = {other.event.id for other in tale.links}
-    relations = {cause.event_id: cause.relation for cause in causes.of(link.event)}
-    if all(relation in ROUTINE for relation in relations.values()):
+def find_contributing_interventions(step: ChainStep, chain: CausalChain, causes: CausalGraph) -> list[Event]:
+    """Return the interventions outside the main chain that the secondary causes of a step lead back to."""
+    chain_ids = {other.event.id for other in chain.steps}
+    relations = {cause.event_id: cause.relation for cause in causes.find_causes(step.event)}
+    if all(relation in ROUTINE_RELATIONS for relation in relations.values()):
         return []
-    aside = [cause for cause, how in sorted(relations.items()) if how in ROUTINE and cause not in told]
-    firsts = [causes.chain(cause, ASIDE_LINKS)[-1][0] for cause in aside]
-    return [first for first in firsts if isinstance(first.body, ev.Intervened) and first.id not in told]
+    secondary = [
+        cause
+        for cause, relation in sorted(relations.items())
+        if relation in ROUTINE_RELATIONS and cause not in chain_ids
+    ]
+    roots = [causes.trace_back(cause, MAX_SIDE_CHAIN_LENGTH)[-1][0] for cause in secondary]
+    return [root for root in roots if isinstance(root.body, ev.Intervened) and root.id not in chain_ids]
 
 
-def draw_graph(tale: Story, causes: Causes, view: ClusterView, words: str, width: int) -> Drawing:
-    """The graph, its first line the names of the lanes; in a narrow panel all nodes share one.
+def draw_causal_graph(
+    chain: CausalChain, causes: CausalGraph, state: ClusterState, caption: str, width: int
+) -> Drawing:
+    """Draw a causal chain, with the lane names and `caption` in the first line.
 
-    ``words`` are said of the beginning.
+    In a narrow panel, all nodes share one lane.
     """
-    aside = {event: link.event.id for link in reversed(tale.links) for event in besides(link, tale, causes)}
-    lanes = sorted({event.node for event in (*(link.event for link in tale.links), *aside)})
-    names = {node: who(view, node) if node else "all" for node in lanes}
-    named = min(LANE_MOST, 2 + max(map(len, names.values())))  # a recording has real names
-    lane_width = max(LANE_WIDE, named) if len(lanes) <= LANES_WIDE else LANE_NARROW
-    columns = {node: GUTTER + lane_width * index + 1 for index, node in enumerate(lanes)}
-    head = "".join(fit(name, lane_width - 1) + " " for name in names.values())
-    if width - GUTTER - len(head) < SENTENCE_MIN:
-        columns, head = dict.fromkeys(lanes, GUTTER + 1), "   "
-    first = GUTTER + len(head)
-    told = [part for row in _rows(tale, aside) for part in _sentence(row, tale, view, width - first)]
-    rows = [row for row, _ in told]
-    canvas = Canvas(first, len(rows))
-    place = {row.event.id: y for y, row in enumerate(rows) if row.event is not None}
-    for event, effect in aside.items():
-        _draw_edge(canvas, columns, rows, place[event.id], place[effect], FAINT)
-    for one, other in pairwise(tale.links):
-        _draw_edge(canvas, columns, rows, place[one.event.id], place[other.event.id], PLAIN)
-    lines: list[Line] = [[(" " * (GUTTER + 1) + head[:-1], HEAD), (words, YOU)]]
-    hits: list[Hit] = []
-    before_ns = -1
+    secondary = {
+        event: step.event.id
+        for step in reversed(chain.steps)
+        for event in find_contributing_interventions(step, chain, causes)
+    }
+    lanes = sorted({event.node for event in (*(step.event for step in chain.steps), *secondary)})
+    names = {node: format_node(state, node) if node else "all" for node in lanes}
+    name_width = min(MAX_LANE_WIDTH, 2 + max(map(len, names.values())))  # Recordings have hostnames instead of letters.
+    lane_width = max(WIDE_LANE_WIDTH, name_width) if len(lanes) <= MAX_WIDE_LANES else NARROW_LANE_WIDTH
+    columns = {node: TIME_COLUMN_WIDTH + lane_width * index + 1 for index, node in enumerate(lanes)}
+    head = "".join(fit_text(name, lane_width - 1) + " " for name in names.values())
+    if width - TIME_COLUMN_WIDTH - len(head) < MIN_TEXT_WIDTH:
+        columns, head = dict.fromkeys(lanes, TIME_COLUMN_WIDTH + 1), "   "
+    text_x = TIME_COLUMN_WIDTH + len(head)
+    described = [
+        part for row in _build_rows(chain, secondary) for part in _wrap_description(row, chain, state, width - text_x)
+    ]
+    rows = [row for row, _ in described]
+    canvas = Canvas(text_x, len(rows))
+    row_by_event = {row.event.id: y for y, row in enumerate(rows) if row.event is not None}
+    for event, effect in secondary.items():
+        _draw_edge(canvas, columns, rows, row_by_event[event.id], row_by_event[effect], FAINT)
+    for step, next_step in pairwise(chain.steps):
+        _draw_edge(canvas, columns, rows, row_by_event[step.event.id], row_by_event[next_step.event.id], PLAIN)
+    lines: list[Line] = [[(" " * (TIME_COLUMN_WIDTH + 1) + head[:-1], HEADING), (caption, USER)]]
+    regions: list[ClickRegion] = []
+    previous_ns = -1
     for y, row in enumerate(rows):
         if row.event is not None:
-            mark, role = _mark(row, tale)
+            mark, role = _get_event_glyph(row, chain)
             canvas.text(columns[row.lane], y, mark, role)
-            if row.event is tale.last or row.event.time_ns > before_ns:
-                time_ns, has_date = row.event.time_ns, view.run is not None and view.run.epoch_ns
-                text = f"{wall_time(view, time_ns) if has_date else clock(time_ns):>13}"  # as in the header
-                canvas.text(0, y, *(f"▸{text}", CURSOR) if row.event is tale.last else (f" {text}", DIM))
-            before_ns = row.event.time_ns
-            hits.append(Hit(0, y + 1, width, "event", row.event.id))
-        elif row.folded:
+            if row.event is chain.last or row.event.time_ns > previous_ns:
+                time_ns, has_date = row.event.time_ns, state.run is not None and state.run.epoch_ns
+                # Use the same format as the header.
+                text = f"{format_wall_time(state, time_ns) if has_date else format_virtual_time(time_ns):>13}"
+                canvas.text(0, y, *(f"▸{text}", CURSOR) if row.event is chain.last else (f" {text}", DIM))
+            previous_ns = row.event.time_ns
+            regions.append(ClickRegion(0, y + 1, width, "event", row.event.id))
+        elif row.collapsed_steps:
             canvas.text(columns[row.lane], y, "⋮", DIM)
-    lines += [[*line, *words] for line, (_, words) in zip(canvas.lines(), told, strict=True)]
-    return Drawing(lines, tuple(hits))
+    lines += [[*line, *text_spans] for line, (_, text_spans) in zip(canvas.lines(), described, strict=True)]
+    return Drawing(lines, tuple(regions))
 
 
-# ------------------------------------------------------------------------------------------------------------- rows
+# Rows
 
 
-def _rows(tale: Story, aside: Iterable[Event]) -> list[_Row]:
-    """Events in their order, folded steps before the one they lead to."""
-    found: list[tuple[int, int, _Row]] = [(event.id, 1, _Row(event, event.node, aside=True)) for event in aside]
-    before: Link | None = None
-    for link in tale.links:
-        event, how = link.event, before.relation if before is not None else ""
-        if before is not None and link.folded:
-            found.append((event.id, 0, _Row(None, before.event.node, folded=link.folded)))
-        prefix = "" if how in ROUTINE or link.folded else f"{how}: "
-        found.append((event.id, 1, _Row(event, event.node, prefix=prefix)))
-        before = link
-    return [row for _, _, row in sorted(found, key=lambda entry: entry[:2])]
+def _build_rows(chain: CausalChain, secondary: Iterable[Event]) -> list[_GraphRow]:
+    """Return the rows in event order, with collapsed steps just before the event that they lead to."""
+    entries: list[tuple[int, int, _GraphRow]] = [
+        (event.id, 1, _GraphRow(event, event.node, is_secondary=True)) for event in secondary
+    ]
+    previous: ChainStep | None = None
+    for step in chain.steps:
+        event, relation = step.event, previous.relation if previous is not None else ""
+        if previous is not None and step.collapsed:
+            entries.append((event.id, 0, _GraphRow(None, previous.event.node, collapsed_steps=step.collapsed)))
+        prefix = "" if relation in ROUTINE_RELATIONS or step.collapsed else f"{relation}: "
+        entries.append((event.id, 1, _GraphRow(event, event.node, prefix=prefix)))
+        previous = step
+    return [row for _, _, row in sorted(entries, key=lambda entry: entry[:2])]
 
 
-# ---------------------------------------------------------------------------------------------------------- drawing
+# Drawing
 
 
-def _draw_edge(canvas: Canvas, columns: dict[int, int], rows: list[_Row], start: int, end: int, role: str) -> None:
-    """Down the lane of the cause, then over to the effect."""
-    x, there = columns[rows[start].lane], columns[rows[end].lane]
+def _draw_edge(canvas: Canvas, columns: dict[int, int], rows: list[_GraphRow], start: int, end: int, role: str) -> None:
+    """Draw an arrow down the lane of the cause, and then across to the effect."""
+    x, target_x = columns[rows[start].lane], columns[rows[end].lane]
     for y in range(start + 1, end):
         canvas.text(x, y, "│", role)
-    if x == there:
+    if x == target_x:
         return
-    step = 1 if there > x else -1
+    step = 1 if target_x > x else -1
     canvas.text(x, end, "└" if step > 0 else "┘", role)
-    for column in range(x + step, there - step, step):
+    for column in range(x + step, target_x - step, step):
         canvas.text(column, end, "─", role)
-    canvas.text(there - step, end, "▸" if step > 0 else "◂", role)
+    canvas.text(target_x - step, end, "▸" if step > 0 else "◂", role)
 
 
-def _mark(row: _Row, tale: Story) -> tuple[str, str]:
-    """The shape of an event: what the same thing looks like everywhere."""
+def _get_event_glyph(row: _GraphRow, chain: CausalChain) -> tuple[str, str]:
+    """Return the glyph and role for the event in a row."""
     event = row.event
     assert event is not None
-    look = look_of(event)
-    mark, role = SIGNS[look.sign]
-    if look.sign == "you":
+    style = get_event_style(event)
+    mark, role = EVENT_GLYPHS[style.glyph]
+    if style.glyph == "you":
         return mark, role
-    return mark, CHOSEN if event is tale.last else role or (DIM if row.aside else look.role)
+    return mark, SELECTED if event is chain.last else role or (DIM if row.is_secondary else style.role)
 
 
-def _sentence(row: _Row, tale: Story, view: ClusterView, width: int) -> Iterator[tuple[_Row, Line]]:
-    """The row with its words, and one more for each line that they need."""
+def _wrap_description(
+    row: _GraphRow, chain: CausalChain, state: ClusterState, width: int
+) -> Iterator[tuple[_GraphRow, Line]]:
+    """Yield (row, text) for a row's description, adding a continuation row for each extra line."""
     if row.event is None:
-        yield row, [(folded_words(row.folded), FAINT)]
+        yield row, [(format_collapsed_steps(row.collapsed_steps), FAINT)]
         return
-    is_last, prefix = row.event is tale.last, "also " if row.aside else row.prefix
-    role = CURSOR if is_last else DIM if row.aside else look_of(row.event).role
-    for part in wrap(prefix + sentence(row.event, view), width, SENTENCE_ROWS):
-        text = fit(part, width) if is_last else part
+    is_last, prefix = row.event is chain.last, "also " if row.is_secondary else row.prefix
+    role = CURSOR if is_last else DIM if row.is_secondary else get_event_style(row.event).role
+    for part in wrap_text(prefix + describe_event(row.event, state), width, MAX_TEXT_ROWS):
+        text = fit_text(part, width) if is_last else part
         yield (
             row,
-            [(text[: len(prefix)], role if is_last else FAINT if row.aside else DIM), (text[len(prefix) :], role)],
+            [
+                (text[: len(prefix)], role if is_last else FAINT if row.is_secondary else DIM),
+                (text[len(prefix) :], role),
+            ],
         )
-        row, prefix = _Row(None, row.lane), ""
+        row, prefix = _GraphRow(None, row.lane), ""
 
 
-LINKS_MAX = 4_000
-"""Causes followed for the panel: some 20 ms of work at worst. ``--why`` follows all."""
+MAX_CHAIN_LENGTH = 4_000
+"""Maximum number of causes that the panel follows, which takes about 20 ms. `--why` has no limit."""
 
 
 class WhyPanel(TextPanel):
-    """The graph. A click on a line goes there."""
+    """The causal graph of the current event. Clicking a row seeks to its event."""
 
-    page = Page("why", "6,y", "why: the causes, in words", "why")
-    about = "What led to that of which the headline speaks, the first cause on top."
+    tab = TabSpec("why", "6,y", "why: the causes, in words", "why")
+    help_text = "What led to that of which the headline speaks, the first cause on top."
 
-    _causes: Causes | None = None
-    _drawn = Drawing([])
-    _drawn_at: tuple[object, ...] = ()
+    _causes: CausalGraph | None = None
+    _cached_drawing = Drawing([])
+    _cache_key: tuple[object, ...] = ()
 
-    def first_row(self, moment: Moment, lines: list[Line], height: int) -> int:
-        """The graph ends with what was asked about."""
+    def choose_top_row(self, context: RenderContext, lines: list[Line], height: int) -> int:
+        """Scroll to the bottom, where the event being explained is drawn."""
         return len(lines)
 
-    def content(self, moment: Moment, width: int) -> Drawing:
-        self.pinned = 0
-        event = moment.session.cursor.event
+    def draw_content(self, context: RenderContext, width: int) -> Drawing:
+        self.pinned_rows = 0
+        event = context.session.cursor.event
         if event is None:
             return Drawing([[(" Nothing has happened yet.", DIM)]])
         causes = self._causes
-        if causes is None or causes.timeline is not moment.timeline:
-            causes = self._causes = Causes(moment.timeline)
+        if causes is None or causes.timeline is not context.timeline:
+            causes = self._causes = CausalGraph(context.timeline)
         if not causes.sync(causes.timeline):
-            self.set_timer(MORE_SECONDS, self.redraw)
+            self.set_timer(INDEXING_REDRAW_DELAY_S, self.redraw)
             return Drawing([[(" Looking through the past …", DIM)]])
-        self.pinned = 1
-        changeable = moment.session.can_intervene
-        if (here := (causes, moment.position, moment.picked, event, width, changeable)) == self._drawn_at:
-            return self._drawn
-        tale = story(causes, subject(moment.timeline, moment.view, moment.picked), LINKS_MAX)
-        what_if = "Shift+W: what if it had not been?" if changeable and tale.begin == "done" else ""
-        words = " · ".join(filter(None, (BEGINNINGS[tale.begin], what_if)))
-        lines, hits = draw_graph(tale, causes, moment.view, words, width)
-        self._drawn_at, self._drawn = here, Drawing(lines, hits)
-        return self._drawn
+        self.pinned_rows = 1
+        changeable = context.session.can_intervene
+        if (
+            cache_key := (causes, context.position, context.picked_event_id, event, width, changeable)
+        ) == self._cache_key:
+            return self._cached_drawing
+        chain = build_causal_chain(
+            causes, find_focus_event(context.timeline, context.state, context.picked_event_id), MAX_CHAIN_LENGTH
+        )
+        what_if = "Shift+W: what if it had not been?" if changeable and chain.root_kind == "done" else ""
+        caption = " · ".join(filter(None, (ROOT_CAUSE_NOTES[chain.root_kind], what_if)))
+        lines, regions = draw_causal_graph(chain, causes, context.state, caption, width)
+        self._cache_key, self._cached_drawing = cache_key, Drawing(lines, regions)
+        return self._cached_drawing

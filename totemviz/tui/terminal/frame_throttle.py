@@ -1,8 +1,8 @@
-"""No more frames than the terminal takes: over a slow link what stops on the screen has stopped.
+"""Frame throttling, so that the display doesn't lag behind on a slow connection.
 
-Between program and terminal there is room for seconds of frames (ssh, its daemon, the network), and nobody can take
-them back. So each frame ends with a question that every terminal answers, where its cursor is (``CSI 6 n``). Until the
-answer is there nothing is drawn, and then only what is true by then.
+SSH and the network can buffer several seconds of frames, and buffered frames can't be canceled. To avoid that, each
+frame ends with a cursor position request (`CSI 6 n`), which every terminal answers. No new frame is drawn until the
+answer arrives, and intermediate frames are skipped.
 """
 
 from __future__ import annotations
@@ -12,60 +12,68 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from totemviz.tui.base_app import Program
+    from totemviz.tui.base_app import BaseApp
 
-ASK = "\x1b[6n"
-PATIENCE_S = 5.0
-"""A terminal that owes an answer for so long has lost the question."""
+CURSOR_POSITION_REQUEST = "\x1b[6n"
+REPLY_TIMEOUT_S = 5.0
+"""The time after which an unanswered request is considered lost."""
 
-LAST_S = 1.0
-"""So long an end waits for an answer: it would stand on the shell's line else."""
+EXIT_TIMEOUT_S = 1.0
+"""How long to wait for a pending reply on exit. A late reply would appear at the shell prompt."""
 
 
-class Pace:
-    """Asks the terminal after each frame of a program, and has it draw again when the answer is late."""
+class FrameThrottle:
+    """A gate that delays each frame until the terminal has acknowledged the previous one."""
 
-    def __init__(self, program: Program) -> None:
-        self.app = program
-        self._answers = False
-        self._asked_s = 0.0
-        self._is_late = False
-        self._leave: Callable[[], None] | None = None
+    def __init__(self, app: BaseApp) -> None:
+        self.app = app
+        self._terminal_replies = False
+        self._requested_at_s = 0.0
+        self._needs_redraw = False
+        self._pending_exit: Callable[[], None] | None = None
 
     @property
-    def _owes(self) -> bool:
-        return self._answers and self._asked_s > 0 and time.monotonic() - self._asked_s < PATIENCE_S
+    def _is_awaiting_reply(self) -> bool:
+        return (
+            self._terminal_replies
+            and self._requested_at_s > 0
+            and time.monotonic() - self._requested_at_s < REPLY_TIMEOUT_S
+        )
 
-    def must_wait(self) -> bool:
-        """Whether the last frame is still on its way; then the next one is drawn when it has arrived."""
-        self._is_late = self._is_late or self._owes
-        return self._owes
+    def should_defer_frame(self) -> bool:
+        """Return whether the last frame is unacknowledged. If so, a redraw follows the acknowledgment."""
+        self._needs_redraw = self._needs_redraw or self._is_awaiting_reply
+        return self._is_awaiting_reply
 
-    def has_drawn(self) -> None:
-        """Ask the terminal, once this frame is written."""
-        if not self.app.is_headless and self._leave is None and (self._answers or not self._asked_s):
-            self._asked_s = time.monotonic()
-            self.app.call_after_refresh(self._ask)
+    def request_ack(self) -> None:
+        """Send a cursor position request after the current frame has been written."""
+        if (
+            not self.app.is_headless
+            and self._pending_exit is None
+            and (self._terminal_replies or not self._requested_at_s)
+        ):
+            self._requested_at_s = time.monotonic()
+            self.app.call_after_refresh(self._send_request)
 
-    def _ask(self) -> None:
-        if self.app._driver is not None and self._leave is None:
-            self.app._driver.write(ASK)
+    def _send_request(self) -> None:
+        if self.app._driver is not None and self._pending_exit is None:
+            self.app._driver.write(CURSOR_POSITION_REQUEST)
 
-    def answered(self) -> None:
-        """The terminal has taken the frame."""
-        self._answers, self._asked_s = True, 0.0
-        if self._leave is not None:
-            self._leave()
-        elif self._is_late:
-            self._is_late = False
+    def handle_ack(self) -> None:
+        """Handle the terminal's reply by running any exit or redraw that was deferred."""
+        self._terminal_replies, self._requested_at_s = True, 0.0
+        if self._pending_exit is not None:
+            self._pending_exit()
+        elif self._needs_redraw:
+            self._needs_redraw = False
             self.app.refresh_panels()
 
-    def end(self, leave: Callable[[], None]) -> None:
-        """Leave, once no answer is on its way any more."""
-        if self._leave is not None:
+    def exit_when_idle(self, exit_app: Callable[[], None]) -> None:
+        """Call `exit_app` as soon as no reply is pending, or after `EXIT_TIMEOUT_S`."""
+        if self._pending_exit is not None:
             return
-        if self._owes:
-            self._leave = leave
-            self.app.set_timer(LAST_S, leave)
+        if self._is_awaiting_reply:
+            self._pending_exit = exit_app
+            self.app.set_timer(EXIT_TIMEOUT_S, exit_app)
         else:
-            leave()
+            exit_app()

@@ -1,10 +1,10 @@
-"""The last thing before the terminal: every line of every widget is made plain here, see ``totemviz.sanitize``.
+"""Textual line filters that make the output of every widget safe and legible.
 
-Textual draws whatever a text holds. ``PlainLines`` is the line filter all widgets of the cockpit pass. It keeps the
-width of a line: what is shown instead of a hidden character takes the place of what stands behind it.
+Textual draws text as it is, so `SanitizingFilter` escapes control characters (see `totemviz.sanitize`). It preserves
+the width of each line by truncating the end.
 
-``ConsoleSigns`` is for a server's own screen: everything that its font lacks looks the same there, so the token, a free
-node, ✓ and ✖ would be one sign. What stays was read from the tables of the fonts that Debian has for it.
+`ConsoleGlyphFilter` is for the Linux virtual console, which draws all glyphs that its font lacks as the same symbol.
+The replacements come from the character tables of Debian's console fonts.
 """
 
 from __future__ import annotations
@@ -19,59 +19,59 @@ from textual.filter import LineFilter
 from textual.markup import escape
 from textual.system_commands import SystemCommandsProvider
 
-from totemviz.sanitize import shown
+from totemviz.sanitize import escape_controls
 
 
-class PlainLines(LineFilter):
-    """Shows control characters, and sends no links."""
+class SanitizingFilter(LineFilter):
+    """A line filter that escapes control characters and removes hyperlinks."""
 
     def apply(self, segments: list[Segment], background: Color) -> list[Segment]:
-        """The segments themselves if they are plain, as nearly all are."""
-        if all(_is_plain(segment) for segment in segments):
+        """Return the sanitized segments, or the same list if it is already safe."""
+        if all(_is_safe(segment) for segment in segments):
             return segments
         width = sum(segment.cell_length for segment in segments)
-        return Segment.adjust_line_length([_plain(segment) for segment in segments], width)
+        return Segment.adjust_line_length([_sanitize_segment(segment) for segment in segments], width)
 
 
-def _is_plain(segment: Segment) -> bool:
-    return shown(segment.text) == segment.text and (segment.style is None or segment.style.link is None)
+def _is_safe(segment: Segment) -> bool:
+    return escape_controls(segment.text) == segment.text and (segment.style is None or segment.style.link is None)
 
 
-def _plain(segment: Segment) -> Segment:
+def _sanitize_segment(segment: Segment) -> Segment:
     style = segment.style.update_link(None) if segment.style is not None else None
-    return Segment(shown(segment.text), style)
+    return Segment(escape_controls(segment.text), style)
 
 
-def plain_console() -> Console:
-    """Where the screen library says why it failed: without colours, for these would be orders, too."""
+def create_error_console() -> Console:
+    """Create a console for Textual's crash reports that writes no color codes to standard error."""
     return Console(stderr=True, markup=False, highlight=False, color_system=None)
 
 
-class PlainCommands(SystemCommandsProvider):
-    """The palette's commands; they hold names of nodes, and a name is no markup."""
+class EscapedCommandProvider(SystemCommandsProvider):
+    """A command palette provider that doesn't interpret titles, which can hold node names, as markup."""
 
     async def discover(self) -> Hits:
-        """All commands that are listed before anything is typed."""
+        """Yield the commands that the palette lists before the user types anything."""
         async for hit in super().discover():
             assert isinstance(hit, DiscoveryHit)
             yield DiscoveryHit(escape(str(hit.display)), hit.command, str(hit.display), hit.help)
 
 
-CONSOLE = "linux"
-"""What TERM is there."""
+LINUX_CONSOLE_TERM = "linux"
+"""The value of `TERM` on the Linux virtual console."""
 
-BRAILLE = 0x2800
-_SIGNS = {
+BRAILLE_BASE = 0x2800
+_GLYPH_FALLBACKS = {
     **dict(zip("◆○◌✓✖✗✎△❚↖↗↘↙↔⋮⋯►◄", "♦o~+XX»▲|↑↑↓↓-:…▶◀", strict=True)),
-    **dict(zip("□◧◫⊕", "_%=&", strict=True)),  # guests; a running one is ■; the quorum device
+    **dict(zip("□◧◫⊕", "_%=&", strict=True)),  # Guests (except a running one, ■) and the QDevice.
     **dict(zip("▁▂▃▄▅▆▇▀▓▉▊▋▌▍▎▏▐▕▔", "____▒▒▒▒▒▒▒▒││││││─", strict=True)),
     "⏳": "zz",
     "🔎": "/ ",
 }
 
 
-def _of_dots(bits: int) -> str:
-    """The sign most like a braille cell: where its dots lie, and which way they lean."""
+def _approximate_braille(bits: int) -> str:
+    """Return the ASCII character that best matches the position and slope of a braille cell's dots."""
     rows = [row for row, dots in enumerate((0x09, 0x12, 0x24, 0xC0)) if bits & dots]
     left = [row for row, dot in enumerate((0x01, 0x02, 0x04, 0x40)) if bits & dot]
     right = [row for row, dot in enumerate((0x08, 0x10, 0x20, 0x80)) if bits & dot]
@@ -79,21 +79,25 @@ def _of_dots(bits: int) -> str:
         return " " if not rows else "'" if rows[-1] == 0 else "." if rows[0] >= 2 else "-"
     if not left or not right:
         return "|"
-    lean = sum(right) / len(right) - sum(left) / len(left)
-    return "\\" if lean > 0.5 else "/" if lean < -0.5 else "|"
+    slope = sum(right) / len(right) - sum(left) / len(left)
+    return "\\" if slope > 0.5 else "/" if slope < -0.5 else "|"
 
 
-SIGNS = str.maketrans({**_SIGNS, **{chr(BRAILLE + bits): _of_dots(bits) for bits in range(256)}})
+CONSOLE_TRANSLATION = str.maketrans(
+    {**_GLYPH_FALLBACKS, **{chr(BRAILLE_BASE + bits): _approximate_braille(bits) for bits in range(256)}}
+)
 
 
-class ConsoleSigns(LineFilter):
-    """The last thing before a Linux console; every sign keeps its width."""
+class ConsoleGlyphFilter(LineFilter):
+    """A line filter that replaces the glyphs that the Linux console lacks with others of equal width."""
 
     def apply(self, segments: list[Segment], background: Color) -> list[Segment]:
-        """The same segments with signs that the console has."""
-        return [Segment(segment.text.translate(SIGNS), segment.style, segment.control) for segment in segments]
+        """Return the segments with unsupported glyphs replaced."""
+        return [
+            Segment(segment.text.translate(CONSOLE_TRANSLATION), segment.style, segment.control) for segment in segments
+        ]
 
 
-def console_filters() -> list[LineFilter]:
-    """What lines have to pass on this terminal."""
-    return [ConsoleSigns()] if os.environ.get("TERM") == CONSOLE else []
+def create_console_filters() -> list[LineFilter]:
+    """Return a `ConsoleGlyphFilter` in a list on the Linux console, or an empty list elsewhere."""
+    return [ConsoleGlyphFilter()] if os.environ.get("TERM") == LINUX_CONSOLE_TERM else []

@@ -1,7 +1,7 @@
-"""However a cockpit ends, what was done is kept and the terminal is as it was.
+"""Shutdown handling that saves the user's work and restores the terminal.
 
-The user leaves, the program fails, the system wants it to end (SIGTERM), the terminal is closed (SIGHUP). Only SIGKILL
-cannot be answered: then what was done until a second before is on the disk.
+This covers a normal quit, a crash, SIGTERM, SIGINT, and a closed terminal (SIGHUP). SIGKILL can't be handled, but the
+periodic autosave limits the loss to about one second of work.
 """
 
 from __future__ import annotations
@@ -15,103 +15,112 @@ import time
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from totemviz.session.serialize import private_parts, saved_session, share_string
+from totemviz.session.serialize import describe_private_data, encode_share_string, serialize_session
 
 if TYPE_CHECKING:
-    from totemviz.tui.base_app import Program
+    from totemviz.tui.base_app import BaseApp
 
-SIGNALS = ("SIGHUP", "SIGTERM", "SIGINT")
-KEEP_EVERY_S = 1.0
-TOLD_EVERY_S = 60.0
-PATIENCE_S = 3.0
-"""So long an ending may take to put the terminal right; a closed one cannot be waited for."""
+EXIT_SIGNALS = ("SIGHUP", "SIGTERM", "SIGINT")
+AUTOSAVE_INTERVAL_S = 1.0
+WARNING_INTERVAL_S = 60.0
+SHUTDOWN_TIMEOUT_S = 3.0
+"""The time allowed for restoring the terminal after a signal. A closed terminal never responds."""
 
 
-class Ending(NamedTuple):
-    """The exit code, and lines for whoever has the terminal again: what he was told, and before it what is wrong."""
+class ExitResult(NamedTuple):
+    """The outcome of running the app.
+
+    Attributes:
+        code: The process exit code.
+        message: Text to print after the terminal has been restored.
+        warning: A warning to print before the message, or "".
+    """
 
     code: int
-    told: str
-    warned: str = ""
+    message: str
+    warning: str = ""
 
 
-class Watch:
-    """Looks after one run of an app."""
+class ShutdownGuard:
+    """The signal handlers and the periodic autosave for one run of an app."""
 
-    def __init__(self, app: Program) -> None:
+    def __init__(self, app: BaseApp) -> None:
         self._app = app
         self._has_terminal = sys.stdin is not None and sys.stdin.isatty()
-        self._told_s = 0.0
+        self._last_warning_s = 0.0
         self._loop: asyncio.AbstractEventLoop | None = None
-        self._former: dict[int, Any] = {}
+        self._previous_handlers: dict[int, Any] = {}
 
-    def begin(self) -> None:
-        """Called by the running app."""
+    def start(self) -> None:
+        """Install the signal handlers and start the autosave timer. Call this from the running app."""
         self._loop = asyncio.get_running_loop()
-        for name in SIGNALS:
-            with suppress(AttributeError, OSError, ValueError):  # not on every system
-                number = getattr(signal, name)
-                self._former[number] = signal.signal(number, self._asked)
-        self._app.set_interval(KEEP_EVERY_S, self.look)
-        self.look()
+        for name in EXIT_SIGNALS:
+            with suppress(AttributeError, OSError, ValueError):  # Not every platform supports every signal.
+                signum = getattr(signal, name)
+                self._previous_handlers[signum] = signal.signal(signum, self._handle_signal)
+        self._app.set_interval(AUTOSAVE_INTERVAL_S, self.poll)
+        self.poll()
 
-    def look(self) -> None:
-        """Keep what is new; say while there is time if that fails; end if the terminal has gone without a word."""
+    def poll(self) -> None:
+        """Autosave, warn the user if saving fails, and exit if the terminal closed without a SIGHUP."""
         if self._has_terminal and not os.isatty(sys.stdin.fileno()):
-            self._asked(signal.SIGHUP)
+            self._handle_signal(signal.SIGHUP)
             return
-        if (keeper := self._app.keeper) is None:
+        if (autosaver := self._app.autosaver) is None:
             return
-        keeper.keep()
-        if keeper.problem and time.monotonic() - self._told_s > TOLD_EVERY_S:
-            self._told_s = time.monotonic()
-            mend = f"{self._app.keys['share'].shown} saves it elsewhere"
-            text = f"What you do here is not kept! {keeper.problem}. Make room there, or {mend}."
-            self._app.notify(text, severity="error", timeout=TOLD_EVERY_S / 2)
+        autosaver.save()
+        if autosaver.error and time.monotonic() - self._last_warning_s > WARNING_INTERVAL_S:
+            self._last_warning_s = time.monotonic()
+            hint = f"{self._app.keys['share'].label} saves it elsewhere"
+            text = f"What you do here is not kept! {autosaver.error}. Make room there, or {hint}."
+            self._app.notify(text, severity="error", timeout=WARNING_INTERVAL_S / 2)
 
-    def _asked(self, number: int, _frame: object = None) -> None:
-        """The system wants an end: keep everything first, then leave in good order.
+    def _handle_signal(self, signum: int, _frame: object = None) -> None:
+        """Save the user's work and exit cleanly.
 
-        The app cannot answer while it waits for a terminal that takes nothing more, such as a link that hangs. Then a
-        thread keeps everything, and ends without good order.
+        The event loop can be blocked on a terminal that accepts no output, such as a hung SSH connection. In that case,
+        a timer thread saves the work and ends the process without cleanup.
         """
-        last = threading.Timer(PATIENCE_S, self._end_now, (number,))
-        last.daemon = True
-        last.start()
+        fallback = threading.Timer(SHUTDOWN_TIMEOUT_S, self._exit_immediately, (signum,))
+        fallback.daemon = True
+        fallback.start()
         assert self._loop is not None
-        self._loop.call_soon_threadsafe(self._end, number)
+        self._loop.call_soon_threadsafe(self._exit_cleanly, signum)
 
-    def over(self) -> None:
-        """The app has ended; from now on signals mean what they meant before."""
-        self._app.keep_all()
-        for number, former in self._former.items():
-            signal.signal(number, former)
+    def stop(self) -> None:
+        """Save the user's work and restore the previous signal handlers."""
+        self._app.save_all()
+        for signum, handler in self._previous_handlers.items():
+            signal.signal(signum, handler)
 
-    def _end(self, number: int) -> None:
-        self._app.keep_all()
-        self._app.exit(return_code=128 + number)
+    def _exit_cleanly(self, signum: int) -> None:
+        self._app.save_all()
+        self._app.exit(return_code=128 + signum)
 
-    def _end_now(self, number: int) -> None:
+    def _exit_immediately(self, signum: int) -> None:
         try:
-            self._app.keep_all()
+            self._app.save_all()
         finally:
-            os._exit(128 + number)
+            os._exit(128 + signum)
 
 
-async def run(app: Program) -> Ending:
-    """Run an app to its end, whichever that is."""
-    watch = Watch(app)
-    app.call_later(watch.begin)
+async def run_with_shutdown_guard(app: BaseApp) -> ExitResult:
+    """Run an app until it exits for any reason, and return its exit code and final messages.
+
+    If the autosave failed, the message contains the session as a share string, so that no work is lost.
+    """
+    guard = ShutdownGuard(app)
+    app.call_later(guard.start)
     try:
         await app.run_async()
     finally:
-        watch.over()
-    code, keeper = app.return_code or 0, app.keeper
-    if keeper is None or not keeper.unkept:
-        kept = "What you did is kept: totemviz --resume goes on there." if app.has_kept else ""
-        return Ending(code, f"{app.farewell}\n{kept}")
-    session = saved_session(keeper.session)
-    why = f"{keeper.problem}: what you did cannot be kept there. It is all in this string; totemviz run STRING"
-    private = private_parts(session)
-    more = f"\nIt holds {private}; think of that before you give it away." if private else ""
-    return Ending(code, share_string(session), why + more)
+        guard.stop()
+    code, autosaver = app.return_code or 0, app.autosaver
+    if autosaver is None or not autosaver.has_unsaved_changes:
+        resume_hint = "What you did is kept: totemviz --resume goes on there." if app.has_autosaved else ""
+        return ExitResult(code, f"{app.exit_message}\n{resume_hint}")
+    session = serialize_session(autosaver.session)
+    warning = f"{autosaver.error}: what you did cannot be kept there. It is all in this string; totemviz run STRING"
+    private = describe_private_data(session)
+    privacy_note = f"\nIt holds {private}; think of that before you give it away." if private else ""
+    return ExitResult(code, encode_share_string(session), warning + privacy_note)

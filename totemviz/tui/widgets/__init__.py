@@ -1,1 +1,1 @@
-"""The panels, a file each; ``panel`` is the base of all. What each shows is told in ``totemviz.tui``."""
+"""The panels of the main screen. `base` contains their base classes."""

@@ -1,6 +1,6 @@
-"""The panel a lesson lives in: what is asked now always in sight, the text above it, folded to a line if wanted.
+"""The lesson panel, which shows the lesson text above the current task or question.
 
-It only shows: the keys, and everything that moves the cluster, are the cockpit's (``tui/controllers/lesson.py``).
+The panel only displays the lesson. `totemviz.tui.controllers.lesson` handles its keys and changes the cluster.
 """
 
 from __future__ import annotations
@@ -17,23 +17,23 @@ from textual.widget import Widget
 from textual.widgets import Input, Static
 
 from totemviz.lessons.challenges import is_challenge
-from totemviz.lessons.progress import AHEAD, DONE, HERE
-from totemviz.lessons.quiz import CHOICE_KEYS, Question, time_of
-from totemviz.lessons.runner import LessonRun, Part
+from totemviz.lessons.progress import GLYPH_FINISHED, GLYPH_NOT_STARTED, GLYPH_STARTED
+from totemviz.lessons.quiz import CHOICE_KEYS, Question, parse_typed_duration
+from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import Lesson, Step
-from totemviz.tui.render.spans import wrap
+from totemviz.tui.render.spans import wrap_text
 
-WRONG = "✗"
+WRONG_GLYPH = "✗"
 
-_INLINE = re.compile(r"\*\*(.+?)\*\*|\*(.+?)\*|`(.+?)`")
+_INLINE_MARKUP = re.compile(r"\*\*(.+?)\*\*|\*(.+?)\*|`(.+?)`")
 _INLINE_STYLES = ("bold", "italic", "$secondary")
 
 
-def inline(text: str) -> Content:
-    """A line with **bold**, *italic* and `code`."""
+def render_inline_markup(text: str) -> Content:
+    """Convert the Markdown bold, italic, and code spans in a line to styled content."""
     parts: list[str | tuple[str, str]] = []
     end = 0
-    for match in _INLINE.finditer(text):
+    for match in _INLINE_MARKUP.finditer(text):
         parts.append(text[end : match.start()])
         group = match.lastindex or 1
         parts.append((match[group], _INLINE_STYLES[group - 1]))
@@ -41,32 +41,32 @@ def inline(text: str) -> Content:
     return Content.assemble(*parts, text[end:])
 
 
-def paragraphs(text: str) -> Iterator[tuple[bool, str]]:
-    """(is a list item, text without line breaks) for every paragraph."""
+def split_paragraphs(text: str) -> Iterator[tuple[bool, str]]:
+    """Yield (is a list item, text on one line) for each paragraph or list item in `text`."""
     for block in re.split(r"\n\s*\n", text.strip()):
         for part in re.split(r"\n(?=- )", block):
-            item = part.startswith("- ")
-            yield item, " ".join(part.removeprefix("- ").split())
+            is_item = part.startswith("- ")
+            yield is_item, " ".join(part.removeprefix("- ").split())
 
 
-def rows_of(step: Step, columns: int) -> int:
-    """How many rows of text the largest part of a step takes, hints aside."""
+def estimate_step_height(step: Step, columns: int) -> int:
+    """Estimate the number of rows that the tallest phase of a step needs, excluding hints."""
 
-    def rows(*texts: str) -> int:
+    def count_rows(*texts: str) -> int:
         plain = [re.sub(r"\{[^}]*\}", "Enter", re.sub(r"[*`]", "", text)) for text in texts]
-        return sum(len(wrap(part, columns, 99)) + 1 for text in plain for _, part in paragraphs(text)) - 1
+        return sum(len(wrap_text(part, columns, 99)) + 1 for text in plain for _, part in split_paragraphs(text)) - 1
 
-    def asked(question: Question) -> int:
-        return rows(question.question) + (sum(rows(choice.text) for choice in question.choices) or 2)
+    def count_question_rows(question: Question) -> int:
+        return count_rows(question.question) + (sum(count_rows(choice.text) for choice in question.choices) or 2)
 
     tasks = [check.task for check in step.check if check.task] or [step.task]
-    parts = [rows(step.text) + 1 + sum(map(rows, tasks)), rows(step.why) + 2 if step.why else 0]
-    parts += [rows(step.text) + 1 + asked(step.predict)] if step.predict is not None else []
-    return max(*parts, asked(step.saw) if step.saw is not None else 0)
+    heights = [count_rows(step.text) + 1 + sum(map(count_rows, tasks)), count_rows(step.why) + 2 if step.why else 0]
+    heights += [count_rows(step.text) + 1 + count_question_rows(step.predict)] if step.predict is not None else []
+    return max(*heights, count_question_rows(step.saw) if step.saw is not None else 0)
 
 
 class _Prose(Vertical):
-    """Paragraphs and lists; ``mark`` stands before the first line."""
+    """A block of paragraphs and list items, with an optional glyph in front of the first line."""
 
     def __init__(self, text: str, mark: str = "", classes: str = "") -> None:
         super().__init__(classes=classes)
@@ -76,37 +76,37 @@ class _Prose(Vertical):
     def compose(self) -> ComposeResult:
         mark = self._mark
         previous: bool | None = None
-        for item, text in paragraphs(self._text):
-            apart = previous is not None and not (previous and item)
+        for is_item, text in split_paragraphs(self._text):
+            needs_gap = previous is not None and not (previous and is_item)
             row = Horizontal(
-                *([Static(mark or ("•" if item else ""), classes="mark")] if item or self._mark else []),
-                Static(inline(text), classes="words"),
+                *([Static(mark or ("•" if is_item else ""), classes="mark")] if is_item or self._mark else []),
+                Static(render_inline_markup(text), classes="words"),
             )
-            row.set_class(apart, "apart")
+            row.set_class(needs_gap, "apart")
             yield row
-            mark, previous = "", item
+            mark, previous = "", is_item
 
 
-class _Text(VerticalScroll, can_focus=False):
-    """What is to be read; tells when it has become longer than its place, or shorter."""
+class _ScrollingText(VerticalScroll, can_focus=False):
+    """The scrollable lesson text, which posts `LessonPanel.TextResized` when its size changes."""
 
-    at_end = False
-    """Whether its end is what was asked for."""
+    start_at_end = False
+    """Whether to start scrolled to the bottom, where the newest hint is."""
 
     def on_mount(self) -> None:
-        if self.at_end:
+        if self.start_at_end:
             self.anchor()
-        self.watch(self, "virtual_size", self._tell, init=False)
+        self.watch(self, "virtual_size", self._post_resized, init=False)
 
     def on_resize(self) -> None:
-        self._tell()
+        self._post_resized()
 
-    def _tell(self) -> None:
-        self.post_message(LessonPanel.Measured())
+    def _post_resized(self) -> None:
+        self.post_message(LessonPanel.TextResized())
 
 
 class _Choice(Horizontal):
-    """One answer, to be clicked."""
+    """A clickable answer to a multiple-choice question."""
 
     def __init__(self, index: int, text: str) -> None:
         super().__init__(classes="choice")
@@ -115,29 +115,29 @@ class _Choice(Horizontal):
 
     def compose(self) -> ComposeResult:
         yield Static(Content.styled(CHOICE_KEYS[self.index], "bold $secondary"), classes="mark")
-        yield Static(inline(self._text), classes="words")
+        yield Static(render_inline_markup(self._text), classes="words")
 
 
-class TimeField(Input):
-    """Where a time is typed, as people say it: no letter is a key here."""
+class DurationInput(Input):
+    """The input field for a question whose answer is a duration, such as "half a minute"."""
 
     def on_mount(self) -> None:
-        """Typing is all that there is to do: no other panel may have the digits while this is asked."""
-        self.watch(self.screen, "focused", self._come_back)
+        """Keep the focus in this field, so that typed digits don't switch tabs."""
+        self.watch(self.screen, "focused", self._reclaim_focus)
 
-    def _come_back(self, focused: Widget | None) -> None:
+    def _reclaim_focus(self, focused: Widget | None) -> None:
         if not isinstance(focused, Input):
             self.call_later(self.focus)
 
 
 class LessonPanel(Vertical):
-    """Shows where a learner is in a lesson. ``word`` puts keys and figures into its texts."""
+    """The panel that shows the current step of a lesson."""
 
-    class Measured(Message):
-        """The text has another height."""
+    class TextResized(Message):
+        """The height of the lesson text has changed."""
 
     class Answered(Message):
-        """A choice was clicked, or a time (ns) typed."""
+        """The user has answered. `index` is the clicked choice, or the typed duration in nanoseconds."""
 
         def __init__(self, index: int) -> None:
             super().__init__()
@@ -146,97 +146,125 @@ class LessonPanel(Vertical):
     def __init__(self, *, id: str | None = None) -> None:
         super().__init__(id=id)
         self._run: LessonRun | None = None
-        self._word: Callable[[str], str] = str
-        self._next: Lesson | None = None
-        self._shown: object = None
+        self._fill_placeholders: Callable[[str], str] = str
+        self._next_lesson: Lesson | None = None
+        self._cache_key: object = None
 
-    rows_of = staticmethod(rows_of)
+    estimate_step_height = staticmethod(estimate_step_height)
 
-    def show(self, run: LessonRun, word: Callable[[str], str], after: Lesson | None = None) -> None:
-        """Show this run as it is now; ``after`` is the lesson that comes next."""
-        self._run, self._word, self._next = run, word, after
-        shown: tuple[object, ...] = (id(run), run.index, run.part, run.wants_model, run.hints_shown)
-        shown += (run.missed, run.look_again, run.place, run.tasks, run.put)
-        if shown != self._shown:
-            self._shown = shown
+    def show(self, run: LessonRun, fill_placeholders: Callable[[str], str], next_lesson: Lesson | None = None) -> None:
+        """Show the current state of a lesson, rebuilding the panel only if the state has changed.
+
+        Args:
+            run: The lesson in progress.
+            fill_placeholders: Replaces the placeholders in a lesson text.
+            next_lesson: The lesson to suggest after this one, or None.
+        """
+        self._run, self._fill_placeholders, self._next_lesson = run, fill_placeholders, next_lesson
+        cache_key: tuple[object, ...] = (id(run), run.index, run.phase, run.required_host_model, run.hints_shown)
+        cache_key += (run.near_miss_text, run.retry_feedback, run.step_counter, run.tasks, run.partial_order)
+        if cache_key != self._cache_key:
+            self._cache_key = cache_key
             self.refresh(recompose=True)
 
     def compose(self) -> ComposeResult:
-        """The text, and under it what is to be done now."""
+        """Yield the lesson text, followed by the current tasks or question."""
         run = self._run
         if run is None:
             return
-        self.border_title = f"{_track(run)} {run.step.title if run.step else run.lesson.title}"
-        self.set_class(run.part is Part.WHY, "-told")
-        with _Text(id="lesson-text") as text:
-            text.at_end = bool(run.hints) and run.part is Part.TASK
-            yield from (_Prose(text, mark, classes) for text, mark, classes in self._told(run))
+        self.border_title = f"{_format_step_progress(run)} {run.step.title if run.step else run.lesson.title}"
+        self.set_class(run.phase is Phase.EXPLAIN, "-told")
+        with _ScrollingText(id="lesson-text") as text:
+            text.start_at_end = bool(run.hints) and run.phase is Phase.TASK
+            yield from (_Prose(text, mark, classes) for text, mark, classes in self._iter_text_blocks(run))
         with Vertical(id="lesson-ask"):
-            yield from self._asked(run)
+            yield from self._compose_prompt(run)
 
-    def _told(self, run: LessonRun) -> Iterator[tuple[str, str, str]]:
-        """(text, mark, classes) of what is to be read."""
+    def _iter_text_blocks(self, run: LessonRun) -> Iterator[tuple[str, str, str]]:
+        """Yield (text, leading glyph, CSS classes) for each block of the scrollable text."""
         step = run.step
         if step is None and is_challenge(run.lesson):
-            yield f"You solved {run.lesson.title.lower()}.", DONE, "told"
+            yield f"You solved {run.lesson.title.lower()}.", GLYPH_FINISHED, "told"
         elif step is None:
-            yield f"“{run.lesson.title}” is done. **{run.lesson.summary}** {run.lesson.answer}", DONE, "told"
+            yield f"“{run.lesson.title}” is done. **{run.lesson.summary}** {run.lesson.answer}", GLYPH_FINISHED, "told"
             if run.lesson.home:
-                yield self._word(f"**At home:** {run.lesson.home}"), "", "hint"
-        elif run.wants_model is not None:
-            yield f"What comes next plays in the **{run.wants_model.value} model**: the same cluster again.", "", ""
-        elif run.part is Part.WHY:
-            wrong = run.verdict is False and step.saw is None  # else the last answer was right
-            yield self._word(run.why), WRONG if wrong else DONE, "told wrong" if wrong else "told"
-        elif run.part is Part.SAW:
-            if run.lesson.variant is not None:  # what was said and seen stands beside the question
-                yield self._word(step.text), "", ""
-            if run.look_again:
-                yield self._word(run.look_again), WRONG, "told wrong"
+                yield self._fill_placeholders(f"**At home:** {run.lesson.home}"), "", "hint"
+        elif run.required_host_model is not None:
+            yield (
+                f"What comes next plays in the **{run.required_host_model.value} model**: the same cluster again.",
+                "",
+                "",
+            )
+        elif run.phase is Phase.EXPLAIN:
+            # With a follow-up question, the user's last answer was correct.
+            wrong = run.prediction_result is False and step.saw is None
+            yield (
+                self._fill_placeholders(run.explanation),
+                WRONG_GLYPH if wrong else GLYPH_FINISHED,
+                "told wrong" if wrong else "told",
+            )
+        elif run.phase is Phase.OBSERVE:
+            if run.lesson.variant is not None:  # In a randomized lesson, the question refers to the step's text.
+                yield self._fill_placeholders(step.text), "", ""
+            if run.retry_feedback:
+                yield self._fill_placeholders(run.retry_feedback), WRONG_GLYPH, "told wrong"
         else:
-            yield self._word(step.text), "", ""
+            yield self._fill_placeholders(step.text), "", ""
             for hint in run.hints:
-                yield self._word(hint), "", "hint"
+                yield self._fill_placeholders(hint), "", "hint"
 
-    def _asked(self, run: LessonRun) -> ComposeResult:
+    def _compose_prompt(self, run: LessonRun) -> ComposeResult:
         step = run.step
         if step is None:
             if is_challenge(run.lesson):
-                yield _Prose(self._word("Press {key:lesson.next} to replay the outage in the simulator."), HERE)
-            elif (after := self._next) is not None:
                 yield _Prose(
-                    self._word(f"{{key:lesson.next}}: next, “{after.title}”, {after.minutes} minutes. {after.summary}"),
-                    HERE,
+                    self._fill_placeholders("Press {key:lesson.next} to replay the outage in the simulator."),
+                    GLYPH_STARTED,
+                )
+            elif (next_lesson := self._next_lesson) is not None:
+                yield _Prose(
+                    self._fill_placeholders(
+                        f"{{key:lesson.next}}: next, “{next_lesson.title}”, {next_lesson.minutes} minutes. {next_lesson.summary}"
+                    ),
+                    GLYPH_STARTED,
                 )
             else:
-                yield _Prose(self._word("That was the last one. {key:lesson.next}: what you know now."), HERE)
-            yield _Prose(self._word("{key:lesson.free}: stay, and play with this cluster."), AHEAD)
-        elif run.wants_model is not None or run.part is Part.WHY:
-            yield _Prose(self._word("{key:lesson.next} goes on."), HERE)
+                yield _Prose(
+                    self._fill_placeholders("That was the last one. {key:lesson.next}: what you know now."),
+                    GLYPH_STARTED,
+                )
+            yield _Prose(
+                self._fill_placeholders("{key:lesson.free}: stay, and play with this cluster."), GLYPH_NOT_STARTED
+            )
+        elif run.required_host_model is not None or run.phase is Phase.EXPLAIN:
+            yield _Prose(self._fill_placeholders("{key:lesson.next} goes on."), GLYPH_STARTED)
         elif run.question is not None:
-            yield from self._question(run.question, run.put)
+            yield from self._compose_question(run.question, run.partial_order)
         else:
-            if run.missed:
-                yield _Prose(self._word(run.missed), WRONG, "missed")
-            mark = HERE
+            if run.near_miss_text:
+                yield _Prose(self._fill_placeholders(run.near_miss_text), WRONG_GLYPH, "missed")
+            mark = GLYPH_STARTED
             for text, done in run.tasks:
-                yield _Prose(self._word(text), DONE if done else mark, "done" if done else "")
-                mark = mark if done else AHEAD
+                yield _Prose(self._fill_placeholders(text), GLYPH_FINISHED if done else mark, "done" if done else "")
+                mark = mark if done else GLYPH_NOT_STARTED
 
-    def _question(self, question: Question, put: tuple[int, ...]) -> ComposeResult:
-        how = " Type the letters in their order." if question.is_order else ""
-        yield _Prose(self._word(question.question) + how, "?", "question")
+    def _compose_question(self, question: Question, ordered_choices: tuple[int, ...]) -> ComposeResult:
+        instruction = " Type the letters in their order." if question.is_ordering else ""
+        yield _Prose(self._fill_placeholders(question.question) + instruction, "?", "question")
         if question.span:
-            yield TimeField(placeholder="5 s, 20 ms, half a minute", id="time", compact=True)
-            yield _Prose(self._word("{key:lesson.next} answers."), HERE)
-        places = {index: f"**{place}.** " for place, index in enumerate(put, start=1)}
-        choices = [_Choice(i, places.get(i, "") + self._word(choice.text)) for i, choice in enumerate(question.choices)]
-        yield from [Horizontal(*choices, classes="nodes")] if question.names_nodes else choices
+            yield DurationInput(placeholder="5 s, 20 ms, half a minute", id="time", compact=True)
+            yield _Prose(self._fill_placeholders("{key:lesson.next} answers."), GLYPH_STARTED)
+        ranks = {index: f"**{rank}.** " for rank, index in enumerate(ordered_choices, start=1)}
+        choices = [
+            _Choice(i, ranks.get(i, "") + self._fill_placeholders(choice.text))
+            for i, choice in enumerate(question.choices)
+        ]
+        yield from [Horizontal(*choices, classes="nodes")] if question.has_node_choices else choices
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
         event.stop()
         try:
-            self.post_message(self.Answered(time_of(event.value)))
+            self.post_message(self.Answered(parse_typed_duration(event.value)))
         except ValueError as error:
             self.notify(f"{error}.")
 
@@ -247,8 +275,8 @@ class LessonPanel(Vertical):
                 return
 
 
-def _track(run: LessonRun) -> str:
-    """``✓✓▸····``: the steps."""
+def _format_step_progress(run: LessonRun) -> str:
+    """Return one glyph for each step of the lesson, such as `✓✓▸····`."""
     total = len(run.lesson.steps)
-    here = HERE if run.index < total else ""
-    return DONE * run.index + here + AHEAD * (total - run.index - len(here))
+    current = GLYPH_STARTED if run.index < total else ""
+    return GLYPH_FINISHED * run.index + current + GLYPH_NOT_STARTED * (total - run.index - len(current))

@@ -1,9 +1,9 @@
 """The one order of all messages, and what of it each node has: a column per message, a line per node.
 
-What all have, and know that all have, is one line without a gap: history. What is newer stands in pieces: ``━━━`` a
-node has it, and all that came before; ``╌╌╌`` it has it, but must keep it back, as it misses one before; ``✖`` it
-missed it, ``?`` it asks for it through the token, ``·`` it is on its way; ``+2`` a node has two more to send. A new
-ring begins behind ``┃``, with numbers of its own: whoever comes along has the same before it.
+What all have, and know that all have, is one line without a gap: history. What is newer stands in pieces: `━━━` a
+node has it, and all that came before; `╌╌╌` it has it, but must keep it back, as it misses one before; `✖` it
+missed it, `?` it asks for it through the token, `·` it is on its way; `+2` a node has two more to send. A new
+ring begins behind `┃`, with numbers of its own: whoever comes along has the same before it.
 """
 
 from __future__ import annotations
@@ -11,30 +11,30 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from typing import NamedTuple
 
-from totemviz.narration.formatting import NAMED_UP_TO, letters
-from totemviz.state.cluster import ClusterView
-from totemviz.state.multicasts import Key, Message
+from totemviz.narration.formatting import MAX_LISTED_NODES, list_node_labels
+from totemviz.state.cluster import ClusterState
+from totemviz.state.multicasts import MessageKey, MulticastProgress
 from totemviz.totem.effects import RingId
 from totemviz.tui.render import glyphs
-from totemviz.tui.render.context import Moment
+from totemviz.tui.render.context import RenderContext
 from totemviz.tui.render.spans import (
-    ASKS,
     DIM,
-    DOWN_MARK,
+    DOWN_GLYPH,
+    ERROR,
     FAINT,
-    HEAD,
-    PENDING,
+    HEADING,
+    PENDING_GLYPH,
     PLAIN,
+    REQUESTED_GLYPH,
     TOKEN,
-    TOKEN_MARK,
-    TROUBLE,
-    YOU,
+    TOKEN_GLYPH,
+    USER,
+    ClickRegion,
     Drawing,
-    Hit,
     Line,
     Span,
-    cell,
-    clip,
+    clip_line,
+    fit_line,
 )
 from totemviz.tui.widgets.base import Panel
 
@@ -61,12 +61,12 @@ TOP, MIDDLE, BOTTOM = Signs("███", "┌─┐"), Signs("███", "│ �
 """A large one of one row; the rows of a larger one."""
 
 
-def groups(view: ClusterView) -> dict[RingId | None, list[int]]:
+def groups(view: ClusterState) -> dict[RingId | None, list[int]]:
     """The nodes by the ring whose order they share; who has none is with the first.
 
     Who is about to enter a new ring that is up for others is with these already.
     """
-    shelves = view.messages.shelves
+    shelves = view.multicasts.receive_states
     up = {shelf.ring_id for shelf in shelves.values()}
     found: dict[RingId | None, list[int]] = {}
     for nodeid, node in sorted(view.nodes.items()):
@@ -80,7 +80,7 @@ def groups(view: ClusterView) -> dict[RingId | None, list[int]]:
 
 def together(nodeids: Collection[int], look: Callable[[int], object]) -> list[list[int]]:
     """Who has a row of the table: each of few nodes; of many, all that look alike."""
-    if len(nodeids) <= NAMED_UP_TO:
+    if len(nodeids) <= MAX_LISTED_NODES:
         return [[nodeid] for nodeid in nodeids]
     found: dict[object, list[int]] = {}
     for nodeid in nodeids:
@@ -94,19 +94,21 @@ class Order:
     What is missing somewhere longer than that stands on the left, behind what all have.
     """
 
-    def __init__(self, view: ClusterView, ring_id: RingId | None, width: int, cell: int = CELL) -> None:
-        self.view, self.messages, self.ring_id, self.cell = view, view.messages, ring_id, cell
-        self.columns: list[Key | str] = []
-        """Messages, ``NEW_RING`` and ``LEFT_OUT``."""
+    def __init__(self, view: ClusterState, ring_id: RingId | None, width: int, cell: int = CELL) -> None:
+        self.view, self.messages, self.ring_id, self.cell = view, view.multicasts, ring_id, cell
+        self.columns: list[MessageKey | str] = []
+        """Messages, `NEW_RING` and `LEFT_OUT`."""
         self._safe: list[bool] = []
-        shelves = {nodeid: shelf for nodeid, shelf in self.messages.shelves.items() if shelf.ring_id == ring_id}
+        shelves = {nodeid: shelf for nodeid, shelf in self.messages.receive_states.items() if shelf.ring_id == ring_id}
         if ring_id is None or not shelves:
             return
-        begin = max(shelf.first for shelf in shelves.values())
-        arus = [self.messages.aru(nodeid, ring_id) for nodeid in shelves]
-        self.top = max([begin - 1, *arus, *(seq for ring, seq in self.messages.known if ring == ring_id)])
-        past: list[Key | str] = []
-        if (old := next((shelf.before for shelf in shelves.values() if shelf.before is not None), None)) is not None:
+        begin = max(shelf.first_seq for shelf in shelves.values())
+        arus = [self.messages.get_aru(nodeid, ring_id) for nodeid in shelves]
+        self.top = max([begin - 1, *arus, *(seq for ring, seq in self.messages.messages if ring == ring_id)])
+        past: list[MessageKey | str] = []
+        if (
+            old := next((shelf.previous for shelf in shelves.values() if shelf.previous is not None), None)
+        ) is not None:
             past = [*((old[0], seq) for seq in range(max(1, old[1] - OLD + 1), old[1] + 1)), NEW_RING]
         count, half = width // cell, max(1, width // cell // 2)
         over = len(past) + self.top - begin + 2 - count
@@ -121,10 +123,10 @@ class Order:
             self.columns[: len(left) + 1] = [*left, LEFT_OUT]
         self._safe = [self._is_safe(column) for column in self.columns]
 
-    def _is_ahead(self, column: Key) -> bool:
+    def _is_ahead(self, column: MessageKey) -> bool:
         return column[0] == self.ring_id and column[1] > self.top
 
-    def _is_safe(self, column: Key | str) -> bool:
+    def _is_safe(self, column: MessageKey | str) -> bool:
         """Whether all members have it, and know that."""
         if isinstance(column, str) or self._is_ahead(column):
             return False
@@ -143,7 +145,7 @@ class Order:
         visit = self.view.visit
         token = (visit.passed or visit.received) if visit is not None else None
         here = visit is not None and visit.received is not None and visit.received.ring_id == self.ring_id
-        is_there = here and self.view.token.how not in NO_TOKEN
+        is_there = here and self.view.token.status not in NO_TOKEN
         on_token = (token.aru, token.seq) if token is not None and is_there else ()
         line: Line = []
         for column in self.columns:
@@ -151,22 +153,22 @@ class Order:
                 line.append(self._sign(column, DIM))
                 continue
             is_on_token = column[0] == self.ring_id and column[1] in on_token
-            role = TOKEN if is_on_token else _role(self.messages.known.get(column), DIM)
+            role = TOKEN if is_on_token else _role(self.messages.messages.get(column), DIM)
             line.append(self._sign("" if self._is_ahead(column) else str(column[1])[1 - CELL :], role))
         return line
 
     def named(self) -> Line:
         """The file that your latest message is about, so that it ends over its number."""
         for place, column in reversed([*enumerate(self.columns)]):
-            if not isinstance(column, str) and (carried := self.view.journeys.carried(*column)):
+            if not isinstance(column, str) and (carried := self.view.write_tracker.find_changes_in_packet(*column)):
                 text = f"✎ {carried[0][0].path.rsplit('/', 1)[-1]}"
-                return [(f"{text:>{(place + 1) * self.cell - 1}}", YOU)]
+                return [(f"{text:>{(place + 1) * self.cell - 1}}", USER)]
         return []
 
     def told(self) -> Line:
         """What the token tells: up to where all have everything; nothing of a ring that some were not in."""
-        shelves = [shelf for shelf in self.messages.shelves.values() if shelf.ring_id == self.ring_id]
-        is_shared = len({shelf.before for shelf in shelves}) == 1
+        shelves = [shelf for shelf in self.messages.receive_states.values() if shelf.ring_id == self.ring_id]
+        is_shared = len({shelf.previous for shelf in shelves}) == 1
         text = ""
         for column, is_safe in zip(self.columns, self._safe, strict=True):
             is_told = is_safe and (is_shared or column[0] == self.ring_id)
@@ -175,7 +177,7 @@ class Order:
 
     def row(self, nodeid: int, signs: Signs = LINES) -> Line:
         """What a node has of them."""
-        if nodeid not in self.messages.shelves:
+        if nodeid not in self.messages.receive_states:
             return []
         arus: dict[RingId, int] = {}
         line: Line = []
@@ -184,7 +186,7 @@ class Order:
                 text, role = self._sign(column, DIM)
             else:
                 if column[0] not in arus:
-                    arus[column[0]] = self.messages.aru(nodeid, column[0])
+                    arus[column[0]] = self.messages.get_aru(nodeid, column[0])
                 aru = arus[column[0]]
                 if self._safe[place] and column[1] <= aru:
                     joined = place + 1 < len(self._safe) and self._safe[place + 1]
@@ -198,13 +200,13 @@ class Order:
             line.append((text, role))
         return line
 
-    def _news(self, nodeid: int, column: Key, aru: int, signs: Signs) -> Span:
+    def _news(self, nodeid: int, column: MessageKey, aru: int, signs: Signs) -> Span:
         """A message that is not known to be everywhere."""
-        seq, message, shelf = column[1], self.messages.known.get(column), self.messages.shelves[nodeid]
+        seq, message, shelf = column[1], self.messages.messages.get(column), self.messages.receive_states[nodeid]
         is_first = signs in (LINES, ALONE, TOP)
         role = _role(message, PLAIN if signs == LINES else DIM)
         if self._is_ahead(column):
-            is_told = seq == self.top + 1 and is_first and len(self.view.nodes) <= NAMED_UP_TO
+            is_told = seq == self.top + 1 and is_first and len(self.view.nodes) <= MAX_LISTED_NODES
             queue = self.view.nodes[nodeid].queue
             return self._sign(f"+{queue}" if is_told and queue > 0 else "", PLAIN)
         if seq <= aru:
@@ -215,15 +217,15 @@ class Order:
             return self._drawn(signs.waits, role)
         if not is_first:
             return self._sign("", PLAIN)
-        if message is not None and nodeid in message.asked:
-            return self._sign(ASKS, TROUBLE)
+        if message is not None and nodeid in message.requested_by:
+            return self._sign(REQUESTED_GLYPH, ERROR)
         is_lost = (message is not None and nodeid in message.lost) or (seq == aru + 1 and not self.messages.simulated)
-        return self._sign(DOWN_MARK, TROUBLE) if is_lost else self._sign(PENDING, FAINT)
+        return self._sign(DOWN_GLYPH, ERROR) if is_lost else self._sign(PENDING_GLYPH, FAINT)
 
 
-def _role(message: Message | None, role: str) -> str:
+def _role(message: MulticastProgress | None, role: str) -> str:
     """Blue is yours."""
-    return YOU if message is not None and message.yours else role
+    return USER if message is not None and message.is_user_write else role
 
 
 NAME = 13
@@ -235,8 +237,8 @@ TALL_UP_TO = 3
 class OrderPanel(Panel):
     """The order alone, as large as it may be."""
 
-    def draw(self, moment: Moment, width: int, height: int) -> Drawing:
-        view, found = moment.view, []
+    def draw(self, context: RenderContext, width: int, height: int) -> Drawing:
+        view, found = context.state, []
         for ring_id, nodeids in groups(view).items():
             shown = Order(view, ring_id, width - NAME, CELL)
             looks = {nodeid: str((view.nodes[nodeid].state, shown.row(nodeid))) for nodeid in nodeids}
@@ -245,35 +247,39 @@ class OrderPanel(Panel):
         tall = min(TALL_UP_TO, max(1, room - 1))
         gap: list[Line] = [[]] if room > tall else []
         lines: list[Line] = []
-        hits: list[Hit] = []
+        hits: list[ClickRegion] = []
         for ring_id, rows in found:
             lines += gap if lines else []
             shown = Order(view, ring_id, width - NAME, LARGE_CELL if tall > 2 else CELL)
-            lines.append([*cell([("message", DIM)], NAME), *shown.ruler()])
+            lines.append([*fit_line([("message", DIM)], NAME), *shown.ruler()])
             for some in rows:
-                hits += [Hit(0, len(lines) + part, width, "node", some[0]) for part in range(tall)]
-                lines += self._drawn(moment, shown, some, tall)
+                hits += [ClickRegion(0, len(lines) + part, width, "node", some[0]) for part in range(tall)]
+                lines += self._drawn(context, shown, some, tall)
                 lines += gap
             if told := shown.told():
-                mark = " " if view.token.how in NO_TOKEN else TOKEN_MARK
-                lines.append([*cell([(f"{mark} all have", TOKEN)], NAME), *told])
+                mark = " " if view.token.status in NO_TOKEN else TOKEN_GLYPH
+                lines.append([*fit_line([(f"{mark} all have", TOKEN)], NAME), *told])
         if len(lines) < height and (name := shown.named()):
-            lines.insert(0, [*cell([], NAME), *name])
+            lines.insert(0, [*fit_line([], NAME), *name])
             hits = [hit._replace(y=hit.y + 1) for hit in hits]
         above = max(0, height - len(lines)) // 2
-        lines = [*([[]] * above), *(clip(line, width) for line in lines[:height])]
+        lines = [*([[]] * above), *(clip_line(line, width) for line in lines[:height])]
         return Drawing(lines, tuple(hit._replace(y=hit.y + above) for hit in hits if hit.y < height))
 
-    def _drawn(self, moment: Moment, shown: Order, some: list[int], tall: int) -> list[Line]:
+    def _drawn(self, moment: RenderContext, shown: Order, some: list[int], tall: int) -> list[Line]:
         """What a node has, or some that have the same, in so many lines."""
-        node = moment.view.nodes[some[0]]
-        name: Line = [glyphs.named(moment.view, node, moment.chosen), (" ", PLAIN), glyphs.marks(moment.view, node)[0]]
+        node = moment.state.nodes[some[0]]
+        name: Line = [
+            glyphs.draw_node_label(moment.state, node, moment.selected_node),
+            (" ", PLAIN),
+            glyphs.draw_status_glyphs(moment.state, node)[0],
+        ]
         if len(some) > 1:
-            name = [(" ".join(letters(moment.view, some)), HEAD)]
-        word: Line = [glyphs.state_word(node)] if node.state != "OPERATIONAL" else []
+            name = [(" ".join(list_node_labels(moment.state, some)), HEADING)]
+        word: Line = [glyphs.draw_state_name(node)] if node.state != "OPERATIONAL" else []
         beside = [name, word] if tall > 1 else [[*name, (" ", PLAIN), *word]]
         signs = [TOP, *[MIDDLE] * (tall - 2), BOTTOM] if tall > 1 else [ALONE]
         return [
-            [*cell(beside[part] if part < len(beside) else [], NAME), *shown.row(node.info.nodeid, sign)]
+            [*fit_line(beside[part] if part < len(beside) else [], NAME), *shown.row(node.info.nodeid, sign)]
             for part, sign in enumerate(signs)
         ]

@@ -15,7 +15,7 @@ KEYS = ("stage.back stage.next", "play", "fault", "lecture", "write", "hop.back 
 """What the footer offers there."""
 
 
-class Lecture(Vertical):
+class PresentationView(Vertical):
     """It is made when somebody first wants it."""
 
     def __init__(self) -> None:

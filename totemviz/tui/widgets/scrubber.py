@@ -1,4 +1,4 @@
-"""The time bar: the whole run in one line, its marks, and the cursor, which can be dragged."""
+"""The time bar, which shows the whole run with its notable events and a draggable cursor."""
 
 from __future__ import annotations
 
@@ -8,24 +8,24 @@ from operator import itemgetter
 
 from textual import events
 
-from totemviz.narration.formatting import span
+from totemviz.narration.formatting import format_duration
 from totemviz.totem import effects as totem
-from totemviz.totem.states import TOKEN_LOST
+from totemviz.totem.states import TOKEN_LOSS_REASONS
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
-from totemviz.trace.incremental_index import Follower
-from totemviz.tui.render.context import Moment
-from totemviz.tui.render.spans import DIM, FAINT, GOOD, HEAD, PLAIN, TOKEN, TROUBLE, YOU, Drawing, Line, line_width
+from totemviz.trace.incremental_index import IncrementalIndex
+from totemviz.tui.render.context import RenderContext
+from totemviz.tui.render.spans import DIM, ERROR, FAINT, HEADING, PLAIN, SUCCESS, TOKEN, USER, Drawing, Line, line_width
 from totemviz.tui.widgets.base import Panel
 from totemviz.units import SECOND
 
-MARK_ROLES = {"▲": YOU, "✖": TROUBLE, "■": GOOD, "╂": HEAD}
-LEGEND_FROM = 100
-TOGETHER_NS = SECOND
+MARK_ROLES = {"▲": USER, "✖": ERROR, "■": SUCCESS, "╂": HEADING}
+MIN_WIDTH_FOR_LEGEND = 100
+ANOMALY_GAP_NS = SECOND
 
 
-def mark_of(event: Event) -> str:
-    """The tick an event leaves on the bar, empty for most."""
+def get_tick_glyph(event: Event) -> str:
+    """Return the glyph that marks an event on the time bar, or "" if the event isn't marked."""
     match event.body:
         case ev.Intervened(story=False):
             return "▲"
@@ -35,15 +35,15 @@ def mark_of(event: Event) -> str:
             return "✖"
         case ev.HostLinkChanged(change="down"):
             return "✖"
-        case totem.RetransmitChecked(requested=asked) if asked:
+        case totem.RetransmitChecked(requested=requested) if requested:
             return "✖"
-        case totem.StateEntered(reason=reason) if reason in TOKEN_LOST:
+        case totem.StateEntered(reason=reason) if reason in TOKEN_LOSS_REASONS:
             return "✖"
     return ""
 
 
-def nice_end(time_ns: int) -> int:
-    """The next round time: 1, 2 or 5 times a power of ten, so that the bar of a growing run is calm."""
+def round_up_time_scale(time_ns: int) -> int:
+    """Round a time up to 1, 2, or 5 times a power of ten, so that a growing run rarely rescales."""
     unit = SECOND // 10
     while True:
         for factor in (1, 2, 5):
@@ -52,32 +52,34 @@ def nice_end(time_ns: int) -> int:
         unit *= 10
 
 
-class Ticks(Follower):
-    """Times of the marks, found once per event however often the bar is drawn."""
+class TickIndex(IncrementalIndex):
+    """An index of the times of the marks on the time bar, by glyph."""
 
     routine = False
 
-    def _restart(self) -> None:
+    def _reset(self) -> None:
         self.times: dict[str, list[int]] = {mark: [] for mark in MARK_ROLES}
-        self._off: set[str] = set()
+        self._stopped_guests: set[str] = set()
 
-    def _take(self, event: Event) -> None:
-        mark, body = mark_of(event), event.body
+    def _add_event(self, event: Event) -> None:
+        mark, body = get_tick_glyph(event), event.body
         if isinstance(body, ev.GuestStopped):
-            self._off.add(body.guest)
-        elif isinstance(body, ev.GuestStarted) and body.guest in self._off:
-            self._off.remove(body.guest)
+            self._stopped_guests.add(body.guest)
+        elif isinstance(body, ev.GuestStarted) and body.guest in self._stopped_guests:
+            self._stopped_guests.remove(body.guest)
             mark = "" if body.source else "■"
         if mark:
             self.times[mark].append(event.time_ns)
 
-    def begins(self) -> list[int]:
-        """When each trouble or new ring began: what follows within a second belongs to it."""
+    def list_anomaly_times(self) -> list[int]:
+        """Return the start time of each fault or membership change, merging marks less than 1 s apart."""
         times = sorted((*self.times["✖"], *self.times["╂"]))
-        return [now for before, now in pairwise([-TOGETHER_NS, *times]) if now - before >= TOGETHER_NS]
+        return [
+            current for previous, current in pairwise([-ANOMALY_GAP_NS, *times]) if current - previous >= ANOMALY_GAP_NS
+        ]
 
-    def between(self, start_ns: int, end_ns: int) -> str:
-        """The most telling mark in ``start_ns`` ≤ time < ``end_ns``: ▲ before ✖ before ■ before ╂."""
+    def find_mark(self, start_ns: int, end_ns: int) -> str:
+        """Return the most important mark in `start_ns <= time < end_ns` (▲, ✖, ■, then ╂), or ""."""
         for mark in MARK_ROLES:
             times = self.times[mark]
             index = bisect_left(times, start_ns)
@@ -87,37 +89,38 @@ class Ticks(Follower):
 
 
 class Scrubber(Panel):
-    """A bar of time from 0 to the end; click or drag to go there."""
+    """A time bar for the whole run. The user can click or drag it to seek."""
 
     def __init__(self, *, id: str | None = None) -> None:
         super().__init__(id=id)
-        self.ticks = Ticks()
+        self.ticks = TickIndex()
         self._start = 0
         self._width = 1
         self._end_ns = 1
         self._dragging = False
-        self._made_of = (0, 0, 0)
+        self._cache_key = (0, 0, 0)
         self._marks: list[str] = []
 
-    def draw(self, moment: Moment, width: int, height: int) -> Drawing:
-        timeline = moment.timeline
-        self.ticks.sync(timeline, len(timeline))  # there is no place for what is not known yet
+    def draw(self, context: RenderContext, width: int, height: int) -> Drawing:
+        timeline = context.timeline
+        # Index all events now, because the bar has no way to show a loading state.
+        self.ticks.sync(timeline, len(timeline))
         known_ns = timeline[len(timeline) - 1].time_ns if len(timeline) else 0
-        known_ns = max(known_ns, moment.now_ns)
-        self._end_ns = max(1, nice_end(known_ns) if moment.session.can_intervene else known_ns)
-        end = f" {span(self._end_ns)} "
+        known_ns = max(known_ns, context.now_ns)
+        self._end_ns = max(1, round_up_time_scale(known_ns) if context.session.can_intervene else known_ns)
+        end = f" {format_duration(self._end_ns)} "
         legend: Line = []
-        if width >= LEGEND_FROM:
-            back = [("■", "VM back")] if self.ticks.times["■"] else []
-            for mark, words in (("▲", "you"), ("╂", "membership"), ("✖", "trouble"), *back, ("●", "now")):
-                legend += [(f" {mark}", MARK_ROLES.get(mark, TOKEN)), (f" {words} ", DIM)]
+        if width >= MIN_WIDTH_FOR_LEGEND:
+            guest_legend = [("■", "VM back")] if self.ticks.times["■"] else []
+            for mark, label in (("▲", "you"), ("╂", "membership"), ("✖", "trouble"), *guest_legend, ("●", "now")):
+                legend += [(f" {mark}", MARK_ROLES.get(mark, TOKEN)), (f" {label} ", DIM)]
         self._start = 2
         self._width = max(10, width - 3 - len(end) - line_width(legend))
-        now = self._column(moment.now_ns)
-        lived = self._column(known_ns)
+        now = self._time_to_column(context.now_ns)
+        last_known = self._time_to_column(known_ns)
         line: Line = [(" ├", DIM)]
-        for column, found in enumerate(self._found()):
-            mark = "" if moment.secret else found
+        for column, tick in enumerate(self._get_column_marks()):
+            mark = "" if context.hides_cause else tick
             if column == now:
                 line.append(("●", TOKEN))
             elif mark:
@@ -125,36 +128,39 @@ class Scrubber(Panel):
             elif column < now:
                 line.append(("━", PLAIN))
             else:
-                line.append(("─" if column <= lived else "┈", DIM if column <= lived else FAINT))
+                line.append(("─" if column <= last_known else "┈", DIM if column <= last_known else FAINT))
         joined = [("".join(text for text, _ in spans), role) for role, spans in groupby(line, key=itemgetter(1))]
         return Drawing([[*joined, ("┤", DIM), (end, DIM), *legend]])
 
-    def _found(self) -> list[str]:
-        """The mark of each column: the same until another tick or another scale comes."""
-        made_of = self._width, self._end_ns, sum(map(len, self.ticks.times.values()))
-        if made_of != self._made_of:
-            self._made_of = made_of
-            self._marks = [self.ticks.between(self._time(at), self._time(at + 1)) for at in range(self._width)]
+    def _get_column_marks(self) -> list[str]:
+        """Return the mark of each column, cached until the ticks or the scale change."""
+        cache_key = self._width, self._end_ns, sum(map(len, self.ticks.times.values()))
+        if cache_key != self._cache_key:
+            self._cache_key = cache_key
+            self._marks = [
+                self.ticks.find_mark(self._column_to_time(column), self._column_to_time(column + 1))
+                for column in range(self._width)
+            ]
         return self._marks
 
-    def _time(self, column: int) -> int:
+    def _column_to_time(self, column: int) -> int:
         return column * self._end_ns // self._width
 
-    def _column(self, time_ns: int) -> int:
+    def _time_to_column(self, time_ns: int) -> int:
         return max(0, min(self._width - 1, time_ns * self._width // max(1, self._end_ns)))
 
-    def _choose(self, x: int) -> None:
+    def _seek_to_x(self, x: int) -> None:
         column = max(0, min(self._width, x - self._start))
-        self.post_message(self.Chosen("time", self._time(column + 1) - 1))
+        self.post_message(self.Clicked("time", self._column_to_time(column + 1) - 1))
 
     def on_mouse_down(self, event: events.MouseDown) -> None:
         self._dragging = True
         self.capture_mouse()
-        self._choose(event.x)
+        self._seek_to_x(event.x)
 
     def on_mouse_move(self, event: events.MouseMove) -> None:
         if self._dragging:
-            self._choose(event.x)
+            self._seek_to_x(event.x)
 
     def on_mouse_up(self, _event: events.MouseUp) -> None:
         self._dragging = False

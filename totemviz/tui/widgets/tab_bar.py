@@ -1,4 +1,4 @@
-"""The tabs: one page of several at a time, by number or click."""
+"""The tab bar, and the container that shows one tab at a time."""
 
 from __future__ import annotations
 
@@ -7,80 +7,81 @@ from textual.containers import Vertical
 from textual.widget import Widget
 from textual.widgets import ContentSwitcher, Input
 
-from totemviz.narration.formatting import grouped
-from totemviz.tui.render.context import Moment
-from totemviz.tui.render.spans import DIM, FAINT, HEAD, NOW, Drawing, Hit, Line, line_width
-from totemviz.tui.tabs import PAGES
+from totemviz.narration.formatting import format_thousands
+from totemviz.tui.render.context import RenderContext
+from totemviz.tui.render.spans import DIM, FAINT, HEADING, NOW, ClickRegion, Drawing, Line, line_width
+from totemviz.tui.tabs import TABS
 from totemviz.tui.widgets.base import Panel
 
-AT_ONCE = ("space-time", "events")
-"""Pages that are there from the beginning; the filter is theirs. Another is made when somebody opens it."""
+EAGER_TABS = ("space-time", "events")
+"""The tabs that are created at startup, because the filter needs them. Others are created on first use."""
 
-FIRST = "space-time"
+DEFAULT_TAB = "space-time"
 
 
 class TabBar(Panel):
-    """``1 events  2 log  3 bytes …``, the open one marked."""
+    """A line that lists the tabs with their keys, and highlights the active tab."""
 
-    opened, filter_words = FIRST, ""
+    active_tab, filter_query = DEFAULT_TAB, ""
 
-    def draw(self, moment: Moment, width: int, height: int) -> Drawing:
+    def draw(self, context: RenderContext, width: int, height: int) -> Drawing:
         line: Line = [("─", FAINT)]
-        hits: list[Hit] = []
-        for number, (page, _) in enumerate(PAGES.values()):
-            if moment.secret and not page.secret:
+        regions: list[ClickRegion] = []
+        for number, (tab, _) in enumerate(TABS.values()):
+            if context.hides_cause and not tab.challenge_name:
                 continue
-            text = f" {page.keys[0]} {page.secret if moment.secret else page.name} "
-            hits.append(Hit(line_width(line), 0, len(text), "page", number))
-            line.append((text, NOW if page.name == self.opened else HEAD))
+            text = f" {tab.keys[0]} {tab.challenge_name if context.hides_cause else tab.name} "
+            regions.append(ClickRegion(line_width(line), 0, len(text), "page", number))
+            line.append((text, NOW if tab.name == self.active_tab else HEADING))
             line.append(("─", FAINT))
-        note = f" only: {self.filter_words} (esc: all) " if self.filter_words else ""
-        if not note and not moment.secret:
-            note = f" event {grouped(moment.position + 1)} of {grouped(len(moment.timeline))} "
+        note = f" only: {self.filter_query} (esc: all) " if self.filter_query else ""
+        if not note and not context.hides_cause:
+            note = f" event {format_thousands(context.position + 1)} of {format_thousands(len(context.timeline))} "
         rest = width - line_width(line) - len(note) - 1
         if rest > 0:
             line += [("─" * rest, FAINT), (note, DIM), ("─", FAINT)]
-        return Drawing([line], tuple(hits))
+        return Drawing([line], tuple(regions))
 
 
-def _panel(name: str) -> Panel:
-    """Make the panel of a page."""
-    return PAGES[name][1](id=f"page-{name}")
+def _create_tab_panel(name: str) -> Panel:
+    """Create the panel of the tab called `name`."""
+    return TABS[name][1](id=f"page-{name}")
 
 
-class Tabs(Vertical):
-    """The bar and the pages."""
+class TabContainer(Vertical):
+    """The tab bar, the filter field, and the panels of the tabs."""
 
     def __init__(self, *, id: str | None = None) -> None:
         super().__init__(id=id)
-        self.added: list[Panel] = []  # pages that were not there from the beginning
+        self.lazy_panels: list[Panel] = []  # The panels that were created after startup.
 
     def compose(self) -> ComposeResult:
         yield TabBar(id="bar")
-        with ContentSwitcher(initial=f"page-{FIRST}", id="pages"):
-            for page in AT_ONCE:
-                yield _panel(page)
+        with ContentSwitcher(initial=f"page-{DEFAULT_TAB}", id="pages"):
+            for tab in EAGER_TABS:
+                yield _create_tab_panel(tab)
 
     @property
-    def page(self) -> str:
-        return self.query_one(TabBar).opened
+    def active_tab(self) -> str:
+        return self.query_one(TabBar).active_tab
 
-    def filter_field(self) -> Input:
-        """Where the words of the filter are typed; it is there once somebody has wanted one."""
+    def get_filter_input(self) -> Input:
+        """Return the input field for the event filter, creating it on first use."""
         if not self.query("#filter"):
             hint = "kind, word or node letter; enter keeps it, esc shows all"
             self.mount(Input(placeholder=hint, id="filter", compact=True), after="#bar")
         return self.query_one("#filter", Input)
 
-    def open(self, page: str) -> Widget:
+    def open(self, tab: str) -> Widget:
+        """Switch to the tab called `tab` and return its panel, creating the panel on first use."""
         bar = self.query_one(TabBar)
-        bar.opened = page
+        bar.active_tab = tab
         bar.redraw()
-        pages, id = self.query_one(ContentSwitcher), f"page-{page}"
-        if not pages.query(f"#{id}"):
-            self.added.append(_panel(page))
-            pages.mount(self.added[-1])
-            if bar.moment is not None:
-                self.added[-1].show(bar.moment)
-        pages.current = id
-        return pages.query_one(f"#{id}")
+        switcher, id = self.query_one(ContentSwitcher), f"page-{tab}"
+        if not switcher.query(f"#{id}"):
+            self.lazy_panels.append(_create_tab_panel(tab))
+            switcher.mount(self.lazy_panels[-1])
+            if bar.context is not None:
+                self.lazy_panels[-1].show(bar.context)
+        switcher.current = id
+        return switcher.query_one(f"#{id}")

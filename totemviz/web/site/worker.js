@@ -11,7 +11,7 @@ let FS, python, terminal, later, size;
 /** Decrypts AES in CBC mode, as the program wants it (replay/capture/crypto.py); that is loaded for who brings files. */
 async function useCiphers() {
     const { cbc } = await import("./aes.js");
-    python.pyimport("totemviz.replay.capture.crypto").decryptor = key => {
+    python.pyimport("totemviz.replay.capture.crypto").create_decryptor = key => {
         const way = cbc(key.toJs(), new Uint8Array(16), { disablePadding: true });
         return blocks => python.toPy(way.decrypt(blocks.toJs())).tobytes();
     };

@@ -1,4 +1,7 @@
-"""Rules: a history in, findings out. Each file has those of one subject; importing it is what registers them."""
+"""The rules that detect findings in a `LogHistory`, with one module per subject.
+
+Importing this package imports all of the modules, which registers their rules.
+"""
 
 from importlib import import_module
 from pkgutil import iter_modules

@@ -1,52 +1,67 @@
-"""What commands refused: each line that is known names its page itself (``totemviz/logcatalog/command_errors.toml``)."""
+"""Rules for error messages that commands print.
+
+`totemviz/logcatalog/command_errors.toml` maps each known message to its kind of finding.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import partial
 
-from totemviz.diagnosis.incident.finding import Finding, also, found
-from totemviz.diagnosis.incident.rules.nics import network
-from totemviz.logcatalog.command_errors import REFUSALS
-from totemviz.replay.logs.command_output import Join, Refused, Space, Unit, Votes
-from totemviz.replay.logs.history import History
+from totemviz.diagnosis.incident.finding import Finding, also, make_finding
+from totemviz.diagnosis.incident.rules.nics import get_network_prefix
+from totemviz.logcatalog.command_errors import COMMAND_ERROR_PATTERNS
+from totemviz.replay.logs.command_output import (
+    CommandErrorOutput,
+    DiskFreeOutput,
+    JoinOutput,
+    QuorumStatus,
+    SystemdUnitStatus,
+)
+from totemviz.replay.logs.history import LogHistory
 
-_SHOWN_BETTER = {"quorum_lost": Votes, "disk_fault": Space, "daemon_refuses": Unit}
-"""Kinds of which another command says more than a refusal."""
+_PREFERRED_OUTPUTS = {"quorum_lost": QuorumStatus, "disk_fault": DiskFreeOutput, "daemon_refuses": SystemdUnitStatus}
+"""For these kinds, the output of another command is more informative than the error message."""
 
 
-def _refused(kind: str, past: History) -> Iterator[Finding]:
-    """All refusals of this kind, each of them once: the words around a prompt may quote it."""
-    if any(isinstance(output, _SHOWN_BETTER.get(kind, ())) for output in past.outputs):
+def _detect_command_errors(kind: str, history: LogHistory) -> Iterator[Finding]:
+    """Detect error messages of one kind. Each is reported once, because a post might also quote it."""
+    if any(isinstance(output, _PREFERRED_OUTPUTS.get(kind, ())) for output in history.outputs):
         return
-    is_known = any(True for _ in _wrong_network(past))
-    seen = {"join_refused.no_way"} if is_known else set()
-    for output in sorted(past.shown(Refused), key=lambda one: not one.host):
-        name, _, case = output.why.partition(".")
-        if name == kind and output.why not in seen:
-            seen.add(output.why)
-            yield found([output.host], output.shows("why"), case, dict(zip("0123", output.about, strict=False)))
+    has_network_cause = any(True for _ in _detect_join_on_wrong_network(history))
+    seen = {"join_refused.no_way"} if has_network_cause else set()
+    for output in sorted(history.get_outputs(CommandErrorOutput), key=lambda output: not output.host):
+        name, _, case = output.error_name.partition(".")
+        if name == kind and output.error_name not in seen:
+            seen.add(output.error_name)
+            yield make_finding(
+                [output.host], output.to_entries("why"), case, dict(zip("0123", output.error_values, strict=False))
+            )
 
 
-for _kind in dict.fromkeys(name.partition(".")[0] for name in REFUSALS):
-    also(_kind)(partial(_refused, _kind))
+for _kind in dict.fromkeys(name.partition(".")[0] for name in COMMAND_ERROR_PATTERNS):
+    also(_kind)(partial(_detect_command_errors, _kind))
 
 
 @also("join_refused")
-def _wrong_network(past: History) -> Iterator[Finding]:
-    """Why a node that joined does not reach the others, as far as the addresses tell."""
-    if not any(output.why == "join_refused.no_way" for output in past.shown(Refused)):
+def _detect_join_on_wrong_network(history: LogHistory) -> Iterator[Finding]:
+    """Detect that a joining node can't reach the cluster because an address is in a different network."""
+    if not any(output.error_name == "join_refused.no_way" for output in history.get_outputs(CommandErrorOutput)):
         return
-    for join in past.shown(Join):
-        firsts = {name: every[0] for name, every in past.addresses.items() if every}
-        own, lines = join.own or firsts.get(join.host, ""), join.shows(*join.lines)
-        odd = {address: name for name, address in firsts.items() if network(address) != network(join.other)}
-        if not (own and join.other):
+    for join in history.get_outputs(JoinOutput):
+        link0_addresses = {name: addresses[0] for name, addresses in history.addresses.items() if addresses}
+        own_address, lines = join.local_address or link0_addresses.get(join.host, ""), join.to_entries(*join.lines)
+        outliers = {
+            address: name
+            for name, address in link0_addresses.items()
+            if get_network_prefix(address) != get_network_prefix(join.peer_address)
+        }
+        if not (own_address and join.peer_address):
             continue
-        if network(own) != network(join.other):
-            yield found([join.host], lines, "other_network", address=own, other=join.other)
-        elif len(odd) > 1:
-            yield found([join.host], lines, "odd_one", address=own, other=next(iter(odd)))
-        elif odd:
-            address, name = odd.popitem()
-            yield found([join.host], lines, "odd_other", address=address, other=join.other, member=[name])
+        if get_network_prefix(own_address) != get_network_prefix(join.peer_address):
+            yield make_finding([join.host], lines, "other_network", address=own_address, other=join.peer_address)
+        elif len(outliers) > 1:
+            yield make_finding([join.host], lines, "odd_one", address=own_address, other=next(iter(outliers)))
+        elif outliers:
+            address, name = outliers.popitem()
+            yield make_finding([join.host], lines, "odd_other", address=address, other=join.peer_address, member=[name])

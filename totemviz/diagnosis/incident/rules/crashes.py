@@ -1,76 +1,91 @@
-"""How a machine's life ended: a boot without a shutdown before it is a crash, a power cut or a reset.
+"""Rules for nodes that booted without a preceding shutdown, after a crash, power failure, or reset.
 
-Other lines decide which. What all nodes tell together decides more than each one alone.
+Other log lines determine which of these it was. Evidence from all nodes together outweighs that from a single node.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from totemviz.diagnosis.incident.finding import Finding, found, rule
-from totemviz.logcatalog.matcher import row
-from totemviz.replay.logs import NO_TIME, UNREAD
-from totemviz.replay.logs.command_output import RECORDED
-from totemviz.replay.logs.history import EXPIRED, End, History, HostLog
+from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
+from totemviz.logcatalog.matcher import catalog
+from totemviz.replay.logs import NO_TIME, UNKNOWN_ERROR
+from totemviz.replay.logs.command_output import RECORD_CHANNEL
+from totemviz.replay.logs.history import IMMINENT_RESET_TEMPLATES, HostLog, LogHistory, UncleanReboot
 from totemviz.units import SECOND
 
-TOGETHER_NS = 120 * SECOND
-"""Clocks, and lines that never reached a disk, leave so much open."""
-QUORUM_S, RESET_S = 600, 150
+SIMULTANEOUS_CRASH_NS = 120 * SECOND
+"""The tolerance for simultaneous crashes. It allows for clock skew and lines that never reached the disk."""
+QUORUM_LOSS_WINDOW_S, WATCHDOG_RESET_S = 600, 150
 """A loss of quorum so long before an end may have led to it; the watchdog resets a node within the latter."""
 
 
-def _unexplained(past: History, *, unsure: bool = False) -> list[tuple[HostLog, End]]:
-    """Ends without a goodbye, but for those that the watchdog itself tells of.
+def _find_unexplained_reboots(
+    history: LogHistory, *, include_uncertain: bool = False
+) -> list[tuple[HostLog, UncleanReboot]]:
+    """Return (host, end) for each reboot without a clean shutdown or a watchdog message.
 
-    ``unsure``: also where somebody has picked lines, so that others may be missing.
+    With `include_uncertain`, also include logs that are excerpts, from which the shutdown might only be missing.
     """
     return [
         (host, end)
-        for host in past.hosts
-        for end in past.ends(host)
-        if (end.sure or (unsure and end.last.way != RECORDED))
-        and not host.said(*EXPIRED).near(end.last.time_ns, 120, 60)
+        for host in history.hosts
+        for end in history.find_unclean_reboots(host)
+        if (end.is_certain or (include_uncertain and end.last.channel != RECORD_CHANNEL))
+        and not host.select(*IMMINENT_RESET_TEMPLATES).has_any_within(end.last.time_ns, 120, 60)
     ]
 
 
-def _is_end_unknown(end: End) -> bool:
-    """Does only ``last`` tell of it? It knows the next boot, and that no shutdown came before."""
-    return end.boot.time_ns == end.last.time_ns and end.last.way == RECORDED
+def _is_end_unknown(end: UncleanReboot) -> bool:
+    """Return whether a reboot is known only from `last`, which doesn't show when the node went down."""
+    return end.boot.time_ns == end.last.time_ns and end.last.channel == RECORD_CHANNEL
 
 
-def _lost_quorum(host: HostLog, end: End, within_s: float) -> bool:
-    return end.last.time_ns != NO_TIME and host.said(*row.NOT_QUORATE).near(end.last.time_ns, within_s, 1)
+def _had_lost_quorum(host: HostLog, end: UncleanReboot, within_s: float) -> bool:
+    return end.last.time_ns != NO_TIME and host.select(*catalog.NOT_QUORATE).has_any_within(
+        end.last.time_ns, within_s, 1
+    )
 
 
 @rule
-def node_crashed(past: History) -> Iterator[Finding]:
-    """A boot without a shutdown before it."""
-    for host, end in _unexplained(past):
-        has_ha = any("active" in entry.values for entry in host.of(*row.HA_STATUS))
+def node_crashed(history: LogHistory) -> Iterator[Finding]:
+    """Detect a boot without a preceding shutdown."""
+    for host, end in _find_unexplained_reboots(history):
+        has_ha = any("active" in entry.values for entry in host.iter_entries(*catalog.HA_STATUS))
         case = ""
-        if has_ha and _lost_quorum(host, end, RESET_S):
+        if has_ha and _had_lost_quorum(host, end, WATCHDOG_RESET_S):
             case = "without_quorum"
-        elif host.said(*row.NO_ACTIVE_LINKS).near(end.last.time_ns, 86_400, 1):
+        elif host.select(*catalog.NO_ACTIVE_LINKS).has_any_within(end.last.time_ns, 86_400, 1):
             case = "cut_off"
-        last_words = host.said(*row.KERNEL_STUCK, *row.HARDWARE_ERROR, UNREAD).within(end.last.time_ns, 300, 1)
-        words = last_words[-1].text if last_words else None
+        last_errors = host.select(*catalog.KERNEL_STUCK, *catalog.HARDWARE_ERROR, UNKNOWN_ERROR).find_within(
+            end.last.time_ns, 300, 1
+        )
+        message = last_errors[-1].text if last_errors else None
         since = None if _is_end_unknown(end) else end.last
-        yield found([host.name], [end.last, end.boot], case, since=since, until=end.boot, last_words=words)
+        yield make_finding([host.name], [end.last, end.boot], case, since=since, until=end.boot, last_words=message)
 
 
 @rule
-def power_lost(past: History) -> Iterator[Finding]:
-    """All nodes break off in the same minute, and none had lost quorum before: they share the power."""
-    ends = sorted(_unexplained(past, unsure=True), key=lambda one: one[1].boot.time_ns)
-    count = max(len(past.hosts), len(past.ids))
+def power_lost(history: LogHistory) -> Iterator[Finding]:
+    """Detect a shared power failure: all logs end at about the same time, without prior loss of quorum."""
+    ends = sorted(_find_unexplained_reboots(history, include_uncertain=True), key=lambda reboot: reboot[1].boot.time_ns)
+    count = max(len(history.hosts), len(history.ids))
     counted: dict[str, int | None] = {"both": count == 2 or None, "count": count if count > 2 else None}
-    for place, (_, first) in enumerate(ends):
-        near = [one for one in ends[place:] if one[1].boot.time_ns - first.boot.time_ns < TOGETHER_NS]
-        nodes = {host.name for host, _ in near}
-        lasts = [end.last.time_ns for _, end in near]
-        is_sure = all(end.sure for _, end in near) or NO_TIME < max(lasts) < min(lasts) + TOGETHER_NS
-        if is_sure and 1 < count == len(nodes) and not any(_lost_quorum(host, end, QUORUM_S) for host, end in near):
-            case = "came_back" if all(_is_end_unknown(end) for _, end in near) else ""
-            yield found(sorted(nodes), [end.last for _, end in near], case, counted, says_why=True)
+    for index, (_, first) in enumerate(ends):
+        simultaneous = [
+            reboot for reboot in ends[index:] if reboot[1].boot.time_ns - first.boot.time_ns < SIMULTANEOUS_CRASH_NS
+        ]
+        nodes = {host.name for host, _ in simultaneous}
+        last_times = [end.last.time_ns for _, end in simultaneous]
+        is_sure = (
+            all(end.is_certain for _, end in simultaneous)
+            or NO_TIME < max(last_times) < min(last_times) + SIMULTANEOUS_CRASH_NS
+        )
+        if (
+            is_sure
+            and 1 < count == len(nodes)
+            and not any(_had_lost_quorum(host, end, QUORUM_LOSS_WINDOW_S) for host, end in simultaneous)
+        ):
+            case = "came_back" if all(_is_end_unknown(end) for _, end in simultaneous) else ""
+            yield make_finding(sorted(nodes), [end.last for _, end in simultaneous], case, counted, is_explained=True)
             return

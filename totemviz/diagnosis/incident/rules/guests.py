@@ -1,4 +1,4 @@
-"""Guests under HA: who took them over, whom nobody could start, and how long each one was off."""
+"""Rules for HA-managed guests: recovery, failures to start or migrate, and downtime."""
 
 from __future__ import annotations
 
@@ -7,315 +7,385 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 
-from totemviz.diagnosis.incident.finding import Finding, also, found, rule
+from totemviz.diagnosis.incident.finding import Finding, also, make_finding, rule
 from totemviz.diagnosis.incident.rules.membership import quorum_twice
-from totemviz.logcatalog.matcher import row
+from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, LogEntry
-from totemviz.replay.logs.command_output import Guests
-from totemviz.replay.logs.guest_outages import ROUND_NS, Outage, Why, outages
-from totemviz.replay.logs.history import NEW_MASTER_S, History
+from totemviz.replay.logs.command_output import HaManagerStatus
+from totemviz.replay.logs.guest_outages import LRM_INTERVAL_NS, GuestOutage, OutageCause, find_guest_outages
+from totemviz.replay.logs.history import MASTER_TAKEOVER_S, LogHistory
 from totemviz.units import SECOND
 
-_GUEST_OF_DISK = re.compile(r"\b(?:vm|subvol|base)-([0-9]+)-")
-_NO_DISK = re.compile(
+_VMID_IN_VOLUME = re.compile(r"\b(?:vm|subvol|base)-([0-9]+)-")
+_MISSING_DISK_ERROR = re.compile(
     r"^(?!.*(?:(?:storage|bridge) '[^']*' does not|:iso/)).*"
     r"(?:no such (?:logical volume|file)|to find logical volume|does not exist|not available on node|unable to find)"
 )
-_OF_A_START = (
-    *(*row.GUEST_RECOVERED, *row.GUEST_RELOCATED, *row.COMMANDED, *row.GUEST_NOT_STARTED, *row.GUEST_STOPPED),
-    *(*row.MIGRATES, *row.GUEST_STATE, *row.OUT_OF_MEMORY, *row.UNIT_OUT_OF_MEMORY),
+_START_REASON_MESSAGES = (
+    *(
+        *catalog.GUEST_RECOVERED,
+        *catalog.GUEST_RELOCATED,
+        *catalog.COMMANDED,
+        *catalog.GUEST_NOT_STARTED,
+        *catalog.GUEST_STOPPED,
+    ),
+    *(*catalog.MIGRATES, *catalog.GUEST_STATE, *catalog.OUT_OF_MEMORY, *catalog.UNIT_OUT_OF_MEMORY),
 )
-"""Lines of which one tells why a guest is started."""
-_FAILED: dict[str, str] = {
+"""Messages that explain why a guest was started."""
+_FAILURE_CASES: dict[str, str] = {
     line: case
     for lines, case in (
-        (row.NO_RECOVERY_NODE, "no_node"),
-        (row.GUEST_NOT_STARTED, "not_started"),
-        (row.GUEST_NOT_MOVED, "not_moved"),
-        (row.GUEST_IN_ERROR, "in_error"),
+        (catalog.NO_RECOVERY_NODE, "no_node"),
+        (catalog.GUEST_NOT_STARTED, "not_started"),
+        (catalog.GUEST_NOT_MOVED, "not_moved"),
+        (catalog.GUEST_IN_ERROR, "in_error"),
     )
     for line in lines
 }
-"""What the last line about a guest means."""
-_TASKS = (
-    *row.TASK_ENDED,
-    *row.TASK_FAILED,
-    *row.DISK_MISSING,
-    *row.CANNOT_MOVE,
-    *row.NO_VOLUME,
-    *row.NO_LOGICAL_VOLUME,
+"""The case of `guest_failed` for each message that can be HA's last one about a guest."""
+_TASK_MESSAGES = (
+    *catalog.TASK_ENDED,
+    *catalog.TASK_FAILED,
+    *catalog.DISK_MISSING,
+    *catalog.CANNOT_MOVE,
+    *catalog.NO_VOLUME,
+    *catalog.NO_LOGICAL_VOLUME,
 )
-TASKS_WITHIN_NS = 600 * SECOND
-FAILOVER_S = 180
-"""HA gives a node up after a minute or so, its lock is free after two; then its guests start within two rounds."""
-OWN_NODE_S = 135
-"""So long after a boot a node has its lock again at the latest: who has the lowest id begins to count only then."""
-BOOT_NS = 60 * SECOND
-"""So long after its start a node has quorum if the others are there."""
+TASK_WINDOW_NS = 600 * SECOND
+MAX_FAILOVER_S = 180
+"""The longest normal failover.
+
+HA fences a node after about a minute, its lock expires after two minutes, and its guests start within two more rounds.
+"""
+MAX_LOCK_REACQUIRE_S = 135
+"""The longest normal time from a boot until the node has its HA lock again.
+
+If the node has the lowest ID, it starts counting the age of the lock only when it boots.
+"""
+QUORUM_AFTER_BOOT_NS = 60 * SECOND
+"""The time within which a node normally has quorum after it starts, if the other nodes are online."""
 
 
 @rule
-def guest_recovered(past: History) -> Iterator[Finding]:
-    """HA started the guests of a node that is gone on others."""
-    recovered = [*past.of(*row.GUEST_RECOVERED)]
+def guest_recovered(history: LogHistory) -> Iterator[Finding]:
+    """Detect that HA restarted the guests of a failed node on other nodes."""
+    recovered = [*history.iter_entries(*catalog.GUEST_RECOVERED)]
     for node in dict.fromkeys(entry.values[1] for entry in recovered):
         lines = [entry for entry in recovered if entry.values[1] == node]
-        yield found([], lines, guests=sorted({entry.values[0] for entry in lines}), home=[node])
+        yield make_finding([], lines, guests=sorted({entry.values[0] for entry in lines}), home=[node])
 
 
-# ------------------------------------------------------------------------------------------------- that need somebody
+# Guests that need manual intervention
 
 
 @rule
-def guest_failed(past: History) -> Iterator[Finding]:
-    """HA cannot start, stop, move or place a guest: it needs a person."""
+def guest_failed(history: LogHistory) -> Iterator[Finding]:
+    """Detect guests that HA can't start, stop, migrate, or place without manual intervention."""
     by_guest: dict[str, list[LogEntry]] = defaultdict(list)
-    for entry in past.of(*_FAILED, *row.GUEST_STATE):
-        retried = entry.template in row.GUEST_NOT_STARTED and _runs_again(past, entry.values[0], entry)
-        if not retried and (entry.template not in row.GUEST_STATE or entry.values[2] == "error"):
+    for entry in history.iter_entries(*_FAILURE_CASES, *catalog.GUEST_STATE):
+        retried = entry.template in catalog.GUEST_NOT_STARTED and _find_later_start(history, entry.values[0], entry)
+        if not retried and (entry.template not in catalog.GUEST_STATE or entry.values[2] == "error"):
             by_guest[entry.values[0]].append(entry)
-    alike: dict[tuple[str, int], dict[str, list[LogEntry]]] = defaultdict(dict)
-    mended: dict[int, LogEntry] = {}
+    by_outcome: dict[tuple[str, int], dict[str, list[LogEntry]]] = defaultdict(dict)
+    recoveries: dict[int, LogEntry] = {}
     for guest, lines in by_guest.items():
         lines.sort(key=lambda entry: entry.time_ns)
-        case, tasks = _case(past, guest, lines)
-        back = _runs_again(past, guest, lines[-1])
-        back_ns = back.time_ns if back is not None else NO_TIME
-        mended |= {back_ns: back} if back is not None else {}
-        alike[case, back_ns][guest] = [*_given_up(lines), *tasks[-1:]]
-    for (case, back_ns), stories in alike.items():
-        lines = sorted(chain(*stories.values()), key=lambda entry: (entry.template in _TASKS, entry.time_ns))
-        why = next((_reason(entry) for entry in lines if entry.template in _TASKS), None)
-        known = why is not None or case in ("by_hand", "no_node")
-        names = _ids(stories) | {"why": why or ""}
-        back = mended.get(back_ns)
-        yield found([], lines, case, names, says_why=known, is_over=back is not None, guests=sorted(stories), back=back)
+        case, tasks = _classify_guest_failure(history, guest, lines)
+        restart = _find_later_start(history, guest, lines[-1])
+        restart_ns = restart.time_ns if restart is not None else NO_TIME
+        recoveries |= {restart_ns: restart} if restart is not None else {}
+        by_outcome[case, restart_ns][guest] = [*_select_failure_lines(lines), *tasks[-1:]]
+    for (case, restart_ns), lines_by_guest in by_outcome.items():
+        lines = sorted(
+            chain(*lines_by_guest.values()), key=lambda entry: (entry.template in _TASK_MESSAGES, entry.time_ns)
+        )
+        reason = next((_extract_task_error(entry) for entry in lines if entry.template in _TASK_MESSAGES), None)
+        is_explained = reason is not None or case in ("by_hand", "no_node")
+        names = _make_id_placeholders(lines_by_guest) | {"why": reason or ""}
+        restart = recoveries.get(restart_ns)
+        yield make_finding(
+            [],
+            lines,
+            case,
+            names,
+            is_explained=is_explained,
+            is_resolved=restart is not None,
+            guests=sorted(lines_by_guest),
+            back=restart,
+        )
 
 
-def _ids(guests: Iterable[str]) -> dict[str, str]:
-    """The first guest, as commands name it."""
+def _make_id_placeholders(guests: Iterable[str]) -> dict[str, str]:
+    """Return the `SID` and `VMID` placeholders for commands, taken from the first guest."""
     first = min(guests)
     return {"SID": first, "VMID": first.partition(":")[2]}
 
 
-def _case(past: History, guest: str, lines: Sequence[LogEntry]) -> tuple[str, list[LogEntry]]:
-    """What HA's last word about the guest means, and the tasks that failed."""
-    if by_hand := [one for one in past.of(*row.MOVED_BY_HAND) if one.values[0] == guest]:
-        return "by_hand", by_hand
-    tasks = _failed_tasks(past, guest, lines[0].time_ns)
-    if any(_NO_DISK.search(entry.text) for entry in tasks):
+def _classify_guest_failure(history: LogHistory, guest: str, lines: Sequence[LogEntry]) -> tuple[str, list[LogEntry]]:
+    """Return the case that fits HA's last message about a guest, and the lines of the failed tasks."""
+    if manual_moves := [entry for entry in history.iter_entries(*catalog.MOVED_BY_HAND) if entry.values[0] == guest]:
+        return "by_hand", manual_moves
+    tasks = _find_failed_tasks(history, guest, lines[0].time_ns)
+    if any(_MISSING_DISK_ERROR.search(entry.text) for entry in tasks):
         return "stranded", tasks
-    return _FAILED.get(lines[-1].template, "in_error"), tasks
+    return _FAILURE_CASES.get(lines[-1].template, "in_error"), tasks
 
 
-def _given_up(lines: Sequence[LogEntry]) -> Sequence[LogEntry]:
-    """Where HA gave up, else the first lines."""
-    ends = (*row.GUEST_IN_ERROR, *row.GUEST_STATE)
+def _select_failure_lines(lines: Sequence[LogEntry]) -> Sequence[LogEntry]:
+    """Return the line in which HA put the guest in the error state, or else the first two lines."""
+    ends = (*catalog.GUEST_IN_ERROR, *catalog.GUEST_STATE)
     return [entry for entry in lines if entry.template in ends and entry.time_ns != NO_TIME][:1] or lines[:2]
 
 
-def _reason(entry: LogEntry) -> str:
-    return entry.text if entry.template in (*row.NO_VOLUME, *row.NO_LOGICAL_VOLUME) else entry.values[-1].rstrip(".")
+def _extract_task_error(entry: LogEntry) -> str:
+    return (
+        entry.text
+        if entry.template in (*catalog.NO_VOLUME, *catalog.NO_LOGICAL_VOLUME)
+        else entry.values[-1].rstrip(".")
+    )
 
 
-def _runs_again(past: History, guest: str, since: LogEntry) -> LogEntry | None:
-    """Where a node started the guest after all."""
+def _find_later_start(history: LogHistory, guest: str, since: LogEntry) -> LogEntry | None:
+    """Return the line that shows a successful start of the guest after `since`, or None."""
     if since.time_ns == NO_TIME:
         return None
-    started = (entry for host in past.hosts for entry in host.said(*row.GUEST_STARTED).since(since.time_ns + 1))
+    started = (
+        entry for host in history.hosts for entry in host.select(*catalog.GUEST_STARTED).iter_since(since.time_ns + 1)
+    )
     return next((entry for entry in started if entry.values[0] == guest), None)
 
 
-def _failed_tasks(past: History, guest: str, time_ns: int) -> list[LogEntry]:
-    """What starts and other tasks of this guest said when they failed, in the minutes around."""
-    ended = (entry for entry in past.of(*_TASKS) if _guest_of(entry) == guest[3:])
-    near = (one for one in ended if NO_TIME in (one.time_ns, time_ns) or abs(one.time_ns - time_ns) < TASKS_WITHIN_NS)
+def _find_failed_tasks(history: LogHistory, guest: str, time_ns: int) -> list[LogEntry]:
+    """Return the error lines of the guest's tasks within `TASK_WINDOW_NS` of a time."""
+    ended = (entry for entry in history.iter_entries(*_TASK_MESSAGES) if _extract_vmid(entry) == guest[3:])
+    near = (
+        entry for entry in ended if NO_TIME in (entry.time_ns, time_ns) or abs(entry.time_ns - time_ns) < TASK_WINDOW_NS
+    )
     failed = [entry for entry in near if entry.values[-1] != "OK"]
-    unnamed = (one for host in past.hosts for one in host.said(*row.CANNOT_MOVE, *row.NO_VOLUME).within(time_ns, 10, 0))
+    unnamed = (
+        entry
+        for host in history.hosts
+        for entry in host.select(*catalog.CANNOT_MOVE, *catalog.NO_VOLUME).find_within(time_ns, 10, 0)
+    )
     return [*failed, *unnamed]
 
 
-def _guest_of(entry: LogEntry) -> str:
-    """The number of the guest whose task failed: it stands in the task's own name, else in that of a disk."""
-    if entry.template in row.TASK_ENDED:
+def _extract_vmid(entry: LogEntry) -> str:
+    """Return the VMID in a task's UPID or in a volume name, or "" if the line has neither."""
+    if entry.template in catalog.TASK_ENDED:
         return [*entry.values[1].split(":"), *6 * [""]][5]
-    disk = _GUEST_OF_DISK.search(entry.text)
+    disk = _VMID_IN_VOLUME.search(entry.text)
     return disk[1] if disk is not None else ""
 
 
 @also("guest_failed")
-def _needs_somebody_now(past: History) -> Iterator[Finding]:
-    """States of ``ha-manager status`` that last until somebody does something."""
-    for ha in past.shown(Guests):
-        away = [node for node, state in ha.managers.items() if "maint" in state]
-        frozen = ha.on([node for node, state in ha.managers.items() if re.search("dead|unable", state)], "freeze")
+def _detect_stuck_guests(history: LogHistory) -> Iterator[Finding]:
+    """Detect guest states in `ha-manager status` that persist until an admin intervenes."""
+    for ha in history.get_outputs(HaManagerStatus):
+        in_maintenance = [node for node, state in ha.lrm_states.items() if "maint" in state]
+        frozen = ha.find_services_on(
+            [node for node, state in ha.lrm_states.items() if re.search("dead|unable", state)], "freeze"
+        )
         states = {"in_error": "error", "no_node": "recovery", "no_guest": "not found"}
         for case, state in states.items():
-            for guest in ha.of_state(state):
-                name = "in_maintenance" if away and case == "no_node" else case
+            for guest in ha.find_services(state):
+                name = "in_maintenance" if in_maintenance and case == "no_node" else case
                 home = [ha.services[guest][0]]
-                yield found(home, ha.shows(guest), name, _ids([guest]), guests=[guest], away=away[:1])
-        if frozen and not any(one.until_ns != NO_TIME for one in outages(past)):
+                yield make_finding(
+                    home,
+                    ha.to_entries(guest),
+                    name,
+                    _make_id_placeholders([guest]),
+                    guests=[guest],
+                    away=in_maintenance[:1],
+                )
+        if frozen and not any(outage.until_ns != NO_TIME for outage in find_guest_outages(history)):
             homes = sorted({ha.services[guest][0] for guest in frozen})
-            yield found(homes, ha.shows(*frozen), "frozen", _ids(frozen), guests=frozen)
+            yield make_finding(homes, ha.to_entries(*frozen), "frozen", _make_id_placeholders(frozen), guests=frozen)
 
 
 @rule
-def guest_killed(past: History) -> Iterator[Finding]:
-    """The kernel ended the process of a virtual machine: the guest is off, without any task."""
-    for host in past.hosts:
-        for entry in host.of(*row.OUT_OF_MEMORY):
+def guest_killed(history: LogHistory) -> Iterator[Finding]:
+    """Detect that the OOM killer ended a VM's process, which stops the guest without a task."""
+    for host in history.hosts:
+        for entry in host.iter_entries(*catalog.OUT_OF_MEMORY):
             if "(kvm)" in entry.text:
-                units = host.said(*row.UNIT_OUT_OF_MEMORY).within(entry.time_ns, 5, 5)
+                units = host.select(*catalog.UNIT_OUT_OF_MEMORY).find_within(entry.time_ns, 5, 5)
                 guest = next((f"vm:{unit.values[0][:-6]}" for unit in units if unit.text[0].isdigit()), "a VM")
-                yield found([host.name], [entry], says_why=True, guests=[guest])
+                yield make_finding([host.name], [entry], is_explained=True, guests=[guest])
 
 
 @rule
-def guest_hangs(past: History) -> Iterator[Finding]:
-    """The process of a virtual machine answers nobody. One that is off, or its agent, need not."""
-    for host in past.hosts:
-        lines = [one for one in host.of(*row.VM_SILENT) if not re.search("'guest-|not running", one.values[1])]
-        if guests := sorted({one.values[0] for one in lines}):
-            yield found([host.name], lines, guests=guests, VMID=guests[0])
+def guest_hangs(history: LogHistory) -> Iterator[Finding]:
+    """Detect a VM whose process doesn't respond. Errors from stopped VMs and guest agents are ignored."""
+    for host in history.hosts:
+        lines = [
+            entry
+            for entry in host.iter_entries(*catalog.VM_SILENT)
+            if not re.search("'guest-|not running", entry.values[1])
+        ]
+        if guests := sorted({entry.values[0] for entry in lines}):
+            yield make_finding([host.name], lines, guests=guests, VMID=guests[0])
 
 
-# ------------------------------------------------------------------------------------------------- that HA moves
-
-
-@rule
-def guest_moved_back(past: History) -> Iterator[Finding]:
-    """HA undoes what an admin told it: soon after the guest has moved it moves again, and nobody said so."""
-    for host in past.hosts:
-        told: dict[str, LogEntry] = {}
-        for entry in host.of(*row.COMMANDED, *row.MIGRATES):
-            if entry.template in row.COMMANDED:
-                told |= dict.fromkeys(entry.text.split()[4:5], entry)
-            elif (wanted := told.get(entry.values[0])) and not wanted.text.endswith(f" {entry.values[1]}"):
-                yield found([], [wanted, entry], guests=[entry.values[0]], home=[entry.values[1]])
-                del told[entry.values[0]]
-        for back in (one for one in host.of(*row.HA_NODE_STATE) if one.values[1:3] == ("unknown", "online")):
-            moves = host.said(*row.MIGRATES, *row.GUEST_RELOCATED).within(back.time_ns, 0, 2 * ROUND_NS / SECOND)
-            if home := {one.values[0]: one for one in moves if one.values[1].split("'")[0] == back.values[0]}:
-                yield found([], [back, *home.values()], "home", guests=sorted(home), home=[back.values[0]])
+# Guests that HA moves or restarts
 
 
 @rule
-def guest_started_again(past: History) -> Iterator[Finding]:
-    """A node starts a single guest that had ended, or long after its own start, and HA had not stopped it."""
-    known = {(one.guest, one.until_ns // (60 * SECOND)) for one in outages(past)}
-    for host in past.hosts:
-        starts = host.said(*row.GUEST_STARTING)
-        for entry in host.of(*row.GUEST_STARTING):
+def guest_moved_back(history: LogHistory) -> Iterator[Finding]:
+    """Detect that HA moved a guest back after a manual migration, or after its node returned."""
+    for host in history.hosts:
+        commands: dict[str, LogEntry] = {}
+        for entry in host.iter_entries(*catalog.COMMANDED, *catalog.MIGRATES):
+            if entry.template in catalog.COMMANDED:
+                commands |= dict.fromkeys(entry.text.split()[4:5], entry)
+            elif (command := commands.get(entry.values[0])) and not command.text.endswith(f" {entry.values[1]}"):
+                yield make_finding([], [command, entry], guests=[entry.values[0]], home=[entry.values[1]])
+                del commands[entry.values[0]]
+        for rejoin in (
+            entry for entry in host.iter_entries(*catalog.HA_NODE_STATE) if entry.values[1:3] == ("unknown", "online")
+        ):
+            moves = host.select(*catalog.MIGRATES, *catalog.GUEST_RELOCATED).find_within(
+                rejoin.time_ns, 0, 2 * LRM_INTERVAL_NS / SECOND
+            )
+            if home := {entry.values[0]: entry for entry in moves if entry.values[1].split("'")[0] == rejoin.values[0]}:
+                yield make_finding([], [rejoin, *home.values()], "home", guests=sorted(home), home=[rejoin.values[0]])
+
+
+@rule
+def guest_started_again(history: LogHistory) -> Iterator[Finding]:
+    """Detect that HA restarted a single guest that had exited without HA stopping it."""
+    known = {(outage.guest, outage.until_ns // (60 * SECOND)) for outage in find_guest_outages(history)}
+    for host in history.hosts:
+        starts = host.select(*catalog.GUEST_STARTING)
+        for entry in host.iter_entries(*catalog.GUEST_STARTING):
             guest = entry.values[0]
-            lines = (one for other in past.hosts for one in other.said(*_OF_A_START).within(entry.time_ns, 600, 120))
-            is_told = any(guest in one.text for one in lines) or (guest, entry.time_ns // (60 * SECOND)) in known
-            ends = host.said(*row.GUEST_ENDED).within(entry.time_ns, 60, 0)
-            ended = [one for one in ends if f":{one.values[0]}" in guest]
-            is_new = host.entries[0].time_ns > entry.time_ns - 3600 * SECOND or host.starting(entry.time_ns, 3600)
-            if not is_told and (ended or not is_new) and len(list(starts.within(entry.time_ns, 600, 600))) == 1:
-                yield found([host.name], [*ended, entry], guests=[guest])
+            lines = (
+                line
+                for other in history.hosts
+                for line in other.select(*_START_REASON_MESSAGES).find_within(entry.time_ns, 600, 120)
+            )
+            is_explained = any(guest in line.text for line in lines) or (guest, entry.time_ns // (60 * SECOND)) in known
+            ends = host.select(*catalog.GUEST_ENDED).find_within(entry.time_ns, 60, 0)
+            ended = [end for end in ends if f":{end.values[0]}" in guest]
+            is_new = host.entries[0].time_ns > entry.time_ns - 3600 * SECOND or host.is_starting(entry.time_ns, 3600)
+            if (
+                not is_explained
+                and (ended or not is_new)
+                and len(list(starts.find_within(entry.time_ns, 600, 600))) == 1
+            ):
+                yield make_finding([host.name], [*ended, entry], guests=[guest])
 
 
-# ------------------------------------------------------------------------------------------------- how long off
+# Downtime
 
 
 @rule
-def guests_off(past: History) -> Iterator[Finding]:
-    """All times in which guests were off, each with what was waited for."""
-    groups: list[list[Outage]] = []
-    last: dict[tuple[object, ...], list[Outage]] = {}
-    for one in outages(past):
-        is_open = one.until_ns == NO_TIME
-        alike = one.home, one.why, one.sure, is_open, one.why is Why.CRASHED and one.guest
-        group = last.get(alike, [])
-        if not group or one.since_ns - group[0].since_ns > 60 * SECOND:
+def guests_off(history: LogHistory) -> Iterator[Finding]:
+    """Detect each period in which guests were down, and what they were waiting for."""
+    groups: list[list[GuestOutage]] = []
+    latest_group: dict[tuple[object, ...], list[GuestOutage]] = {}
+    for outage in find_guest_outages(history):
+        is_open = outage.until_ns == NO_TIME
+        key = (
+            outage.original_node,
+            outage.cause,
+            outage.is_start_certain,
+            is_open,
+            outage.cause is OutageCause.CRASHED and outage.guest,
+        )
+        group = latest_group.get(key, [])
+        if not group or outage.since_ns - group[0].since_ns > 60 * SECOND:
             groups.append(group := [])
-        group.append(one)
-        last[alike] = group
-    twice = {node for given in quorum_twice(past) for node in given.nodes}
+        group.append(outage)
+        latest_group[key] = group
+    split_brain_nodes = {node for finding in quorum_twice(history) for node in finding.nodes}
     for group in groups:
-        if group[0].why is Why.MOVED and group[0].until_ns == NO_TIME:
-            continue  # it runs already when its start is not in these lines
-        ran_on = group[0].home in twice and group[0].node
-        yield _off(past, group, "twice" if ran_on else _off_case(group[0]))
+        if group[0].cause is OutageCause.MOVED and group[0].until_ns == NO_TIME:
+            continue  # The guest is already running. Its start just isn't in these logs.
+        kept_running = group[0].original_node in split_brain_nodes and group[0].node
+        yield _make_downtime_finding(history, group, "twice" if kept_running else _classify_outage(group[0]))
 
 
-def _off(past: History, group: Sequence[Outage], case: str) -> Finding:
-    """Guests that were off alike, as one finding."""
+def _make_downtime_finding(history: LogHistory, group: Sequence[GuestOutage], case: str) -> Finding:
+    """Create one finding for guests that were down at the same time for the same reason."""
     first = group[0]
-    lengths = sorted(one.off_ns / 1e6 for one in group)
-    given_up_ms = (first.given_up_ns - first.since_ns) / 1e6
-    lock_ms = (first.taken_ns - max(first.given_up_ns, first.since_ns)) / 1e6
-    starts = [(one.until_ns - one.taken_ns) / 1e6 for one in group if _start_seen(one)]
-    is_fenced = first.why is Why.FENCED and first.until_ns != NO_TIME
-    return found(
+    lengths = sorted(outage.duration_ns / 1e6 for outage in group)
+    fence_delay_ms = (first.fence_started_ns - first.since_ns) / 1e6
+    lock_ms = (first.recovered_ns - max(first.fence_started_ns, first.since_ns)) / 1e6
+    starts = [(outage.until_ns - outage.recovered_ns) / 1e6 for outage in group if _is_start_logged(outage)]
+    is_fenced = first.cause is OutageCause.FENCED and first.until_ns != NO_TIME
+    return make_finding(
         [],
-        list(chain(*(one.evidence for one in group))),
+        list(chain(*(outage.evidence for outage in group))),
         case,
-        guests=sorted({one.guest for one in group}),
-        home=[first.home],
-        by=sorted({one.node for one in group if one.node}),
+        guests=sorted({outage.guest for outage in group}),
+        home=[first.original_node],
+        by=sorted({outage.node for outage in group if outage.node}),
         shortest=lengths[0] if lengths[-1] - lengths[0] >= 2000 else None,
         longest=lengths[-1],
-        at_most=(not first.sure and _start_seen(first)) or None,
-        about=not _start_seen(first) or None,
-        gone=given_up_ms if is_fenced and given_up_ms > 1000 else None,
+        at_most=(not first.is_start_certain and _is_start_logged(first)) or None,
+        about=not _is_start_logged(first) or None,
+        gone=fence_delay_ms if is_fenced and fence_delay_ms > 1000 else None,
         new_master=first.new_master or None,
         lock=lock_ms if is_fenced and lock_ms > 1000 else None,
         start=max(starts) if is_fenced and starts else None,
-        usual=_usual(past, group) or None,
-        unsure=(is_fenced and not first.sure) or None,
-        slow=any(start > FAILOVER_S * 1000 for start in starts) or None,
-        quorum=_quorum_after(past, first),
+        usual=_is_downtime_normal(history, group) or None,
+        unsure=(is_fenced and not first.is_start_certain) or None,
+        slow=any(start > MAX_FAILOVER_S * 1000 for start in starts) or None,
+        quorum=_find_delayed_quorum(history, first),
     )
 
 
-def _off_case(one: Outage) -> str:
-    """What it was off for, and whether that is over."""
-    if one.until_ns == NO_TIME:
-        left = _said(one, *row.GUEST_IN_ERROR, *row.NO_RECOVERY_NODE)
-        return "with_its_node" if one.node else "given_up" if left else "still"
-    if one.why is Why.NODE:
-        return "stopped" if _in_order(one) else "lost"
-    return {Why.MOVED: "moved", Why.CRASHED: "crashed", Why.FENCED: "fenced"}[one.why]
+def _classify_outage(outage: GuestOutage) -> str:
+    """Return the case of `guests_off` for an outage, based on its cause and whether it has ended."""
+    if outage.until_ns == NO_TIME:
+        is_abandoned = _has_evidence(outage, *catalog.GUEST_IN_ERROR, *catalog.NO_RECOVERY_NODE)
+        return "with_its_node" if outage.node else "given_up" if is_abandoned else "still"
+    if outage.cause is OutageCause.NODE:
+        return "stopped" if _was_shut_down_cleanly(outage) else "lost"
+    return {OutageCause.MOVED: "moved", OutageCause.CRASHED: "crashed", OutageCause.FENCED: "fenced"}[outage.cause]
 
 
-def _start_seen(one: Outage) -> bool:
-    """Or is only known when the master said who was to start it?"""
-    return one.until_ns != one.taken_ns
+def _is_start_logged(outage: GuestOutage) -> bool:
+    """Return whether the logs show the guest's start, rather than only its assignment by the master."""
+    return outage.until_ns != outage.recovered_ns
 
 
-def _said(one: Outage, *templates: str) -> bool:
-    return any(entry.template in templates for entry in one.evidence)
+def _has_evidence(outage: GuestOutage, *templates: str) -> bool:
+    return any(entry.template in templates for entry in outage.evidence)
 
 
-def _in_order(one: Outage) -> bool:
-    """Was it shut down with its node? HA freezes it then, and its LRM says that it has stopped."""
-    froze = any(entry.template in row.GUEST_STATE and "freeze" in entry.values[1:3] for entry in one.evidence)
-    return froze or _said(one, *row.GUEST_STOPPED)
+def _was_shut_down_cleanly(outage: GuestOutage) -> bool:
+    """Return whether a guest was shut down with its node: HA froze it, or the LRM logged that it stopped."""
+    froze = any(entry.template in catalog.GUEST_STATE and "freeze" in entry.values[1:3] for entry in outage.evidence)
+    return froze or _has_evidence(outage, *catalog.GUEST_STOPPED)
 
 
-def _usual(past: History, group: Sequence[Outage]) -> bool:
-    """Did the wait take no longer than HA's own rules make it?"""
-    for one in group:
-        if one.why is Why.CRASHED or one.until_ns == NO_TIME or _said(one, *row.GUEST_NOT_STARTED):
+def _is_downtime_normal(history: LogHistory, group: Sequence[GuestOutage]) -> bool:
+    """Return whether all outages in a group were no longer than HA's own timeouts explain."""
+    for outage in group:
+        if (
+            outage.cause is OutageCause.CRASHED
+            or outage.until_ns == NO_TIME
+            or _has_evidence(outage, *catalog.GUEST_NOT_STARTED)
+        ):
             return False
-        if one.why is Why.FENCED:
-            if one.off_ns > (FAILOVER_S + (NEW_MASTER_S if one.new_master else 0)) * SECOND:
+        if outage.cause is OutageCause.FENCED:
+            if outage.duration_ns > (MAX_FAILOVER_S + (MASTER_TAKEOVER_S if outage.new_master else 0)) * SECOND:
                 return False
-        elif not _in_order(one):
-            host = past.host_of(one.home)
-            boot = host.starts.last(one.until_ns) if host is not None else None
-            if boot is None or one.until_ns - boot.time_ns > OWN_NODE_S * SECOND:
+        elif not _was_shut_down_cleanly(outage):
+            host = history.find_host(outage.original_node)
+            boot = host.starts.find_last_before(outage.until_ns) if host is not None else None
+            if boot is None or outage.until_ns - boot.time_ns > MAX_LOCK_REACQUIRE_S * SECOND:
                 return False
     return True
 
 
-def _quorum_after(past: History, one: Outage) -> LogEntry | None:
-    """When the node itself had quorum after its start, if it had to wait: nothing starts there before."""
-    host = past.host_of(one.home)
-    boot = host.starts.last(one.until_ns) if host is not None else None
-    quorate = host.said(*row.QUORATE).last(one.until_ns) if host is not None else None
-    waited = boot is not None and quorate is not None and quorate.time_ns - boot.time_ns >= BOOT_NS
-    return quorate if waited and one.why is Why.NODE else None
+def _find_delayed_quorum(history: LogHistory, outage: GuestOutage) -> LogEntry | None:
+    """Return the line in which the guest's node gained quorum, if it had to wait for that after booting."""
+    host = history.find_host(outage.original_node)
+    boot = host.starts.find_last_before(outage.until_ns) if host is not None else None
+    quorate = host.select(*catalog.QUORATE).find_last_before(outage.until_ns) if host is not None else None
+    waited = boot is not None and quorate is not None and quorate.time_ns - boot.time_ns >= QUORUM_AFTER_BOOT_NS
+    return quorate if waited and outage.cause is OutageCause.NODE else None

@@ -1,145 +1,172 @@
-"""High availability: nodes that were reset or given up, and what ``ha-manager status`` shows of nodes."""
+"""Rules for high availability: fenced nodes, and the node states in `ha-manager status`."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator
 
-from totemviz.diagnosis.incident.finding import Finding, also, found, rule
-from totemviz.diagnosis.incident.rules.nics import card_failures
-from totemviz.logcatalog.matcher import row
-from totemviz.replay.logs import BOOTS, NO_TIME, LogEntry
-from totemviz.replay.logs.command_output import Guests, Unit, Votes
-from totemviz.replay.logs.guest_outages import silent_since
-from totemviz.replay.logs.history import WATCHDOG_MS, Before, History, HostLog
-from totemviz.replay.logs.time_index import Moments
+from totemviz.diagnosis.incident.finding import Finding, also, make_finding, rule
+from totemviz.diagnosis.incident.rules.nics import find_nic_failures
+from totemviz.logcatalog.matcher import catalog
+from totemviz.replay.logs import BOOT_TEMPLATES, NO_TIME, LogEntry
+from totemviz.replay.logs.command_output import HaManagerStatus, QuorumStatus, SystemdUnitStatus
+from totemviz.replay.logs.guest_outages import find_last_contact_ns
+from totemviz.replay.logs.history import WATCHDOG_TIMEOUT_MS, HostLog, LogHistory, TimeBeforeEntry
+from totemviz.replay.logs.time_index import TimeIndex
 from totemviz.units import SECOND
 
-RESET_S = 25
-"""From the warning to the reset: 10 s until it expires, 10 s of the device, and some."""
-MINUTE_S = WATCHDOG_MS / 1000
-_SILENT = re.compile("dead|unable")
+WARNING_TO_RESET_S = 25
+"""The time from watchdog-mux's warning to the reset: 10 s until expiry, 10 s for the device, and a margin."""
+WATCHDOG_S = WATCHDOG_TIMEOUT_MS / 1000
+_UNRESPONSIVE_STATE = re.compile("dead|unable")
 
 
 @rule
-def fenced_by_watchdog(past: History) -> Iterator[Finding]:
-    """The watchdog reset a node that could not renew its HA lock."""
-    for host in past.hosts:
-        killed = host.said(*row.HA_DAEMON_ENDED)
-        expired = host.of(*row.WATCHDOG_EXPIRED, *row.WATCHDOG_FIRES)
-        lines = [one for one in expired if not killed.near(one.time_ns, 30, 0)]
-        if lines := lines or ([] if killed else _last_words(host)):
-            case = _why_silent(host, lines[0])
-            last = Before(lines[0], float(WATCHDOG_MS))
-            yield found([host.name], lines, case, says_why=case == "clock_jumped", last=last)
-        for entry in host.of(*row.HA_DAEMON_ENDED):
+def fenced_by_watchdog(history: LogHistory) -> Iterator[Finding]:
+    """Detect that the watchdog reset a node, because its HA services stopped or couldn't renew their lock."""
+    for host in history.hosts:
+        killed = host.select(*catalog.HA_DAEMON_ENDED)
+        expired = host.iter_entries(*catalog.WATCHDOG_EXPIRED, *catalog.WATCHDOG_FIRES)
+        lines = [entry for entry in expired if not killed.has_any_within(entry.time_ns, 30, 0)]
+        if lines := lines or ([] if killed else _find_reset_after_warning(host)):
+            case = _classify_watchdog_expiry(host, lines[0])
+            last = TimeBeforeEntry(lines[0], float(WATCHDOG_TIMEOUT_MS))
+            yield make_finding([host.name], lines, case, is_explained=case == "clock_jumped", last=last)
+        for entry in host.iter_entries(*catalog.HA_DAEMON_ENDED):
             pid = int("".join(filter(str.isdecimal, "".join(entry.values))) or 0)
-            daemon = next((one.process for one in host.entries if pid and one.pid == pid), None)
-            is_sure = any("code=killed" in one.text for one in host.of(*row.HA_EXITED))
-            yield found([host.name], [entry], "killed" if is_sure else "ended", says_why=is_sure, daemon=daemon)
+            daemon = next((entry.process for entry in host.entries if pid and entry.pid == pid), None)
+            is_sure = any("code=killed" in entry.text for entry in host.iter_entries(*catalog.HA_EXITED))
+            yield make_finding(
+                [host.name], [entry], "killed" if is_sure else "ended", is_explained=is_sure, daemon=daemon
+            )
 
 
-def _why_silent(host: HostLog, expired: LogEntry) -> str:
-    """What kept the HA services from renewing their lock, as far as this node's own lines tell."""
-    warned = host.said(*row.WATCHDOG_ABOUT_TO_EXPIRE).near(expired.time_ns, 2, 0)
-    if warned and expired.template in row.WATCHDOG_EXPIRED:  # else there are ten seconds between the two
+def _classify_watchdog_expiry(host: HostLog, expired: LogEntry) -> str:
+    """Return the case that explains, from the node's own log, why its HA lock wasn't renewed."""
+    warned = host.select(*catalog.WATCHDOG_ABOUT_TO_EXPIRE).has_any_within(expired.time_ns, 2, 0)
+    # Normally, the warning comes 10 seconds before the expiry.
+    if warned and expired.template in catalog.WATCHDOG_EXPIRED:
         return "clock_jumped"
-    refused = [one for one in host.of(*row.NO_HA_WRITE) if "Permission denied" in one.text]  # pmxcfs without quorum
-    cut_off = Moments([*host.of(*row.NOT_QUORATE, *row.PMXCFS_LOST_QUORUM), *card_failures(host), *refused])
-    if cut_off.near(expired.time_ns, 2 * MINUTE_S, 0):
-        return "without_quorum" if len(cut_off) == len(refused) else "cut_off"
-    stepped = host.said(*row.CLOCK_STEPPED).near(expired.time_ns, 120, 0)
-    if host.rings.last(expired.time_ns) is None or stepped:
+    # pmxcfs returns this error without quorum.
+    refused = [entry for entry in host.iter_entries(*catalog.NO_HA_WRITE) if "Permission denied" in entry.text]
+    isolation_lines = TimeIndex(
+        [*host.iter_entries(*catalog.NOT_QUORATE, *catalog.PMXCFS_LOST_QUORUM), *find_nic_failures(host), *refused]
+    )
+    if isolation_lines.has_any_within(expired.time_ns, 2 * WATCHDOG_S, 0):
+        return "without_quorum" if len(isolation_lines) == len(refused) else "cut_off"
+    stepped = host.select(*catalog.CLOCK_STEPPED).has_any_within(expired.time_ns, 120, 0)
+    if host.rings.find_last_before(expired.time_ns) is None or stepped:
         return ""
-    return "nobody_could_send" if host.said(*row.RETRY).near(expired.time_ns, 2 * MINUTE_S, 0) else "hung"
+    return (
+        "nobody_could_send"
+        if host.select(*catalog.RETRY).has_any_within(expired.time_ns, 2 * WATCHDOG_S, 0)
+        else "hung"
+    )
 
 
-def _last_words(host: HostLog) -> list[LogEntry]:
-    """Where the log breaks off after the watchdog's warning, and the next thing in it is a boot."""
-    for entry in host.of(*row.WATCHDOG_ABOUT_TO_EXPIRE):
+def _find_reset_after_warning(host: HostLog) -> list[LogEntry]:
+    """Return the watchdog warning and the following boot if the log ends right after that warning."""
+    for entry in host.iter_entries(*catalog.WATCHDOG_ABOUT_TO_EXPIRE):
         following = host.entries[host.entries.index(entry) + 1 :]
-        boot = next((place for place, one in enumerate(following) if one.template in BOOTS), None)
-        if boot is not None and all(one.time_ns <= entry.time_ns + RESET_S * SECOND for one in following[:boot]):
+        boot = next((index for index, later in enumerate(following) if later.template in BOOT_TEMPLATES), None)
+        if boot is not None and all(
+            later.time_ns <= entry.time_ns + WARNING_TO_RESET_S * SECOND for later in following[:boot]
+        ):
             return [entry, following[boot]]
     return []
 
 
-def _planned(past: History, node: str, time_ns: int) -> bool:
-    """Was this node, whom HA took for gone, shut down on purpose in the minutes before?"""
-    host = past.host_of(node)
-    if host is not None and host.stopping(time_ns, 600, 0):
+def _was_shutdown_planned(history: LogHistory, node: str, time_ns: int) -> bool:
+    """Return whether a node was shut down on purpose in the 10 minutes before the given time."""
+    host = history.find_host(node)
+    if host is not None and host.is_stopping(time_ns, 600, 0):
         return True
-    ids = {node, *(one for one, name in past.names.items() if name == node)}
-    rings = (ring for other in past.hosts for ring in other.rings.within(time_ns, 600, 0) if ids & ring.gone)
+    ids = {node, *(nodeid for nodeid, name in history.names.items() if name == node)}
+    rings = (ring for other in history.hosts for ring in other.rings.find_within(time_ns, 600, 0) if ids & ring.gone)
     return any(ring.ring_id is not None and ring.unannounced is None for ring in rings)
 
 
 @rule
-def node_fenced(past: History) -> Iterator[Finding]:
-    """The HA master gave a node up, and waited until its watchdog must have reset it."""
+def node_fenced(history: LogHistory) -> Iterator[Finding]:
+    """Detect that the HA master fenced a node, which means waiting until its watchdog must have reset it."""
     by_node: dict[str, list[LogEntry]] = {}
-    for entry in past.of(*row.HA_NODE_STATE, *row.HA_TOOK_OVER, *row.GUEST_RECOVERED):
-        if entry.template not in row.HA_NODE_STATE or entry.values[2] == "fence":
-            by_node.setdefault(entry.values[entry.template in row.GUEST_RECOVERED], []).append(entry)
+    for entry in history.iter_entries(*catalog.HA_NODE_STATE, *catalog.HA_TOOK_OVER, *catalog.GUEST_RECOVERED):
+        if entry.template not in catalog.HA_NODE_STATE or entry.values[2] == "fence":
+            by_node.setdefault(entry.values[entry.template in catalog.GUEST_RECOVERED], []).append(entry)
     for node, lines in by_node.items():
         lines.sort(key=lambda entry: entry.time_ns)
         first = lines[0]
-        if _planned(past, node, first.time_ns):
+        if _was_shutdown_planned(history, node, first.time_ns):
             continue
-        since_ns = silent_since(past, node, NO_TIME, first.time_ns)
+        since_ns = find_last_contact_ns(history, node, NO_TIME, first.time_ns)
         silent_ms = (first.time_ns - since_ns) / 1e6 if since_ns != NO_TIME else 0.0
-        sure = next((entry for entry in lines if entry.template in row.HA_TOOK_OVER), None)
+        confirmation = next((entry for entry in lines if entry.template in catalog.HA_TOOK_OVER), None)
         silent = silent_ms or None
-        yield found([node], lines[:3], earlier_ms=silent_ms, master=[first.node], silent=silent, sure=sure)
-    for ha in past.shown(Guests):
+        yield make_finding(
+            [node], lines[:3], earlier_ms=silent_ms, master=[first.node], silent=silent, sure=confirmation
+        )
+    for ha in history.get_outputs(HaManagerStatus):
         if fenced := ha.fenced:
-            yield found(fenced, ha.shows(*ha.of_state("fence")), "now", master=ha.master)
+            yield make_finding(fenced, ha.to_entries(*ha.find_services("fence")), "now", master=ha.master)
 
 
-def _is_heard(past: History, ha: Guests, node: str) -> bool:
-    """Does a line later than this status show the node's HA services at work?"""
-    host = past.host_of(node)
-    if host is not None and any(host.of(*row.HA_STATUS)):
+def _has_ha_activity(history: LogHistory, ha: HaManagerStatus, node: str) -> bool:
+    """Return whether the logs show that the node's HA services are running despite the given status."""
+    host = history.find_host(node)
+    if host is not None and any(host.iter_entries(*catalog.HA_STATUS)):
         return True
-    states = (entry for other in past.hosts for entry in other.of(*row.HA_NODE_STATE) if entry.values[0] == node)
-    return any(one.values[2] == "online" and one.time_ns > ha.time_s * SECOND for one in states)
+    states = (
+        entry
+        for other in history.hosts
+        for entry in other.iter_entries(*catalog.HA_NODE_STATE)
+        if entry.values[0] == node
+    )
+    return any(entry.values[2] == "online" and entry.time_ns > ha.time_s * SECOND for entry in states)
 
 
 @rule
-def ha_silent(past: History) -> Iterator[Finding]:
-    """Nodes whose HA services say nothing, or no master at all: HA can do nothing there."""
-    states = (entry.values for entry in past.of(*row.HA_NODE_STATE))
+def ha_silent(history: LogHistory) -> Iterator[Finding]:
+    """Detect nodes whose HA services don't report, or a cluster without an HA master."""
+    states = (entry.values for entry in history.iter_entries(*catalog.HA_NODE_STATE))
     removed = {node for node, _, state in states if state == "gone"}
-    for ha in past.shown(Guests):
-        silent = [node for node, state in ha.managers.items() if _SILENT.search(state) and node not in ha.fenced]
-        lines = ha.shows(*(f"lrm {node}" for node in silent), f"master {ha.master}")
-        is_old = "old timestamp" in ha.master_state and {*silent} in ({ha.master}, {*ha.managers}, set())
-        if is_old or (ha.of_state("queued") and not ha.master):
-            yield found([ha.master], lines, "no_master")
+    for ha in history.get_outputs(HaManagerStatus):
+        silent = [
+            node for node, state in ha.lrm_states.items() if _UNRESPONSIVE_STATE.search(state) and node not in ha.fenced
+        ]
+        lines = ha.to_entries(*(f"lrm {node}" for node in silent), f"master {ha.master}")
+        is_old = "old timestamp" in ha.master_state and {*silent} in ({ha.master}, {*ha.lrm_states}, set())
+        if is_old or (ha.find_services("queued") and not ha.master):
+            yield make_finding([ha.master], lines, "no_master")
         elif forgotten := [node for node in silent if node in removed]:
-            yield found(forgotten, lines, "removed")
-        elif silent and not all(_is_heard(past, ha, node) for node in silent):
-            yield found(
-                silent, lines, guests=ha.on(silent, "starting", "stopping", "request_stop", "migrate", "relocate")
+            yield make_finding(forgotten, lines, "removed")
+        elif silent and not all(_has_ha_activity(history, ha, node) for node in silent):
+            yield make_finding(
+                silent,
+                lines,
+                guests=ha.find_services_on(silent, "starting", "stopping", "request_stop", "migrate", "relocate"),
             )
 
 
 @also("service_stopped")
-def _ha_switched_off(past: History) -> Iterator[Finding]:
-    """The HA services of a node do not start with it."""
-    for unit in past.shown(Unit):
+def _detect_inactive_ha_service(history: LogHistory) -> Iterator[Finding]:
+    """Detect that `pve-ha-lrm` or `pve-ha-crm` is inactive on a node."""
+    for unit in history.get_outputs(SystemdUnitStatus):
         if unit.name in ("pve-ha-lrm", "pve-ha-crm") and unit.state.startswith("inactive"):
-            yield found([unit.host], unit.shows("name", "Active"), "of_ha")
+            yield make_finding([unit.host], unit.to_entries("name", "Active"), "of_ha")
 
 
 @rule
-def ha_well(past: History) -> Iterator[Finding]:
-    """HA works: who is the master, and how many guests it has."""
-    for ha in past.shown(Guests):
-        states = ha.managers.values()
-        if ha.without_quorum or ha.fenced or any(_SILENT.search(state) or "drift" in state for state in states):
+def ha_well(history: LogHistory) -> Iterator[Finding]:
+    """Detect that HA is healthy, and report the master and the number of started guests."""
+    for ha in history.get_outputs(HaManagerStatus):
+        states = ha.lrm_states.values()
+        if (
+            ha.node_without_quorum
+            or ha.fenced
+            or any(_UNRESPONSIVE_STATE.search(state) or "drift" in state for state in states)
+        ):
             continue
-        waiting = [node for node, state in ha.managers.items() if state == "wait_for_agent_lock"]
+        waiting = [node for node, state in ha.lrm_states.items() if state == "wait_for_agent_lock"]
         case = (
             "waits"
             if waiting
@@ -149,27 +176,32 @@ def ha_well(past: History) -> Iterator[Finding]:
             if ha.services
             else "no_guests"
         )
-        if case or not any(output.quorate for output in past.shown(Votes)):  # else all is well, HA, too
-            proves, started = bool(ha.managers) and "quorum" in ha.lines, len(ha.of_state("started"))
-            yield found(waiting, ha.shows("quorum"), case, says_why=proves, master=ha.master, started=started or None)
+        # Otherwise, the finding that the cluster is quorate already covers HA.
+        if case or not any(output.quorate for output in history.get_outputs(QuorumStatus)):
+            proves, started = bool(ha.lrm_states) and "quorum" in ha.lines, len(ha.find_services("started"))
+            yield make_finding(
+                waiting, ha.to_entries("quorum"), case, is_explained=proves, master=ha.master, started=started or None
+            )
 
 
 @rule
-def ha_waits(past: History) -> Iterator[Finding]:
-    """Nodes and guests that HA leaves alone or waits for, and why."""
-    for ha in past.shown(Guests):
-        away = [node for node, state in ha.managers.items() if "maint" in state]
-        restarting = [node for node, state in ha.managers.items() if "restart" in state]
-        idle = [node for node, state in ha.managers.items() if state == "idle"]
-        stopping = ha.of_state("stopping", "request_stop")
+def ha_waits(history: LogHistory) -> Iterator[Finding]:
+    """Detect nodes and guests that HA is waiting for or isn't managing at the moment."""
+    for ha in history.get_outputs(HaManagerStatus):
+        in_maintenance = [node for node, state in ha.lrm_states.items() if "maint" in state]
+        restarting = [node for node, state in ha.lrm_states.items() if "restart" in state]
+        idle = [node for node, state in ha.lrm_states.items() if state == "idle"]
+        stopping = ha.find_services("stopping", "request_stop")
         for case, nodes, guests in (
             ("stopping", [], stopping),
-            ("kept", away, ha.on(away, "started")),
-            ("maintenance", away, []),
-            ("restarting", restarting, ha.on(restarting, "freeze")),
+            ("kept", in_maintenance, ha.find_services_on(in_maintenance, "started")),
+            ("maintenance", in_maintenance, []),
+            ("restarting", restarting, ha.find_services_on(restarting, "freeze")),
             ("idle", idle, []),
-            ("off", [], ha.of_state("stopped", "disabled")),
-            ("ignored", [], ha.of_state("ignored")),
+            ("off", [], ha.find_services("stopped", "disabled")),
+            ("ignored", [], ha.find_services("ignored")),
         ):
             if guests or (nodes and case in ("maintenance", "idle")):
-                yield found(nodes, ha.shows(*guests, *(f"lrm {node}" for node in nodes)), case, guests=guests)
+                yield make_finding(
+                    nodes, ha.to_entries(*guests, *(f"lrm {node}" for node in nodes)), case, guests=guests
+                )

@@ -1,131 +1,156 @@
-"""Machines: their memory, kernel, disks, power and clock; told by their logs, ``df``, ``timedatectl`` and others."""
+"""Rules for a node's kernel, disks, storage, and clock, based on logs, `df`, `du`, and `timedatectl`."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
 
-from totemviz.diagnosis.incident.finding import Finding, also, found, rule
-from totemviz.logcatalog.matcher import row
+from totemviz.diagnosis.incident.finding import Finding, also, make_finding, rule
+from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import LogEntry
-from totemviz.replay.logs.command_output import Clocks, Guests, Sizes, Space
-from totemviz.replay.logs.history import History
-from totemviz.replay.logs.timestamps import zone_h
+from totemviz.replay.logs.command_output import ClockStatus, DirectorySizes, DiskFreeOutput, HaManagerStatus
+from totemviz.replay.logs.history import LogHistory
+from totemviz.replay.logs.timestamps import to_time_zone_hours
 from totemviz.units import SECOND
 
-DISK = (*row.DISK_FAULT, *row.HUNG_TASK, *row.DISK_FULL, *row.RING_ID_NOT_STORED, *row.NOT_STORED)
-OF_PMXCFS = ("/", "/var", "/var/lib", "/var/lib/pve-cluster")
-_OF_SYSTEM = ("/run", "/tmp", "/dev/shm", "/boot", "/boot/efi", "/var/log", "/var/tmp")
-APART_S, DAY_S = 300, 86_400
+DISK_ERROR_MESSAGES = (
+    *catalog.DISK_FAULT,
+    *catalog.HUNG_TASK,
+    *catalog.DISK_FULL,
+    *catalog.RING_ID_NOT_STORED,
+    *catalog.NOT_STORED,
+)
+PMXCFS_MOUNT_POINTS = ("/", "/var", "/var/lib", "/var/lib/pve-cluster")
+_SYSTEM_MOUNT_POINTS = ("/run", "/tmp", "/dev/shm", "/boot", "/boot/efi", "/var/log", "/var/tmp")
+MAX_CLOCK_SKEW_S, DAY_S = 300, 86_400
 """So long a login of the future is taken; nobody asks both nodes in the same second."""
 
 
 @rule
-def kernel_panic(past: History) -> Iterator[Finding]:
-    """The kernel gave up, or met a fault of its own and said nothing more."""
-    for host in past.hosts:
-        last = {id(end.last) for end in past.ends(host)} | {id(host.entries[-1])}
+def kernel_panic(history: LogHistory) -> Iterator[Finding]:
+    """Detect a kernel panic, or a kernel oops shortly before the log ends."""
+    for host in history.hosts:
+        last = {id(end.last) for end in history.find_unclean_reboots(host)} | {id(host.entries[-1])}
         oops = [
             entry
-            for entry in host.of(*row.OOPS)
-            if id(entry) in last or any(id(one) in last for one in host.said().within(entry.time_ns, 0, 60))
+            for entry in host.iter_entries(*catalog.OOPS)
+            if id(entry) in last or any(id(entry) in last for entry in host.select().find_within(entry.time_ns, 0, 60))
         ]
-        if lines := list(host.of(*row.KERNEL_PANIC)) or oops:
-            yield found([host.name], lines, why=lines[0].values[-1].lstrip(": "))
+        if lines := list(host.iter_entries(*catalog.KERNEL_PANIC)) or oops:
+            yield make_finding([host.name], lines, why=lines[0].values[-1].lstrip(": "))
 
 
 @rule
-def disk_fault(past: History) -> Iterator[Finding]:
-    """A disk hung, failed or is full."""
-    for host in past.hosts:
-        if lines := sorted(filter(_of_a_disk, host.of(*DISK)), key=lambda entry: entry.time_ns):
-            case = _fault(lines)
+def disk_fault(history: LogHistory) -> Iterator[Finding]:
+    """Detect a disk that hung, failed, or is full."""
+    for host in history.hosts:
+        if lines := sorted(
+            filter(_is_real_disk_error, host.iter_entries(*DISK_ERROR_MESSAGES)), key=lambda entry: entry.time_ns
+        ):
+            case = _classify_disk_fault(lines)
             if case == "full":
-                case = _full_still(past, host.name, lines[0])
-            yield found([host.name], lines, case)
+                case = _classify_full_disk(history, host.name, lines[0])
+            yield make_finding([host.name], lines, case)
 
 
-def _fault(lines: list[LogEntry]) -> str:
-    if all(one.template in row.DISK_FULL or "disk is full" in one.text for one in lines):
+def _classify_disk_fault(lines: list[LogEntry]) -> str:
+    if all(entry.template in catalog.DISK_FULL or "disk is full" in entry.text for entry in lines):
         return "full"
-    if all(one.template in row.HUNG_TASK for one in lines):
+    if all(entry.template in catalog.HUNG_TASK for entry in lines):
         return "slow"
-    if any("controller is down" in one.text for one in lines):
+    if any("controller is down" in entry.text for entry in lines):
         return "asleep"
-    return "controller" if any("Found FW in FAULT state" in one.text for one in lines) else ""
+    return "controller" if any("Found FW in FAULT state" in entry.text for entry in lines) else ""
 
 
-def _full_still(past: History, node: str, entry: LogEntry) -> str:
-    """Has ``df`` shown room since, and has pmxcfs started anew?"""
-    if not any(one.mounted and not one.full for one in past.shown(Space)):
+def _classify_full_disk(history: LogHistory, node: str, entry: LogEntry) -> str:
+    """Return the case for a full disk, depending on whether `df` shows free space and the node restarted."""
+    if not any(space.mounted and not space.full for space in history.get_outputs(DiskFreeOutput)):
         return "full"
-    host = past.host_of(node)
-    again = host is not None and host.starts.first(entry.time_ns) is not None
-    return "was_full" if again else "has_room"
+    host = history.find_host(node)
+    has_restarted = host is not None and host.starts.find_first_since(entry.time_ns) is not None
+    return "was_full" if has_restarted else "has_room"
 
 
-def _of_a_disk(entry: LogEntry) -> bool:
-    """Not of an empty drive, nor of a program that waits for /etc/pve."""
-    waits_for_pve = entry.template in row.HUNG_TASK and entry.values[1].startswith("pve")
+def _is_real_disk_error(entry: LogEntry) -> bool:
+    """Return whether an error concerns a disk, rather than an empty drive or a task blocked on /etc/pve."""
+    waits_for_pve = entry.template in catalog.HUNG_TASK and entry.values[1].startswith("pve")
     return not waits_for_pve and re.search(r"\bdev (?:fd|sr|loop)\d", entry.text) is None
 
 
 @also("disk_fault")
-def _full_now(past: History) -> Iterator[Finding]:
-    """Which disk is full, and what lies on it that belongs elsewhere."""
-    for space in past.shown(Space):
-        of_pmxcfs = [at for at in space.full if at in OF_PMXCFS]
-        of_system = [at for at in space.full if at in _OF_SYSTEM]
-        places = [(one["folder"], one["size"]) for sizes in past.shown(Sizes) for one in sizes.told]
-        stranded = [place for place in places if not {*space.mounted} & {*_above(place[0])}]
-        if of_pmxcfs and stranded:
-            folder, size = stranded[-1]
-            yield found([space.host], space.shows(*of_pmxcfs), "stranded", at=of_pmxcfs[0], folder=folder, size=size)
-        elif of_pmxcfs:
-            yield found([space.host], space.shows(*of_pmxcfs), "full_now", at=of_pmxcfs[0])
-        elif of_system:
-            yield found([space.host], space.shows(*of_system), "in_memory", at=of_system[0])
+def _detect_full_file_system(history: LogHistory) -> Iterator[Finding]:
+    """Detect a full file system in `df` output, and large directories that should be separate mounts."""
+    for space in history.get_outputs(DiskFreeOutput):
+        pmxcfs_mounts = [mount_point for mount_point in space.full if mount_point in PMXCFS_MOUNT_POINTS]
+        system_mounts = [mount_point for mount_point in space.full if mount_point in _SYSTEM_MOUNT_POINTS]
+        usages = [
+            (fields["folder"], fields["size"])
+            for sizes in history.get_outputs(DirectorySizes)
+            for fields in sizes.matches
+        ]
+        stranded = [usage for usage in usages if not {*space.mounted} & {*_list_ancestors(usage[0])}]
+        if pmxcfs_mounts and stranded:
+            directory, size = stranded[-1]
+            yield make_finding(
+                [space.host],
+                space.to_entries(*pmxcfs_mounts),
+                "stranded",
+                at=pmxcfs_mounts[0],
+                folder=directory,
+                size=size,
+            )
+        elif pmxcfs_mounts:
+            yield make_finding([space.host], space.to_entries(*pmxcfs_mounts), "full_now", at=pmxcfs_mounts[0])
+        elif system_mounts:
+            yield make_finding([space.host], space.to_entries(*system_mounts), "in_memory", at=system_mounts[0])
 
 
-def _above(folder: str) -> Iterable[str]:
-    """The folder and those in which it lies, but the root."""
-    parts = folder.rstrip("/").split("/")
+def _list_ancestors(directory: str) -> Iterable[str]:
+    """Return a directory and all its parents, except the root directory."""
+    parts = directory.rstrip("/").split("/")
     return ("/".join(parts[:end]) for end in range(2, len(parts) + 1))
 
 
-def storages(lines: Iterable[LogEntry]) -> dict[str, None]:
-    """The names of those that did not answer."""
+def extract_storage_names(lines: Iterable[LogEntry]) -> dict[str, None]:
+    """Return the storage names in messages about unresponsive storage, as the keys of an ordered dict."""
     return dict.fromkeys(entry.values[entry.template.startswith("{}")].strip("\\") for entry in lines)
 
 
 @rule
-def storage_silent(past: History) -> Iterator[Finding]:
-    """A file server is away, or what is mounted of it."""
-    for host in past.hosts:
-        if lines := sorted(host.of(*row.STORAGE_SILENT), key=lambda entry: entry.time_ns):
-            yield found([host.name], lines, storages=tuple(storages(lines)))
+def storage_silent(history: LogHistory) -> Iterator[Finding]:
+    """Detect network storage that is offline or whose mount doesn't respond."""
+    for host in history.hosts:
+        if lines := sorted(host.iter_entries(*catalog.STORAGE_SILENT), key=lambda entry: entry.time_ns):
+            yield make_finding([host.name], lines, storages=tuple(extract_storage_names(lines)))
 
 
 @rule
-def clock_differs(past: History) -> Iterator[Finding]:
-    """The nodes' clocks are apart, as HA, their logs, or their own answers show."""
-    for ha in past.shown(Guests):
-        if ahead := [node for node, state in ha.managers.items() if "drift" in state]:
-            rest = [node for node in ha.managers if node not in ahead]  # who was asked is one of them
+def clock_differs(history: LogHistory) -> Iterator[Finding]:
+    """Detect clock skew between nodes from the HA status, the logs, or the output of time commands."""
+    for ha in history.get_outputs(HaManagerStatus):
+        if ahead := [node for node, state in ha.lrm_states.items() if "drift" in state]:
+            # The node on which the command ran is one of these.
+            rest = [node for node in ha.lrm_states if node not in ahead]
             behind = rest if len(rest) == 1 < len(ahead) else []
-            lines = ha.shows(*(f"lrm {node}" for node in ahead))
-            yield found(behind, lines, "" if behind else "some_ahead", ahead=ahead)
-    clocks = past.shown(Clocks)
-    free = [clock.host for clock in clocks if clock.is_set is False and clock.host]
-    times = [clock.day_s for clock in clocks if clock.day_s is not None]
+            lines = ha.to_entries(*(f"lrm {node}" for node in ahead))
+            yield make_finding(behind, lines, "" if behind else "some_ahead", ahead=ahead)
+    clocks = history.get_outputs(ClockStatus)
+    unsynchronized = [clock.host for clock in clocks if clock.is_synchronized is False and clock.host]
+    times = [clock.time_of_day_s for clock in clocks if clock.time_of_day_s is not None]
     apart_s = max(times, default=0) - min(times, default=0)
-    if APART_S < apart_s < DAY_S - APART_S:
-        silent = [node for ha in past.shown(Guests) for node, state in ha.managers.items() if "old" in state]
-        yield found(free, clocks[0].shows("time"), "apart", apart=1000.0 * apart_s, silent=silent)
-    elif free:
-        yield found(free, clocks[0].shows(*clocks[0].lines), "not_set")
-    for node, ahead_ns in past.logs.ahead_ns.items():
-        if abs(ahead_ns) > APART_S * SECOND and not zone_h(ahead_ns):
-            host = past.host_of(node)
+    if MAX_CLOCK_SKEW_S < apart_s < DAY_S - MAX_CLOCK_SKEW_S:
+        silent = [
+            node
+            for ha in history.get_outputs(HaManagerStatus)
+            for node, state in ha.lrm_states.items()
+            if "old" in state
+        ]
+        yield make_finding(unsynchronized, clocks[0].to_entries("time"), "apart", apart=1000.0 * apart_s, silent=silent)
+    elif unsynchronized:
+        yield make_finding(unsynchronized, clocks[0].to_entries(*clocks[0].lines), "not_set")
+    for node, ahead_ns in history.logs.ahead_ns.items():
+        if abs(ahead_ns) > MAX_CLOCK_SKEW_S * SECOND and not to_time_zone_hours(ahead_ns):
+            host = history.find_host(node)
             lines = host.entries[:1] if host is not None else []
-            yield found([node], lines, "ahead" if ahead_ns > 0 else "behind", apart=abs(ahead_ns) / 1e6)
+            yield make_finding([node], lines, "ahead" if ahead_ns > 0 else "behind", apart=abs(ahead_ns) / 1e6)

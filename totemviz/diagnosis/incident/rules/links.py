@@ -1,4 +1,4 @@
-"""Links: who can be reached over which, in knet's own words and in those of ``corosync-cfgtool``."""
+"""Rules for corosync links and their MTU, based on knet messages and `corosync-cfgtool` output."""
 
 from __future__ import annotations
 
@@ -6,243 +6,283 @@ import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
-from totemviz.diagnosis.incident.finding import Finding, found, rule
-from totemviz.diagnosis.incident.rules.membership import announced, silently_gone
-from totemviz.diagnosis.incident.rules.nics import card_failures, elsewhere, own_addresses
-from totemviz.diagnosis.incident.rules.ring import NO_TOKEN
-from totemviz.logcatalog.matcher import row
+from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
+from totemviz.diagnosis.incident.rules.membership import find_clean_leavers, find_unclean_leavers
+from totemviz.diagnosis.incident.rules.nics import check_own_addresses, find_nic_failures, find_outlier_address
+from totemviz.diagnosis.incident.rules.ring import TOKEN_LOSS_MESSAGES
+from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, LogEntry
-from totemviz.replay.logs.command_output import Links, Ping
-from totemviz.replay.logs.history import History, HostLog, amount
-from totemviz.replay.logs.time_index import Moments, T
+from totemviz.replay.logs.command_output import LinkStatus, PingOutput
+from totemviz.replay.logs.history import HostLog, LogHistory, parse_number
+from totemviz.replay.logs.time_index import T, TimeIndex
 from totemviz.units import SECOND
 
-SETTING_UP = (*row.LINK_SET_UP, *row.WATCHDOG_OFF)
-"""Of a start; the last one is there, too, if only warnings were kept."""
-SEARCH_BEGINS = 469
-"""The packet size with which knet begins to look for the MTU."""
-_WITH_THE_RING_S = 30.0
-_TOGETHER_S = 10
-_OUTLASTED_S = 8
-"""Token and consensus of a small cluster."""
-_TOO_BIG = re.compile(r"reporting MTU: (\d+) bytes for host (\d+) link (\d+)")
+STARTUP_MESSAGES = (*catalog.LINK_SET_UP, *catalog.WATCHDOG_OFF)
+"""Messages that indicate a corosync start. The last one remains even if a log has only warnings."""
+INITIAL_MTU = 469
+"""The packet size at which knet starts path MTU discovery."""
+_MEMBERSHIP_WINDOW_S = 30.0
+_SIMULTANEOUS_S = 10
+_MAX_SURVIVABLE_OUTAGE_S = 8
+"""The sum of the token and consensus timeouts in a small cluster."""
+_MTU_ERROR = re.compile(r"reporting MTU: (\d+) bytes for host (\d+) link (\d+)")
 
 
-class _Links:
-    """The links of one node: when each went down, and which peers had none left."""
+class _LinkHistory:
+    """The times at which one node's links went down and came up, and at which its peers left."""
 
-    def __init__(self, past: History, host: HostLog) -> None:
+    def __init__(self, history: LogHistory, host: HostLog) -> None:
         self._host = host
-        self._others = [other for other in past.hosts if other is not host]
+        self._others = [other for other in history.hosts if other is not host]
         self.downs: dict[tuple[str, str], list[LogEntry]] = defaultdict(list)
-        for entry in host.of(*row.LINK_DOWN):
+        for entry in host.iter_entries(*catalog.LINK_DOWN):
             self.downs[entry.values[0], entry.values[1]].append(entry)
-        self._fell = _by_peer((entry.values[0], entry) for entry in host.of(*row.LINK_DOWN))
-        ups = [(entry.values[0], entry) for entry in host.of(*row.LINK_UP)]
-        self._ups = _by_peer(ups + [(entry.values[1], entry) for entry in host.of(*row.LINK_UP_AGAIN)])
-        self._left = _by_peer((node, ring) for ring in host.rings for node in announced(past, host, ring))
-        self._silent = _by_peer((node, ring) for ring in host.rings for node in silently_gone(past, host, ring))
+        self._downs_by_peer = _index_by_peer(
+            (entry.values[0], entry) for entry in host.iter_entries(*catalog.LINK_DOWN)
+        )
+        ups = [(entry.values[0], entry) for entry in host.iter_entries(*catalog.LINK_UP)]
+        self._ups = _index_by_peer(
+            ups + [(entry.values[1], entry) for entry in host.iter_entries(*catalog.LINK_UP_AGAIN)]
+        )
+        self._clean_leaves = _index_by_peer(
+            (node, ring) for ring in host.rings for node in find_clean_leavers(history, host, ring)
+        )
+        self._unclean_leaves = _index_by_peer(
+            (node, ring) for ring in host.rings for node in find_unclean_leavers(history, host, ring)
+        )
 
-    def left(self, peer: str, entry: LogEntry) -> bool:
-        """Did the peer, or this node, go in order about then? Its links go down with it."""
-        goodbyes = self._left[peer].within(entry.time_ns, _WITH_THE_RING_S, _WITH_THE_RING_S)
-        back = self._ups[peer].first(entry.time_ns + 1)
-        goodbye = any(back is None or back.time_ns > ring.time_ns for ring in goodbyes)
-        stopped = any(other.own in (peer, "") and other.stopping(entry.time_ns, 60, 5) for other in self._others)
-        goodbye = goodbye or (entry.time_ns == NO_TIME and bool(self._left[peer]))
-        return goodbye or stopped or self._host.stopping(entry.time_ns)
+    def is_clean_shutdown(self, peer: str, entry: LogEntry) -> bool:
+        """Return whether the peer or this node shut down cleanly around then, which also takes links down."""
+        leaves = self._clean_leaves[peer].find_within(entry.time_ns, _MEMBERSHIP_WINDOW_S, _MEMBERSHIP_WINDOW_S)
+        next_up = self._ups[peer].find_first_since(entry.time_ns + 1)
+        has_left = any(next_up is None or next_up.time_ns > ring.time_ns for ring in leaves)
+        stopped = any(
+            other.local_id in (peer, "") and other.is_stopping(entry.time_ns, 60, 5) for other in self._others
+        )
+        has_left = has_left or (entry.time_ns == NO_TIME and bool(self._clean_leaves[peer]))
+        return has_left or stopped or self._host.is_stopping(entry.time_ns)
 
-    def with_ring(self, peer: str, entry: LogEntry) -> bool:
-        """Did the ring lose the peer about then, too?"""
-        return self._silent[peer].near(entry.time_ns, 10, _WITH_THE_RING_S)
+    def is_membership_lost(self, peer: str, entry: LogEntry) -> bool:
+        """Return whether the peer also dropped out of the membership at about the time of the entry."""
+        return self._unclean_leaves[peer].has_any_within(entry.time_ns, 10, _MEMBERSHIP_WINDOW_S)
 
-    def first_seen(self, peer: str, entry: LogEntry) -> bool:
-        """Was there no link to the peer *yet*? Every start begins so; it is harmless if one came up later."""
-        if self._fell[peer].near(entry.time_ns, 10, 1):
+    def is_startup_noise(self, peer: str, entry: LogEntry) -> bool:
+        """Return whether the link to the peer just wasn't up yet. This is normal if it came up later."""
+        if self._downs_by_peer[peer].has_any_within(entry.time_ns, 10, 1):
             return False
-        if not self._host.starting(entry.time_ns) and not self._host.said(*SETTING_UP).near(entry.time_ns, 30, 5):
-            soon = self._ups[peer].within(entry.time_ns, 0, 10)
+        if not self._host.is_starting(entry.time_ns) and not self._host.select(*STARTUP_MESSAGES).has_any_within(
+            entry.time_ns, 30, 5
+        ):
+            soon = self._ups[peer].find_within(entry.time_ns, 0, 10)
             return any((up.time_ns, up.line) > (entry.time_ns, entry.line) for up in soon)
-        ends_here = self._host.said().first(entry.time_ns + 5 * SECOND) is None
+        ends_here = self._host.select().find_first_since(entry.time_ns + 5 * SECOND) is None
         return bool(self._ups[peer]) or ends_here
 
-    def outlasted(self, peer: str, entry: LogEntry) -> float | None:
-        """For how many milliseconds there was no link to the peer, if nobody left the ring meanwhile."""
-        soon = self._ups[peer].within(entry.time_ns, 0, _OUTLASTED_S)
+    def measure_survived_outage_ms(self, peer: str, entry: LogEntry) -> float | None:
+        """Return how long there was no link to the peer, or None if the membership changed or a NIC failed."""
+        soon = self._ups[peer].find_within(entry.time_ns, 0, _MAX_SURVIVABLE_OUTAGE_S)
         up = next((up for up in soon if (up.time_ns, up.line) > (entry.time_ns, entry.line)), None)
-        left = self._host.rings.near(entry.time_ns, 2, 2 * _OUTLASTED_S) or card_failures(self._host)
-        return None if up is None or left else (up.time_ns - entry.time_ns) / 1e6
+        has_other_failure = self._host.rings.has_any_within(
+            entry.time_ns, 2, 2 * _MAX_SURVIVABLE_OUTAGE_S
+        ) or find_nic_failures(self._host)
+        return None if up is None or has_other_failure else (up.time_ns - entry.time_ns) / 1e6
 
 
-def _by_peer(seen: Iterable[tuple[str, T]]) -> dict[str, Moments[T]]:
-    """When something was said of each peer."""
+def _index_by_peer(pairs: Iterable[tuple[str, T]]) -> dict[str, TimeIndex[T]]:
+    """Build a time index for each peer from (peer, item) pairs. Unknown peers get an empty index."""
     by_peer: dict[str, list[T]] = defaultdict(list)
-    for peer, one in seen:
-        by_peer[peer].append(one)
-    return defaultdict(lambda: Moments(()), {peer: Moments(ones) for peer, ones in by_peer.items()})
+    for peer, item in pairs:
+        by_peer[peer].append(item)
+    return defaultdict(lambda: TimeIndex(()), {peer: TimeIndex(items) for peer, items in by_peer.items()})
 
 
-def _told_from_larger(past: History, host: HostLog, peers: Iterable[str]) -> list[str]:
-    """A node that loses all others at once is the one it happened to."""
+def _select_affected_nodes(history: LogHistory, host: HostLog, peers: Iterable[str]) -> list[str]:
+    """Return the lost peers, or the host itself if it lost all of several peers at once."""
     lost = set(peers)
-    return [host.name] if len(lost) > 1 and lost >= past.others(host) else sorted(lost)
+    return [host.name] if len(lost) > 1 and lost >= history.get_peer_ids(host) else sorted(lost)
 
 
-# ------------------------------------------------------------------------------------------------- nobody reached
+# Unreachable nodes
 
 
 @rule
-def node_unreachable(past: History) -> Iterator[Finding]:
-    """No link to a node is up."""
-    for host in past.hosts:
-        links = _Links(past, host)
-        every = [
+def node_unreachable(history: LogHistory) -> Iterator[Finding]:
+    """Detect that all links to a node are down."""
+    for host in history.hosts:
+        links = _LinkHistory(history, host)
+        losses = [
             entry
-            for entry in host.of(*row.NO_ACTIVE_LINKS, *row.NOT_REACHABLE_YET)
-            if not links.left(entry.values[0], entry) and not links.first_seen(entry.values[0], entry)
+            for entry in host.iter_entries(*catalog.NO_ACTIVE_LINKS, *catalog.NOT_REACHABLE_YET)
+            if not links.is_clean_shutdown(entry.values[0], entry)
+            and not links.is_startup_noise(entry.values[0], entry)
         ]
-        told: set[str] = set()
-        while new := [entry for entry in every if entry.values[0] not in told]:
+        reported: set[str] = set()
+        while new := [entry for entry in losses if entry.values[0] not in reported]:
             first_ns = min(entry.time_ns for entry in new)
-            near: dict[str, LogEntry] = {}  # at one time, with those that had been lost before, too
-            for entry in every:
-                if 0 <= entry.time_ns - first_ns <= _TOGETHER_S * SECOND:
-                    near.setdefault(entry.values[0], entry)
-            yield _without_links(past, host, links, near)
-            told |= near.keys()
-        if gone := [entry for entry in host.of(*row.ADDRESS_GONE) if not host.stopping(entry.time_ns)]:
-            yield found([host.name], gone, "address_gone", says_why=True)
-    for output in past.shown(Links):
-        links_to = output.by_node()
+            simultaneous: dict[str, LogEntry] = {}  # This includes peers that had also been lost earlier.
+            for entry in losses:
+                if 0 <= entry.time_ns - first_ns <= _SIMULTANEOUS_S * SECOND:
+                    simultaneous.setdefault(entry.values[0], entry)
+            yield _make_unreachable_finding(history, host, links, simultaneous)
+            reported |= simultaneous.keys()
+        if address_errors := [
+            entry for entry in host.iter_entries(*catalog.ADDRESS_GONE) if not host.is_stopping(entry.time_ns)
+        ]:
+            yield make_finding([host.name], address_errors, "address_gone", is_explained=True)
+    for output in history.get_outputs(LinkStatus):
+        links_to = output.group_by_node()
         dead = [node for node, links in links_to.items() if not any(links.values())]
-        if dead and not own_addresses(past, output):
+        if dead and not check_own_addresses(history, output):
             keys = [f"{link} {node}" for node in dead for link in links_to[node]]
-            case = "answers_ping" if past.shown(Ping) else "of_all" if len(dead) > 1 else "of_one"
-            own = [output.own or output.host]
-            yield found(dead, output.shows(*keys), case, by=own, networks=", ".join(output.addresses))
+            case = "answers_ping" if history.get_outputs(PingOutput) else "of_all" if len(dead) > 1 else "of_one"
+            own = [output.local_id or output.host]
+            yield make_finding(dead, output.to_entries(*keys), case, by=own, networks=", ".join(output.addresses))
 
 
-def _without_links(past: History, host: HostLog, links: _Links, lost: dict[str, LogEntry]) -> Finding:
-    """Whom a node did not reach any more, and whether the ring outlasted it."""
+def _make_unreachable_finding(
+    history: LogHistory, host: HostLog, links: _LinkHistory, lost: dict[str, LogEntry]
+) -> Finding:
+    """Create the finding for peers that a node couldn't reach, noting if the membership survived."""
     lines = sorted(lost.values(), key=lambda entry: entry.time_ns)
-    drops = {entry.line: entry for entry in (*lines, *host.of(*row.NO_ACTIVE_LINKS)) if entry.values[0] in lost}
-    away_ms = [links.outlasted(entry.values[0], entry) for entry in drops.values()]
-    downs = [one for one in host.of(*row.LINK_DOWN) if host.said(*row.NO_ACTIVE_LINKS).near(one.time_ns, 1, 1)]
-    case = "heard" if all(entry.template in row.NOT_REACHABLE_YET for entry in lines) else ""
-    longest = max(filter(None, away_ms)) if all(away_ms) else None
-    return found(
-        _told_from_larger(past, host, lost),
+    drops = {
+        entry.line: entry for entry in (*lines, *host.iter_entries(*catalog.NO_ACTIVE_LINKS)) if entry.values[0] in lost
+    }
+    outages_ms = [links.measure_survived_outage_ms(entry.values[0], entry) for entry in drops.values()]
+    downs = [
+        entry
+        for entry in host.iter_entries(*catalog.LINK_DOWN)
+        if host.select(*catalog.NO_ACTIVE_LINKS).has_any_within(entry.time_ns, 1, 1)
+    ]
+    case = "heard" if all(entry.template in catalog.NOT_REACHABLE_YET for entry in lines) else ""
+    longest = max(filter(None, outages_ms)) if all(outages_ms) else None
+    return make_finding(
+        _select_affected_nodes(history, host, lost),
         lines,
         "outlasted" if longest is not None else case,
-        says_why=longest is not None,
+        is_explained=longest is not None,
         by=[host.name],
         others=sorted(lost),
         longest=longest,
         times=len(drops),
-        all_links=[host.name] if len({one.values[1] for one in downs}) > 1 else (),
+        all_links=[host.name] if len({entry.values[1] for entry in downs}) > 1 else (),
     )
 
 
-# ------------------------------------------------------------------------------------------------- one of several
+# Single links
 
 
-def _single_links(past: History, host: HostLog, often: bool) -> dict[str, dict[str, list[LogEntry]]]:
-    """Downs by link and peer, of links that went down twice or more, or once; without those that went with a node."""
-    links = _Links(past, host)
-    unreachable = _by_peer((entry.values[0], entry) for entry in host.of(*row.NO_ACTIVE_LINKS))
-    single: dict[str, dict[str, list[LogEntry]]] = defaultdict(dict)
+def _find_single_link_failures(
+    history: LogHistory, host: HostLog, repeated: bool
+) -> dict[str, dict[str, list[LogEntry]]]:
+    """Return the link-down lines by link number and peer, except those caused by the loss of a node.
+
+    With `repeated`, return the links that went down at least twice. Otherwise, return those that went down once.
+    """
+    links = _LinkHistory(history, host)
+    unreachable = _index_by_peer((entry.values[0], entry) for entry in host.iter_entries(*catalog.NO_ACTIVE_LINKS))
+    by_link: dict[str, dict[str, list[LogEntry]]] = defaultdict(dict)
     for (peer, link), downs in links.downs.items():
-        own = [entry for entry in downs if not links.left(peer, entry)]
-        if len(own) == 1:
-            cut_off = unreachable[peer]
-            own = [down for down in own if not cut_off.near(down.time_ns, 2, 5) and not links.with_ring(peer, down)]
-        if own and (len(own) > 1) == often:
-            single[link][peer] = own
-    return single
+        failures = [entry for entry in downs if not links.is_clean_shutdown(peer, entry)]
+        if len(failures) == 1:
+            total_losses = unreachable[peer]
+            failures = [
+                down
+                for down in failures
+                if not total_losses.has_any_within(down.time_ns, 2, 5) and not links.is_membership_lost(peer, down)
+            ]
+        if failures and (len(failures) > 1) == repeated:
+            by_link[link][peer] = failures
+    return by_link
 
 
 @rule
-def link_down(past: History) -> Iterator[Finding]:
-    """One link was down, another carried on."""
-    for host in past.hosts:
-        for link, peers in _single_links(past, host, often=False).items():
+def link_down(history: LogHistory) -> Iterator[Finding]:
+    """Detect that one link was down while another link carried the traffic."""
+    for host in history.hosts:
+        for link, peers in _find_single_link_failures(history, host, repeated=False).items():
             downs = [entry for entries in peers.values() for entry in entries]
             first = next(iter(peers))
-            best = _best(host, downs[0], first)
-            yield found(
-                _told_from_larger(past, host, peers),
+            best = _find_replacement_link(host, downs[0], first)
+            yield make_finding(
+                _select_affected_nodes(history, host, peers),
                 downs,
                 link=link,
                 by=[host.name],
                 others=sorted(peers),
-                back=_back(host, downs[0], link, first),
+                back=_find_link_recovery(host, downs[0], link, first),
                 carried_on=best if best != link else None,
             )
-        yield from _faulty_rings(host, often=False)
-    for output in past.shown(Links):
-        yield from _down_now(past, output)
+        yield from _detect_faulty_rings(host, repeated=False)
+    for output in history.get_outputs(LinkStatus):
+        yield from _detect_links_down_in_status(history, output)
 
 
-def _down_now(past: History, output: Links) -> Iterator[Finding]:
-    """Links that are down while another one to the same node is up, and why, as far as the addresses tell."""
-    links_to = output.by_node()
+def _detect_links_down_in_status(history: LogHistory, output: LinkStatus) -> Iterator[Finding]:
+    """Detect links that are down while another link to the same node is up, and check their addresses."""
+    links_to = output.group_by_node()
     alive = {node: links for node, links in links_to.items() if any(links.values())}
-    for place, link in enumerate(sorted({link for links in links_to.values() for link in links})):
-        without = [node for node, links in alive.items() if not links.get(link, True)]
-        if not without:
+    for index, link in enumerate(sorted({link for links in links_to.values() for link in links})):
+        disconnected = [node for node, links in alive.items() if not links.get(link, True)]
+        if not disconnected:
             continue
-        lines = output.shows(*(f"{link} {node}" for node in without))
-        odd = elsewhere(past, without[0], place) if len(without) == 1 else ""
+        lines = output.to_entries(*(f"{link} {node}" for node in disconnected))
+        outlier_address = find_outlier_address(history, disconnected[0], index) if len(disconnected) == 1 else ""
         case = "now"
-        if odd:
+        if outlier_address:
             case = "other_network"
         elif any("FAULTY" in line.text for line in lines):
             case = "marked_faulty"
-        elif len(without) == len(links_to) > 1:
+        elif len(disconnected) == len(links_to) > 1:
             case = "own_end"
-        yield found(without, lines, case, link=link, by=[output.own or output.host], address=odd)
+        yield make_finding(
+            disconnected, lines, case, link=link, by=[output.local_id or output.host], address=outlier_address
+        )
 
 
-def _faulty_rings(host: HostLog, *, often: bool) -> Iterator[Finding]:
-    """The links of corosync 2, which called them rings and did not say to whom they lead."""
+def _detect_faulty_rings(host: HostLog, *, repeated: bool) -> Iterator[Finding]:
+    """Detect link failures in corosync 2, which calls links rings and doesn't log the peer."""
     by_ring: dict[str, list[LogEntry]] = defaultdict(list)
-    for entry in host.of(*row.RING_FAULTY):
+    for entry in host.iter_entries(*catalog.RING_FAULTY):
         by_ring[entry.values[-3]].append(entry)
     for ring, lines in by_ring.items():
-        if (len(lines) > 1) == often:
-            held = not host.said(*NO_TOKEN).near(lines[-1].time_ns, 0, 30)
-            yield found([], lines, "faulty", link=ring, by=[host.name], times=len(lines), held=held or None)
+        if (len(lines) > 1) == repeated:
+            held = not host.select(*TOKEN_LOSS_MESSAGES).has_any_within(lines[-1].time_ns, 0, 30)
+            yield make_finding([], lines, "faulty", link=ring, by=[host.name], times=len(lines), held=held or None)
 
 
-def _back(host: HostLog, down: LogEntry, link: str, peer: str) -> LogEntry | None:
-    ups = [entry for entry in host.of(*row.LINK_UP) if entry.values[:2] == (peer, link)]
-    ups += [entry for entry in host.of(*row.LINK_UP_AGAIN) if entry.values == (link, peer)]
+def _find_link_recovery(host: HostLog, down: LogEntry, link: str, peer: str) -> LogEntry | None:
+    ups = [entry for entry in host.iter_entries(*catalog.LINK_UP) if entry.values[:2] == (peer, link)]
+    ups += [entry for entry in host.iter_entries(*catalog.LINK_UP_AGAIN) if entry.values == (link, peer)]
     timed = (entry for entry in ups if entry.time_ns != NO_TIME and entry.time_ns >= down.time_ns)
     return min(timed, key=lambda up: up.time_ns, default=None)
 
 
-def _best(host: HostLog, down: LogEntry, peer: str) -> str:
-    after = (entry for entry in host.of(*row.BEST_LINK) if entry.values[0] == peer and entry.time_ns >= down.time_ns)
+def _find_replacement_link(host: HostLog, down: LogEntry, peer: str) -> str:
+    after = (
+        entry
+        for entry in host.iter_entries(*catalog.BEST_LINK)
+        if entry.values[0] == peer and entry.time_ns >= down.time_ns
+    )
     return next((entry.values[1] for entry in after), "")
 
 
 @rule
-def link_flapping(past: History) -> Iterator[Finding]:
-    """The same link went down twice or more."""
-    for host in past.hosts:
-        for link, peers in _single_links(past, host, often=True).items():
+def link_flapping(history: LogHistory) -> Iterator[Finding]:
+    """Detect a link that went down at least twice."""
+    for host in history.hosts:
+        for link, peers in _find_single_link_failures(history, host, repeated=True).items():
             downs = [entry for entries in peers.values() for entry in entries]
-            most = max(sum(entry.times for entry in entries) for entries in peers.values())
-            other_side = Moments(
+            most = max(sum(entry.count for entry in entries) for entries in peers.values())
+            other_side = TimeIndex(
                 entry
-                for other in past.hosts
-                for entry in other.of(*row.LINK_DOWN)
+                for other in history.hosts
+                for entry in other.iter_entries(*catalog.LINK_DOWN)
                 if other is not host and entry.values[1] == link
-                if entry.values[0] == host.own or (len(past.hosts) == 2 and not host.own)
+                if entry.values[0] == host.local_id or (len(history.hosts) == 2 and not host.local_id)
             )
-            one_way = other_side and not any(other_side.near(down.time_ns, 3, 3) for down in downs)
-            yield found(
-                _told_from_larger(past, host, peers),
+            one_way = other_side and not any(other_side.has_any_within(down.time_ns, 3, 3) for down in downs)
+            yield make_finding(
+                _select_affected_nodes(history, host, peers),
                 sorted(downs, key=lambda entry: entry.time_ns),
                 link=link,
                 by=[host.name],
@@ -250,47 +290,51 @@ def link_flapping(past: History) -> Iterator[Finding]:
                 times=most,
                 one_way=one_way or None,
             )
-        yield from _faulty_rings(host, often=True)
+        yield from _detect_faulty_rings(host, repeated=True)
 
 
 @rule
-def links_up(past: History) -> Iterator[Finding]:
-    """All links of a node work, says ``corosync-cfgtool``."""
-    for output in past.shown(Links):
-        links_to = output.by_node()
+def links_up(history: LogHistory) -> Iterator[Finding]:
+    """Detect that `corosync-cfgtool` shows all links of a node as connected."""
+    for output in history.get_outputs(LinkStatus):
+        links_to = output.group_by_node()
         if links_to and all(all(links.values()) for links in links_to.values()):
             count = len({link for links in links_to.values() for link in links})
-            lines = output.shows(*output.lines)
-            yield found([output.own or output.host], lines, "one" if count == 1 else "", count=count, others=links_to)
+            lines = output.to_entries(*output.lines)
+            yield make_finding(
+                [output.local_id or output.host], lines, "one" if count == 1 else "", count=count, others=links_to
+            )
 
 
-# ------------------------------------------------------------------------------------------------- packet sizes
+# MTU
 
 
 @rule
-def mtu_shrank(past: History) -> Iterator[Finding]:
-    """The largest packet that passes a link became smaller: the search itself only goes upwards."""
-    for entry in past.of(*row.LINK_MTU):
+def mtu_shrank(history: LogHistory) -> Iterator[Finding]:
+    """Detect that a link's MTU decreased, or is lower for some peers. Normal discovery only raises it."""
+    for entry in history.iter_entries(*catalog.LINK_MTU):
         peer, link, before, now = entry.values
-        if SEARCH_BEGINS < amount(now) < amount(before):
-            yield found([peer], [entry], link=link, by=[entry.node], bytes=now, before=before)
-    for output in past.shown(Links):
+        if INITIAL_MTU < parse_number(now) < parse_number(before):
+            yield make_finding([peer], [entry], link=link, by=[entry.node], bytes=now, before=before)
+    for output in history.get_outputs(LinkStatus):
         for link in sorted({link for link, _ in output.mtu}):
-            sizes = {node: size for (one, node), size in output.mtu.items() if one == link}
+            sizes = {node: size for (other_link, node), size in output.mtu.items() if other_link == link}
             if small := [node for node, size in sizes.items() if size < max(sizes.values())]:
-                lines = output.shows(*(f"{link} {node}" for node in small))
-                yield found(small, lines, "now", link=link, by=[output.own or output.host])
+                lines = output.to_entries(*(f"{link} {node}" for node in small))
+                yield make_finding(small, lines, "now", link=link, by=[output.local_id or output.host])
 
 
 @rule
-def mtu_discovery_failed(past: History) -> Iterator[Finding]:
-    """Knet cannot find out how big a packet may be."""
-    failed = {host.name: list(host.of(*row.MTU_DISCOVERY_FAILED)) for host in past.hosts}
-    too_big = {name: big for name, lines in failed.items() if lines and (big := _TOO_BIG.search(lines[0].text))}
-    odd = {big[2] for big in too_big.values()}
+def mtu_discovery_failed(history: LogHistory) -> Iterator[Finding]:
+    """Detect that knet's path MTU discovery failed."""
+    failed = {host.name: list(host.iter_entries(*catalog.MTU_DISCOVERY_FAILED)) for host in history.hosts}
+    mtu_errors = {
+        name: match for name, lines in failed.items() if lines and (match := _MTU_ERROR.search(lines[0].text))
+    }
+    peers = {match[2] for match in mtu_errors.values()}
     for name, lines in failed.items():
-        if (big := too_big.get(name)) is not None:
-            case = "from_all" if len(odd) == 1 < len(too_big) else "too_big"
-            yield found([name], lines, case, says_why=True, bytes=big[1], other=[big[2]], link=big[3])
+        if (match := mtu_errors.get(name)) is not None:
+            case = "from_all" if len(peers) == 1 < len(mtu_errors) else "too_big"
+            yield make_finding([name], lines, case, is_explained=True, bytes=match[1], other=[match[2]], link=match[3])
         elif lines:
-            yield found([name], lines)
+            yield make_finding([name], lines)

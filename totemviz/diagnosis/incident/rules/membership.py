@@ -1,342 +1,398 @@
-"""The members of the ring: who left, who came, and how."""
+"""Rules for membership changes: nodes that left, failed, were partitioned, joined, or restarted."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from totemviz.diagnosis.incident.finding import Finding, Value, also, found, rule
-from totemviz.diagnosis.incident.rules.ring import NO_TOKEN, STOOD_STILL
-from totemviz.logcatalog.matcher import COROSYNC, row
-from totemviz.replay.logs import BOOTED, NO_TIME, TOKEN_KEPT, LogEntry
-from totemviz.replay.logs.command_output import RECORDED, Typed
-from totemviz.replay.logs.history import Before, History, HostLog, amount
+from totemviz.diagnosis.incident.finding import Finding, FindingValue, also, make_finding, rule
+from totemviz.diagnosis.incident.rules.ring import PAUSE_MESSAGES, TOKEN_LOSS_MESSAGES
+from totemviz.logcatalog.matcher import COROSYNC, catalog
+from totemviz.replay.logs import BOOT_MARKER, NO_TIME, TOKEN_DELAYED, LogEntry
+from totemviz.replay.logs.command_output import RECORD_CHANNEL, TypedCommand
+from totemviz.replay.logs.history import HostLog, LogHistory, TimeBeforeEntry, parse_number
 from totemviz.replay.logs.ring_changes import RingChange
 from totemviz.units import SECOND
 
-LIVES_ON_WITHIN_S = 90.0
-ONLY_COROSYNC_S = 60
-"""What was stopped and runs again so soon is a daemon, not a machine."""
-ONE_NIGHT_S = 43_200
-TRIES = 2
+PARTITION_WINDOW_S = 90.0
+MAX_DAEMON_RESTART_S = 60
+"""A restart within this time was a restart of corosync, not a reboot."""
+RECENT_BOOTS_S = 43_200
+MIN_FAILED_COMMITS = 2
 
-# ------------------------------------------------------------------------------------------- who left, and how
+# Classifying how nodes left
 
 
-def announced(past: History, host: HostLog, ring: RingChange) -> frozenset[str]:
-    """Who said goodbye before leaving, as far as these lines prove it."""
+def find_clean_leavers(history: LogHistory, host: HostLog, ring: RingChange) -> frozenset[str]:
+    """Return the nodes that provably sent a leave message before this membership change."""
     if ring.ring_id is None or not ring.gone:
-        return frozenset()  # without the ring's own line the one about missing goodbyes may be missing, too
-    if ring.unannounced is not None:
-        return ring.gone if _frozen(past, ring) else ring.gone - ring.unannounced
-    ends_here = ring.entries[-1].template in row.NEW_RING and host.entries[-1] is ring.entries[-1]
-    late = host.said(*row.TOKEN_LATE, *NO_TOKEN).near(ring.time_ns, 20, 0)
-    if ends_here or late or len(ring.gone) > 1 or _without_token(host, ring):  # several do not stop in one moment
+        # If the membership line is missing, the line about missing leave messages might be missing too.
         return frozenset()
-    silent: set[str] = set()  # who says goodbye leaves the ring first, and his links end after that
-    for entry in host.said(*row.LINK_DOWN, *row.NO_ACTIVE_LINKS, *row.LINK_UP).within(ring.time_ns, 20, -1):
-        (silent.discard if entry.template in row.LINK_UP else silent.add)(entry.values[0])
+    if ring.unannounced is not None:
+        return ring.gone if _find_guest_freezes(history, ring) else ring.gone - ring.unannounced
+    ends_here = ring.entries[-1].template in catalog.NEW_RING and host.entries[-1] is ring.entries[-1]
+    late = host.select(*catalog.TOKEN_LATE, *TOKEN_LOSS_MESSAGES).has_any_within(ring.time_ns, 20, 0)
+    # Several nodes don't shut down at exactly the same moment.
+    if ends_here or late or len(ring.gone) > 1 or _follows_token_loss(host, ring):
+        return frozenset()
+    silent: set[str] = set()  # A node that shuts down cleanly leaves the membership before its links go down.
+    for entry in host.select(*catalog.LINK_DOWN, *catalog.NO_ACTIVE_LINKS, *catalog.LINK_UP).find_within(
+        ring.time_ns, 20, -1
+    ):
+        (silent.discard if entry.template in catalog.LINK_UP else silent.add)(entry.values[0])
     return ring.gone - silent
 
 
-def _frozen(past: History, ring: RingChange) -> list[LogEntry]:
-    """Where HA froze guests just before: it does so for a node that is restarted, and for nothing else."""
-    states = (entry for host in past.hosts for entry in host.said(*row.GUEST_STATE).within(ring.time_ns, 120, 0))
+def _find_guest_freezes(history: LogHistory, ring: RingChange) -> list[LogEntry]:
+    """Return the lines in which HA froze guests just before. HA does that only for a planned restart."""
+    states = (
+        entry for host in history.hosts for entry in host.select(*catalog.GUEST_STATE).find_within(ring.time_ns, 120, 0)
+    )
     return [entry for entry in states if entry.values[2] == "freeze"]
 
 
-def _without_token(host: HostLog, ring: RingChange) -> bool:
-    """Was the token lost since the last change of the ring? Then this one is no answer to a goodbye."""
-    lost = host.said(*NO_TOKEN).last(ring.time_ns + 1)
-    before = host.rings.last(ring.time_ns)
+def _follows_token_loss(host: HostLog, ring: RingChange) -> bool:
+    """Return whether the token was lost since the previous membership, which rules out a clean leave."""
+    lost = host.select(*TOKEN_LOSS_MESSAGES).find_last_before(ring.time_ns + 1)
+    before = host.rings.find_last_before(ring.time_ns)
     return lost is not None and (before is None or before.time_ns <= lost.time_ns)
 
 
-def _links_first(host: HostLog, ring: RingChange) -> bool:
-    """Did the links to all who left end some seconds before? Who says goodbye leaves the ring first."""
-    silent = {entry.values[0] for entry in host.said(*row.NO_ACTIVE_LINKS).within(ring.time_ns, 30, -2)}
+def _did_links_fail_first(host: HostLog, ring: RingChange) -> bool:
+    """Return whether all departed nodes lost their links seconds earlier, which rules out a clean leave."""
+    silent = {entry.values[0] for entry in host.select(*catalog.NO_ACTIVE_LINKS).find_within(ring.time_ns, 30, -2)}
     return bool(ring.gone) and ring.gone <= silent
 
 
-def _stopped(past: History, node: str, ring: RingChange) -> bool:
-    """Does the node's own log say that it was stopped then, though its goodbye got lost?"""
-    host = past.host_of(node)
-    return host is not None and host.stopping(ring.time_ns, 30, 5)
+def _was_stopped(history: LogHistory, node: str, ring: RingChange) -> bool:
+    """Return whether the node's own log shows a shutdown at that time, even if its leave message was lost."""
+    host = history.find_host(node)
+    return host is not None and host.is_stopping(ring.time_ns, 30, 5)
 
 
-def silently_gone(past: History, host: HostLog, ring: RingChange) -> frozenset[str]:
-    """Who left this node's ring without a goodbye."""
+def find_unclean_leavers(history: LogHistory, host: HostLog, ring: RingChange) -> frozenset[str]:
+    """Return the nodes that dropped out in this membership change without sending a leave message."""
     if ring.unannounced is None:
-        alone = all(entry in ring.entries for entry in host.entries if entry.process == COROSYNC)  # as one quotes it
-        sure = (ring.ring_id is None and not alone) or _without_token(host, ring) or _links_first(host, ring)
-        return ring.gone - announced(past, host, ring) if sure else frozenset()
-    gone = ring.unannounced - ring.joined - announced(past, host, ring)
-    return frozenset(node for node in gone if not _stopped(past, node, ring))
+        # The input quotes only this membership change.
+        is_excerpt = all(entry in ring.entries for entry in host.entries if entry.process == COROSYNC)
+        sure = (
+            (ring.ring_id is None and not is_excerpt)
+            or _follows_token_loss(host, ring)
+            or _did_links_fail_first(host, ring)
+        )
+        return ring.gone - find_clean_leavers(history, host, ring) if sure else frozenset()
+    gone = ring.unannounced - ring.joined - find_clean_leavers(history, host, ring)
+    return frozenset(node for node in gone if not _was_stopped(history, node, ring))
 
 
-def smaller_part(past: History, host: HostLog, ring: RingChange, gone: frozenset[str]) -> bool:
-    """Did this node lose most of the others at once? Then it is the one that was cut off."""
+def is_in_minority(history: LogHistory, host: HostLog, ring: RingChange, gone: frozenset[str]) -> bool:
+    """Return whether a node lost most of its peers at once, which means that it was isolated itself."""
     if ring.size is None:
-        return len(gone) > 1 and gone >= past.others(host)
+        return len(gone) > 1 and gone >= history.get_peer_ids(host)
     return len(gone) > ring.size
 
 
-def _kept_token(past: History, node: str, ring: RingChange) -> Sequence[LogEntry]:
-    """Where a capture shows that the token did not come on from a node, which was still away when this ring formed."""
-    own = past.host_of(node)
-    kept = own.said(TOKEN_KEPT).within(ring.time_ns, LIVES_ON_WITHIN_S, 0) if own is not None else ()
-    return [one for one in kept if not 0 < float(one.values[3]) < (ring.time_ns - one.time_ns) / 1e6]
+def _find_token_stalls(history: LogHistory, node: str, ring: RingChange) -> Sequence[LogEntry]:
+    """Return the capture entries in which the token stalled at a node until after this ring formed."""
+    node_log = history.find_host(node)
+    stalls = (
+        node_log.select(TOKEN_DELAYED).find_within(ring.time_ns, PARTITION_WINDOW_S, 0) if node_log is not None else ()
+    )
+    return [entry for entry in stalls if not 0 < float(entry.values[3]) < (ring.time_ns - entry.time_ns) / 1e6]
 
 
-def _since_ms(past: History, host: HostLog, ring: RingChange, gone: frozenset[str]) -> float:
-    """How long before this ring was formed it began: its timeouts had to pass first."""
-    if kept := [entry for node in gone for entry in _kept_token(past, node, ring)]:
-        return (ring.time_ns - min(entry.time_ns for entry in kept)) / 1e6
-    lost = host.said(*row.TOKEN_LOST).last(ring.time_ns + 1)
-    if lost is None or ring.time_ns - lost.time_ns > LIVES_ON_WITHIN_S * SECOND:
+def _estimate_detection_delay_ms(history: LogHistory, host: HostLog, ring: RingChange, gone: frozenset[str]) -> float:
+    """Return how long before the new membership the failure began, or 0 if that is unknown."""
+    if stalls := [entry for node in gone for entry in _find_token_stalls(history, node, ring)]:
+        return (ring.time_ns - min(entry.time_ns for entry in stalls)) / 1e6
+    lost = host.select(*catalog.TOKEN_LOST).find_last_before(ring.time_ns + 1)
+    if lost is None or ring.time_ns - lost.time_ns > PARTITION_WINDOW_S * SECOND:
         return 0.0
-    return (ring.time_ns - lost.time_ns) / 1e6 + amount(lost.values[0])
+    return (ring.time_ns - lost.time_ns) / 1e6 + parse_number(lost.values[0])
 
 
-def lives_on(past: History, node: str, ring: RingChange) -> bool:
-    """Does a log show that the corosync of a node that left this ring went on without it?
+def kept_running(history: LogHistory, node: str, ring: RingChange) -> bool:
+    """Return whether any log shows that a node's corosync kept running after it left this membership.
 
-    It may be the node's own, or that of another one in its part: a ring with it, and with nobody of this one.
+    The evidence is either the node's own log, or another log with a ring that contains the node and no member of this
+    ring.
     """
     if ring.time_ns == NO_TIME:
         return False
-    own = past.host_of(node)
-    if any(entry.values[0] == "cut off" for entry in _kept_token(past, node, ring)):
+    node_log = history.find_host(node)
+    if any(entry.values[0] == "cut off" for entry in _find_token_stalls(history, node, ring)):
         return True
-    for host in past.hosts:
-        if host.name == ring.host or host.said(*STOOD_STILL).near(ring.time_ns, 0, LIVES_ON_WITHIN_S):
-            continue  # what stood still is not cut off, though it is surprised when it wakes
-        for other in host.rings.within(ring.time_ns, LIVES_ON_WITHIN_S, LIVES_ON_WITHIN_S):
+    for host in history.hosts:
+        if host.name == ring.host or host.select(*PAUSE_MESSAGES).has_any_within(ring.time_ns, 0, PARTITION_WINDOW_S):
+            # A node that was paused wasn't isolated, even though it finds its peers gone when it resumes.
+            continue
+        for other in host.rings.find_within(ring.time_ns, PARTITION_WINDOW_S, PARTITION_WINDOW_S):
             apart = node in (other.members or ()) and (other.members or frozenset()).isdisjoint(ring.members or ())
-            lost = apart and other.gone and not host.starting(other.time_ns)
-            together = bool(other.members and ring.members) and not apart  # an earlier ring of both
-            if lost or (host is own and not together and silently_gone(past, host, other)):
+            lost = apart and other.gone and not host.is_starting(other.time_ns)
+            # This is an earlier ring that contained both nodes.
+            together = bool(other.members and ring.members) and not apart
+            if lost or (host is node_log and not together and find_unclean_leavers(history, host, other)):
                 return True
     return False
 
 
-# ------------------------------------------------------------------------------------------------- who left
+# Nodes that left
 
 
 @rule
-def node_left_in_order(past: History) -> Iterator[Finding]:
-    """A node, or its corosync, was stopped on purpose."""
-    told = {host.name for host in past.hosts if host.stops}
-    for host in past.hosts:
-        if any(entry.way != RECORDED for entry in host.stops):
-            yield _stopped_by_itself(host)
-    for host in past.hosts:
+def node_left_in_order(history: LogHistory) -> Iterator[Finding]:
+    """Detect that a node, or its corosync, was shut down on purpose."""
+    reported = {host.name for host in history.hosts if host.stops}
+    for host in history.hosts:
+        if any(entry.channel != RECORD_CHANNEL for entry in host.stops):
+            yield _make_shutdown_finding(host)
+    for host in history.hosts:
         for ring in host.rings:
-            left = {node for node in announced(past, host, ring) if past.names.get(node, node) not in told}
-            if left and not host.stopping(ring.time_ns):
-                frozen = _frozen(past, ring)
-                yield found(sorted(left), [*frozen[:1], *ring.entries], "restarted" if frozen else "goodbye")
-        for entry in host.of(*row.SHUT_DOWN_BY_ADMIN):
-            if not host.stopping(entry.time_ns) and past.names.get(entry.values[0], entry.values[0]) not in told:
-                yield found([entry.values[0]], [entry], "by_somebody")
+            left = {
+                node
+                for node in find_clean_leavers(history, host, ring)
+                if history.names.get(node, node) not in reported
+            }
+            if left and not host.is_stopping(ring.time_ns):
+                frozen = _find_guest_freezes(history, ring)
+                yield make_finding(sorted(left), [*frozen[:1], *ring.entries], "restarted" if frozen else "goodbye")
+        for entry in host.iter_entries(*catalog.SHUT_DOWN_BY_ADMIN):
+            if (
+                not host.is_stopping(entry.time_ns)
+                and history.names.get(entry.values[0], entry.values[0]) not in reported
+            ):
+                yield make_finding([entry.values[0]], [entry], "by_somebody")
 
 
-def _stopped_by_itself(host: HostLog) -> Finding:
-    """What the node's own log says of who stopped it, what, and whether it is off still."""
+def _make_shutdown_finding(host: HostLog) -> Finding:
+    """Create a finding from a node's own log that says how it was stopped and whether it is still off."""
     last = host.stops[-1]
-    again = host.starts.first(last.time_ns)
-    typed = next((entry.values[0] for entry in host.stops if " ; COMMAND=" in entry.template), "")
+    restart = host.starts.find_first_since(last.time_ns)
+    command = next((entry.values[0] for entry in host.stops if " ; COMMAND=" in entry.template), "")
     case = ""
-    if again is not None and again.time_ns - last.time_ns < ONLY_COROSYNC_S * SECOND:
+    if restart is not None and restart.time_ns - last.time_ns < MAX_DAEMON_RESTART_S * SECOND:
         case = "only_corosync"
-    elif typed:
+    elif command:
         case = "typed"
     elif any(entry.text.startswith("Power key pressed") for entry in host.stops):
         case = "power_key"
-    is_off = again is None and any(
-        entry.template in row.STOPPED_BY_SYSTEMD and "owering" in entry.text for entry in host.stops
+    is_off = restart is None and any(
+        entry.template in catalog.STOPPED_BY_SYSTEMD and "owering" in entry.text for entry in host.stops
     )
-    return found([host.name], host.stops[:6], case, by=typed, off=[host.name] if is_off else ())
+    return make_finding([host.name], host.stops[:6], case, by=command, off=[host.name] if is_off else ())
 
 
 @rule
-def configurations_deleted(past: History) -> Iterator[Finding]:
-    """Somebody deleted a node's folder in /etc/pve, and with it the configurations of its guests."""
-    for typed in past.shown(Typed):
-        yield found([typed.last("deleted")], typed.shows("command"))
+def configurations_deleted(history: LogHistory) -> Iterator[Finding]:
+    """Detect that a node's directory in /etc/pve was deleted, along with its guests' configurations."""
+    for typed in history.get_outputs(TypedCommand):
+        yield make_finding([typed.get_last_value("deleted")], typed.to_entries("command"))
 
 
-def _fate(past: History, node: str, ring: RingChange) -> tuple[str, dict[str, Value | None]]:
-    """What became of a vanished node: its own log breaks off and begins anew, or the others see it come back."""
-    host = past.host_of(node)
-    start = host.starts.first(ring.time_ns) if host is not None and ring.time_ns != NO_TIME else None
+def _classify_vanished_node(
+    history: LogHistory, node: str, ring: RingChange
+) -> tuple[str, dict[str, FindingValue | None]]:
+    """Return the case and values that say whether a vanished node restarted or kept running."""
+    host = history.find_host(node)
+    start = host.starts.find_first_since(ring.time_ns) if host is not None and ring.time_ns != NO_TIME else None
     if host is not None and start is not None:
-        before = host.entries.last(start.time_ns)
+        before = host.entries.find_last_before(start.time_ns)
         return "crashed", {"again": start, "last": before}
-    back = past.back(node, ring.time_ns)
-    if back is None:
+    rejoin = history.find_rejoin(node, ring.time_ns)
+    if rejoin is None:
         return "", {}
-    return "crashed" if back.anew else "ran_on", {"back": back.entry}
+    return "crashed" if rejoin.has_restarted else "ran_on", {"back": rejoin.entry}
 
 
-def _vanished(past: History, host: HostLog, ring: RingChange, dead: frozenset[str]) -> Finding:
-    """Nodes that a node's ring lost, and what became of them."""
-    fates = [_fate(past, node, ring) for node in sorted(dead)]
-    cases = {case for case, _ in fates}
-    unnoticed = ring.unannounced and not host.said(*NO_TOKEN, *row.TOKEN_LATE).near(ring.time_ns, 120, 0)
-    others = (ring.size or 0) > 1 and ring.size == len(past.ids) - len(dead)
-    return found(
+def _make_vanished_finding(history: LogHistory, host: HostLog, ring: RingChange, dead: frozenset[str]) -> Finding:
+    """Create the finding for nodes that dropped out of a membership, including what became of them."""
+    outcomes = [_classify_vanished_node(history, node, ring) for node in sorted(dead)]
+    cases = {case for case, _ in outcomes}
+    unnoticed = ring.unannounced and not host.select(*TOKEN_LOSS_MESSAGES, *catalog.TOKEN_LATE).has_any_within(
+        ring.time_ns, 120, 0
+    )
+    others = (ring.size or 0) > 1 and ring.size == len(history.ids) - len(dead)
+    return make_finding(
         sorted(dead),
         ring.entries,
         cases.pop() if len(cases) == 1 else "",
-        fates[0][1] if len(fates) == 1 else {},
+        outcomes[0][1] if len(outcomes) == 1 else {},
         by=[host.name],
-        earlier_ms=_since_ms(past, host, ring, dead),
+        earlier_ms=_estimate_detection_delay_ms(history, host, ring, dead),
         unnoticed=unnoticed or None,
         others_together=(len(dead) == 1 and others) or None,
     )
 
 
 @rule
-def node_vanished(past: History) -> Iterator[Finding]:
-    """Gone without a goodbye: dead or cut off, one side cannot tell."""
-    for host in past.hosts:
+def node_vanished(history: LogHistory) -> Iterator[Finding]:
+    """Detect a node that left without a leave message. One side can't tell a crash from isolation."""
+    for host in history.hosts:
         for ring in host.rings:
-            gone = silently_gone(past, host, ring)
-            if smaller_part(past, host, ring, gone) or host.said(*row.FAILED_TO_RECEIVE).near(ring.time_ns, 30, 5):
-                continue  # it was cut off itself, or left by its own decision
-            if dead := frozenset(node for node in gone if not lives_on(past, node, ring)):
-                yield _vanished(past, host, ring, dead)
+            gone = find_unclean_leavers(history, host, ring)
+            if is_in_minority(history, host, ring, gone) or host.select(*catalog.FAILED_TO_RECEIVE).has_any_within(
+                ring.time_ns, 30, 5
+            ):
+                continue  # This node was isolated itself, or it left the membership on its own.
+            if dead := frozenset(node for node in gone if not kept_running(history, node, ring)):
+                yield _make_vanished_finding(history, host, ring, dead)
         for ring in host.rings:
-            if len(ring.returned) == 1 and not host.said(*STOOD_STILL).near(ring.time_ns, 30, 5):
-                yield found(sorted(ring.returned), ring.entries, "back_at_once")
+            if len(ring.returned) == 1 and not host.select(*PAUSE_MESSAGES).has_any_within(ring.time_ns, 30, 5):
+                yield make_finding(sorted(ring.returned), ring.entries, "back_at_once")
 
 
 @also("node_vanished")
-def fell_silent(past: History) -> Iterator[Finding]:
-    """A capture shows it, and none of the rings that followed."""
-    for host in past.hosts:
-        for entry in host.of(TOKEN_KEPT):
-            rings = (ring for one in past.hosts for ring in one.rings.within(entry.time_ns, 0, LIVES_ON_WITHIN_S))
-            if entry.values[0] in ("ended", "gone", "silent") and not any(host.own in ring.gone for ring in rings):
+def _detect_silent_node_in_capture(history: LogHistory) -> Iterator[Finding]:
+    """Detect a node that went silent in a capture that doesn't show the resulting membership change."""
+    for host in history.hosts:
+        for entry in host.iter_entries(TOKEN_DELAYED):
+            rings = (
+                ring
+                for other in history.hosts
+                for ring in other.rings.find_within(entry.time_ns, 0, PARTITION_WINDOW_S)
+            )
+            if entry.values[0] in ("ended", "gone", "silent") and not any(host.local_id in ring.gone for ring in rings):
                 case = "new_process" if entry.values[0] == "ended" else ""
-                yield found([host.name], [entry], case, lasted=float(entry.values[2]))
+                yield make_finding([host.name], [entry], case, lasted=float(entry.values[2]))
 
 
 @rule
-def split(past: History) -> Iterator[Finding]:
-    """Parts that live on without each other; told from the larger part."""
-    for host in past.hosts:
+def split(history: LogHistory) -> Iterator[Finding]:
+    """Detect a partition in which both sides kept running. The smaller side is reported as affected."""
+    for host in history.hosts:
         for ring in host.rings:
-            gone = silently_gone(past, host, ring)
-            alive = frozenset(node for node in gone if lives_on(past, node, ring))
-            if host.said(*STOOD_STILL, *row.FAILED_TO_RECEIVE).near(ring.time_ns, 30, 5):
-                continue  # it stood still, or left by its own decision
+            gone = find_unclean_leavers(history, host, ring)
+            alive = frozenset(node for node in gone if kept_running(history, node, ring))
+            if host.select(*PAUSE_MESSAGES, *catalog.FAILED_TO_RECEIVE).has_any_within(ring.time_ns, 30, 5):
+                continue  # This node was paused, or it left the membership on its own.
             if gone and (alive or len(gone) >= max(2, ring.size or 2)):
-                yield _parts(past, host, ring, gone, alive)
-    yield from _beside_each_other(past)
+                yield _make_partition_finding(history, host, ring, gone, alive)
+    yield from _detect_node_stuck_outside_ring(history)
 
 
-def _parts(past: History, host: HostLog, ring: RingChange, gone: frozenset[str], alive: frozenset[str]) -> Finding:
-    """Which part is the smaller one, as this node's ring shows it; none at a tie."""
-    sizes: dict[str, Value | None] = {"left": ring.size, "of": ring.size + len(gone)} if ring.size is not None else {}
-    since_ms = _since_ms(past, host, ring, gone)
-    kept = [entry for node in sorted(alive) for entry in _kept_token(past, node, ring)]
-    if kept:
-        sizes |= {"since": kept[0], "back": Before(kept[0], -float(kept[0].values[3]))}
-    if smaller_part(past, host, ring, gone):
+def _make_partition_finding(
+    history: LogHistory, host: HostLog, ring: RingChange, gone: frozenset[str], alive: frozenset[str]
+) -> Finding:
+    """Create the finding for a partition. It names the smaller side, or no nodes if the sides are equal."""
+    values: dict[str, FindingValue | None] = (
+        {"left": ring.size, "of": ring.size + len(gone)} if ring.size is not None else {}
+    )
+    since_ms = _estimate_detection_delay_ms(history, host, ring, gone)
+    stalls = [entry for node in sorted(alive) for entry in _find_token_stalls(history, node, ring)]
+    if stalls:
+        values |= {"since": stalls[0], "back": TimeBeforeEntry(stalls[0], -float(stalls[0].values[3]))}
+    if is_in_minority(history, host, ring, gone):
         alone = [host.name] if ring.size in (None, 1) else sorted(ring.members or ())
-        # with no log of the others nobody can tell whether they live
-        case = "each_alone" if _all_alone(past, ring) else "smaller" if alive else "unheard"
-        is_one = case == "smaller" and ring.size == 1 and len(gone) > 1
-        sizes |= _where_to_look(alone if is_one else ())
-        return found(alone, ring.entries, case, sizes, earlier_ms=since_ms, others=gone)
+        # Without logs from the other nodes, it is unknown whether they kept running.
+        case = "each_alone" if _are_all_isolated(history, ring) else "smaller" if alive else "unheard"
+        is_single_node = case == "smaller" and ring.size == 1 and len(gone) > 1
+        values |= _locate_fault(alone if is_single_node else ())
+        return make_finding(alone, ring.entries, case, values, earlier_ms=since_ms, others=gone)
     if ring.size == len(gone) or (ring.size is None and not alive):
-        return found([], ring.entries, "halves_live" if alive else "halves", earlier_ms=since_ms, others=gone)
-    is_one = len(alive) == 1 and ring.size not in (None, 1)
-    sizes |= _where_to_look(sorted(alive) if is_one else ())
-    return found(sorted(alive), ring.entries, "went_on", sizes, earlier_ms=since_ms)
+        return make_finding([], ring.entries, "halves_live" if alive else "halves", earlier_ms=since_ms, others=gone)
+    is_single_node = len(alive) == 1 and ring.size not in (None, 1)
+    values |= _locate_fault(sorted(alive) if is_single_node else ())
+    return make_finding(sorted(alive), ring.entries, "went_on", values, earlier_ms=since_ms)
 
 
-def _where_to_look(alone: Sequence[str]) -> dict[str, Value]:
-    """If all others lost one node and kept each other the fault is on its side; else it is between the parts."""
+def _locate_fault(alone: Sequence[str]) -> dict[str, FindingValue]:
+    """Return values that place the fault at a single isolated node, or else between the partitions."""
     return {"alone": alone} if alone else {"parts": True}
 
 
 @rule
-def quorum_twice(past: History) -> Iterator[Finding]:
-    """The smaller part has quorum again and nobody is back, while the others live on."""
-    for host in past.hosts:
-        for entry in host.of(*row.QUORATE):
-            ring, own = host.rings.last(entry.time_ns), host.ring_of(entry)
-            if ring is None or (own is not None and own.joined) or not smaller_part(past, host, ring, ring.gone):
+def quorum_twice(history: LogHistory) -> Iterator[Finding]:
+    """Detect a split brain: the minority regained quorum on its own while the other nodes kept running."""
+    for host in history.hosts:
+        for entry in host.iter_entries(*catalog.QUORATE):
+            ring, own_ring = host.rings.find_last_before(entry.time_ns), host.get_ring_change(entry)
+            if (
+                ring is None
+                or (own_ring is not None and own_ring.joined)
+                or not is_in_minority(history, host, ring, ring.gone)
+            ):
                 continue
-            if (start := host.starts.last(entry.time_ns)) is not None and start.time_ns > ring.time_ns:
+            if (start := host.starts.find_last_before(entry.time_ns)) is not None and start.time_ns > ring.time_ns:
                 continue
-            if alive := {node for node in ring.gone if lives_on(past, node, ring)}:
-                yield found([host.name], [entry], others=alive)
+            if alive := {node for node in ring.gone if kept_running(history, node, ring)}:
+                yield make_finding([host.name], [entry], others=alive)
 
 
-def _all_alone(past: History, ring: RingChange) -> bool:
-    """Do the logs of all nodes, or of three, show each of them alone at that time?"""
+def _are_all_isolated(history: LogHistory, ring: RingChange) -> bool:
+    """Return whether the logs of all nodes, or of at least three, show each node alone at that time."""
     alone = [
         host
-        for host in past.hosts
-        if any(one.size == 1 and one.gone for one in host.rings.within(ring.time_ns, 10, 10))
+        for host in history.hosts
+        if any(other_ring.size == 1 and other_ring.gone for other_ring in host.rings.find_within(ring.time_ns, 10, 10))
     ]
     return len(alone) > 2 or len(alone) == 1 + len(ring.gone)
 
 
-def _beside_each_other(past: History) -> Iterator[Finding]:
-    """One node has a working ring while another, in the same minute, cannot agree with anybody."""
-    for other in past.hosts:
-        trying = other.said(*row.NO_COMMIT)
-        if len([*trying.since(0)]) < TRIES:
+def _detect_node_stuck_outside_ring(history: LogHistory) -> Iterator[Finding]:
+    """Detect that one node has a working ring while another node repeatedly fails to form one."""
+    for other in history.hosts:
+        failed_commits = other.select(*catalog.NO_COMMIT)
+        if len([*failed_commits.iter_since(0)]) < MIN_FAILED_COMMITS:
             continue
-        for host in past.hosts:
+        for host in history.hosts:
             for ring in host.rings:
-                is_part = ring.size is not None and ring.size < len(past.hosts) and not ring.gone
-                if is_part and other.own not in (ring.members or ()) and trying.near(ring.time_ns, 30, 60):
-                    yield found([], [*ring.entries, trying[0]], "seeks", has_ring=[host.name], seeks=[other.name])
+                is_partial = ring.size is not None and ring.size < len(history.hosts) and not ring.gone
+                if (
+                    is_partial
+                    and other.local_id not in (ring.members or ())
+                    and failed_commits.has_any_within(ring.time_ns, 30, 60)
+                ):
+                    yield make_finding(
+                        [], [*ring.entries, failed_commits[0]], "seeks", has_ring=[host.name], seeks=[other.name]
+                    )
                     return
 
 
-# ------------------------------------------------------------------------------------------------- who came
+# Nodes that joined
 
 
 @rule
-def node_joined(past: History) -> Iterator[Finding]:
-    """A node came, or came back; told from the larger part."""
-    for host in past.hosts:
+def node_joined(history: LogHistory) -> Iterator[Finding]:
+    """Detect that nodes joined or rejoined. The smaller side is reported as the one that joined."""
+    for host in history.hosts:
         for ring in host.rings:
             new = ring.joined - ring.left
             if not new or (ring.members is not None and new >= ring.members and ring.size == len(new)):
-                continue  # the first ring of a node that just started is its own
-            before = ring.size - len(new) if ring.size is not None else 1
-            came = new
-            if len(new) > before or (len(new) == before and host.starting(ring.time_ns)):
-                came = frozenset([host.name]) if before == 1 else (ring.members or frozenset()) - new
-            yield found(sorted(came), ring.entries, size=ring.size)
+                continue  # The first ring of a node that has just started contains only that node.
+            previous_size = ring.size - len(new) if ring.size is not None else 1
+            newcomers = new
+            if len(new) > previous_size or (len(new) == previous_size and host.is_starting(ring.time_ns)):
+                newcomers = frozenset([host.name]) if previous_size == 1 else (ring.members or frozenset()) - new
+            yield make_finding(sorted(newcomers), ring.entries, size=ring.size)
 
 
 @rule
-def node_restarted(past: History) -> Iterator[Finding]:
-    """A node, or its corosync, started anew."""
-    for host in past.hosts:
-        for lines in _together([entry for entry in host.starts if entry.way != RECORDED]):
+def node_restarted(history: LogHistory) -> Iterator[Finding]:
+    """Detect that a node, or its corosync, started again."""
+    for host in history.hosts:
+        for lines in _group_by_start([entry for entry in host.starts if entry.channel != RECORD_CHANNEL]):
             booted = any(entry.process == "kernel" for entry in lines)
-            if booted or not host.stops.near(lines[0].time_ns, ONLY_COROSYNC_S, 0):  # else it is told with its stop
-                yield found([host.name], lines, "booted" if booted else "")
-        listed = [end for end in past.ends(host) if end.boot.way == RECORDED and not end.sure]
-        for end in (one for one in listed if listed[-1].boot.time_ns - one.boot.time_ns < ONE_NIGHT_S * SECOND):
-            yield found([host.name], [end.boot, end.last], "listed", since=end.last, until=end.boot)
+            # Otherwise, the finding for the shutdown covers the restart.
+            if booted or not host.stops.has_any_within(lines[0].time_ns, MAX_DAEMON_RESTART_S, 0):
+                yield make_finding([host.name], lines, "booted" if booted else "")
+        recorded_boots = [
+            end
+            for end in history.find_unclean_reboots(host)
+            if end.boot.channel == RECORD_CHANNEL and not end.is_certain
+        ]
+        for end in (
+            reboot
+            for reboot in recorded_boots
+            if recorded_boots[-1].boot.time_ns - reboot.boot.time_ns < RECENT_BOOTS_S * SECOND
+        ):
+            yield make_finding([host.name], [end.boot, end.last], "listed", since=end.last, until=end.boot)
 
 
-def _together(entries: Sequence[LogEntry]) -> Iterator[list[LogEntry]]:
-    """Lines of one start each: they follow one another closely, if slowly from the kernel's first on."""
+def _group_by_start(entries: Sequence[LogEntry]) -> Iterator[list[LogEntry]]:
+    """Split startup lines into one list per start. Lines of the same start are at most a minute apart."""
     run: list[LogEntry] = []
     for entry in entries:
         later = run and run[-1].time_ns != NO_TIME and entry.time_ns - run[-1].time_ns > 60 * SECOND
-        if run and (later or entry.template in (BOOTED, run[-1].template)):
+        if run and (later or entry.template in (BOOT_MARKER, run[-1].template)):
             yield run
             run = []
         run.append(entry)

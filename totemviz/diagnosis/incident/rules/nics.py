@@ -1,4 +1,4 @@
-"""Network cards, cables and addresses, which lie below corosync's links: as the kernel and ``ip`` tell of them."""
+"""Rules for NICs, cables, and IP addresses, based on kernel messages and `ip` output."""
 
 from __future__ import annotations
 
@@ -6,104 +6,131 @@ import re
 from collections.abc import Iterator
 from itertools import chain
 
-from totemviz.diagnosis.incident.finding import Finding, found, rule
-from totemviz.logcatalog.matcher import row
+from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
+from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import LogEntry
-from totemviz.replay.logs.combine import ADDRESS
-from totemviz.replay.logs.command_output import Cards, Interfaces, Links, Votes
-from totemviz.replay.logs.history import History, HostLog
+from totemviz.replay.logs.combine import IP_ADDRESS_PATTERN
+from totemviz.replay.logs.command_output import InterfacesFile, LinkStatus, NicStatus, QuorumStatus
+from totemviz.replay.logs.history import HostLog, LogHistory
 from totemviz.units import SECOND
 
-_VIRTUAL = re.compile(r"\b(?:tap|veth|fwbr|fwln|fwpr|docker|lo\b)")
+_VIRTUAL_NIC = re.compile(r"\b(?:tap|veth|fwbr|fwln|fwpr|docker|lo\b)")
 _E1000E = re.compile(r"(?:e1000e .* |WATCHDOG: )(\w+)(?:: Detected| \(e1000e\))")
-AT_ONCE_NS = 3 * SECOND
+SIMULTANEOUS_NS = 3 * SECOND
 
 
-def network(address: str) -> str:
-    """All but its last part."""
+def get_network_prefix(address: str) -> str:
+    """Return an IPv4 address without its last octet."""
     return address.rpartition(".")[0]
 
 
-def elsewhere(past: History, node: str, place: int) -> str:
-    """The node's address on this link if it alone is in another network than all others in corosync.conf; else ""."""
-    name = past.names.get(node, node)
-    here = {other: every[place] for other, every in past.addresses.items() if place < len(every)}
-    others = {network(address) for other, address in here.items() if other != name}
-    is_odd = len(here) > 2 and name in here and len(others) == 1 and network(here[name]) not in others
-    return here[name] if is_odd else ""
+def find_outlier_address(history: LogHistory, node: str, link_index: int) -> str:
+    """Return a node's address on a link if all other nodes share a different network, or else ""."""
+    name = history.names.get(node, node)
+    addresses = {
+        other: node_addresses[link_index]
+        for other, node_addresses in history.addresses.items()
+        if link_index < len(node_addresses)
+    }
+    others = {get_network_prefix(address) for other, address in addresses.items() if other != name}
+    is_outlier = (
+        len(addresses) > 2
+        and name in addresses
+        and len(others) == 1
+        and get_network_prefix(addresses[name]) not in others
+    )
+    return addresses[name] if is_outlier else ""
 
 
-def card_failures(host: HostLog) -> list[LogEntry]:
-    """When a real card of a running node lost its link or hung."""
+def find_nic_failures(host: HostLog) -> list[LogEntry]:
+    """Return the lines in which a physical NIC lost its link or hung, outside of startup and shutdown."""
     return [
         entry
-        for entry in sorted(host.of(*row.NIC_DOWN, *row.NIC_HANGS), key=lambda entry: entry.time_ns)
-        if not _VIRTUAL.search(entry.text) and not host.stopping(entry.time_ns) and not host.starting(entry.time_ns)
+        for entry in sorted(host.iter_entries(*catalog.NIC_DOWN, *catalog.NIC_HANGS), key=lambda entry: entry.time_ns)
+        if not _VIRTUAL_NIC.search(entry.text)
+        and not host.is_stopping(entry.time_ns)
+        and not host.is_starting(entry.time_ns)
     ]
 
 
 @rule
-def nic_down(past: History) -> Iterator[Finding]:
-    """The kernel reports the network card, the cable or the switch port; or ``ip`` shows a card without a link."""
-    failed = {host.name: lines for host in past.hosts if (lines := card_failures(host))}
+def nic_down(history: LogHistory) -> Iterator[Finding]:
+    """Detect a NIC that lost its link or hung, according to the kernel log or `ip` output."""
+    failed = {host.name: lines for host in history.hosts if (lines := find_nic_failures(host))}
     first_ns = min((lines[0].time_ns for lines in failed.values()), default=0)
-    at_once = [name for name, lines in failed.items() if lines[0].time_ns - first_ns <= AT_ONCE_NS]
+    simultaneous = [name for name, lines in failed.items() if lines[0].time_ns - first_ns <= SIMULTANEOUS_NS]
     for name, lines in failed.items():
-        hung = [entry for entry in lines if entry.template in row.NIC_HANGS]
-        card = next((one[1] for entry in hung if (one := _E1000E.search(entry.text))), None)
-        case = "e1000e" if card else "hung" if hung else "at_once" if len(at_once) > 1 and name in at_once else ""
-        yield found([name], lines, case, card=card)
-    spoken_to = {address for output in past.shown(Links) for address in output.addresses}
-    spoken_to = spoken_to.union(*(output.members.values() for output in past.shown(Votes)))
-    networks = {network(address) for address in spoken_to} - {""}
-    for cards in past.shown(Cards):
-        for address, card in cards.by_address.items():
-            if card in cards.without_link and network(address) in networks:
-                yield found([cards.host], cards.shows(card), "now", card=card, address=address)
+        hung = [entry for entry in lines if entry.template in catalog.NIC_HANGS]
+        nic = next((match[1] for entry in hung if (match := _E1000E.search(entry.text))), None)
+        case = (
+            "e1000e" if nic else "hung" if hung else "at_once" if len(simultaneous) > 1 and name in simultaneous else ""
+        )
+        yield make_finding([name], lines, case, card=nic)
+    cluster_addresses = {address for output in history.get_outputs(LinkStatus) for address in output.addresses}
+    cluster_addresses = cluster_addresses.union(
+        *(output.members.values() for output in history.get_outputs(QuorumStatus))
+    )
+    networks = {get_network_prefix(address) for address in cluster_addresses} - {""}
+    for nics in history.get_outputs(NicStatus):
+        for address, nic in nics.by_address.items():
+            if nic in nics.without_link and get_network_prefix(address) in networks:
+                yield make_finding([nics.host], nics.to_entries(nic), "now", card=nic, address=address)
 
 
 @rule
-def port_missing(past: History) -> Iterator[Finding]:
-    """A bridge, or a line of /etc/network/interfaces, names a card that does not exist."""
-    for host in past.hosts:
-        if lines := list(host.of(*row.PORT_MISSING)):
-            yield found([host.name], lines, card=lines[0].values[1])
-    named = (one["ports"].split() for output in past.shown(Interfaces) for one in output.all_of("ports"))
-    ports = [*chain(*named)]
-    for cards in past.shown(Cards):
-        idle = sorted(cards.without_link - {*cards.by_address.values()})
+def port_missing(history: LogHistory) -> Iterator[Finding]:
+    """Detect that a bridge or /etc/network/interfaces refers to a NIC that doesn't exist."""
+    for host in history.hosts:
+        if lines := list(host.iter_entries(*catalog.PORT_MISSING)):
+            yield make_finding([host.name], lines, card=lines[0].values[1])
+    port_lists = (
+        fields["ports"].split()
+        for output in history.get_outputs(InterfacesFile)
+        for fields in output.get_matches("ports")
+    )
+    ports = [*chain(*port_lists)]
+    for nics in history.get_outputs(NicStatus):
+        idle = sorted(nics.without_link - {*nics.by_address.values()})
         for port in ports:
-            if "lo" in cards.lines and port not in cards.lines:
-                alike = [card for card in idle if card.startswith(port)] or idle
-                new = alike[0] if len(alike) == 1 else None
-                yield found([cards.host], cards.shows(*alike), "now", card=port, idle=", ".join(alike), new=new)
+            if "lo" in nics.lines and port not in nics.lines:
+                similar = [nic for nic in idle if nic.startswith(port)] or idle
+                new = similar[0] if len(similar) == 1 else None
+                yield make_finding(
+                    [nics.host], nics.to_entries(*similar), "now", card=port, idle=", ".join(similar), new=new
+                )
 
 
-def own_addresses(past: History, links: Links) -> list[Finding]:
-    """Why a node without any link is reached by nobody: its own address leads to itself, or is on none of its cards."""
-    if inner := [one for one in links.addresses if one.startswith("127.")]:
-        return [found([links.own or links.host], links.shows("own"), "loopback", address=inner[0])]
-    cards = next((one for one in past.shown(Cards) if one.host == links.host), None)
-    return [] if cards is None else [*_on_no_card(cards, links.addresses)]
+def check_own_addresses(history: LogHistory, links: LinkStatus) -> list[Finding]:
+    """Return findings if corosync's own address is a loopback address or isn't assigned to any NIC."""
+    if loopbacks := [address for address in links.addresses if address.startswith("127.")]:
+        return [make_finding([links.local_id or links.host], links.to_entries("own"), "loopback", address=loopbacks[0])]
+    nics = next((output for output in history.get_outputs(NicStatus) if output.host == links.host), None)
+    return [] if nics is None else [*_find_unassigned_addresses(nics, links.addresses)]
 
 
-def _on_no_card(cards: Cards, addresses: list[str]) -> Iterator[Finding]:
-    """Of corosync's own addresses those that no card has; one that is down without any may be the one."""
+def _find_unassigned_addresses(nics: NicStatus, addresses: list[str]) -> Iterator[Finding]:
+    """Yield a finding for each address that no NIC has, naming any unconfigured NIC that is down."""
     for address in addresses:
-        if ADDRESS.fullmatch(address) and "127.0.0.1" in cards.by_address and address not in cards.by_address:
-            idle = sorted(cards.without_link - {*cards.by_address.values()})
-            lines = cards.shows(*(idle or sorted({*cards.by_address.values()} - {"lo"})))
+        if IP_ADDRESS_PATTERN.fullmatch(address) and "127.0.0.1" in nics.by_address and address not in nics.by_address:
+            idle = sorted(nics.without_link - {*nics.by_address.values()})
+            lines = nics.to_entries(*(idle or sorted({*nics.by_address.values()} - {"lo"})))
             case = "idle_card" if idle else ""
-            yield found([cards.host], lines, case, address=address, idle=", ".join(idle), card=next(iter(idle), None))
+            yield make_finding(
+                [nics.host], lines, case, address=address, idle=", ".join(idle), card=next(iter(idle), None)
+            )
 
 
 @rule
-def own_address(past: History) -> Iterator[Finding]:
-    """Corosync's own address is not this machine's."""
-    for links in past.shown(Links):
-        dead = [node for node, to in links.by_node().items() if not any(to.values())]
-        yield from own_addresses(past, links) if dead else ()
-    for cards in past.shown(Cards):
-        alone = [one for one in past.shown(Votes) if one.host == cards.host and one.nodes == 1]
-        named = {address for one in alone for node, address in one.members.items() if node == one.own}
-        yield from _on_no_card(cards, sorted(named.union(past.addresses.get(cards.host, ()))))
+def own_address(history: LogHistory) -> Iterator[Finding]:
+    """Detect that corosync's own address doesn't belong to this host."""
+    for links in history.get_outputs(LinkStatus):
+        dead = [node for node, link_states in links.group_by_node().items() if not any(link_states.values())]
+        yield from check_own_addresses(history, links) if dead else ()
+    for nics in history.get_outputs(NicStatus):
+        isolated = [
+            output
+            for output in history.get_outputs(QuorumStatus)
+            if output.host == nics.host and output.node_count == 1
+        ]
+        named = {address for output in isolated for node, address in output.members.items() if node == output.local_id}
+        yield from _find_unassigned_addresses(nics, sorted(named.union(history.addresses.get(nics.host, ()))))

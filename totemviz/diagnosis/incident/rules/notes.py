@@ -1,86 +1,94 @@
-"""Good to know: what this cluster's own numbers say beside what happened."""
+"""Rules for informational notes about the cluster's own settings and numbers."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
 from totemviz.corosync.conf import CorosyncConf
-from totemviz.diagnosis.incident.finding import Finding, found, rule
+from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
 from totemviz.diagnosis.incident.rules.links import node_unreachable
-from totemviz.diagnosis.incident.rules.ring import STOOD_STILL
-from totemviz.diagnosis.lint.quorum_rules import quorum_arithmetic
+from totemviz.diagnosis.incident.rules.ring import PAUSE_MESSAGES
+from totemviz.diagnosis.lint.quorum_rules import calculate_votes
 from totemviz.diagnosis.lint.rules import WATCHDOG_MS
-from totemviz.logcatalog.matcher import row
-from totemviz.replay.logs.command_output import Votes
-from totemviz.replay.logs.history import EXPIRED, History, amount
+from totemviz.logcatalog.matcher import catalog
+from totemviz.replay.logs.command_output import QuorumStatus
+from totemviz.replay.logs.history import IMMINENT_RESET_TEMPLATES, LogHistory, parse_number
 from totemviz.replay.logs.ring_changes import SEQ_STEP
 
 MANY_RINGS = 100_000
-LONG_MS = 25_000
-"""Token and consensus of a cluster whose timeouts somebody has made long."""
+LONG_TIMEOUTS_MS = 25_000
+"""A sum of the token and consensus timeouts above this value means that they were raised manually."""
 
 
 @rule
-def many_rings(past: History) -> Iterator[Finding]:
-    """The ring's number tells how often one was formed since the cluster was made."""
-    seq = max((ring.seq for host in past.hosts for ring in host.rings), default=0)
+def many_rings(history: LogHistory) -> Iterator[Finding]:
+    """Detect a ring sequence number that shows an unusually high number of past membership changes."""
+    seq = max((ring.seq for host in history.hosts for ring in host.rings), default=0)
     if seq > MANY_RINGS * SEQ_STEP:
-        yield found([], [], seq=seq, rings=f"{seq // SEQ_STEP:,}")
+        yield make_finding([], [], seq=seq, rings=f"{seq // SEQ_STEP:,}")
 
 
 @rule
-def long_timeouts(past: History) -> Iterator[Finding]:
-    """Corosync itself says how long it waits for a lost node."""
-    lost = past.of(*row.TOKEN_LOST)
-    if (still_ms := max((sum(map(amount, entry.values)) for entry in lost), default=0.0)) > LONG_MS:
-        yield found([], [], still=still_ms)
+def long_timeouts(history: LogHistory) -> Iterator[Finding]:
+    """Detect unusually long token and consensus timeouts in corosync's token loss message."""
+    lost = history.iter_entries(*catalog.TOKEN_LOST)
+    if (timeouts_ms := max((sum(map(parse_number, entry.values)) for entry in lost), default=0.0)) > LONG_TIMEOUTS_MS:
+        yield make_finding([], [], still=timeouts_ms)
 
 
 @rule
-def few_left(past: History) -> Iterator[Finding]:
-    """After a planned shutdown those that are left may be just enough."""
-    latest, count = past.latest_ring, len(past.ids)
+def few_left(history: LogHistory) -> Iterator[Finding]:
+    """Detect that the nodes that remain after a shutdown are just enough for quorum."""
+    latest, count = history.latest_ring, len(history.ids)
     size = latest.size if latest is not None else None
-    is_planned = any(host.stops for host in past.hosts) or any(ring.gone for host in past.hosts for ring in host.rings)
+    is_planned = any(host.stops for host in history.hosts) or any(
+        ring.gone for host in history.hosts for ring in host.rings
+    )
     if is_planned and size is not None and 2 * (size - 1) <= count < 2 * size < 2 * count:
-        yield found([], [], size=size, count=count)
+        yield make_finding([], [], size=size, count=count)
 
 
 @rule
-def own_timeouts(past: History) -> Iterator[Finding]:
-    """The arithmetic of this cluster's corosync.conf, set against what happened."""
-    lost = any(ring.gone for host in past.hosts for ring in host.rings) or any(past.shown(Votes))
-    if (conf := past.conf) is None or not (lost or any(past.of(*row.TOKEN_LOST))):
+def own_timeouts(history: LogHistory) -> Iterator[Finding]:
+    """Report the timeouts and votes in the cluster's corosync.conf, and compare them with the incident."""
+    lost = any(ring.gone for host in history.hosts for ring in host.rings) or any(history.get_outputs(QuorumStatus))
+    if (conf := history.conf) is None or not (lost or any(history.iter_entries(*catalog.TOKEN_LOST))):
         return
-    totem, votes = conf.totem, quorum_arithmetic(conf)
-    if past.logs.tallies:
-        sums = {"token_ms": totem.token_ms, "consensus_ms": totem.consensus_ms, "silent_ms": totem.silent_death_ms}
-        yield found([], [], "", sums, quorum=votes.quorum, expected=votes.expected, may_fail=votes.may_fail)
-    yield from _against_pauses(past, conf)
-    if any(past.of(*EXPIRED)):
-        left_ms = float(max(0, WATCHDOG_MS - totem.silent_death_ms))
-        yield found([], [], "watchdog", silent=float(totem.silent_death_ms), left=left_ms)
-    if len(conf.links) == 1 and any(True for _ in node_unreachable(past)):
-        yield found([], [], "one_link")
+    totem, votes = conf.totem, calculate_votes(conf)
+    if history.logs.file_stats:
+        timeouts = {
+            "token_ms": totem.token_ms,
+            "consensus_ms": totem.consensus_ms,
+            "silent_ms": totem.failure_detection_ms,
+        }
+        yield make_finding([], [], "", timeouts, quorum=votes.quorum, expected=votes.expected, may_fail=votes.may_fail)
+    yield from _compare_pauses_with_timeout(history, conf)
+    if any(history.iter_entries(*IMMINENT_RESET_TEMPLATES)):
+        left_ms = float(max(0, WATCHDOG_MS - totem.failure_detection_ms))
+        yield make_finding([], [], "watchdog", silent=float(totem.failure_detection_ms), left=left_ms)
+    if len(conf.links) == 1 and any(True for _ in node_unreachable(history)):
+        yield make_finding([], [], "one_link")
 
 
-def _against_pauses(past: History, conf: CorosyncConf) -> Iterator[Finding]:
-    """A pause that was longer than the token timeout, and what a longer one would have cost."""
-    pauses = [entry.values for entry in past.of(*STOOD_STILL)]
-    stood_ms = max((amount(values[-2] if len(values) > 1 else values[0]) for values in pauses), default=0.0)
-    if stood_ms > conf.totem.token_ms:
-        wanted_ms = -(-round(stood_ms) // 1000) * 1000 + 1000
-        dead_ms = 2.2 * wanted_ms
-        yield found([], [], "pause", stood=stood_ms, token_ms=conf.totem.token_ms, wanted_ms=wanted_ms, dead=dead_ms)
+def _compare_pauses_with_timeout(history: LogHistory, conf: CorosyncConf) -> Iterator[Finding]:
+    """Yield a note if a pause exceeded the token timeout, with the cost of a sufficiently long timeout."""
+    pauses = [entry.values for entry in history.iter_entries(*PAUSE_MESSAGES)]
+    pause_ms = max((parse_number(values[-2] if len(values) > 1 else values[0]) for values in pauses), default=0.0)
+    if pause_ms > conf.totem.token_ms:
+        needed_token_ms = -(-round(pause_ms) // 1000) * 1000 + 1000
+        dead_ms = 2.2 * needed_token_ms
+        yield make_finding(
+            [], [], "pause", stood=pause_ms, token_ms=conf.totem.token_ms, wanted_ms=needed_token_ms, dead=dead_ms
+        )
 
 
 @rule
-def node_not_in_conf(past: History) -> Iterator[Finding]:
-    """The cluster expects more votes than the nodelist and the quorum device give: a node is missing in the file."""
-    if (conf := past.conf) is None:
+def node_not_in_conf(history: LogHistory) -> Iterator[Finding]:
+    """Detect more expected votes than the nodelist and QDevice provide, so the file lacks a node."""
+    if (conf := history.conf) is None:
         return
     listed = sum(node.votes for node in conf.nodes) + (conf.quorum.device or 0)
-    for output in past.shown(Votes):
+    for output in history.get_outputs(QuorumStatus):
         if output.expected > listed and output.has_device == (conf.quorum.device is not None):
-            yield found([], output.shows("Expected votes"), expected=output.expected, listed=listed)
+            yield make_finding([], output.to_entries("Expected votes"), expected=output.expected, listed=listed)
             return

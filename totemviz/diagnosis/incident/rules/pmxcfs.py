@@ -1,138 +1,152 @@
-"""pmxcfs and the services under it: a ring that never got ready, and /etc/pve that is read-only, behind or gone."""
+"""Rules for pmxcfs: synchronization that never completes, and a blocked or missing /etc/pve."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from itertools import zip_longest
 
-from totemviz.diagnosis.incident.finding import Finding, also, found, rule
+from totemviz.diagnosis.incident.finding import Finding, also, make_finding, rule
 from totemviz.diagnosis.incident.rules.startup import KILLED
-from totemviz.logcatalog.matcher import PMXCFS, row
+from totemviz.logcatalog.matcher import PMXCFS, catalog
 from totemviz.replay.logs import NO_TIME, LogEntry
-from totemviz.replay.logs.command_output import FileSystem, Votes
-from totemviz.replay.logs.history import History, HostLog, amount
+from totemviz.replay.logs.command_output import ClusterMembersFile, QuorumStatus
+from totemviz.replay.logs.history import HostLog, LogHistory, parse_number
 from totemviz.replay.logs.ring_changes import SEQ_STEP
-from totemviz.replay.logs.time_index import Moments
+from totemviz.replay.logs.time_index import TimeIndex
 from totemviz.units import SECOND
 
-BLOCKED_FROM = 20
-"""Retries come ten a second; a change of the ring alone takes some."""
+MIN_BLOCKED_RETRIES = 20
+"""The retry count at which pmxcfs counts as blocked.
+
+It retries 10 times per second, and a normal membership change causes a few retries.
+"""
 NOT_SYNCED_AFTER_S = 10.0
 DAY_S = 86_400.0
-PMXCFS_STARTS_NS = 10 * SECOND
+PMXCFS_STARTUP_NS = 10 * SECOND
 
 
 @rule
-def sync_not_completed(past: History) -> Iterator[Finding]:
-    """A ring stands, but its services never finished their synchronisation: nobody may send."""
-    for host in past.hosts:
+def sync_not_completed(history: LogHistory) -> Iterator[Finding]:
+    """Detect a membership whose service synchronization never completed, which blocks all messages."""
+    for host in history.hosts:
         formed = [ring for ring in host.rings if ring.ring_id]
         complete_log = any(ring.completed for ring in formed)
         for ring, following in zip_longest(formed, formed[1:]):
             between = following is not None and following.seq - ring.seq > SEQ_STEP
             if ring.completed or ring.time_ns == NO_TIME or between or ring.size == 1:
-                continue  # other rings came between, in lines that are not here; or there is nobody to agree with
+                # Either the log omits rings that came in between, or there is no other node to synchronize with.
+                continue
             end_ns = following.time_ns if following is not None else host.entries[-1].time_ns
-            stood_s = (end_ns - ring.time_ns) / SECOND
-            wait = host.said(*row.RETRY, *row.SEND_REFUSED).first(ring.time_ns + 1)
+            duration_s = (end_ns - ring.time_ns) / SECOND
+            wait = host.select(*catalog.RETRY, *catalog.SEND_REFUSED).find_first_since(ring.time_ns + 1)
             waits = [wait] if wait is not None and wait.time_ns <= end_ns else []
-            if (waits and stood_s > 2) or (complete_log and NOT_SYNCED_AFTER_S < stood_s < DAY_S):
+            if (waits and duration_s > 2) or (complete_log and NOT_SYNCED_AFTER_S < duration_s < DAY_S):
                 last = ring.joined if len(ring.joined) < (ring.size or 0) else ()
-                yield found([host.name], [*ring.entries, *waits], lasted=stood_s * 1000, last=last)
+                yield make_finding([host.name], [*ring.entries, *waits], lasted=duration_s * 1000, last=last)
 
 
 @rule
-def pmxcfs_blocked(past: History) -> Iterator[Finding]:
-    """Pmxcfs runs, but /etc/pve cannot be written."""
-    for host in past.hosts:
-        for case, lines in _blocked(host):
+def pmxcfs_blocked(history: LogHistory) -> Iterator[Finding]:
+    """Detect that pmxcfs is running but /etc/pve isn't writable."""
+    for host in history.hosts:
+        for case, lines in _iter_blocking_symptoms(host):
             if lines:
-                yield found([host.name], sorted(lines, key=lambda entry: entry.time_ns), case)
+                yield make_finding([host.name], sorted(lines, key=lambda entry: entry.time_ns), case)
                 break
 
 
-def _blocked(host: HostLog) -> Iterator[tuple[str, Sequence[LogEntry]]]:
-    """Ways in which it shows, the surest first, each with why."""
-    retries = [entry for entry in host.of(*row.RETRY) if entry.values[0] in ("cpg_send_message", "cpg_join")]
-    unsent = [entry for entry in retries if amount(entry.values[1]) >= BLOCKED_FROM]
-    no_quorum = (*row.RESYNC, *row.NO_QUORUM)
-    others = host.of(*row.SEND_REFUSED, *no_quorum, *row.OUT_OF_THE_GROUP, *row.NO_LOCK, *row.NO_CERTIFICATES)
-    lines = unsent + [entry for entry in others if not host.stopping(entry.time_ns)]
+def _iter_blocking_symptoms(host: HostLog) -> Iterator[tuple[str, Sequence[LogEntry]]]:
+    """Yield (case, lines) for each symptom of a blocked pmxcfs, most reliable first. Lines can be empty."""
+    retries = [
+        entry for entry in host.iter_entries(*catalog.RETRY) if entry.values[0] in ("cpg_send_message", "cpg_join")
+    ]
+    unsent = [entry for entry in retries if parse_number(entry.values[1]) >= MIN_BLOCKED_RETRIES]
+    no_quorum = (*catalog.RESYNC, *catalog.NO_QUORUM)
+    others = host.iter_entries(
+        *catalog.SEND_REFUSED, *no_quorum, *catalog.OUT_OF_THE_GROUP, *catalog.NO_LOCK, *catalog.NO_CERTIFICATES
+    )
+    lines = unsent + [entry for entry in others if not host.is_stopping(entry.time_ns)]
     templates = {entry.template for entry in lines}
-    if templates & {*row.OUT_OF_THE_GROUP}:
+    if templates & {*catalog.OUT_OF_THE_GROUP}:
         yield "out_of_the_group", lines
-    for case, only in (("no_lock", row.NO_LOCK), ("at_start", row.NO_CERTIFICATES), ("no_quorum", no_quorum)):
-        if templates and templates <= {*only, *row.NO_CERTIFICATES}:
+    for case, only in (("no_lock", catalog.NO_LOCK), ("at_start", catalog.NO_CERTIFICATES), ("no_quorum", no_quorum)):
+        if templates and templates <= {*only, *catalog.NO_CERTIFICATES}:
             yield case, lines
     yield "", lines
-    refused = list(host.of(*row.NO_HA_WRITE))
-    without = any("Permission denied" in entry.text for entry in refused)  # so says pmxcfs without quorum
-    yield "no_quorum" if without else "no_ha_lock", refused
-    yield "no_corosync", _without_corosync(host)
-    yield "no_states", _without_states(host)
+    refused = list(host.iter_entries(*catalog.NO_HA_WRITE))
+    # pmxcfs returns this error without quorum.
+    is_inquorate = any("Permission denied" in entry.text for entry in refused)
+    yield "no_quorum" if is_inquorate else "no_ha_lock", refused
+    yield "no_corosync", _find_failed_connects(host)
+    yield "no_states", _find_stalled_sync(host)
 
 
-def _without_states(host: HostLog) -> list[LogEntry]:
-    """Where pmxcfs could not finish its own synchronisation for long: nobody writes meanwhile."""
-    done = Moments(entry for entry in host.of(*row.DATA_SYNCED) if entry.tag == "dcdb")
-    for entry in host.of(*row.DATA_SYNCING):
-        end_ns = (done.first(entry.time_ns) or host.entries[-1]).time_ns
+def _find_stalled_sync(host: HostLog) -> list[LogEntry]:
+    """Return the first line of a pmxcfs synchronization that took too long and blocked writes, if any."""
+    done = TimeIndex(entry for entry in host.iter_entries(*catalog.DATA_SYNCED) if entry.tag == "dcdb")
+    for entry in host.iter_entries(*catalog.DATA_SYNCING):
+        end_ns = (done.find_first_since(entry.time_ns) or host.entries[-1]).time_ns
         if entry.tag == "dcdb" and NO_TIME < entry.time_ns < end_ns - NOT_SYNCED_AFTER_S * SECOND:
             return [entry]
     return []
 
 
-def _without_corosync(host: HostLog) -> list[LogEntry]:
-    """Where pmxcfs looked for corosync in vain, again and again: once or twice it does so at every start."""
-    tries = list(host.of(*row.NO_COROSYNC))
+def _find_failed_connects(host: HostLog) -> list[LogEntry]:
+    """Return pmxcfs's repeated failures to connect to corosync. One or two are normal at startup."""
+    tries = list(host.iter_entries(*catalog.NO_COROSYNC))
     if len({entry.stamp for entry in tries}) < 2:
         return []
-    came = any(entry.time_ns > tries[-1].time_ns for entry in host.of(*row.PMXCFS_HAS_QUORUM, *row.PMXCFS_MEMBERS))
-    return [] if came else tries
+    has_connected = any(
+        entry.time_ns > tries[-1].time_ns
+        for entry in host.iter_entries(*catalog.PMXCFS_HAS_QUORUM, *catalog.PMXCFS_MEMBERS)
+    )
+    return [] if has_connected else tries
 
 
 @rule
-def data_differed(past: History) -> Iterator[Finding]:
-    """The hourly comparison found another tree on this node than on the others."""
-    for host in past.hosts:
-        for entry in host.of(*row.DATA_DIFFERED):
-            synced = host.said(*row.DATA_SYNCED).first(entry.time_ns + 1)
+def data_differed(history: LogHistory) -> Iterator[Finding]:
+    """Detect that the hourly data verification found a different tree on this node than on the others."""
+    for host in history.hosts:
+        for entry in host.iter_entries(*catalog.DATA_DIFFERED):
+            synced = host.select(*catalog.DATA_SYNCED).find_first_since(entry.time_ns + 1)
             lines = [entry, *([synced] if synced is not None else [])]
-            yield found([host.name], lines, says_why=True, until=synced)
+            yield make_finding([host.name], lines, is_explained=True, until=synced)
 
 
 @rule
-def pmxcfs_missing(past: History) -> Iterator[Finding]:
-    """Other programs look for pmxcfs in vain; for moments they do so at every start of it."""
-    for host in past.hosts:
-        if ended := _pmxcfs_ended(host):
-            answers = (one for one in host.entries if one.process == PMXCFS and one.time_ns > ended[0].time_ns)
-            again = next(answers, None)
+def pmxcfs_missing(history: LogHistory) -> Iterator[Finding]:
+    """Detect that pmxcfs crashed or that other services can't reach it, except briefly at startup."""
+    for host in history.hosts:
+        if ended := _find_pmxcfs_crashes(host):
+            answers = (entry for entry in host.entries if entry.process == PMXCFS and entry.time_ns > ended[0].time_ns)
+            restart = next(answers, None)
             killed = KILLED in ended[0].text
-            no_memory = host.said(*row.OUT_OF_MEMORY).near(ended[0].time_ns, 5, 5)
-            case = "ended" if again is None else "for_want_of_memory" if no_memory else "ran_again"
-            yield found([host.name], ended, case, again=again, killed=killed or None, crashed=not killed or None)
+            no_memory = host.select(*catalog.OUT_OF_MEMORY).has_any_within(ended[0].time_ns, 5, 5)
+            case = "ended" if restart is None else "for_want_of_memory" if no_memory else "ran_again"
+            yield make_finding(
+                [host.name], ended, case, again=restart, killed=killed or None, crashed=not killed or None
+            )
             continue
-        tries = sorted(host.of(*row.NO_PMXCFS), key=lambda entry: entry.time_ns)
+        tries = sorted(host.iter_entries(*catalog.NO_PMXCFS), key=lambda entry: entry.time_ns)
         answered = [entry for entry in host.entries if entry.process == PMXCFS]
-        if tries and not (answered and answered[-1].time_ns > tries[0].time_ns - PMXCFS_STARTS_NS):
-            yield found([host.name], tries)
+        if tries and not (answered and answered[-1].time_ns > tries[0].time_ns - PMXCFS_STARTUP_NS):
+            yield make_finding([host.name], tries)
 
 
-def _pmxcfs_ended(host: HostLog) -> list[LogEntry]:
-    """Where it was killed or crashed while nobody stopped it."""
-    ended = [entry for entry in host.of(*row.PMXCFS_EXITED) if "code=exited" not in entry.text]
-    ended += [entry for entry in host.of(*row.SEGFAULT) if "pmxcfs[" in entry.text]
-    if not (ended or any(host.of(*row.PMXCFS_EXITED, *row.PMXCFS_FAILED))):
-        ended = list(host.of(*row.PMXCFS_AGAIN))
-    return [entry for entry in ended if not host.stopping(entry.time_ns)]
+def _find_pmxcfs_crashes(host: HostLog) -> list[LogEntry]:
+    """Return the lines that show that pmxcfs crashed or was killed outside a planned shutdown."""
+    ended = [entry for entry in host.iter_entries(*catalog.PMXCFS_EXITED) if "code=exited" not in entry.text]
+    ended += [entry for entry in host.iter_entries(*catalog.SEGFAULT) if "pmxcfs[" in entry.text]
+    if not (ended or any(host.iter_entries(*catalog.PMXCFS_EXITED, *catalog.PMXCFS_FAILED))):
+        ended = list(host.iter_entries(*catalog.PMXCFS_AGAIN))
+    return [entry for entry in ended if not host.is_stopping(entry.time_ns)]
 
 
 @also("pmxcfs_missing")
-def _takes_no_part(past: History) -> Iterator[Finding]:
-    """A node that is in the ring, and whose pmxcfs the others miss."""
-    in_ring = {node for output in past.shown(Votes) for node in output.members}
-    for files in past.shown(FileSystem):
-        for one in files.told:
-            if one["online"] == "0" and one["id"] in in_ring:
-                yield found([one["name"]], files.shows(one["name"]), "takes_no_part")
+def _detect_member_without_pmxcfs(history: LogHistory) -> Iterator[Finding]:
+    """Detect a node that is in the corosync membership but that pmxcfs lists as offline."""
+    in_ring = {node for output in history.get_outputs(QuorumStatus) for node in output.members}
+    for files in history.get_outputs(ClusterMembersFile):
+        for member in files.matches:
+            if member["online"] == "0" and member["id"] in in_ring:
+                yield make_finding([member["name"]], files.to_entries(member["name"]), "takes_no_part")

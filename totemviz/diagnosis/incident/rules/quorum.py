@@ -1,4 +1,4 @@
-"""Quorum: who lost it, who waits for it, and what the quorum device does; told by logs and by ``pvecm status``."""
+"""Rules for quorum and the QDevice, based on logs and `pvecm status` output."""
 
 from __future__ import annotations
 
@@ -6,315 +6,376 @@ import re
 from collections.abc import Iterator, Sequence
 
 from totemviz.corosync.vote_table import majority
-from totemviz.diagnosis.incident.finding import Finding, Value, also, found, rule
-from totemviz.diagnosis.incident.rules.membership import announced, silently_gone
-from totemviz.logcatalog.matcher import row
+from totemviz.diagnosis.incident.finding import Finding, FindingValue, also, make_finding, rule
+from totemviz.diagnosis.incident.rules.membership import find_clean_leavers, find_unclean_leavers
+from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import LogEntry
-from totemviz.replay.logs.command_output import Device, FileSystem, Guests, Links, Votes
-from totemviz.replay.logs.history import EXPIRED, History, HostLog, amount
+from totemviz.replay.logs.command_output import (
+    ClusterMembersFile,
+    HaManagerStatus,
+    LinkStatus,
+    QdeviceToolStatus,
+    QuorumStatus,
+)
+from totemviz.replay.logs.history import IMMINENT_RESET_TEMPLATES, HostLog, LogHistory, parse_number
 from totemviz.units import SECOND
 
 DAY_S = 86_400.0
-"""What seems to last longer is a clock that was set, or a line that is missing."""
-ALONE_NS = 5 * SECOND
-"""By then the others would have been seen."""
-AWAITED_NS = 60 * SECOND
-"""So long after its start a node has quorum, if the others were up."""
-LATE_MS = 20_000
-DEVICE_LATE_MS = 3000
-"""Usually the device's vote is there within a second."""
-NO_DEVICE = (*row.QDEVICE_VOTE_LOST, *row.NO_QNETD, *row.QDEVICE_EXITED)
-_NO_VOTE = re.compile(r"\bN?A,NV,|\bNA,")
-_SUMS = "Quorate", "Total votes", "Quorum"
+"""A longer apparent duration is caused by a clock change or a missing line."""
+PEER_DISCOVERY_NS = 5 * SECOND
+"""The time within which a node that has started sees the other running nodes."""
+QUORUM_AFTER_BOOT_NS = 60 * SECOND
+"""The time within which a node normally has quorum after it starts, if the other nodes are online."""
+QDEVICE_TIMEOUT_MS = 20_000
+QDEVICE_SLOW_MS = 3000
+"""The delay at which the QDevice's vote counts as late. It normally arrives within a second."""
+QDEVICE_LOST_MESSAGES = (*catalog.QDEVICE_VOTE_LOST, *catalog.NO_QNETD, *catalog.QDEVICE_EXITED)
+_NO_QDEVICE_VOTE_FLAGS = re.compile(r"\bN?A,NV,|\bNA,")
+_VOTE_FIELDS = "Quorate", "Total votes", "Quorum"
 
 
-# ------------------------------------------------------------------------------------------------- lost
+# Loss of quorum in logs
 
 
 @rule
-def quorum_lost(past: History) -> Iterator[Finding]:
-    """Nodes had quorum and lost it, or have none now."""
-    for host in past.hosts:
-        told = host.said(*row.NOT_QUORATE)
-        lost = list(host.of(*row.NOT_QUORATE))
-        lost += [entry for entry in host.of(*row.PMXCFS_LOST_QUORUM) if not told.near(entry.time_ns, 5, 5)]
-        is_back = bool(lost) and _has_quorum_again(past, host, max(entry.time_ns for entry in lost))
+def quorum_lost(history: LogHistory) -> Iterator[Finding]:
+    """Detect that a node lost quorum, except during a shutdown or a corosync restart."""
+    for host in history.hosts:
+        corosync_losses = host.select(*catalog.NOT_QUORATE)
+        lost = list(host.iter_entries(*catalog.NOT_QUORATE))
+        lost += [
+            entry
+            for entry in host.iter_entries(*catalog.PMXCFS_LOST_QUORUM)
+            if not corosync_losses.has_any_within(entry.time_ns, 5, 5)
+        ]
+        has_recovered = bool(lost) and _has_quorum_again(history, host, max(entry.time_ns for entry in lost))
         for entry in lost:
-            back = host.said(*row.QUORATE, *row.PMXCFS_HAS_QUORUM).first(entry.time_ns + 1)
-            soon = back is not None and back.time_ns <= entry.time_ns + 60 * SECOND
-            restarted = soon and host.said(*row.COROSYNC_GONE).near(entry.time_ns, 5, 2)
-            if not (restarted or host.stopping(entry.time_ns, 30, 2) or _all_stopped(past, host, entry)):
-                ring = host.ring_of(entry)
-                is_planned = ring is not None and bool(ring.gone) and ring.gone <= announced(past, host, ring)
-                case = "planned" if is_planned else "over" if is_back else ""
-                spared = _not_reset(past, host, entry)
-                yield found([host.name], [entry], case, _rest(past, host, entry), until=back, spared=spared)
+            regained = host.select(*catalog.QUORATE, *catalog.PMXCFS_HAS_QUORUM).find_first_since(entry.time_ns + 1)
+            soon = regained is not None and regained.time_ns <= entry.time_ns + 60 * SECOND
+            restarted = soon and host.select(*catalog.COROSYNC_GONE).has_any_within(entry.time_ns, 5, 2)
+            if not (restarted or host.is_stopping(entry.time_ns, 30, 2) or _is_cluster_shutdown(history, host, entry)):
+                ring = host.get_ring_change(entry)
+                is_planned = (
+                    ring is not None and bool(ring.gone) and ring.gone <= find_clean_leavers(history, host, ring)
+                )
+                case = "planned" if is_planned else "over" if has_recovered else ""
+                spared = _escaped_fencing(history, host, entry)
+                yield make_finding(
+                    [host.name],
+                    [entry],
+                    case,
+                    _count_remaining_nodes(history, host, entry),
+                    until=regained,
+                    spared=spared,
+                )
 
 
 @also("quorum_lost")
-def _without_quorum_now(past: History) -> Iterator[Finding]:
-    """Nodes that have none at the moment, and nobody is known who has."""
-    outputs = past.shown(Votes)
-    others_have_it = any(output.quorate for output in outputs)
-    apart = _do_not_meet(outputs)
+def _detect_no_quorum_in_status(history: LogHistory) -> Iterator[Finding]:
+    """Detect nodes whose status shows no quorum while no other node is known to have it."""
+    outputs = history.get_outputs(QuorumStatus)
+    is_any_quorate = any(output.quorate for output in outputs)
+    apart = _are_disjoint(outputs)
     for output in outputs:
-        if output.quorate is False and not (_waits_for_all(output) or others_have_it or apart):
-            yield _without_quorum(past, output)
-    for ha in past.shown(Guests):
-        if ha.without_quorum and not outputs:
-            yield found([ha.without_quorum], ha.shows("quorum"), "of_ha")
+        if output.quorate is False and not (_is_waiting_for_all(output) or is_any_quorate or apart):
+            yield _make_no_quorum_finding(history, output)
+    for ha in history.get_outputs(HaManagerStatus):
+        if ha.node_without_quorum and not outputs:
+            yield make_finding([ha.node_without_quorum], ha.to_entries("quorum"), "of_ha")
 
 
-def _not_reset(past: History, host: HostLog, entry: LogEntry) -> bool | None:
-    """Did this node live on where others were reset for the same loss?"""
-    reset = [other for other in past.hosts if any(True for _ in other.of(*EXPIRED))]
-    lives = (
-        host not in reset and host.starts.first(entry.time_ns) is None and host.entries.near(entry.time_ns, -90, 3600)
+def _escaped_fencing(history: LogHistory, host: HostLog, entry: LogEntry) -> bool | None:
+    """Return True if this node kept running while other nodes were fenced, or else None."""
+    reset = [other for other in history.hosts if any(True for _ in other.iter_entries(*IMMINENT_RESET_TEMPLATES))]
+    keeps_running = (
+        host not in reset
+        and host.starts.find_first_since(entry.time_ns) is None
+        and host.entries.has_any_within(entry.time_ns, -90, 3600)
     )
-    return (bool(reset) and lives) or None
+    return (bool(reset) and keeps_running) or None
 
 
-def _has_quorum_again(past: History, host: HostLog, lost_ns: int) -> bool:
-    """It says so itself, or it is seen in a ring of most nodes."""
-    if host.said(*row.QUORATE, *row.PMXCFS_HAS_QUORUM).near(lost_ns, 0, DAY_S):
+def _has_quorum_again(history: LogHistory, host: HostLog, lost_ns: int) -> bool:
+    """Return whether a node later logged quorum, or appeared in a ring with a majority of the nodes."""
+    if host.select(*catalog.QUORATE, *catalog.PMXCFS_HAS_QUORUM).has_any_within(lost_ns, 0, DAY_S):
         return True
-    known = len(past.others(host)) + 1
+    known = len(history.get_peer_ids(host)) + 1
     return any(
-        2 * (ring.size or 0) > known and (other is host or host.own in (ring.members or ()))
-        for other in past.hosts
-        for ring in other.rings.since(lost_ns + 1)
+        2 * (ring.size or 0) > known and (other is host or host.local_id in (ring.members or ()))
+        for other in history.hosts
+        for ring in other.rings.iter_since(lost_ns + 1)
     )
 
 
-def _rest(past: History, host: HostLog, entry: LogEntry) -> dict[str, Value]:
-    """How many nodes were left, if the ring's lines tell."""
-    ring = host.ring_of(entry)
+def _count_remaining_nodes(history: LogHistory, host: HostLog, entry: LogEntry) -> dict[str, FindingValue]:
+    """Return the values `left` and `of` for the remaining and total nodes, or {} if they are unknown."""
+    ring = host.get_ring_change(entry)
     if ring is None or ring.size is None or not ring.gone:
         return {}
-    known = max(ring.size + len(ring.gone), len(past.others(host)) + bool(host.own), len(past.names))
+    known = max(ring.size + len(ring.gone), len(history.get_peer_ids(host)) + bool(host.local_id), len(history.names))
     return {"left": ring.size, "of": known}
 
 
-def _all_stopped(past: History, host: HostLog, entry: LogEntry) -> bool:
-    """Was the whole cluster switched off? Then the last nodes lose quorum on their way out."""
-    ring = host.ring_of(entry)
-    in_order = ring is None or ring.gone <= announced(past, host, ring) or not silently_gone(past, host, ring)
-    return in_order and host.stopping(entry.time_ns, 0, 120)
+def _is_cluster_shutdown(history: LogHistory, host: HostLog, entry: LogEntry) -> bool:
+    """Return whether the whole cluster was being shut down, in which case the last nodes lose quorum."""
+    ring = host.get_ring_change(entry)
+    is_clean = (
+        ring is None
+        or ring.gone <= find_clean_leavers(history, host, ring)
+        or not find_unclean_leavers(history, host, ring)
+    )
+    return is_clean and host.is_stopping(entry.time_ns, 0, 120)
 
 
-# ------------------------------------------------------------------------------------------------- as it is now
+# Current status
 
 
-def _waits_for_all(output: Votes) -> bool:
-    return "WaitForAll" in output.flags and output.votes_there >= output.needed > 0
+def _is_waiting_for_all(output: QuorumStatus) -> bool:
+    return "WaitForAll" in output.flags and output.total_votes >= output.quorum_votes > 0
 
 
-def _gone(past: History, output: Votes) -> list[str]:
-    """Who is missing in this node's ring, if all nodes are known."""
-    known = past.ids | {node for one in past.shown(Votes) for node in (*one.members, one.own) if node}
-    known |= {node for one in past.shown(Links) for node in (one.own, *(to for _, to in one.up)) if node}
-    there = set(output.members) or ({output.own} if output.nodes == 1 else set())
-    return sorted(known - there) if there and len(known) == _count(past, output) else []
+def _find_missing_nodes(history: LogHistory, output: QuorumStatus) -> list[str]:
+    """Return the nodes that are missing from this status's membership, or [] unless all nodes are known."""
+    known = history.ids | {
+        node for status in history.get_outputs(QuorumStatus) for node in (*status.members, status.local_id) if node
+    }
+    known |= {
+        node
+        for status in history.get_outputs(LinkStatus)
+        for node in (status.local_id, *(peer for _, peer in status.up))
+        if node
+    }
+    present = set(output.members) or ({output.local_id} if output.node_count == 1 else set())
+    return sorted(known - present) if present and len(known) == _count_expected_nodes(history, output) else []
 
 
-def _count(past: History, output: Votes) -> int:
-    """How many nodes there should be."""
-    expected = max(output.expected, output.number("Highest expected")) - output.device_votes
-    return len(past.addresses) or expected or len(past.ids)
+def _count_expected_nodes(history: LogHistory, output: QuorumStatus) -> int:
+    """Return how many nodes the cluster should have."""
+    expected = max(output.expected, output.get_number("Highest expected")) - output.device_votes
+    return len(history.addresses) or expected or len(history.ids)
 
 
-def _without_quorum(past: History, output: Votes) -> Finding:
-    """A node that has no quorum now, and nobody else has it, as far as is known."""
-    count, gone = _count(past, output), _gone(past, output)
+def _make_no_quorum_finding(history: LogHistory, output: QuorumStatus) -> Finding:
+    """Create the finding for a node whose status shows no quorum."""
+    count, missing = _count_expected_nodes(history, output), _find_missing_nodes(history, output)
     no_vote = output.device_votes > 0 and not output.has_device_vote
     alone = "alone_of_two" if count == 2 else "alone"
-    # pvecm expected counts the device's votes as well, whether it is there or not (votequorum.c: get_total_votes)
-    is_enough = output.votes_there >= majority(output.votes_there + output.device_votes)
-    return found(
-        [output.own or output.host],
-        output.shows(*_SUMS),
-        "now" if output.nodes > 1 else alone,
-        votes=output.votes_there or None,
+    # `pvecm expected` counts the QDevice's votes even if it is offline (`votequorum.c: get_total_votes`).
+    is_enough = output.total_votes >= majority(output.total_votes + output.device_votes)
+    return make_finding(
+        [output.local_id or output.host],
+        output.to_entries(*_VOTE_FIELDS),
+        "now" if output.node_count > 1 else alone,
+        votes=output.total_votes or None,
         expected=output.expected or None,
-        needed=output.needed or None,
-        enough=(is_enough and output.votes_there) or None,
-        there=output.nodes,
+        needed=output.quorum_votes or None,
+        enough=(is_enough and output.total_votes) or None,
+        there=output.node_count,
         count=count,
-        missing=gone,
-        no_device_vote=(no_vote and not _device_is_there(past)) or None,
-        device_chose=(no_vote and _device_is_there(past)) or None,
+        missing=missing,
+        no_device_vote=(no_vote and not _is_qdevice_connected(history)) or None,
+        device_chose=(no_vote and _is_qdevice_connected(history)) or None,
     )
 
 
 @rule
-def node_missing(past: History) -> Iterator[Finding]:
-    """The others have quorum, and a node is missing."""
-    outputs = past.shown(Votes)
-    cut_off = {output.own for output in outputs if output.quorate is False}
+def node_missing(history: LogHistory) -> Iterator[Finding]:
+    """Detect that a node is missing while the other nodes have quorum."""
+    outputs = history.get_outputs(QuorumStatus)
+    inquorate = {output.local_id for output in outputs if output.quorate is False}
     for output in outputs:
-        count, gone = _count(past, output), _gone(past, output)
-        if output.quorate and 0 < output.nodes < count and not (gone and {*gone} <= cut_off):
-            half = 2 * output.nodes <= count and not output.device_votes
-            lines = output.shows("Nodes", "Expected votes", "Total votes")
-            yield found(gone, lines, "" if gone else "unnamed", there=output.nodes, count=count, half=half or None)
+        count, missing = _count_expected_nodes(history, output), _find_missing_nodes(history, output)
+        if output.quorate and 0 < output.node_count < count and not (missing and {*missing} <= inquorate):
+            half = 2 * output.node_count <= count and not output.device_votes
+            lines = output.to_entries("Nodes", "Expected votes", "Total votes")
+            yield make_finding(
+                missing, lines, "" if missing else "unnamed", there=output.node_count, count=count, half=half or None
+            )
     in_ring = {node for output in outputs for node in output.members}
-    for files in past.shown(FileSystem):
-        for one in files.told:
-            if one["online"] == "0" and one["id"] not in in_ring:
-                yield found([one["name"]], files.shows(one["name"]), "offline")
+    for files in history.get_outputs(ClusterMembersFile):
+        for member in files.matches:
+            if member["online"] == "0" and member["id"] not in in_ring:
+                yield make_finding([member["name"]], files.to_entries(member["name"]), "offline")
 
 
-def _do_not_meet(outputs: Sequence[Votes]) -> bool:
-    """Does each of these nodes see a ring without the others?"""
-    sides = [{*output.members, output.own} for output in outputs]
+def _are_disjoint(outputs: Sequence[QuorumStatus]) -> bool:
+    """Return whether there are several status outputs and their memberships have no node in common."""
+    sides = [{*output.members, output.local_id} for output in outputs]
     return len(sides) > 1 and sum(map(len, sides)) == len(set().union(*sides))
 
 
 @also("split")
-def _apart_now(past: History) -> Iterator[Finding]:
-    """Nodes that run do not see each other: each has no quorum, one has, or, worst of all, several have."""
-    outputs = [output for output in past.shown(Votes) if output.own]
+def _detect_partition_in_status(history: LogHistory) -> Iterator[Finding]:
+    """Detect running nodes that don't see each other, whether none, one, or several sides have quorum."""
+    outputs = [output for output in history.get_outputs(QuorumStatus) if output.local_id]
     quorate = [output for output in outputs if output.quorate]
-    others = [output for output in outputs if output.quorate is False]
-    if len(quorate) > 1 and not frozenset.intersection(*(frozenset((*one.members, one.own)) for one in quorate)):
-        lines = quorate[0].shows("Nodes", "Expected votes")
-        yield found([one.own for one in quorate], lines, "two_clusters")
-    elif len(others) == len(outputs) and _do_not_meet(outputs):
-        lines = [line for one in others for line in one.shows("Nodes", "Quorate")]
-        sides = [sorted({*one.members, one.own}) for one in others]
+    inquorate = [output for output in outputs if output.quorate is False]
+    if len(quorate) > 1 and not frozenset.intersection(
+        *(frozenset((*status.members, status.local_id)) for status in quorate)
+    ):
+        lines = quorate[0].to_entries("Nodes", "Expected votes")
+        yield make_finding([status.local_id for status in quorate], lines, "two_clusters")
+    elif len(inquorate) == len(outputs) and _are_disjoint(outputs):
+        lines = [line for status in inquorate for line in status.to_entries("Nodes", "Quorate")]
+        sides = [sorted({*status.members, status.local_id}) for status in inquorate]
         is_each_alone = all(len(side) == 1 for side in sides)
         case = "each_alone_now" if is_each_alone else "parts_now"
-        yield found([one.own for one in others], lines, case, one=sides[0], other=sides[1])
-    for output in others if quorate else ():
-        own = output.members.get(output.own, "")
-        sums = {"votes": output.votes_there, "expected": output.expected, "needed": output.needed}
-        yield found([output.own], output.shows(*_SUMS), "cut_off_now", sums, address=own if "." in own else None)
+        yield make_finding([status.local_id for status in inquorate], lines, case, one=sides[0], other=sides[1])
+    for output in inquorate if quorate else ():
+        own = output.members.get(output.local_id, "")
+        votes = {"votes": output.total_votes, "expected": output.expected, "needed": output.quorum_votes}
+        yield make_finding(
+            [output.local_id],
+            output.to_entries(*_VOTE_FIELDS),
+            "cut_off_now",
+            votes,
+            address=own if "." in own else None,
+        )
 
 
 @rule
-def all_there(past: History) -> Iterator[Finding]:
-    """Every node is in the ring, with quorum; or there is quorum at least."""
-    for output in past.shown(Votes):
-        count, lines = _count(past, output), output.shows("Quorate", "Nodes", "Total votes")
+def all_there(history: LogHistory) -> Iterator[Finding]:
+    """Detect that the cluster is quorate, and whether all nodes are members."""
+    for output in history.get_outputs(QuorumStatus):
+        count, lines = _count_expected_nodes(history, output), output.to_entries("Quorate", "Nodes", "Total votes")
         if output.quorate and output.expected == count == 1:
-            yield found([output.own or output.host], lines, "alone")
-        elif output.quorate and not 0 < output.nodes < count:
-            proves = output.votes_there >= output.expected > 0
+            yield make_finding([output.local_id or output.host], lines, "alone")
+        elif output.quorate and not 0 < output.node_count < count:
+            proves = output.total_votes >= output.expected > 0
             case = "" if proves else "quorum"
-            yield found([], lines, case, says_why=proves, count=output.nodes or count, votes=output.votes_there or None)
+            yield make_finding(
+                [], lines, case, is_explained=proves, count=output.node_count or count, votes=output.total_votes or None
+            )
         elif output.quorate is None and output.members:
-            yield found(sorted(output.members), output.shows(*output.lines), "ring")
+            yield make_finding(sorted(output.members), output.to_entries(*output.lines), "ring")
 
 
 @rule
-def votes_to_spare(past: History) -> Iterator[Finding]:
-    """How many more votes may go."""
-    for output in past.shown(Votes):
-        spare = output.votes_there - (output.needed or output.expected // 2 + 1)
-        if output.quorate and output.votes_there and output.expected > 1 and output.nodes != 1:
-            whole = output.votes_there >= output.expected
-            case = ("" if whole else "less") if spare > 0 else "none"
-            if spare > 0 or not whole:
-                yield found([], output.shows("Total votes"), case, spare=spare, votes=output.votes_there)
+def votes_to_spare(history: LogHistory) -> Iterator[Finding]:
+    """Report how many more votes the cluster can lose without losing quorum."""
+    for output in history.get_outputs(QuorumStatus):
+        spare = output.total_votes - (output.quorum_votes or output.expected // 2 + 1)
+        if output.quorate and output.total_votes and output.expected > 1 and output.node_count != 1:
+            has_all_votes = output.total_votes >= output.expected
+            case = ("" if has_all_votes else "less") if spare > 0 else "none"
+            if spare > 0 or not has_all_votes:
+                yield make_finding([], output.to_entries("Total votes"), case, spare=spare, votes=output.total_votes)
         members = [output.votes.get(node) for node in output.members]
         if len(members) == 2 and len({*members}) > 1:
-            yield found([], output.shows("Total votes"), "unequal")
+            yield make_finding([], output.to_entries("Total votes"), "unequal")
         elif (
-            len(output.members or "12") == 2 == _count(past, output)
+            len(output.members or "12") == 2 == _count_expected_nodes(history, output)
             and not output.has_device
             and "2Node" not in output.flags
         ):
-            yield found([], output.shows("Total votes"), "two_nodes")
+            yield make_finding([], output.to_entries("Total votes"), "two_nodes")
 
 
-# ------------------------------------------------------------------------------------------------- awaited
-
-
-@rule
-def waiting_for_all(past: History) -> Iterator[Finding]:
-    """No quorum until all nodes were seen once."""
-    for host in past.hosts:
-        if lines := list(host.of(*row.WAITING_FOR_ALL)):
-            yield found([host.name], lines, votes=lines[0].values[0], expected=lines[0].values[1])
-    for output in past.shown(Votes):
-        if output.quorate is False and _waits_for_all(output):
-            yield found([output.own or output.host], output.shows("Quorate", "Flags"))
+# Waiting for quorum
 
 
 @rule
-def quorum_awaited(past: History) -> Iterator[Finding]:
-    """The node started when too few others were up: its guests start when there is quorum."""
-    for host in past.hosts:
-        for entry in host.of(*row.QUORATE):
-            start = host.starts.last(entry.time_ns)
-            lost = host.said(*row.NOT_QUORATE).last(entry.time_ns)
-            if start is None or entry.time_ns - start.time_ns < AWAITED_NS or (lost and lost.time_ns > start.time_ns):
+def waiting_for_all(history: LogHistory) -> Iterator[Finding]:
+    """Detect that `wait_for_all` withholds quorum until all nodes have been online together."""
+    for host in history.hosts:
+        if lines := list(host.iter_entries(*catalog.WAITING_FOR_ALL)):
+            yield make_finding([host.name], lines, votes=lines[0].values[0], expected=lines[0].values[1])
+    for output in history.get_outputs(QuorumStatus):
+        if output.quorate is False and _is_waiting_for_all(output):
+            yield make_finding([output.local_id or output.host], output.to_entries("Quorate", "Flags"))
+
+
+@rule
+def quorum_awaited(history: LogHistory) -> Iterator[Finding]:
+    """Detect a node that started while too few nodes were online, which delays the start of its guests."""
+    for host in history.hosts:
+        for entry in host.iter_entries(*catalog.QUORATE):
+            start = host.starts.find_last_before(entry.time_ns)
+            lost = host.select(*catalog.NOT_QUORATE).find_last_before(entry.time_ns)
+            if (
+                start is None
+                or entry.time_ns - start.time_ns < QUORUM_AFTER_BOOT_NS
+                or (lost and lost.time_ns > start.time_ns)
+            ):
                 continue
-            if host.said(*row.QUORATE).first(start.time_ns) is entry:
-                yield found([host.name], [start, entry], says_why=True, since=start, until=entry)
-        if lines := _started_alone(past, host):
-            yield found([host.name], lines, "still", says_why=True)
+            if host.select(*catalog.QUORATE).find_first_since(start.time_ns) is entry:
+                yield make_finding([host.name], [start, entry], is_explained=True, since=start, until=entry)
+        if lines := _find_start_without_majority(history, host):
+            yield make_finding([host.name], lines, "still", is_explained=True)
 
 
-def _started_alone(past: History, host: HostLog) -> Sequence[LogEntry]:
-    """A start after which the node saw half of the nodes or fewer, until its log ends; () if there is none."""
+def _find_start_without_majority(history: LogHistory, host: HostLog) -> Sequence[LogEntry]:
+    """Return the lines of a start after which the node never saw more than half of the nodes, or ()."""
     start, ring = (host.starts[-1] if host.starts else None), (host.rings[-1] if host.rings else None)
-    if start is None or ring is None or ring.time_ns < start.time_ns or host.said(*row.QUORATE).first(start.time_ns):
+    if (
+        start is None
+        or ring is None
+        or ring.time_ns < start.time_ns
+        or host.select(*catalog.QUORATE).find_first_since(start.time_ns)
+    ):
         return ()
-    few = ring.size is not None and 2 * ring.size <= len(host.peers | {host.own} - {""})
-    last_ns = max(past.logs.tallies[ring.entries[0].file].last_ns, host.entries[-1].time_ns)
-    return [start, *ring.entries] if few and last_ns - ring.time_ns > ALONE_NS else ()
+    few = ring.size is not None and 2 * ring.size <= len(host.mentioned_ids | {host.local_id} - {""})
+    last_ns = max(history.logs.file_stats[ring.entries[0].file].last_ns, host.entries[-1].time_ns)
+    return [start, *ring.entries] if few and last_ns - ring.time_ns > PEER_DISCOVERY_NS else ()
 
 
-# ------------------------------------------------------------------------------------------------- the quorum device
+# QDevice
 
 
 @rule
-def qdevice_unreachable(past: History) -> Iterator[Finding]:
-    """A node and the machine with the extra vote do not hear each other: told by either of them."""
-    for host in past.hosts:
-        lost = (entry for entry in host.of(*NO_DEVICE) if not host.stopping(entry.time_ns))
+def qdevice_unreachable(history: LogHistory) -> Iterator[Finding]:
+    """Detect that a node and the QNetd host can't reach each other, according to either side."""
+    for host in history.hosts:
+        lost = (entry for entry in host.iter_entries(*QDEVICE_LOST_MESSAGES) if not host.is_stopping(entry.time_ns))
         if lines := sorted(lost, key=lambda entry: entry.time_ns):
-            yield _lost_device(host, lines)
-        if lines := list(host.of(*row.QNETD_LOST_CLIENT)):
+            yield _make_qdevice_lost_finding(host, lines)
+        if lines := list(host.iter_entries(*catalog.QNETD_LOST_CLIENT)):
             clients = sorted({entry.values[0].rpartition(":")[0].removeprefix("::ffff:") for entry in lines})
-            yield found([], lines, "client_silent", device=[host.name], clients=", ".join(clients))
-    for output in past.shown(Votes):
-        without = [node for node in output.members if _NO_VOTE.search(output.lines[f"member {node}"])]
-        if output.apart:
-            yield found(output.apart, output.shows(*(f"member {node}" for node in output.apart)), "not_registered")
+            yield make_finding([], lines, "client_silent", device=[host.name], clients=", ".join(clients))
+    for output in history.get_outputs(QuorumStatus):
+        without = [node for node in output.members if _NO_QDEVICE_VOTE_FLAGS.search(output.lines[f"member {node}"])]
+        if output.members_without_qdevice:
+            yield make_finding(
+                output.members_without_qdevice,
+                output.to_entries(*(f"member {node}" for node in output.members_without_qdevice)),
+                "not_registered",
+            )
         if without and output.has_device_vote:
-            yield found(without, output.shows(*(f"member {node}" for node in without)), "not_for_all")
-        elif (without or output.device_votes) and not output.has_device_vote and not _device_is_there(past):
-            odd = output.nodes % 2 == 1 or None
-            yield found([], output.shows("Qdevice", f"member {output.own}"), "no_vote", odd=odd)
-    for device in past.shown(Device):
-        if device.state and device.state != "Connected" and not any(one.has_device for one in past.shown(Votes)):
-            yield found([], device.shows("State"), "no_vote")
+            yield make_finding(without, output.to_entries(*(f"member {node}" for node in without)), "not_for_all")
+        elif (without or output.device_votes) and not output.has_device_vote and not _is_qdevice_connected(history):
+            odd = output.node_count % 2 == 1 or None
+            yield make_finding([], output.to_entries("Qdevice", f"member {output.local_id}"), "no_vote", odd=odd)
+    for device in history.get_outputs(QdeviceToolStatus):
+        if (
+            device.state
+            and device.state != "Connected"
+            and not any(status.has_device for status in history.get_outputs(QuorumStatus))
+        ):
+            yield make_finding([], device.to_entries("State"), "no_vote")
 
 
-def _device_is_there(past: History) -> bool:
-    """Then a node without its vote is in the part that the device did not choose."""
-    return any(device.state == "Connected" for device in past.shown(Device))
+def _is_qdevice_connected(history: LogHistory) -> bool:
+    """Return whether the QDevice is connected. If so, a node without its vote is on the losing side."""
+    return any(device.state == "Connected" for device in history.get_outputs(QdeviceToolStatus))
 
 
-def _lost_device(host: HostLog, lines: list[LogEntry]) -> Finding:
-    """What a node says of the device that it lost."""
-    asked = host.said(*row.QDEVICE_AWAITED).within(lines[0].time_ns, 60, 0)
+def _make_qdevice_lost_finding(host: HostLog, lines: list[LogEntry]) -> Finding:
+    """Create the finding for a node whose log shows that it lost the QDevice."""
+    asked = host.select(*catalog.QDEVICE_AWAITED).find_within(lines[0].time_ns, 60, 0)
     waited_ms = (lines[0].time_ns - asked[-1].time_ns) / 1e6 if asked else 0.0
     if any("ertificate" in entry.text for entry in lines):
-        return found([host.name], lines, "certificate", says_why=True)
-    if waited_ms > LATE_MS:
-        return found([host.name], [*asked[-1:], *lines], "in_vain", says_why=True, waited=waited_ms)
-    return found([host.name], lines, "timeout" if lines[0].text == "Connect timeout" else "")
+        return make_finding([host.name], lines, "certificate", is_explained=True)
+    if waited_ms > QDEVICE_TIMEOUT_MS:
+        return make_finding([host.name], [*asked[-1:], *lines], "in_vain", is_explained=True, waited=waited_ms)
+    return make_finding([host.name], lines, "timeout" if lines[0].text == "Connect timeout" else "")
 
 
 @rule
-def qdevice_late(past: History) -> Iterator[Finding]:
-    """A new ring stood, and its nodes could not send before the quorum device had said who goes on."""
-    for host in past.hosts:
-        for entry in host.of(*row.QDEVICE_AWAITED):
-            done = host.said(*row.SYNC_COMPLETED, *row.QDEVICE_VOTE_LOST).first(entry.time_ns)
+def qdevice_late(history: LogHistory) -> Iterator[Finding]:
+    """Detect that a new membership was blocked for several seconds while it waited for the QDevice's vote."""
+    for host in history.hosts:
+        for entry in host.iter_entries(*catalog.QDEVICE_AWAITED):
+            done = host.select(*catalog.SYNC_COMPLETED, *catalog.QDEVICE_VOTE_LOST).find_first_since(entry.time_ns)
             waited_ms = (done.time_ns - entry.time_ns) / 1e6 if done is not None else 0.0
-            if done is not None and DEVICE_LATE_MS <= waited_ms <= amount(entry.values[1]) + 1000:
-                yield found([host.name], [entry, done], waited=waited_ms)
+            if done is not None and QDEVICE_SLOW_MS <= waited_ms <= parse_number(entry.values[1]) + 1000:
+                yield make_finding([host.name], [entry, done], waited=waited_ms)

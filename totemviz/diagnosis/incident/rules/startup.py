@@ -1,4 +1,4 @@
-"""Daemons that do not start, or end by themselves; told by their logs and by ``systemctl status``."""
+"""Rules for daemons that fail to start or exit unexpectedly, based on logs and `systemctl status`."""
 
 from __future__ import annotations
 
@@ -6,14 +6,14 @@ import re
 from collections.abc import Iterator, Sequence
 from itertools import chain
 
-from totemviz.diagnosis.incident.finding import Finding, also, found, rule
-from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, row
-from totemviz.replay.logs import BOOTS, LogEntry
-from totemviz.replay.logs.command_output import Unit, Votes
-from totemviz.replay.logs.history import History, HostLog
+from totemviz.diagnosis.incident.finding import Finding, also, make_finding, rule
+from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
+from totemviz.replay.logs import BOOT_TEMPLATES, LogEntry
+from totemviz.replay.logs.command_output import QuorumStatus, SystemdUnitStatus
+from totemviz.replay.logs.history import HostLog, LogHistory
 from totemviz.units import SECOND
 
-STATUSES = {
+EXIT_CODE_CASES = {
     "8": "conf",
     "9": "log_file",
     "16": "folder",
@@ -22,37 +22,39 @@ STATUSES = {
     "20": "service",
     "21": "ring_number",
 }
-"""Exit codes of corosync that say why (exec/util.h), as ``daemon_refuses`` calls them."""
+"""The case of `daemon_refuses` for each corosync exit code that identifies a cause (`exec/util.h`)."""
 CRASHED = re.compile(r"status=[0-9]+/(?:ABRT|BUS|FPE|ILL|SEGV)")
 KILLED = "status=9/KILL"
-BOOTS_IN_S = 20
-"""No machine is back sooner after a reset."""
+MIN_REBOOT_S = 20
+"""No host comes back from a reset in less than this time."""
 _SIGNAL = re.compile(r"code=(?:killed|dumped), (?:signal|status)=(?:\d+/)?(\w+)")
 _SENDER = re.compile(r"\b(?:from|source:?) ([\d.]{7,15}):\d")
 
 
 @rule
-def crypto_mismatch(past: History) -> Iterator[Finding]:
-    """Packets that are signed with another key or cipher, perhaps by a machine that is none of this cluster's."""
-    for host in past.hosts:
-        if lines := sorted(host.of(*row.CRYPTO_MISMATCH, *row.CRYPTO_MISMATCH_2), key=lambda entry: entry.time_ns):
-            senders = sorted({sent[1] for entry in lines if (sent := _SENDER.search(entry.text)) is not None})
-            members = {address for output in past.shown(Votes) for address in output.members.values()}
-            is_stranger = bool(senders and members) and members.isdisjoint(senders)
-            is_known = len(senders) == 1 or is_stranger
-            case = "stranger" if is_stranger else ""
-            yield found([host.name], lines, case, says_why=is_known, senders=", ".join(senders))
+def crypto_mismatch(history: LogHistory) -> Iterator[Finding]:
+    """Detect packets that use a different key or cipher, possibly from a host outside the cluster."""
+    for host in history.hosts:
+        if lines := sorted(
+            host.iter_entries(*catalog.CRYPTO_MISMATCH, *catalog.CRYPTO_MISMATCH_2), key=lambda entry: entry.time_ns
+        ):
+            senders = sorted({match[1] for entry in lines if (match := _SENDER.search(entry.text)) is not None})
+            members = {address for output in history.get_outputs(QuorumStatus) for address in output.members.values()}
+            is_non_member = bool(senders and members) and members.isdisjoint(senders)
+            is_known = len(senders) == 1 or is_non_member
+            case = "stranger" if is_non_member else ""
+            yield make_finding([host.name], lines, case, is_explained=is_known, senders=", ".join(senders))
 
 
 @rule
-def nodeid_missing(past: History) -> Iterator[Finding]:
-    """The nodelist gives the node no id."""
-    for host in past.hosts:
+def nodeid_missing(history: LogHistory) -> Iterator[Finding]:
+    """Detect a node that has no ID in the nodelist."""
+    for host in history.hosts:
         if ring := next((ring for ring in host.rings if ring.representative == "0"), None):
-            yield found([host.name], ring.entries)
+            yield make_finding([host.name], ring.entries)
 
 
-_REFUSALS = {
+_CONF_ERROR_CASES = {
     "parse node address": "name_unresolved",
     "Line is not opening": "not_readable",
     "same number of links": "unlike_links",
@@ -63,153 +65,175 @@ _REFUSALS = {
     "No interfaces": "no_address",
     "only valid for the Knet": "only_knet",
 }
-"""By words of corosync's own."""
+"""The case of `corosync_refuses` for each phrase in corosync's error message."""
 
 
 @rule
-def corosync_refuses(past: History) -> Iterator[Finding]:
-    """Corosync ends at its start and says why: nearly always its corosync.conf is wrong."""
-    for host in past.hosts:
-        if lines := list(host.of(*row.COROSYNC_REFUSES)):
-            words = lines[0].text.removeprefix("parse error in config: ").rstrip(".")
-            case = next((case for told, case in _REFUSALS.items() if told in lines[0].text), "")
-            yield found([host.name], lines, case, words=words)
+def corosync_refuses(history: LogHistory) -> Iterator[Finding]:
+    """Detect that corosync exited at startup with an error message, usually about corosync.conf."""
+    for host in history.hosts:
+        if lines := list(host.iter_entries(*catalog.COROSYNC_REFUSES)):
+            message = lines[0].text.removeprefix("parse error in config: ").rstrip(".")
+            case = next((case for phrase, case in _CONF_ERROR_CASES.items() if phrase in lines[0].text), "")
+            yield make_finding([host.name], lines, case, words=message)
 
 
 @rule
-def corosync_gave_up(past: History) -> Iterator[Finding]:
-    """Corosync ended by itself, and no line that is known says why."""
-    for host in past.hosts:
-        lines = _corosync_ended(host)
-        if failed := list(host.of(*row.ASSERTION_FAILED)):
-            yield found([host.name], failed, "own_fault")
-        elif lost := _never_found_again(host):
-            yield found([host.name], lost, "gone")
-        elif lines and _status(lines) not in STATUSES:
-            words = _words(lines)
-            crashed = CRASHED.search(words) or any(one.template in row.SEGFAULT for one in lines)
-            case = "crashed" if crashed else "killed" if KILLED in words else ""
-            still = host.starts.first(lines[0].time_ns) is None or None
-            yield found([host.name], lines, case, words=words, still=still)
-        elif not (lines or _has_reason(host)) and (anew := list(_new_processes(host))):
-            last, again = anew[0]
-            times = len(anew) if len(anew) > 1 else None
-            yield found([host.name], [*chain(*anew)], "new_process", last=last, again=again, times=times)
+def corosync_gave_up(history: LogHistory) -> Iterator[Finding]:
+    """Detect that corosync exited or crashed for a reason that no known message explains."""
+    for host in history.hosts:
+        lines = _find_corosync_exits(host)
+        if failed := list(host.iter_entries(*catalog.ASSERTION_FAILED)):
+            yield make_finding([host.name], failed, "own_fault")
+        elif lost := _find_lost_corosync(host):
+            yield make_finding([host.name], lost, "gone")
+        elif lines and _extract_exit_code(lines) not in EXIT_CODE_CASES:
+            message = _describe_exit(lines)
+            crashed = CRASHED.search(message) or any(entry.template in catalog.SEGFAULT for entry in lines)
+            case = "crashed" if crashed else "killed" if KILLED in message else ""
+            is_still_down = host.starts.find_first_since(lines[0].time_ns) is None or None
+            yield make_finding([host.name], lines, case, words=message, still=is_still_down)
+        elif not (lines or _has_known_exit_reason(host)) and (restarts := list(_find_unplanned_restarts(host))):
+            last, restart = restarts[0]
+            times = len(restarts) if len(restarts) > 1 else None
+            yield make_finding([host.name], [*chain(*restarts)], "new_process", last=last, again=restart, times=times)
 
 
-def _new_processes(host: HostLog) -> Iterator[tuple[LogEntry, LogEntry]]:
-    """Corosync's last line, and the first one under another process id in the same boot, where nobody had stopped it.
+def _find_unplanned_restarts(host: HostLog) -> Iterator[tuple[LogEntry, LogEntry]]:
+    """Yield (last line, first line) wherever corosync's PID changed without a planned stop or a reboot.
 
-    A watchdog that expired ends the boot, whether the next one is in the log or not. Corosync's own log shows no boots:
-    there only a process that is soon back tells that the machine ran on.
+    A watchdog expiry counts as a reboot even if the log doesn't show the next boot. corosync's own log file shows no
+    boots, so only a quick restart proves that the host kept running.
     """
     shows_boots = any(entry.process != COROSYNC for entry in host.entries)
-    resets = host.said(*row.WATCHDOG_EXPIRED, *row.WATCHDOG_FIRES)
+    resets = host.select(*catalog.WATCHDOG_EXPIRED, *catalog.WATCHDOG_FIRES)
     before: LogEntry | None = None
     for entry in host.entries:
-        if entry.template in BOOTS:
+        if entry.template in BOOT_TEMPLATES:
             before = None
         elif entry.process == COROSYNC and entry.pid:
-            ran_on = before is not None and (shows_boots or entry.time_ns - before.time_ns < BOOTS_IN_S * SECOND)
-            if before is not None and ran_on and entry.pid != before.pid:
-                ends = (said.first(before.time_ns - 120 * SECOND) for said in (host.stops, resets))
+            is_same_boot = before is not None and (
+                shows_boots or entry.time_ns - before.time_ns < MIN_REBOOT_S * SECOND
+            )
+            if before is not None and is_same_boot and entry.pid != before.pid:
+                ends = (entries.find_first_since(before.time_ns - 120 * SECOND) for entries in (host.stops, resets))
                 if all(end is None or end.time_ns > entry.time_ns for end in ends):
                     yield before, entry
             before = entry
 
 
-def _never_found_again(host: HostLog) -> list[LogEntry]:
-    """Where pmxcfs lost a corosync that nobody had stopped, and tried long in vain; there are no lines of its own."""
-    lost = host.said(*row.COROSYNC_GONE).first(0)
-    if lost is None or host.stopping(lost.time_ns, 30, 10) or any(one.process == COROSYNC for one in host.entries):
+def _find_lost_corosync(host: HostLog) -> list[LogEntry]:
+    """Return the lines in which pmxcfs lost corosync and failed to reconnect, if corosync logged nothing."""
+    lost = host.select(*catalog.COROSYNC_GONE).find_first_since(0)
+    if (
+        lost is None
+        or host.is_stopping(lost.time_ns, 30, 10)
+        or any(entry.process == COROSYNC for entry in host.entries)
+    ):
         return []
-    tries = list(host.said(*row.NO_COROSYNC).since(lost.time_ns))
+    tries = list(host.select(*catalog.NO_COROSYNC).iter_since(lost.time_ns))
     return [lost, tries[-1]] if tries and tries[-1].time_ns - lost.time_ns > 15 * SECOND else []
 
 
-def _has_reason(host: HostLog) -> bool:
-    """Does corosync itself say why it ended, so that another rule tells it?"""
-    said = host.of(*row.COROSYNC_REFUSES, *row.CONFIG_VERSION_MISMATCH, *row.AUTHKEY_TOO_SHORT, *row.RING_ID_NOT_STORED)
-    return any(True for _ in said)
+def _has_known_exit_reason(host: HostLog) -> bool:
+    """Return whether corosync logged a reason for exiting that another rule reports."""
+    reasons = host.iter_entries(
+        *catalog.COROSYNC_REFUSES,
+        *catalog.CONFIG_VERSION_MISMATCH,
+        *catalog.AUTHKEY_TOO_SHORT,
+        *catalog.RING_ID_NOT_STORED,
+    )
+    return any(True for _ in reasons)
 
 
-def _corosync_ended(host: HostLog) -> list[LogEntry]:
-    """Where corosync ended by itself, if no rule has a better reason."""
-    if _has_reason(host):
+def _find_corosync_exits(host: HostLog) -> list[LogEntry]:
+    """Return the lines about an unplanned exit of corosync, unless another rule knows the reason."""
+    if _has_known_exit_reason(host):
         return []
-    if exits := list(host.of(*row.COROSYNC_EXITS)):
+    if exits := list(host.iter_entries(*catalog.COROSYNC_EXITS)):
         return exits
-    ended = [*host.of(*row.COROSYNC_FAILED), *(one for one in host.of(*row.SEGFAULT) if "corosync[" in one.text)]
-    return [one for one in ended if not host.stopping(one.time_ns) or "exited, status=" in one.text]
+    ended = [
+        *host.iter_entries(*catalog.COROSYNC_FAILED),
+        *(entry for entry in host.iter_entries(*catalog.SEGFAULT) if "corosync[" in entry.text),
+    ]
+    return [entry for entry in ended if not host.is_stopping(entry.time_ns) or "exited, status=" in entry.text]
 
 
-def _words(lines: Sequence[LogEntry]) -> str:
-    """How it ended, as the first line that tells has it: ``code=killed, status=11/SEGV``."""
-    told = next((one for one in lines if "status" in one.text or "exiting" in one.text), None)
-    if told is None:
+def _describe_exit(lines: Sequence[LogEntry]) -> str:
+    """Return how the process ended, such as `code=killed, status=11/SEGV`, or "" if no line says."""
+    exit_entry = next((entry for entry in lines if "status" in entry.text or "exiting" in entry.text), None)
+    if exit_entry is None:
         return ""
-    return f"status {', '.join(told.values)}" if told.template in row.COROSYNC_EXITS else told.values[0]
+    return (
+        f"status {', '.join(exit_entry.values)}"
+        if exit_entry.template in catalog.COROSYNC_EXITS
+        else exit_entry.values[0]
+    )
 
 
-def _status(lines: Sequence[LogEntry]) -> str:
-    """The exit code, "" if no line tells; of a signal none."""
-    match = re.search(r"(?:^status |exited, status=)([0-9]{1,3})", _words(lines))
+def _extract_exit_code(lines: Sequence[LogEntry]) -> str:
+    """Return the exit code, or "" if no line shows it or a signal ended the process."""
+    match = re.search(r"(?:^status |exited, status=)([0-9]{1,3})", _describe_exit(lines))
     return "" if match is None else match[1]
 
 
 @rule
-def daemon_refuses(past: History) -> Iterator[Finding]:
-    """Corosync or pmxcfs ended at its start and said why, for a reason that has no kind of its own."""
-    for host in past.hosts:
-        if (lines := _corosync_ended(host)) and (why := STATUSES.get(_status(lines))):
-            yield found([host.name], lines, why)
-        ended = [entry for entry in host.of(*row.PMXCFS_EXITS) if entry.values != ("0",)]
-        has_reason = any(host.of(*row.DATABASE_NOT_LOADED, *row.NODE_NAME_UNRESOLVED, *row.PVE_NOT_MOUNTED))
+def daemon_refuses(history: LogHistory) -> Iterator[Finding]:
+    """Detect that corosync or pmxcfs failed to start for a reason that has no finding kind of its own."""
+    for host in history.hosts:
+        if (lines := _find_corosync_exits(host)) and (case := EXIT_CODE_CASES.get(_extract_exit_code(lines))):
+            yield make_finding([host.name], lines, case)
+        ended = [entry for entry in host.iter_entries(*catalog.PMXCFS_EXITS) if entry.values != ("0",)]
+        has_reason = any(
+            host.iter_entries(*catalog.DATABASE_NOT_LOADED, *catalog.NODE_NAME_UNRESOLVED, *catalog.PVE_NOT_MOUNTED)
+        )
         if ended and not has_reason:
             before = [entry for entry in host.entries[: host.entries.index(ended[0])] if entry.level == "crit"][-1:]
-            is_held = bool(before) and before[0].template in row.LOCK_HELD
-            words = before[0].text if before else None
-            yield found([host.name], [*before, *ended], "two_pmxcfs" if is_held else "pmxcfs", words=words)
-        elif not any(one.process == PMXCFS for one in host.entries):
-            failed = [entry for entry in host.of(*row.PMXCFS_FAILED) if not host.stopping(entry.time_ns)]
+            is_held = bool(before) and before[0].template in catalog.LOCK_HELD
+            message = before[0].text if before else None
+            yield make_finding([host.name], [*before, *ended], "two_pmxcfs" if is_held else "pmxcfs", words=message)
+        elif not any(entry.process == PMXCFS for entry in host.entries):
+            failed = [
+                entry for entry in host.iter_entries(*catalog.PMXCFS_FAILED) if not host.is_stopping(entry.time_ns)
+            ]
             if failed:
-                yield found([host.name], failed, "no_pve")
+                yield make_finding([host.name], failed, "no_pve")
 
 
 _DAEMONS = {"corosync", "pve-cluster", "pve-ha-lrm", "pve-ha-crm", "watchdog-mux", "corosync-qdevice"}
 
 
 @also("daemon_refuses")
-def _failed_unit(past: History) -> Iterator[Finding]:
-    """A daemon that ended by itself, says ``systemctl status``."""
-    for unit in past.shown(Unit):
+def _detect_failed_unit(history: LogHistory) -> Iterator[Finding]:
+    """Detect a cluster daemon that `systemctl status` shows as failed or restarting."""
+    for unit in history.get_outputs(SystemdUnitStatus):
         if unit.name not in _DAEMONS or not unit.state.startswith(("failed", "activating (auto")):
             continue
-        words = " ".join(unit.lines.values())
-        code, signal = re.search(r"code=exited, status=(\d+)", words), _SIGNAL.search(words)
-        why = STATUSES.get(code[1], "") if code is not None and unit.name == "corosync" else ""
-        case = "signal" if signal is not None else why or ("no_pve" if unit.name == "pve-cluster" else "failed")
-        lines = unit.shows("name", "Active")
-        yield found([unit.host], lines, case, daemon=unit.name, signal=signal[1] if signal is not None else None)
+        status_text = " ".join(unit.lines.values())
+        code, signal = re.search(r"code=exited, status=(\d+)", status_text), _SIGNAL.search(status_text)
+        exit_case = EXIT_CODE_CASES.get(code[1], "") if code is not None and unit.name == "corosync" else ""
+        case = "signal" if signal is not None else exit_case or ("no_pve" if unit.name == "pve-cluster" else "failed")
+        lines = unit.to_entries("name", "Active")
+        yield make_finding([unit.host], lines, case, daemon=unit.name, signal=signal[1] if signal is not None else None)
 
 
 @rule
-def service_stopped(past: History) -> Iterator[Finding]:
-    """A daemon that somebody stopped, or switched off for every start."""
-    for unit in past.shown(Unit):
+def service_stopped(history: LogHistory) -> Iterator[Finding]:
+    """Detect a cluster daemon that was stopped or disabled."""
+    for unit in history.get_outputs(SystemdUnitStatus):
         conditions = " ".join(unit.lines.values())
         if unit.name in _DAEMONS and unit.state.startswith("inactive") and "was not met" not in conditions:
             is_disabled = "; disabled" in unit.lines.get("Loaded", "")
             case = "disabled" if is_disabled else ""
-            yield found([unit.host], unit.shows("name", "Loaded", "Active"), case, daemon=unit.name)
+            yield make_finding([unit.host], unit.to_entries("name", "Loaded", "Active"), case, daemon=unit.name)
 
 
 @rule
-def pve_not_mounted(past: History) -> Iterator[Finding]:
-    """Pmxcfs could not mount /etc/pve, or systemd did not even start it."""
-    for host in past.hosts:
-        if lines := list(host.of(*row.PVE_NOT_MOUNTED)):
+def pve_not_mounted(history: LogHistory) -> Iterator[Finding]:
+    """Detect that pmxcfs couldn't mount /etc/pve, or that systemd didn't start it."""
+    for host in history.hosts:
+        if lines := list(host.iter_entries(*catalog.PVE_NOT_MOUNTED)):
             is_full = any("File exists" in entry.text for entry in lines)
-            yield found([host.name], lines, files=is_full or None)
-        elif lines := list(host.of(*row.PMXCFS_LEFT_OUT)):
-            yield found([host.name], lines, "left_out")
+            yield make_finding([host.name], lines, files=is_full or None)
+        elif lines := list(host.iter_entries(*catalog.PMXCFS_LEFT_OUT)):
+            yield make_finding([host.name], lines, "left_out")

@@ -9,13 +9,13 @@ import math
 
 from rich.cells import cell_len
 
-from totemviz.narration.formatting import who
-from totemviz.narration.guest_status import standing, waits_for
-from totemviz.state.multicasts import Message
-from totemviz.state.node import GuestView
+from totemviz.narration.formatting import format_node
+from totemviz.narration.guest_status import classify_guest, explain_guest_wait
+from totemviz.state.multicasts import MulticastProgress
+from totemviz.state.node import GuestSnapshot
 from totemviz.tui.render.braille_canvas import Point, cell_of
-from totemviz.tui.render.context import Moment
-from totemviz.tui.render.spans import ALARM, DIM, FAINT, GOOD, HEAD, TROUBLE, YES, Line, Span, wrap
+from totemviz.tui.render.context import RenderContext
+from totemviz.tui.render.spans import ALARM, DIM, DONE_GLYPH, ERROR, FAINT, HEADING, SUCCESS, Line, Span, wrap_text
 from totemviz.tui.widgets.ring import multicast
 from totemviz.tui.widgets.ring.geometry import Circle, towards
 from totemviz.tui.widgets.ring.guests import GUEST_SIGNS
@@ -59,7 +59,7 @@ class Card:
         self.canvas.text(*cell_of(_between(end, start, 0.5)), towards(end, start), role)
 
     def goes(self, nodeid: int, role: str, share: float, there: Span) -> None:
-        """Out to a node: solid behind the arrow, dotted before it; at its end ``there`` once it has arrived."""
+        """Out to a node: solid behind the arrow, dotted before it; at its end `there` once it has arrived."""
         start, end = self._way(nodeid)
         self.canvas.line(start, end, role, min(1.0, share))
         if share < 1:
@@ -100,43 +100,49 @@ CROWD = 8
 """With more nodes than this only the signs stay once the copies are there."""
 
 
-def draw_middle(circle: Circle, moment: Moment) -> bool:
+def draw_middle(circle: Circle, moment: RenderContext) -> bool:
     """Draw what is to be seen there, if anything is: the worst first."""
-    guests = [] if moment.plain or moment.secret or moment.lecture else [*moment.view.guests.values()]
+    guests = (
+        []
+        if moment.beginner_mode or moment.hides_cause or moment.presentation_mode
+        else [*moment.state.guests.values()]
+    )
     message = multicast.said(moment)
     if twice := [guest for guest in guests if len(guest.runs_on) > 1]:
         _draw_twice(circle, moment, twice[0])
     elif message is not None and message.source in circle.home and circle.home[message.source].rx:
         _draw_message(circle, moment, message)
-    elif moving := [guest for guest in guests if standing(guest) == "starting"]:
+    elif moving := [guest for guest in guests if classify_guest(guest) == "starting"]:
         _draw_moving(circle, moment, moving)
-    elif waiting := [guest for guest in guests if standing(guest) == "waits"]:
+    elif waiting := [guest for guest in guests if classify_guest(guest) == "waits"]:
         _draw_waiting(circle, moment, waiting)
     else:
         return False
     return True
 
 
-def _draw_message(circle: Circle, moment: Moment, message: Message) -> None:
+def _draw_message(circle: Circle, moment: RenderContext, message: MulticastProgress) -> None:
     """From its sender into the middle and out to everybody who lacked it; later only who still does."""
     role, fresh = multicast.role_of(message), multicast.is_fresh(moment, message)
     name = multicast.name_of(moment, message)
     card = Card(
-        circle, [(name, role if fresh or message.asked else DIM), multicast.told(moment, message)], message.source
+        circle,
+        [(name, role if fresh or message.requested_by else DIM), multicast.told(moment, message)],
+        message.source,
     )
     if fresh:
         card.comes(message.source, role)
     missing = multicast.missing(moment, message)
-    for nodeid in sorted(message.wanted if fresh else missing):
-        if nodeid not in circle.home or not moment.view.messages.takes(nodeid, message.ring_id):
+    for nodeid in sorted(message.recipients if fresh else missing):
+        if nodeid not in circle.home or not moment.state.multicasts.is_receiving_from(nodeid, message.ring_id):
             continue
         there, share = multicast.sign(moment, message, nodeid), multicast.share(moment, message, nodeid)
-        if nodeid in missing and fresh and nodeid not in message.asked:
+        if nodeid in missing and fresh and nodeid not in message.requested_by:
             card.breaks(nodeid, role, there)
-        elif nodeid in missing or (share >= 1 and len(message.wanted) >= CROWD):
+        elif nodeid in missing or (share >= 1 and len(message.recipients) >= CROWD):
             card.marks(nodeid, there)
         else:
-            card.goes(nodeid, DIM if there == (YES, GOOD) and share >= 1 else role, share, there)
+            card.goes(nodeid, DIM if there == (DONE_GLYPH, SUCCESS) and share >= 1 else role, share, there)
     card.write()
 
 
@@ -147,50 +153,52 @@ def _tell_under(circle: Circle, role: str, *texts: str) -> None:
     canvas.text((canvas.width - cell_len(text)) // 2, circle.height - 1, text, role)
 
 
-def _draw_twice(circle: Circle, moment: Moment, guest: GuestView) -> None:
+def _draw_twice(circle: Circle, moment: RenderContext, guest: GuestSnapshot) -> None:
     """Two copies of a guest write to one disk; it stays as long as it lasts."""
     places = guest.runs_on
     if circle.divided:
-        where = " and on ".join(who(moment.view, nodeid) for nodeid in places)
+        where = " and on ".join(format_node(moment.state, nodeid) for nodeid in places)
         _tell_under(circle, ALARM, f" ‼ {guest.vmid} RUNS TWICE: on {where} ‼ ", f" ‼ {guest.vmid} RUNS TWICE ‼ ")
         return
-    card = Card(circle, [(f" ‼ {guest.vmid} RUNS TWICE ‼ ", ALARM), (BOTH_WRITE, TROUBLE)], places[0])
+    card = Card(circle, [(f" ‼ {guest.vmid} RUNS TWICE ‼ ", ALARM), (BOTH_WRITE, ERROR)], places[0])
     for nodeid in places:
-        card.reaches(nodeid, TROUBLE)
+        card.reaches(nodeid, ERROR)
     card.write()
 
 
-def _draw_moving(circle: Circle, moment: Moment, guests: list[GuestView]) -> None:
+def _draw_moving(circle: Circle, moment: RenderContext, guests: list[GuestSnapshot]) -> None:
     """From the node they were on into the middle, and out to those on which they start."""
     lines: Line = [
-        (f"{GUEST_SIGNS['starting']} {guest.vmid} → {who(moment.view, guest.home)}", HEAD) for guest in guests
+        (f"{GUEST_SIGNS['starting']} {guest.vmid} → {format_node(moment.state, guest.home)}", HEADING)
+        for guest in guests
     ]
     if len(lines) > CARD_ROWS:
-        lines = [*lines[: CARD_ROWS - 1], (f"+{len(lines) - CARD_ROWS + 1} more", HEAD)]
+        lines = [*lines[: CARD_ROWS - 1], (f"+{len(lines) - CARD_ROWS + 1} more", HEADING)]
     if circle.divided:
-        _tell_under(circle, HEAD, "   ".join(text for text, _ in lines), lines[0][0])
+        _tell_under(circle, HEADING, "   ".join(text for text, _ in lines), lines[0][0])
         return
     card = Card(circle, lines, guests[0].home)
-    for nodeid in sorted({guest.source for guest in guests}):
+    for nodeid in sorted({guest.previous_node for guest in guests}):
         card.comes(nodeid, DIM)
     for nodeid in sorted({guest.home for guest in guests}):
-        card.goes(nodeid, HEAD, multicast.UNDER_WAY, (YES, GOOD))
+        card.goes(nodeid, HEADING, multicast.UNDER_WAY, (DONE_GLYPH, SUCCESS))
     card.write()
 
 
-def _draw_waiting(circle: Circle, moment: Moment, guests: list[GuestView]) -> None:
+def _draw_waiting(circle: Circle, moment: RenderContext, guests: list[GuestSnapshot]) -> None:
     """Off though they should run: those that wait for the same as the first, and what that is."""
     reasons = [
-        wait.short if (wait := waits_for(moment.view, guest, moment.now_ns)) is not None else "" for guest in guests
+        wait.summary if (wait := explain_guest_wait(moment.state, guest, moment.now_ns)) is not None else ""
+        for guest in guests
     ]
     vmids = [guest.vmid for guest, reason in zip(guests, reasons, strict=True) if reason == reasons[0]]
     some = " and ".join(vmids) if len(vmids) < CARD_ROWS else f"{len(vmids)} guests"
     told = f"{some} wait{'s' if len(vmids) == 1 else ''}"
     if circle.divided:
-        _tell_under(circle, HEAD, f"{told}: {reasons[0]}", told)
+        _tell_under(circle, HEADING, f"{told}: {reasons[0]}", told)
         return
-    lines: Line = [(told, HEAD)]
-    lines += [(text, DIM) for text in wrap(reasons[0], CARD_COLUMNS, CARD_ROWS - 1)]
+    lines: Line = [(told, HEADING)]
+    lines += [(text, DIM) for text in wrap_text(reasons[0], CARD_COLUMNS, CARD_ROWS - 1)]
     around = next((nodeid for nodeid in circle.home if nodeid != guests[0].home), guests[0].home)
     card = Card(circle, lines, around)
     if circle.home[around].nodes == 2:  # beside the middle stand their labels

@@ -6,28 +6,28 @@ from itertools import islice
 
 from rich.cells import cell_len
 
-from totemviz.narration.formatting import span, who
-from totemviz.state.cluster import ClusterView
-from totemviz.state.node import NodeView
+from totemviz.narration.formatting import format_duration, format_node
+from totemviz.state.cluster import ClusterState
+from totemviz.state.node import NodeSnapshot
 from totemviz.tui.render import glyphs
 from totemviz.tui.render.braille_canvas import Canvas, cell_of
-from totemviz.tui.render.context import Moment
+from totemviz.tui.render.context import RenderContext
 from totemviz.tui.render.spans import (
-    ASKS,
-    BLOCKED_MARK,
+    BLOCKED_GLYPH,
     CHANGED,
     DIM,
+    ERROR,
     FAINT,
-    LINK_BASE,
+    LINK_ID_BASE,
     PLAIN,
+    REQUESTED_GLYPH,
     TOKEN,
-    TOKEN_MARK,
-    TROUBLE,
-    YOU,
+    TOKEN_GLYPH,
+    USER,
+    ClickRegion,
     Drawing,
-    Hit,
     Line,
-    clip,
+    clip_line,
     line_width,
 )
 from totemviz.tui.widgets.base import Panel
@@ -57,76 +57,82 @@ RECENT_WRITES = 40
 class RingPanel(Panel):
     """The circle."""
 
-    about = (
+    help_text = (
         "Who is in which ring, and where the token is. Nodes that cannot hear each other stand in rings of their "
         "own. Click a node to choose it."
     )
 
-    def title(self, moment: Moment) -> str:
-        up = rings(moment.nodes)
+    def title(self, context: RenderContext) -> str:
+        up = rings(context.nodes)
         if not up:
             return "no ring"
         if len(up) > 1:
-            return f"{len(up)} rings" if moment.taught else " and ".join(f"ring {ring}" for ring in up)
+            return f"{len(up)} rings" if context.in_lesson else " and ".join(f"ring {ring}" for ring in up)
         ring, members = next(iter(up.items()))
-        if not any(node.members for node in moment.nodes):
+        if not any(node.members for node in context.nodes):
             return f"ring {ring}"
-        return f"ring {'' if moment.taught else f'{ring} '}· {len(members)} of {len(moment.nodes)}"
+        return f"ring {'' if context.in_lesson else f'{ring} '}· {len(members)} of {len(context.nodes)}"
 
-    def draw(self, moment: Moment, width: int, height: int) -> Drawing:
-        view, nodes = moment.view, moment.nodes
+    def draw(self, context: RenderContext, width: int, height: int) -> Drawing:
+        view, nodes = context.state, context.nodes
         if not nodes:
             return Drawing([[]] * (height // 2) + [[("nobody is here yet", DIM)]])
-        told = [] if moment.plain or moment.lecture else link_words(view, moment.session.network)
+        told = [] if context.beginner_mode or context.presentation_mode else link_words(view, context.session.network)
         canvas = Canvas(width, height - bool(told))
-        has_device = view.device is not None and not moment.lecture
-        circle = Circle(canvas, _apart(moment), ROWS if has_device else 0)
-        edges: list[Hit] = []
+        has_device = view.qdevice is not None and not context.presentation_mode
+        circle = Circle(canvas, _apart(context), ROWS if has_device else 0)
+        edges: list[ClickRegion] = []
         for members in rings(nodes).values():
             for index, nodeid in enumerate(members):
                 following = members[(index + 1) % len(members)]
                 if len(members) > 1:
                     circle.edge(nodeid, following, FAINT)
                     column, row = circle.link_cell(nodeid, following, 0.5)
-                    edges.append(Hit(column - 1, row, 3, "link", nodeid * LINK_BASE + following))
+                    edges.append(ClickRegion(column - 1, row, 3, "link", nodeid * LINK_ID_BASE + following))
         if has_device:
             draw_device(circle, view)
         hits = draw_links(circle, view)
-        hits += self._draw_flight(circle, moment)
-        is_told = moment.plain or moment.lecture or self.styles.border_top[0]
+        hits += self._draw_flight(circle, context)
+        is_told = context.beginner_mode or context.presentation_mode or self.styles.border_top[0]
         if self.is_attached and not is_told and len(rings(nodes)) == 1:
-            canvas.text(0, 0, self.title(moment), DIM)  # there is no frame to hold it, nor words of quorum in its place
-        taken = draw_middle(circle, moment)
+            canvas.text(
+                0, 0, self.title(context), DIM
+            )  # there is no frame to hold it, nor words of quorum in its place
+        taken = draw_middle(circle, context)
         for node in nodes:
-            hits += self._draw_node(circle, moment, node)
+            hits += self._draw_node(circle, context, node)
         draw_quorum(circle, view)
         if not taken:
-            self._draw_caption(circle, moment)
-        hits += [*edges, Hit(0, height - 1, width, "link", 0)]
-        return Drawing([*canvas.lines(), *([clip(told, width)] if told else [])], tuple(hits))
+            self._draw_caption(circle, context)
+        hits += [*edges, ClickRegion(0, height - 1, width, "link", 0)]
+        return Drawing([*canvas.lines(), *([clip_line(told, width)] if told else [])], tuple(hits))
 
-    def _draw_flight(self, circle: Circle, moment: Moment) -> list[Hit]:
-        view, place = moment.view, moment.view.token
-        if place.how not in ("flying", "lost") or place.target not in circle.home or place.node not in circle.home:
+    def _draw_flight(self, circle: Circle, moment: RenderContext) -> list[ClickRegion]:
+        view, place = moment.state, moment.state.token
+        if place.status not in ("flying", "lost") or place.target not in circle.home or place.node not in circle.home:
             return []
-        is_watched = moment.playing and moment.speed <= SLOW_MOTION and place.how == "flying"
+        is_watched = moment.playing and moment.speed <= SLOW_MOTION and place.status == "flying"
         share = flown(moment, place.since_ns) if is_watched else 0.5
         circle.edge(place.node, place.target, TOKEN, share)
         column, row = circle.cell(place.node, place.target, share)
-        if place.how == "lost":
-            circle.canvas.text(column, row, "✖", TROUBLE)
+        if place.status == "lost":
+            circle.canvas.text(column, row, "✖", ERROR)
             return []
-        circle.canvas.text(column, row, TOKEN_MARK, TOKEN)
+        circle.canvas.text(column, row, TOKEN_GLYPH, TOKEN)
         here, there = (circle.way(place.node, place.target, share + more) for more in (0.0, 0.1))
         ahead = circle.cell(place.node, place.target, share + 0.12)
         if ahead == (column, row):
             ahead = (column + (1 if there[0] >= here[0] else -1), row)
         circle.canvas.text(*ahead, towards(here, there), TOKEN)
         way = (place.node, place.target)
-        sent = [f.sent for f in view.flights.values() if f.kind == "orf_token" and (f.source, f.target) == way]
-        return [Hit(column, row, 1, "flight", event_id) for event_id in sent[-1:]]
+        sent = [
+            f.send_event_id
+            for f in view.packets_in_flight.values()
+            if f.kind == "orf_token" and (f.source, f.target) == way
+        ]
+        return [ClickRegion(column, row, 1, "flight", event_id) for event_id in sent[-1:]]
 
-    def _draw_node(self, circle: Circle, moment: Moment, node: NodeView) -> list[Hit]:
+    def _draw_node(self, circle: Circle, moment: RenderContext, node: NodeSnapshot) -> list[ClickRegion]:
         """The node's sign on the circle, and outside, beside it, its letter and what is the matter with it."""
         canvas, nodeid, home = circle.canvas, node.info.nodeid, circle.home[node.info.nodeid]
         column, row = cell_of(circle.at(nodeid))
@@ -156,54 +162,54 @@ class RingPanel(Panel):
         for line, (text, role) in enumerate(under[1:] if home.is_beside else [], 1):
             canvas.text(x - cell_len(text) if home.is_right else start, top + line * home.below, text, role)
         self._draw_sign(canvas, moment, node, column, row)
-        return [Hit(column, row, 1, "node", nodeid), Hit(start, top, x - start, "node", nodeid)]
+        return [ClickRegion(column, row, 1, "node", nodeid), ClickRegion(start, top, x - start, "node", nodeid)]
 
-    def _draw_sign(self, canvas: Canvas, moment: Moment, node: NodeView, column: int, row: int) -> None:
+    def _draw_sign(self, canvas: Canvas, moment: RenderContext, node: NodeSnapshot, column: int, row: int) -> None:
         """What the node does; the circle does not touch it."""
         for side in (column - 1, column + 1):
             if canvas.is_free(side, row, 1):
                 canvas.text(side, row, " ", PLAIN)
-        canvas.text(column, row, *glyphs.marks(moment.view, node)[0])
+        canvas.text(column, row, *glyphs.draw_status_glyphs(moment.state, node)[0])
         nodeid = node.info.nodeid
-        if moment.view.has_token(nodeid) and _asked_for(moment.view, nodeid) and not moment.secret:
-            canvas.text(column + 1, row, ASKS, TROUBLE)
+        if moment.state.has_token(nodeid) and _asked_for(moment.state, nodeid) and not moment.hides_cause:
+            canvas.text(column + 1, row, REQUESTED_GLYPH, ERROR)
 
-    def _label(self, circle: Circle, moment: Moment, node: NodeView) -> Line:
+    def _label(self, circle: Circle, moment: RenderContext, node: NodeSnapshot) -> Line:
         """Its letter; its state if that is not the normal one; what it waits for; a file it has not sent yet."""
         nodeid = node.info.nodeid
-        before = self.lit.changed(f"state {nodeid}", node.state)
-        spans: Line = [glyphs.named(moment.view, node, moment.chosen)]
-        if not moment.plain:
+        before = self.changes.record(f"state {nodeid}", node.state)
+        spans: Line = [glyphs.draw_node_label(moment.state, node, moment.selected_node)]
+        if not moment.beginner_mode:
             _, room = circle.region(circle.home[nodeid].group)
-            has_room = room >= STATE_ROOM and len(moment.nodes) <= WORDS_UP_TO and not moment.lecture
+            has_room = room >= STATE_ROOM and len(moment.nodes) <= WORDS_UP_TO and not moment.presentation_mode
             if has_room and node.state and (node.state != "OPERATIONAL" or before is not None):
                 short = len(moment.nodes) > LETTERS_UP_TO or circle.divided
-                word, word_role = glyphs.state_word(node, short, taught=moment.taught)
+                word, word_role = glyphs.draw_state_name(node, short, in_lesson=moment.in_lesson)
                 spans.append((f" {word}", CHANGED if before is not None else word_role))
             spans += _waits(moment, node)
         if file := _unsent(moment, nodeid):
-            spans.append((f" ✎ {file}" if len(moment.nodes) <= LETTERS_UP_TO else " ✎", YOU))
+            spans.append((f" ✎ {file}" if len(moment.nodes) <= LETTERS_UP_TO else " ✎", USER))
         return spans
 
-    def _draw_caption(self, circle: Circle, moment: Moment) -> None:
+    def _draw_caption(self, circle: Circle, moment: RenderContext) -> None:
         """In the middle of the ring, or under the partitions: where the token is, in words, unless ◆ says it."""
-        view = moment.view
+        view = moment.state
         up = [ring for ring in rings(moment.nodes) if ring in view.tokens]
         place = view.tokens[up[0]] if len(up) == 1 else view.token
-        if "states" in moment.few or (not circle.divided and place.how not in NO_NEWS):
+        if "states" in moment.simplified_panels or (not circle.divided and place.status not in NO_NEWS):
             return
-        name = who(view, place.node)
+        name = format_node(view, place.node)
         words = {
             "none": ("no token", ""),
             "at": ("token", f"at {name}"),
             "held": ("token held", f"by {name}, idle"),
-            "flying": ("token", f"{name} → {who(view, place.target)}"),
+            "flying": ("token", f"{name} → {format_node(view, place.target)}"),
             "waiting": ("token waits", f"at {name}"),
             "lost": ("token lost", f"after {name}"),
         }
-        first, second = words[place.how]
-        role = {"none": DIM, "lost": TROUBLE, "waiting": TROUBLE}.get(place.how, TOKEN)
-        if circle.divided and moment.lecture:
+        first, second = words[place.status]
+        role = {"none": DIM, "lost": ERROR, "waiting": ERROR}.get(place.status, TOKEN)
+        if circle.divided and moment.presentation_mode:
             return
         if circle.divided:
             text = "each ring has a token of its own" if len(up) > 1 else f"{first} {second}".rstrip()
@@ -217,7 +223,7 @@ class RingPanel(Panel):
 
 
 def _place(circle: Circle, home: Home, cell: tuple[int, int], width: int, outside: int) -> tuple[int, int]:
-    """The row and first column of a node's label: beside it if that has room ``outside``, else over or under it."""
+    """The row and first column of a node's label: beside it if that has room `outside`, else over or under it."""
     (column, row), (first, room) = cell, circle.region(home.group)
     if not home.is_beside:
         start = column - (width // 2 if home.nodes == 1 or width < 3 else 0)
@@ -229,34 +235,34 @@ def _place(circle: Circle, home: Home, cell: tuple[int, int], width: int, outsid
     return row + home.below, max(first + circle.divided, min(column - 2, first + room // 2 - width))
 
 
-def _under(moment: Moment, nodeid: int, free: int, rows: int) -> Line:
+def _under(moment: RenderContext, nodeid: int, free: int, rows: int) -> Line:
     """A node's guests one under the other, where they keep their numbers only so; else nothing."""
     named = guests_of(moment, nodeid, free * GUESTS_NAMED)
     fits = len(named) <= rows and all(cell_len(text) < free for text, _ in named)
     return named if fits and named != guests_of(moment, nodeid, free) else []
 
 
-def _apart(moment: Moment) -> list[list[int]]:
+def _apart(moment: RenderContext) -> list[list[int]]:
     """Who is drawn apart: the partitions, once no ring goes through the cut any more."""
-    groups = partitions(moment.view)
+    groups = partitions(moment.state)
     is_noticed = all(any({*ring} <= {*group} for group in groups) for ring in rings(moment.nodes).values())
-    return groups if is_noticed else [sorted(moment.view.nodes)]
+    return groups if is_noticed else [sorted(moment.state.nodes)]
 
 
-def _waits(moment: Moment, node: NodeView) -> Line:
+def _waits(moment: RenderContext, node: NodeSnapshot) -> Line:
     """What holds the node up, once it is long enough to be noticed."""
     fsync_ns = moment.now_ns - node.fsync_since_ns if node.fsync_since_ns >= 0 and node.state != "DOWN" else 0
     blocked_ns = moment.now_ns - node.blocked_since_ns if node.is_blocked else 0
     if max(fsync_ns, blocked_ns) < NOTICED_NS:
         return []
-    words = f"fsync {span(fsync_ns)}" if fsync_ns >= NOTICED_NS else f"blocked {span(blocked_ns)}"
-    sign: Line = [(f" {BLOCKED_MARK}", TROUBLE)] if blocked_ns else []
-    return [*sign, (f" {words}", TROUBLE if blocked_ns else DIM)] if len(moment.nodes) <= LETTERS_UP_TO else sign
+    words = f"fsync {format_duration(fsync_ns)}" if fsync_ns >= NOTICED_NS else f"blocked {format_duration(blocked_ns)}"
+    sign: Line = [(f" {BLOCKED_GLYPH}", ERROR)] if blocked_ns else []
+    return [*sign, (f" {words}", ERROR if blocked_ns else DIM)] if len(moment.nodes) <= LETTERS_UP_TO else sign
 
 
-def _unsent(moment: Moment, nodeid: int) -> str:
+def _unsent(moment: RenderContext, nodeid: int) -> str:
     """The file that a node has to tell everybody about, and has not yet: the one that was saved first."""
-    writes = islice(reversed(moment.view.writes.values()), RECENT_WRITES)
+    writes = islice(reversed(moment.state.writes.values()), RECENT_WRITES)
     waiting = [
         write.path.rsplit("/", 1)[-1]
         for write in writes
@@ -266,7 +272,7 @@ def _unsent(moment: Moment, nodeid: int) -> str:
     return waiting[-1] if waiting else ""
 
 
-def _asked_for(view: ClusterView, nodeid: int) -> bool:
+def _asked_for(view: ClusterState, nodeid: int) -> bool:
     """Whether the token at this node carries a request."""
     visit = view.visit
     token = (visit.passed or visit.received) if visit is not None and visit.node == nodeid else None

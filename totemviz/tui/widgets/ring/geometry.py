@@ -8,8 +8,8 @@ from functools import lru_cache
 from itertools import chain, combinations
 from typing import NamedTuple
 
-from totemviz.state.cluster import ClusterView
-from totemviz.state.node import NodeView
+from totemviz.state.cluster import ClusterState
+from totemviz.state.node import NodeSnapshot
 from totemviz.totem.effects import RingId
 from totemviz.tui.render.braille_canvas import Canvas, Point, cell_of
 
@@ -23,7 +23,7 @@ GROUPS_MAX = 3
 """More partitions than this have no room side by side: they stay on one circle."""
 
 
-def rings(nodes: list[NodeView]) -> dict[RingId, list[int]]:
+def rings(nodes: list[NodeSnapshot]) -> dict[RingId, list[int]]:
     """The rings that exist: id → members that are in it now, in the token's order.
 
     Of a ring that stood before its recording began nobody has said who its members are.
@@ -36,20 +36,20 @@ def rings(nodes: list[NodeView]) -> dict[RingId, list[int]]:
     return dict(found)
 
 
-def partitions(view: ClusterView, *, has_device: bool = False) -> list[list[int]]:
+def partitions(view: ClusterState, *, has_device: bool = False) -> list[list[int]]:
     """The groups of nodes between which no link works both ways; with the quorum device (0) as one more."""
     nodes = [*sorted(view.nodes), *([0] if has_device else [])]
     cut = {frozenset(key) for key, link in view.links.items() if link.cut and {*key} <= {*nodes}}
     if not cut:
         return [nodes] if nodes else []
-    import networkx as nx  # noqa: PLC0415 - slow to import: the cockpit does so once it is up (``Cockpit.on_ready``)
+    import networkx as nx  # noqa: PLC0415 - slow to import: the cockpit does so once it is up (`Cockpit.on_ready`)
 
     whole = nx.Graph(pair for pair in combinations(nodes, 2) if frozenset(pair) not in cut)
     whole.add_nodes_from(nodes)
     return sorted(sorted(group) for group in nx.connected_components(whole))
 
 
-def quorum_words(view: ClusterView, group: list[int]) -> tuple[str, bool]:
+def quorum_words(view: ClusterState, group: list[int]) -> tuple[str, bool]:
     """What the votequorum of a group's nodes says, and whether it is good news; nothing if none of them says it."""
     said = {view.nodes[nodeid].quorate for nodeid in group} - {None}
     if not said:
@@ -127,7 +127,7 @@ class Circle:
     """Where on the canvas things lie. Angles go clockwise from the top, as the token does."""
 
     def __init__(self, canvas: Canvas, groups: list[list[int]], under: int = 0) -> None:
-        """``under``: so many rows below it are for something else."""
+        """`under`: so many rows below it are for something else."""
         self.canvas = canvas
         self.height = canvas.height - under
         self.groups = groups if len(groups) <= GROUPS_MAX else [[*chain.from_iterable(groups)]]
