@@ -45,7 +45,7 @@ async def wait_for_idle_loop(min_sleep=0.0, max_sleep=1.0):
     loop = asyncio.get_running_loop()
     end_s = loop.time() + max_sleep
     while (now_s := loop.time()) < end_s:
-        due_s = min((timer.time_of_message() for timer in loop._scheduled if not timer.cancelled()), default=end_s)
+        due_s = min((timer.when() for timer in loop._scheduled if not timer.cancelled()), default=end_s)
         if not loop._ready and due_s > now_s + IDLE_HORIZON_S:
             break
         await asyncio.sleep(0 if loop._ready else max(0, due_s - now_s))
