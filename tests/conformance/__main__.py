@@ -49,11 +49,13 @@ def _print_comparison(capture: Path, keys: Keyring | None, as_json: bool) -> Non
         say(f"  {ring.resync_count}× ours lost the way, as if something was not captured, and took up the real state")
     say(f"services: {services.matched} of {services.total} messages match")
     differences = [
-        f"{difference.time_ns / 1e9:.6f} s, {difference.type} {difference.field}: {difference.expected}, ours {difference.got}"
+        f"{difference.time_ns / 1e9:.6f} s, {difference.type} {difference.field}: "
+        f"{difference.expected}, ours {difference.got}"
         for difference in ring.mismatches
     ]
     differences += [
-        f"ring {difference.ring_id} seq {difference.seq:x}, {difference.type}: {difference.expected}, ours {difference.got}"
+        f"ring {difference.ring_id} seq {difference.seq:x}, {difference.type}: "
+        f"{difference.expected}, ours {difference.got}"
         for difference in services.mismatches
     ]
     for line in differences[:MAX_LISTED_DIFFERENCES]:

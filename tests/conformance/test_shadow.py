@@ -120,7 +120,7 @@ MUTATIONS = {
     "waits for the dead without end": (
         "loss-knet-pve3",
         membership.handle_consensus_timeout,
-        "if agreed(node)",
+        "if has_consensus(node)",
         "if True",
     ),
     "repeats a lost token only once": ("delay-kill-pve1", token.retransmit_token, "node.set_timer(", "str("),

@@ -33,7 +33,8 @@ def describe_capture(inputs: Inputs) -> Iterator[str]:
         event = next(events)
         back_ns = getattr(event.body, "until_ns", UNKNOWN)
         heard_again = f", heard again at {format_wall_time(state, back_ns)}" if back_ns != UNKNOWN else ""
-        yield f"{format_wall_time(state, event.time_ns)} {describe_event(event, state).removesuffix(' (inferred)')}{heard_again}"
+        description = describe_event(event, state).removesuffix(" (inferred)")
+        yield f"{format_wall_time(state, event.time_ns)} {description}{heard_again}"
 
 
 def _get_time_range(inputs: Inputs) -> tuple[int, int]:

@@ -330,7 +330,7 @@ _INDEX_KEYS: dict[type, Callable[[Event, Any, Timeline], tuple[object, ...]]] = 
     ev.Intervened: lambda event, body, _: ((body.action, event.node),),
     totem.MembershipInstalled: lambda event, body, _: (event.node, (event.node, body.ring_id)),
     totem.StateEntered: lambda event, body, _: (event.node,) if event.inferred else (),
-    totem.MessageSubmitted: lambda event, body, _: ((event.node, body.message_id),),
+    totem.MessageSubmitted: lambda event, body, _: ((event.node, body.number),),
     totem.MessageOrdered: lambda event, body, _: ((event.node, body.seq),),
     pmxcfs.LockExpired: lambda event, body, _: (body.path,),
 }

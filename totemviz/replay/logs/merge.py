@@ -89,8 +89,8 @@ def read_logs(files: Sequence[Path | InputSource]) -> MergedLogs:
     _fill_node_names(entries, file_stats)
     if (count := len({entry.node for entry in entries})) > MAX_LOGGED_NODES:
         raise LogError(
-            f"{names}: lines of corosync and pmxcfs from {count} nodes; at most {MAX_LOGGED_NODES} can be told together: "
-            "give the logs of one cluster"
+            f"{names}: lines of corosync and pmxcfs from {count} nodes; "
+            f"at most {MAX_LOGGED_NODES} can be told together: give the logs of one cluster"
         )
     _fill_dates(entries, file_stats)
     ahead_ns = _correct_clock_skew(entries)
