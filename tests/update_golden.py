@@ -21,7 +21,7 @@ GENERATORS = {
     "states": (["-m", "tests.totem.diagram"], "assets/states.svg"),
     "ha": (["-m", "tests.ha.states"], "assets/ha-states.md"),
     "paper": (["-m", "totemviz.web.paper_differences"], "assets/paper.md"),
-    "recipes": (["-m", "tests.interop.played"], "assets/recipes.md"),
+    "recipes": (["-m", "tests.interop.runbook_results"], "assets/recipes.md"),
     "fidelity": (["-m", "tests.sim.fidelity"], None),
     "shadowing": (["-m", "tests.conformance.table"], "assets/shadowing.md"),
 }

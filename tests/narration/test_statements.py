@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from tests.interop.device import build_conf
+from tests.interop.qdevice_recorder import build_conf
 from tests.sim.runs import find_events
 from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.corosync.conf import parse

@@ -1,4 +1,4 @@
-"""Simulated versions of the QDevice failure cases in `tests.interop.device`.
+"""Simulated versions of the QDevice failure cases in `tests.interop.qdevice_recorder`.
 
 Run `python -m tests.sim.device` to print the real and simulated results as a table. A real failure occurs at a random
 point in the heartbeat interval, so each case is simulated at several points.
@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from functools import cache
 from itertools import combinations
 
-from tests.interop.device import (
+from tests.interop.qdevice_recorder import (
     QUORUM_LOG_PATTERN,
     SETTLE_TIME_S,
     QuorumOutcome,
@@ -92,7 +92,7 @@ INTRODUCTION = """
 ## The quorum device
 
 Who has quorum after something failed, and how many seconds later the node was told, at the default timeouts. Real:
-corosync 3.1.7, corosync-qdevice and corosync-qnetd 3.0.3 (`python -m tests.interop.device`). `1 device ╳ 2`: all lines
+corosync 3.1.7, corosync-qdevice and corosync-qnetd 3.0.3 (`python -m tests.interop.qdevice_recorder`). `1 device ╳ 2`: all lines
 between these two sides are cut; `expect 1`: `pvecm expected 1` on node 1, which gives it nothing beside a device.
 Where in its heartbeat a node was is chance, so the simulated ones are given from … to (`python -m tests.sim.device`).
 

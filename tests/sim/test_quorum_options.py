@@ -13,7 +13,7 @@ from totemviz.sim.scenario import Scenario, make_default_scenario
 from totemviz.sim.world import World
 from totemviz.trace.events import NodeFenced, ToolAnswered
 
-from tests.interop.device import build_conf, load_recording  # isort: skip
+from tests.interop.qdevice_recorder import build_conf, load_recording  # isort: skip
 from tests.sim.device import PHASES_S, simulate_case
 from tests.sim.runs import find_events, seconds
 

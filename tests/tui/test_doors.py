@@ -8,7 +8,7 @@ import pytest
 from textual import events
 from textual.widgets import Input
 
-from tests.interop.device import build_conf
+from tests.interop.qdevice_recorder import build_conf
 from tests.replay.traces import DATA
 from tests.tui.conftest import branched, cockpit_at, cockpit_on
 from tests.tui.picture import screen_text

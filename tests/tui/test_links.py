@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.interop.device import build_conf
+from tests.interop.qdevice_recorder import build_conf
 from tests.replay.traces import KNET
 from tests.tui.conftest import warm
 from tests.tui.pictures import started

@@ -25,7 +25,7 @@ from pathlib import Path
 from random import Random
 from typing import Any, NamedTuple
 
-from tests.untrusted_input.kinds import FUZZ_TARGETS, FuzzTarget
+from tests.untrusted_input.fuzz_targets import FUZZ_TARGETS, FuzzTarget
 
 CPU_LIMIT_S, HANG_TIMEOUT_S = 10, 90
 """The CPU time limit per input, and the real time after which a worker is considered hung."""

@@ -9,7 +9,7 @@ from random import Random
 import pytest
 
 from tests.untrusted_input import fuzz
-from tests.untrusted_input.kinds import FUZZ_TARGETS, FuzzTarget
+from tests.untrusted_input.fuzz_targets import FUZZ_TARGETS, FuzzTarget
 
 
 @pytest.fixture(autouse=True)

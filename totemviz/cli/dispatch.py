@@ -14,8 +14,8 @@ import click
 
 from totemviz.cli.output import progress, warn
 from totemviz.errors import UserError
-from totemviz.fileio.atomic import is_inline_text
 from totemviz.fileio.filetypes import FileType
+from totemviz.fileio.streams import is_inline_text
 
 if TYPE_CHECKING:
     from totemviz.session.inputs import Inputs

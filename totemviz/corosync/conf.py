@@ -39,7 +39,8 @@ from totemviz.corosync.conf_schema import (
     correct_keyword,
 )
 from totemviz.corosync.votequorum_options import QuorumOptions, read_quorum_options
-from totemviz.fileio.atomic import check_conf_file_type, read_small_text
+from totemviz.fileio.filetypes import check_conf_file_type
+from totemviz.fileio.streams import read_small_text
 from totemviz.totem.config import PROCESSOR_COUNT_MAX, TOTEM_KEYS, TotemConfig, Transport
 
 __all__ = ["CONF_SCHEMA", "ConfError", "CorosyncConf", "NodeConf", "QuorumOptions", "dump", "load", "parse"]

@@ -11,6 +11,8 @@ from collections import Counter
 from collections.abc import Callable
 from enum import Enum
 
+from totemviz.errors import UserError
+
 MIN_KEY_BYTES, MAX_KEY_BYTES = 128, 4096
 """The size limits of an authkey. Corosync rejects a shorter key and truncates a longer one."""
 
@@ -124,3 +126,13 @@ TEXT_TYPES = (
 def detect_file_type(start: bytes) -> FileType:
     """Return the type of a file from its first bytes. Unrecognized text is `FileType.TEXT`."""
     return next(file_type for file_type in FileType if file_type.matches(start[:_SNIFF_BYTES]))
+
+
+def check_conf_file_type(content: bytes, name: object) -> None:
+    """Raise `UserError` if a file that should be a corosync.conf is recognizably of another type.
+
+    `name` identifies the file in the error message.
+    """
+    file_type = detect_file_type(content)
+    if file_type not in (FileType.CONF, FileType.TEXT) and not FileType.CONF.matches(content):
+        raise UserError(file_type.format_mismatch(name))

@@ -1,7 +1,8 @@
-"""Streaming input from files and pipes, with automatic decompression."""
+"""Input from files and pipes: size-limited reads of text files, and streams with automatic decompression."""
 
 from __future__ import annotations
 
+import errno
 import io
 import os
 import stat
@@ -12,7 +13,13 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
+from totemviz.errors import UserError
+from totemviz.fileio.filetypes import TEXT_TYPES, detect_file_type
+
 STDIN = "-"
+
+MAX_SMALL_FILE_BYTES = 16 * 1024 * 1024
+"""The size limit for scenarios, lessons, corosync.conf, and settings. A device or pipe might never end."""
 
 _CODEC_BY_MAGIC = {
     b"\x1f\x8b": "gzip",
@@ -23,6 +30,37 @@ _CODEC_BY_MAGIC = {
 }
 # No event is this long. The limit keeps a decompression bomb from using all memory.
 _MAX_LINE_BYTES = 128 * 1024 * 1024
+
+
+def read_small_text(path: Path | str, errors: str = "strict") -> str:
+    """Read a hand-written UTF-8 text file, converting its line endings to line feeds.
+
+    Args:
+        path: The file to read.
+        errors: How to handle invalid UTF-8, as for `open`.
+
+    Raises:
+        UserError: The file isn't text, or it isn't valid UTF-8.
+        OSError: The file can't be read, or it is larger than `MAX_SMALL_FILE_BYTES`.
+    """
+    with open(path, "rb") as file:
+        content = file.read(MAX_SMALL_FILE_BYTES + 1)
+    if len(content) > MAX_SMALL_FILE_BYTES:
+        raise OSError(errno.EFBIG, os.strerror(errno.EFBIG), str(path))
+    if (file_type := detect_file_type(content)) not in TEXT_TYPES:
+        raise UserError(file_type.format_mismatch(path))
+    try:
+        return io.TextIOWrapper(io.BytesIO(content), encoding="utf-8", errors=errors).read()
+    except UnicodeDecodeError:
+        raise UserError(f"{path}: not in UTF-8; save it so") from None
+
+
+def is_inline_text(argument: str) -> bool:
+    """Return whether a command-line argument is literal text, such as a log line, and not a path.
+
+    An argument is text if it has several words or ends with a newline, and no file has that name.
+    """
+    return (len(argument.split()) > 1 or argument.endswith("\n")) and not os.path.exists(argument)
 
 
 class DecompressionError(Exception):

@@ -18,7 +18,7 @@ import msgspec
 from totemviz.corosync.conf import ConfError, CorosyncConf
 from totemviz.debugger.conditions import ConditionError, compile_condition
 from totemviz.errors import UserError, suggest_names
-from totemviz.fileio.atomic import read_small_text
+from totemviz.fileio.streams import read_small_text
 from totemviz.lessons.actions import LessonAction
 from totemviz.lessons.event_patterns import EventMatcher, EventPattern, LessonFieldError
 from totemviz.lessons.placeholders import find_placeholder_error

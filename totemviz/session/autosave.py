@@ -17,7 +17,7 @@ from typing import NamedTuple
 import msgspec
 
 from totemviz.errors import UserError
-from totemviz.fileio.atomic import read_small_text
+from totemviz.fileio.streams import read_small_text
 from totemviz.session.paths import get_autosave_dir, list_autosave_paths, write_private_file
 from totemviz.session.serialize import serialize_session
 from totemviz.session.session import Simulation

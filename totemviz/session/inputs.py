@@ -28,9 +28,9 @@ from totemviz.diagnosis.incident.report import build_incident_report
 from totemviz.diagnosis.report import Report, render_json, render_text
 from totemviz.errors import UserError
 from totemviz.export.summary import collect_memberships, summarize_run
-from totemviz.fileio.atomic import MAX_SMALL_FILE_BYTES, check_conf_file_type, errors_with_path, is_inline_text
-from totemviz.fileio.filetypes import SUPPORTED_TYPES, FileType, detect_file_type
-from totemviz.fileio.streams import InputSource
+from totemviz.fileio.atomic import errors_with_path
+from totemviz.fileio.filetypes import SUPPORTED_TYPES, FileType, check_conf_file_type, detect_file_type
+from totemviz.fileio.streams import MAX_SMALL_FILE_BYTES, InputSource, is_inline_text
 from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.loader import CaptureLoader, Recording, load_recording
 from totemviz.replay.logs import LogError, MergedLogs, read_logs

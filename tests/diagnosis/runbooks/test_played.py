@@ -5,10 +5,10 @@ If you change a runbook, run it again with the tests in `tests/interop`.
 
 from __future__ import annotations
 
-from tests.interop.played import format_results_table, load_results
+from tests.interop.runbook_results import format_results_table, load_results
 from tests.interop.script import CommandStep, parse_script
 from tests.interop.situations import load_situations
-from tests.test_advice import ROOT
+from tests.project.test_references import ROOT
 from totemviz.diagnosis.runbooks import list_runbooks, load_runbook
 
 

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import msgspec
 
-from tests.interop.judge import HealthChecker
+from tests.interop.health_check import HealthChecker
 from tests.interop.machines import PveCluster, read_versions
 from tests.interop.script import ExternalStep, parse_script
 from tests.interop.situations import ANY_NODE, RunbookResult, Situation, determine_verdict, load_situations

@@ -11,7 +11,7 @@ from random import Random
 import msgspec
 
 from tests.diagnosis.test_conf import DATA, WARNING_CASES, make_conf_text
-from tests.interop.apart import QNETD_HOST_NUMBER, run_in_namespaces
+from tests.interop.namespaces import QNETD_HOST_NUMBER, run_in_namespaces
 from totemviz.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently, read_text
 from totemviz.corosync.conf_parser import ConfSection, format_tree
 from totemviz.diagnosis.lint.fault_tolerance import simulate_failures
@@ -106,7 +106,7 @@ def test_real_corosync_accepts_original_and_fixed_files(tmp_path: Path) -> None:
     names = [name for name, text in texts.items() if not parse_leniently(text, name)[1]]
     for number, name in enumerate(names):
         (tmp_path / f"{number}.conf").write_text(texts[name])
-    rejected = run_in_namespaces("tests.interop.taken", tmp_path, 100).splitlines()
+    rejected = run_in_namespaces("tests.interop.validate_confs", tmp_path, 100).splitlines()
     assert not {names[int(line.split()[0])]: line for line in rejected}
 
 
@@ -125,7 +125,9 @@ def test_real_corosync_rejects_same_files_as_parser(tmp_path: Path) -> None:
             parse(text, f"{key.strip()}: {value}")
         except ConfError:
             ours.add(str(number))
-    rejected = dict(line.split(" ", 1) for line in run_in_namespaces("tests.interop.taken", tmp_path, 100).splitlines())
+    rejected = dict(
+        line.split(" ", 1) for line in run_in_namespaces("tests.interop.validate_confs", tmp_path, 100).splitlines()
+    )
     assert len(ours) > 30
     assert rejected.keys() == ours, [rejected.get(name) for name in rejected.keys() ^ ours]
 
@@ -153,7 +155,9 @@ def test_real_daemons_have_predicted_quorum(tmp_path: Path) -> None:
             cases[votes, msgspec.structs.replace(after.quorum, wait_for_all_implied=False)] = name, after
     for number, (_, after) in enumerate(cases.values()):
         (tmp_path / f"{number}.conf").write_text(build_test_conf(after))
-    answers = dict(line.split(" ", 1) for line in run_in_namespaces("tests.interop.votes", tmp_path, 300).splitlines())
+    answers = dict(
+        line.split(" ", 1) for line in run_in_namespaces("tests.interop.quorum_probe", tmp_path, 300).splitlines()
+    )
     for number, (name, after) in enumerate(cases.values()):
         trials = {trial.isolated: trial.others_quorate for trial in simulate_failures(after)}
         predicted = [trials[gone] for gone in ((), (after.nodes[-1].nodeid,)) if gone in trials]

@@ -8,13 +8,13 @@ import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from tests.untrusted_input import terminal
+from tests.untrusted_input import pty_process
 
 QUIET_S = 0.04
 TIMEOUT_S = 60.0
 
 
-class TimedPtyProcess(terminal.PtyProcess):
+class TimedPtyProcess(pty_process.PtyProcess):
     """A Python module running on a pseudoterminal of `size` (columns, rows), with timing helpers."""
 
     def __init__(

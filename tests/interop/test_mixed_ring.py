@@ -6,7 +6,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.interop.apart import run_in_namespaces
+from tests.interop.namespaces import run_in_namespaces
 
 
 class RingHistory(NamedTuple):
@@ -32,7 +32,7 @@ def read_ring_histories(file: Path) -> dict[str, RingHistory]:
 
 def test_totemviz_node_agrees_with_real_nodes(tmp_path: Path) -> None:
     """Compare memberships and message order while nodes join, lose power, return, and leave."""
-    run_in_namespaces("tests.interop.cluster", tmp_path, 100)
+    run_in_namespaces("tests.interop.mixed_ring", tmp_path, 100)
     ours, *real = (
         read_ring_histories(tmp_path / f"{incarnation}.txt")
         for incarnation in ("node2-1", "node1-1", "node1-2", "node3-1")

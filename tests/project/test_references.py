@@ -15,12 +15,12 @@ from pathlib import Path
 import click
 import pytest
 
-from tests.advised import ADVISED_COMMANDS
 from tests.commands import run_totemviz
+from tests.project.advised_commands import ADVISED_COMMANDS
 from totemviz.cli import cli
 from totemviz.diagnosis.runbooks import list_runbooks, load_runbook
 
-ROOT = Path(__file__).parent.parent
+ROOT = Path(__file__).parents[2]
 README = ROOT / "README.md"
 JOURNAL_REMOTE = Path("/lib/systemd/systemd-journal-remote")
 PROSE_WORDS = {"and", "at", "its", "with", "wants", "python", "python3", "for", "site", "install", "remove"}
@@ -43,9 +43,8 @@ def _build_argument_pattern(text: str) -> str:
 def _compile_command_pattern(command: str) -> re.Pattern[str]:
     """Return a pattern that matches the command with any subset of its options, but no others."""
     head, *options = re.split(r" (?=-\w)", command)
-    return re.compile(
-        f"{_build_argument_pattern(head)[1:]}{''.join(f'(?:{_build_argument_pattern(option)})?' for option in options)}(?![\\w-])(?! --?\\w)"
-    )
+    optional = "".join(f"(?:{_build_argument_pattern(option)})?" for option in options)
+    return re.compile(rf"{_build_argument_pattern(head)[1:]}{optional}(?![\w-])(?! --?\w)")
 
 
 RUNBOOK_COMMANDS = {command for name in list_runbooks() for _, command in load_runbook(name).list_commands()}
@@ -62,6 +61,7 @@ TOTEMVIZ_OPTIONS = {
 }
 PROGRAM = re.compile(rf"(?<![\w./-])(?:{'|'.join(map(re.escape, sorted(PROGRAMS)))})(?![\w-]|\.\w)")
 WITH_OPTION = re.compile(r"(?<![\w./-])([a-z][\w.-]*) (--?[a-zA-Z][\w-]*)")
+JINJA_EXPRESSION = re.compile(r"\{\{.*?\}\}")
 QUOTED = re.compile(r"`([a-z][\w-]*) [^`]+`")
 
 
@@ -111,10 +111,10 @@ def iter_user_texts() -> Iterator[tuple[str, str]]:
                 )
             elif isinstance(node, ast.Constant) and isinstance(node.value, str) and id(node) not in skipped:
                 yield f"{path}:{node.lineno}", node.value
-    for path in (*ROOT.glob("totemviz/diagnosis/[ac]*/*.toml"), *ROOT.glob("totemviz/**/kinds/*.toml")):
+    for path in (*ROOT.glob("totemviz/diagnosis/lint/*.toml"), *ROOT.glob("totemviz/**/kinds/*.toml")):
         for name, entry in tomllib.loads(path.read_text(encoding="utf-8")).items():
             if isinstance(entry, dict):
-                yield f"{path}: {name}", str(entry).replace("\\n", " ")
+                yield f"{path}: {name}", JINJA_EXPRESSION.sub("X", str(entry).replace("\\n", " "))
     for name, command in cli.commands.items():
         yield f"totemviz {name} --help", command.help or ""
     for path in (

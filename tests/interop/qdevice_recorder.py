@@ -24,12 +24,12 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
-from tests.interop.apart import QNETD_HOST_NUMBER, UNSHARE_COMMAND
-from tests.interop.votes import BRIDGE_SETUP, QDEVICE_STARTUP, DaemonHost
+from tests.interop.namespaces import QNETD_HOST_NUMBER, UNSHARE_COMMAND
+from tests.interop.quorum_probe import BRIDGE_SETUP, QDEVICE_STARTUP, DaemonHost
 from totemviz.corosync.conf_parser import format_tree, parse_tree
 from totemviz.sim.scenario import generate_proxmox_conf
 
-RECORDING_FILE = Path(__file__).with_name("device.txt")
+RECORDING_FILE = Path(__file__).with_name("qdevice_recording.txt")
 PARALLEL_CLUSTERS = 4
 SETTLE_TIME_S = 45
 """The time to wait after an action: three consecutive QDevice timeouts and a new membership."""
@@ -220,7 +220,7 @@ if __name__ == "__main__":
         with TemporaryDirectory() as made:
             chosen = [scenario for scenario in SCENARIOS if " ".join(sys.argv[1:]) in scenario]
             (Path(made) / "stories").write_text("\n".join(chosen))
-            command = [*UNSHARE_COMMAND, sys.executable, "-m", "tests.interop.device", made]
+            command = [*UNSHARE_COMMAND, sys.executable, "-m", "tests.interop.qdevice_recorder", made]
             played = subprocess.check_output(command, text=True, env=os.environ | {"TZ": "UTC"})
         if chosen == SCENARIOS:
             RECORDING_FILE.write_text(played)

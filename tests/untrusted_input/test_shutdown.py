@@ -10,8 +10,8 @@ from contextlib import contextmanager, suppress
 
 import pytest
 
-from tests.untrusted_input.kills import HUNG_TERMINAL, TERMINATIONS, boot_simulation, run_and_terminate
-from tests.untrusted_input.terminal import PtyProcess, PtyShell
+from tests.untrusted_input.editing_app import HUNG_TERMINAL, TERMINATIONS, boot_simulation, run_and_terminate
+from tests.untrusted_input.pty_process import PtyProcess, PtyShell
 from totemviz.session.serialize import load_share_string
 from totemviz.tui.terminal import shutdown
 

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from tests.untrusted_input.terminal import ESCAPE, PtyProcess
+from tests.untrusted_input.pty_process import ESCAPE, PtyProcess
 from totemviz.session.session import Simulation
 from totemviz.sim.interventions import WriteFile
 from totemviz.sim.scenario import Scenario, build_cluster_conf

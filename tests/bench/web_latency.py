@@ -1,4 +1,4 @@
-"""Compares the speed of the web version with the terminal app: `python -m tests.bench.page`.
+"""Compares the speed of the web version with the terminal app: `python -m tests.bench.web_latency`.
 
 Startup is measured for a new user, up to the first task of the first lesson. Each result includes the CPU time of all
 processes, which depends less on machine load.
@@ -17,7 +17,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
-from tests.bench.terminal import TimedPtyProcess
+from tests.bench.timed_process import TimedPtyProcess
 from tests.web.visitor import Visitor, visiting
 
 SIZE = (140, 42)

@@ -13,7 +13,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from tests.interop.apart import QNETD_HOST_NUMBER
+from tests.interop.namespaces import QNETD_HOST_NUMBER
 
 PARALLEL_CLUSTERS = 3
 BRIDGE_SETUP = """set -e

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from tests.bench.terminal import TimedPtyProcess
+from tests.bench.timed_process import TimedPtyProcess
 
 SIZE = (120, 40)
 KEY_PRESSES = 100
@@ -60,7 +60,7 @@ def test_startup_and_key_latency_against_minimal_app(
     first_run_cpu_s: list[float] = []
 
     def measure_both_apps() -> None:
-        for module, arguments in (("tests.bench.minimal", []), ("totemviz", ["run", write_scenario(3, tmp_path)])):
+        for module, arguments in (("tests.bench.minimal_app", []), ("totemviz", ["run", write_scenario(3, tmp_path)])):
             terminal = TimedPtyProcess(arguments, SIZE, environment, module)
             first = terminal.read_until(FIRST_FRAME_TEXT), terminal.read_cpu_s()
             if arguments:

@@ -14,9 +14,9 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from tests.interop.apart import UNSHARE_COMMAND
 from tests.interop.machines import PVE_DIR
-from tests.interop.played import save_result
+from tests.interop.namespaces import UNSHARE_COMMAND
+from tests.interop.runbook_results import save_result
 from tests.interop.situations import RunbookResult, load_situations
 
 RESTRICTED_ROOT_COMMAND = [
@@ -32,7 +32,7 @@ RESTRICTED_ROOT_COMMAND = [
 )
 def test_runbook(name: str, tmp_path: Path) -> None:
     with (tmp_path / "log").open("w") as log:
-        command = [*RESTRICTED_ROOT_COMMAND, sys.executable, "-m", "tests.interop.play", name, str(tmp_path)]
+        command = [*RESTRICTED_ROOT_COMMAND, sys.executable, "-m", "tests.interop.runbook_runner", name, str(tmp_path)]
         subprocess.run(command, check=True, stdout=log, stderr=log, cwd=Path(__file__).parents[2])
     result = msgspec.json.decode((tmp_path / "result.json").read_bytes(), type=RunbookResult)
     if os.environ.get("UPDATE_GOLDEN"):

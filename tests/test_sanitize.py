@@ -18,16 +18,20 @@ PACKAGE = Path(totemviz.__file__).parent
 HOSTILE = "\x1b]52;c;Y3VybA==\x07\r\x9b2J\x7f\u202e\u2066\u200b\u2028\ufeff\U000e0041\ud800"
 """One of each: a clipboard sequence, CR, C1, DEL, bidi, invisible, line separator, and surrogate."""
 
-ALLOWED_WRITERS = {"plain.py", "cli/output.py", "tui/terminal/line_filters.py", "tui/terminal/frame_throttle.py"}
+ALLOWED_WRITERS = {
+    "sanitize.py",
+    "cli/output.py",
+    "tui/terminal/line_filters.py",
+    "tui/terminal/frame_throttle.py",
+    "web/__main__.py",
+    "web/driver.py",
+    "web/build.py",
+    "web/paper_differences.py",
+}
 """The modules that can write to the terminal.
 
 Textual's output passes through `tui/terminal/line_filters.py`. The `web` modules are the browser's Textual driver and
 build scripts whose output is captured.
-"""
-ALLOWED_WRITERS |= {"web/__main__.py", "web/driver.py", "web/build.py", "web/paper_differences.py"}
-"""Who may write to the terminal. Textual has the other way; what it is given goes through `tui/terminal/line_filters.py`.
-
-Of the page: Textual's driver there, and what runs while a page is built, whose output is caught.
 """
 ALLOWED_SUBPROCESS_USERS = {"version.py"}
 """The modules that run another program and capture its output."""

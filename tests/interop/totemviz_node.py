@@ -13,8 +13,8 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from tests.interop.link import KnetLink
-from tests.interop.member import GROUP, CpgMember
+from tests.interop.cpg_member import GROUP, CpgMember
+from tests.interop.knet_link import KnetLink
 from totemviz.corosync import effects as cs
 from totemviz.corosync.conf import load
 from totemviz.corosync.daemon import CorosyncDaemon

@@ -83,10 +83,17 @@ class NodeProcess:
         disk.mkdir(exist_ok=True)
         incarnation = len(list(directory.glob(f"node{nodeid}-*.txt"))) + 1
         self.file = directory / f"node{nodeid}-{incarnation}.txt"
-        command = [sys.executable, "-m", "tests.interop.ours", str(nodeid), str(conf), str(directory / "authkey")]
+        command = [
+            sys.executable,
+            "-m",
+            "tests.interop.totemviz_node",
+            str(nodeid),
+            str(conf),
+            str(directory / "authkey"),
+        ]
         if nodeid != TOTEMVIZ_NODEID:
             isolated = f"nsenter --net=/run/netns/node{nodeid} unshare --mount --pid --fork --kill-child sh -c".split()
-            command = [*isolated, NODE_SETUP, str(disk), sys.executable, "-m", "tests.interop.real", str(conf)]
+            command = [*isolated, NODE_SETUP, str(disk), sys.executable, "-m", "tests.interop.corosync_node", str(conf)]
         with self.file.open("wb") as output, self.file.with_suffix(".log").open("wb") as log:
             self.process = subprocess.Popen(command, stdout=output, stderr=log)
 

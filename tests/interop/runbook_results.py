@@ -11,7 +11,7 @@ import tomlkit
 
 from tests.interop.situations import SITUATIONS_DIR, RunbookResult, load_situations
 
-RESULTS_FILE = Path(__file__).parent / "played.toml"
+RESULTS_FILE = Path(__file__).parent / "runbook_results.toml"
 
 
 def load_results() -> dict[str, RunbookResult]:

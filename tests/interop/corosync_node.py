@@ -8,7 +8,7 @@ import sys
 import time
 from typing import Any
 
-from tests.interop.member import GROUP, CpgMember
+from tests.interop.cpg_member import GROUP, CpgMember
 
 CS_OK, CS_ERR_LIBRARY, CS_ERR_TRY_AGAIN = 1, 2, 6
 CS_DISPATCH_ALL, CPG_TYPE_AGREED = 2, 2

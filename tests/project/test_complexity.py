@@ -10,7 +10,7 @@ import ast
 from collections.abc import Iterator
 from pathlib import Path
 
-ROOT = Path(__file__).parent.parent / "totemviz"
+ROOT = Path(__file__).parents[2] / "totemviz"
 MAX_BRANCHES = 16
 _BRANCH = ast.If, ast.For, ast.While, ast.ExceptHandler, ast.match_case, ast.IfExp
 _FUNCTION = ast.FunctionDef, ast.AsyncFunctionDef
