@@ -107,10 +107,10 @@ CASES = {
     "cascade-watchdog": lambda: run_cascade("watchdog", "node_fenced"),
     "domino": run_domino,
     "lost-message": run_lost_message,
-    "saved": run_write,
+    "write": run_write,
     "partition": run_partition,
     "merge": run_merge,
-    "woken": run_disk_stall,
+    "disk-stall": run_disk_stall,
     "clock-watchdog": run_clock_skew_watchdog,
     "clock-lock": run_clock_skew_lock,
 }

@@ -24,10 +24,16 @@ from typing import Any, TypeAlias
 
 import msgspec
 
-from tests.conformance.links import Reachability, infer_knet_reachability, infer_udp_reachability
-from tests.conformance.record import EXCLUDED_FIELDS, CannotShadowError, NodeTraffic, ProcessLifetime, SentDatagram
-from tests.conformance.stage import ProcessReplay
-from tests.conformance.start import RecordedVisit, StartupConditions, find_best_startup, iter_quiet_visits
+from tests.conformance.initial_state import RecordedVisit, StartupConditions, find_best_startup, iter_quiet_visits
+from tests.conformance.node_traffic import (
+    EXCLUDED_FIELDS,
+    CannotShadowError,
+    NodeTraffic,
+    ProcessLifetime,
+    SentDatagram,
+)
+from tests.conformance.process_replay import ProcessReplay
+from tests.conformance.reachability import Reachability, infer_knet_reachability, infer_udp_reachability
 from totemviz.totem.config import TotemConfig, Transport
 from totemviz.totem.effects import RingId
 from totemviz.totem.wire import Mcast, Token

@@ -16,8 +16,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 import msgspec
 
-from tests.conformance.daemon import MAX_SYNC_TOKENS, RecordedDaemon, build_conf
-from tests.conformance.order import DaemonHistory, collect_daemon_histories
+from tests.conformance.delivery_order import DaemonHistory, collect_daemon_histories
+from tests.conformance.recorded_daemon import MAX_SYNC_TOKENS, RecordedDaemon, build_conf
 from totemviz.corosync.cmap import CONFIG_VERSION
 from totemviz.corosync.conf import ConfError, CorosyncConf
 from totemviz.corosync.vote_table import NodeFlag

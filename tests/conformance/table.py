@@ -14,7 +14,7 @@ import msgspec
 
 from tests.conformance.compare import ShadowResult, find_capturing_node, shadow_ring
 from tests.conformance.services import ServiceResult, shadow_services
-from tests.replay.traces import DATA, TRACES
+from tests.replay.recordings import DATA, TRACES
 from totemviz.corosync.conf import load
 from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.loader import load_recording

@@ -5,7 +5,7 @@ from __future__ import annotations
 import struct
 from collections import defaultdict
 
-from tests.replay.pcaps import encrypt_packet
+from tests.replay.capture_files import encrypt_packet
 from totemviz.replay.capture import knet
 from totemviz.replay.capture.crypto import Keyring
 

@@ -118,7 +118,7 @@ def test_every_message_in_the_source_is_in_the_catalog():
         for location, text, table in messages
         if not any(can_match(text, line) for line in TABLES[table])
     ]
-    assert not unknown, "add these to totemviz/trace/loglines"
+    assert not unknown, "add these to totemviz/logcatalog/messages"
 
 
 def test_most_specific_template_wins():

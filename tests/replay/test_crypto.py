@@ -13,8 +13,8 @@ import lzallright
 import pytest
 import zstandard
 
-from tests.replay.pcaps import encrypt_packet, read_frames, write_frames
-from tests.replay.traces import COLDBOOT, DATA, KNET, TRACES
+from tests.replay.capture_files import encrypt_packet, read_frames, write_frames
+from tests.replay.recordings import COLDBOOT, DATA, KNET, TRACES
 from totemviz.errors import UserError
 from totemviz.export.pcapng import write_capture
 from totemviz.replay.capture import knet

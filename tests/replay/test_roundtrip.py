@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.conformance.table import list_all_captures
-from tests.replay.traces import DATA, TRACES
+from tests.replay.recordings import DATA, TRACES
 from totemviz.replay.capture import knet
 from totemviz.replay.capture.pcap import Capture
 from totemviz.replay.inference.flows import Traffic

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import apsw
 
-from tests.conformance.order import DaemonHistory, collect_daemon_histories
+from tests.conformance.delivery_order import DaemonHistory, collect_daemon_histories
 from tests.conformance.services import ServiceResult, ServicesShadow, iter_sent_messages
 from totemviz.corosync.conf import CorosyncConf, parse
 from totemviz.corosync.effects import CpgConfchg, CpgDelivered, CpgError, QuorumChanged

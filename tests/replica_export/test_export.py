@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from tests.commands import run_test_command
-from tests.replay.pcaps import read_frames, write_frames, write_node_capture
-from tests.replay.traces import DATA
+from tests.replay.capture_files import read_frames, write_frames, write_node_capture
+from tests.replay.recordings import DATA
 from tests.replica_export.__main__ import export as export_tool
 from tests.replica_export.replica import export_database
 from tests.sim.runs import run_cluster, seconds

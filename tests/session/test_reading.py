@@ -5,8 +5,8 @@ from threading import enumerate as threads
 
 import pytest
 
-from tests.replay.pcaps import read_frames, write_frames
-from tests.replay.traces import DATA
+from tests.replay.capture_files import read_frames, write_frames
+from tests.replay.recordings import DATA
 from totemviz.session.inputs import InputOpener
 from totemviz.session.session import Session
 from totemviz.trace.events import NodeSilent

@@ -9,7 +9,7 @@ from textual import events
 from textual.widgets import Input
 
 from tests.interop.qdevice_recorder import build_conf
-from tests.replay.traces import DATA
+from tests.replay.recordings import DATA
 from tests.tui.conftest import branched, cockpit_at, cockpit_on
 from tests.tui.picture import screen_text
 from totemviz.lessons.catalog import list_demo_paths

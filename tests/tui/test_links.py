@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from tests.interop.qdevice_recorder import build_conf
-from tests.replay.traces import KNET
+from tests.replay.recordings import KNET
 from tests.tui.conftest import warm
 from tests.tui.pictures import started
 from tests.tui.test_keys import SIZE, words

@@ -13,7 +13,7 @@ from threading import Thread
 
 import pytest
 
-from tests.replay.pcaps import write_capture_tail
+from tests.replay.capture_files import write_capture_tail
 from tests.tui.conftest import cockpit_on
 from tests.tui.test_travel import until
 from totemviz.replay.capture.pcap import CaptureError

@@ -245,7 +245,7 @@ def generate_database(rng: Random) -> bytes:
 def load_log_samples() -> list[bytes]:
     """Return a short log for each kind of finding, and one line in each log format."""
     from tests.diagnosis.incident.test_kinds import CASES
-    from tests.replay.logs.test_forms import FORMATS
+    from tests.replay.logs.test_formats import FORMATS
 
     stories = sorted((TESTS / "diagnosis" / "incident" / "stories").glob("*.log"))
     kinds = ["\n".join(lines) for _, _, lines in CASES.values()]

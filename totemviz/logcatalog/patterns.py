@@ -26,7 +26,16 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
-CATALOG_FILES = ("ring", "services", "votes", "older", "pmxcfs", "ha", "guests", "others")
+CATALOG_FILES = (
+    "totem",
+    "corosync_services",
+    "votequorum",
+    "corosync_unsimulated",
+    "pmxcfs",
+    "ha_daemons",
+    "ha_resources",
+    "system",
+)
 
 
 class LogTemplate(str):

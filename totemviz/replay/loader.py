@@ -222,8 +222,9 @@ class CaptureLoader:
             if truncated := sum(capture.truncated[port] for port in ports):
                 cut += truncated
                 warnings.append(
-                    f"{capture.file}: {truncated} of {capture.frames} frames are cut at {capture.snapshot_length} bytes:"
-                    " what they said is unknown, and nothing is concluded from their absence; capture with tcpdump -s 0"
+                    f"{capture.file}: {truncated} of {capture.frames} frames are cut at {capture.snapshot_length} "
+                    "bytes: what they said is unknown, and nothing is concluded from their absence; "
+                    "capture with tcpdump -s 0"
                 )
         failed = sum(port.failed for port in ports.values())
         undecoded = [problem for port in ports.values() for problem in port.undecoded]

@@ -136,7 +136,7 @@ def _collect_pseudonyms(diagnosis: Diagnosis) -> dict[str, str]:
     return assign_pseudonyms(
         names | {node for finding in diagnosis.findings for node in finding.nodes if not node.isdecimal()},
         {node for host in history.hosts for node in (*history.get_peer_ids(host), host.local_id)},
-        storage=extract_storage_names(history.iter_entries(*catalog.STORAGE_SILENT)),
+        storage=extract_storage_names(history.iter_entries(*catalog.STORAGE_NOT_RESPONDING)),
         file={stats.path for stats in history.logs.file_stats} - {"-"},
     )
 

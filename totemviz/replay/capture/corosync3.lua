@@ -1,37 +1,44 @@
--- Corosync 3 for Wireshark: kronosnet, Totem, and what pmxcfs says through them. Printed by: totemviz replay --wireshark
+-- A Wireshark dissector for corosync 3: Kronosnet (knet), Totem, and the pmxcfs messages that they carry.
+-- To print this file, run: totemviz replay --wireshark
 --
--- It reads what is in the clear: files that totemviz writes with --pcap, and rings without encryption. That of Proxmox VE
--- encrypts; then: totemviz replay capture.pcap --authkey authkey --pcap clear.pcap
+-- The dissector reads only unencrypted traffic. Proxmox VE encrypts its cluster traffic, so decrypt the capture first:
+--   totemviz replay capture.pcap --authkey authkey --pcap clear.pcap
 --
--- Worth filtering: totem3.since_token > 1500 (ms)   totem3.rtr   totem3.again   totem3.type == 3   totem3.path contains "qemu"
--- Worth plotting (Statistics, I/O Graphs): MAX(totem3.since_token), SUM(totem3.rtr_list_entries), MAX(totem3.backlog)
+-- Useful display filters:
+--   totem3.since_token > 1500      tokens that took more than 1500 ms
+--   totem3.rtr                     tokens that request retransmissions
+--   totem3.again                   retransmitted tokens and messages
+--   totem3.type == 3               join messages
+--   totem3.path contains "qemu"    changes to matching files in /etc/pve
+--
+-- Useful plots (Statistics > I/O Graphs): MAX(totem3.since_token), SUM(totem3.rtr_list_entries), MAX(totem3.backlog)
 
 local totem3 = Proto("totem3", "Corosync 3 Totem")
 
 local KNET_TYPES = {[0] = "data", [0x81] = "ping", [0x82] = "pong", [0x83] = "pmtud", [0x84] = "pmtud_reply"}
-local MODELS = {[0] = "none", "zlib", "lz4", "lz4hc", "lzo2", "lzma", "bzip2", "zstd"}
+local COMPRESSION_MODELS = {[0] = "none", "zlib", "lz4", "lz4hc", "lzo2", "lzma", "bzip2", "zstd"}
 local TYPES = {[0] = "orf_token", "mcast", "memb_merge_detect", "memb_join", "memb_commit_token", "token_hold_cancel"}
 local ENCAPSULATED = {[0] = "not a message", "a message of an old ring, sent again in recovery", "ordinary"}
-local SIGNATURES = {[16] = true, [20] = true, [32] = true, [48] = true, [64] = true} -- bytes of crypto_hash
+local SIGNATURE_SIZES = {[16] = true, [20] = true, [32] = true, [48] = true, [64] = true} -- HMAC sizes of crypto_hash, in bytes
 local PING_SIZE, KNET_SIZE, MCAST_SIZE, CPG_SIZE = 26, 14, 45, 184
-local NODES_MAX, ASKED_MAX = 384, 30
-local HALF_MESSAGES = 32 -- as many as libknet keeps of a sender
+local MAX_NODES, MAX_RTR_ENTRIES = 384, 30
+local MAX_INCOMPLETE_MESSAGES = 32 -- the same limit per sender as in libknet
 
-local totem -- reads a message; one may carry another
+local dissect_totem -- declared early, because a message can encapsulate another
 
--- ------------------------------------------------------------------------------------------------------------- fields
+-- Fields
 
 local fields = {}
 
-local function field(kind, name, words, ...)
-  fields[name] = ProtoField[kind]("totem3." .. name, words, ...)
+local function field(kind, name, label, ...)
+  fields[name] = ProtoField[kind]("totem3." .. name, label, ...)
 end
 
 field("uint8", "knet.type", "Packet", base.HEX, KNET_TYPES)
 field("uint16", "knet.host", "Sent by node")
 field("uint8", "knet.link", "Link")
 field("uint16", "knet.seq", "Packet number")
-field("uint8", "knet.model", "Compression", base.DEC, MODELS)
+field("uint8", "knet.model", "Compression", base.DEC, COMPRESSION_MODELS)
 field("bool", "knet.bcast", "To all nodes")
 field("uint8", "knet.slices", "Slices of the message")
 field("uint8", "knet.slice", "Slice")
@@ -86,110 +93,110 @@ field("uint32", "offset", "At byte")
 field("string", "key", "Status key")
 
 local list = {}
-for _, one in pairs(fields) do list[#list + 1] = one end
+for _, proto_field in pairs(fields) do list[#list + 1] = proto_field end
 totem3.fields = list
 
 local damaged = ProtoExpert.new("totem3.damaged", "Cut or damaged", expert.group.MALFORMED, expert.severity.ERROR)
 local resent = ProtoExpert.new("totem3.resent", "Sent again", expert.group.SEQUENCE, expert.severity.NOTE)
 totem3.experts = {damaged, resent}
 
--- --------------------------------------------------------------------- what is remembered of the packets before a packet
+-- State that is carried from packet to packet
 
-local signature_size -- bytes behind each packet if only crypto_hash is set
-local turned         -- by ring id, and by node: its last token, as {token_seq, when it was first seen, when the one before}
-local asked          -- messages that a token has asked for, by ring id and seq
-local slices         -- of messages that are not whole yet
-local unfinished     -- what a message does that goes on in its sender's next packet
-local known          -- by number of packet: what was found when it was first read
+local signature_size -- size of the HMAC after each packet, if packets are signed but not encrypted
+local last_tokens -- by ring ID and by node: the last token's token_seq, its time, and the previous token's time
+local requested -- the messages that a token has requested, by ring ID and seq
+local incomplete -- the knet fragments of incomplete messages
+local unfinished -- the description of each message that continues in its sender's next packet
+local frame_cache -- the results of the first pass, by frame number
 
 function totem3.init()
-  signature_size, turned, asked, slices, unfinished, known = 0, {}, {}, {}, {}, {}
+  signature_size, last_tokens, requested, incomplete, unfinished, frame_cache = 0, {}, {}, {}, {}, {}
 end
 
-local function known_of(pinfo)
-  known[pinfo.number] = known[pinfo.number] or {}
-  return known[pinfo.number]
+local function get_frame_info(pinfo)
+  frame_cache[pinfo.number] = frame_cache[pinfo.number] or {}
+  return frame_cache[pinfo.number]
 end
 
--- ------------------------------------------------------------------------------------------------------------- reading
+-- Field readers
 
-local function number(tree, name, data, offset) -- all of Totem is little endian
+local function add_number(tree, name, data, offset) -- Totem fields are little-endian
   local range = data(offset, 4)
   tree:add_le(fields[name], range)
   return range:le_uint()
 end
 
-local function numbers(tree, name, data, offset, count)
-  local found = {}
-  for index = 1, count do found[index] = number(tree, name, data, offset + 4 * (index - 1)) end
-  return table.concat(found, " ")
+local function add_numbers(tree, name, data, offset, count)
+  local values = {}
+  for index = 1, count do values[index] = add_number(tree, name, data, offset + 4 * (index - 1)) end
+  return table.concat(values, " ")
 end
 
-local function ring(tree, name, data, offset) -- as corosync prints it: both halves in hexadecimal
+local function add_ring_id(tree, name, data, offset) -- in hexadecimal, as corosync prints it
   local seq = data(offset + 4, 8):le_uint64():tohex():gsub("^0+(.)", "%1")
   local text = string.format("%x.%s", data(offset, 4):le_uint(), seq)
   tree:add(fields[name], data(offset, 12), text)
   return text
 end
 
-local function text(data, offset, size) -- up to its first NUL; `size`: the room it has
+local function read_string(data, offset, size) -- NUL-terminated, in a field of `size` bytes
   local raw = data(offset, size):raw()
   return raw:sub(1, (raw:find("\0", 1, true) or #raw + 1) - 1)
 end
 
-local function aru_text(aru)
+local function format_aru(aru)
   return aru == 0xFFFFFFFF and "none yet" or tostring(aru)
 end
 
--- --------------------------------------------------------------------------------------- what is in a message: pmxcfs
+-- pmxcfs messages
 
-local WRITES = {"write", "mkdir", "delete", "rename", "create", "mtime", "unlock_request", "unlock"}
-local STATES = { -- what the state machines of all pmxcfs say to each other, and what that means
+local DCDB_OPERATIONS = {"write", "mkdir", "delete", "rename", "create", "mtime", "unlock_request", "unlock"}
+local STATE_MESSAGES = { -- the name and description of each DFSM state message
   {"sync_start", "asks for everybody's state of %s"}, {"state", "tells its state of %s"},
   {"update", "sends others what they lack of %s"}, {"update_complete", "has sent others all that they lack of %s"},
   {"verify_request", "asks for a checksum of %s"}, {"verify", "tells its checksum of %s"},
 }
-local DOES = {
+local OPERATION_TEXTS = {
   mkdir = "makes the folder %s", delete = "deletes %s", create = "creates %s", mtime = "sets the time of %s",
   unlock_request = "asks whether the lock %s is too old", unlock = "frees the lock %s",
 }
 
-local function file(tree, data, subtype)
-  local does = WRITES[subtype]
-  if subtype >= 7 then -- 32 bytes of a checksum, and the path
-    local path = "/etc/pve/" .. text(data, 32, data:len() - 32)
+local function dissect_file_operation(tree, data, subtype)
+  local action = DCDB_OPERATIONS[subtype]
+  if subtype >= 7 then -- a 32-byte checksum, followed by the path
+    local path = "/etc/pve/" .. read_string(data, 32, data:len() - 32)
     tree:add(fields.path, data(32), path)
-    return DOES[does]:format(path)
+    return OPERATION_TEXTS[action]:format(path)
   end
   local path_size, to_size = data(8, 4):le_uint(), data(12, 4):le_uint()
-  local path = "/etc/pve/" .. text(data, 20, path_size)
+  local path = "/etc/pve/" .. read_string(data, 20, path_size)
   tree:add(fields.path, data(20, path_size), path)
-  if does == "rename" then
-    local to = "/etc/pve/" .. text(data, 20 + path_size, to_size)
+  if action == "rename" then
+    local to = "/etc/pve/" .. read_string(data, 20 + path_size, to_size)
     tree:add(fields.to, data(20 + path_size, to_size), to)
     return "renames " .. path .. " to " .. to
-  elseif does ~= "write" then
-    return DOES[does]:format(path)
+  elseif action ~= "write" then
+    return OPERATION_TEXTS[action]:format(path)
   end
-  local size, offset = number(tree, "size", data, 0), number(tree, "offset", data, 4)
+  local size, offset = add_number(tree, "size", data, 0), add_number(tree, "offset", data, 4)
   if data(16, 4):le_uint() == 1 then return "cuts " .. path .. " to " .. offset .. " bytes" end
   return "writes " .. size .. " bytes to " .. path
 end
 
-local function pmxcfs(tree, data, group)
+local function dissect_pmxcfs(tree, data, group)
   local type, subtype = data(0, 2):le_uint(), data(2, 2):le_uint()
   if type > 0 then
-    local state, what = STATES[type], group == "pve_dcdb_v1" and "/etc/pve" or "the status"
+    local state, subject = STATE_MESSAGES[type], group == "pve_dcdb_v1" and "/etc/pve" or "the status"
     tree:add(fields.pmxcfs, data(0, 2), state[1])
-    if state[1] ~= "update" then return state[2]:format(what) end
-    local name = text(data, 73, data(68, 4):le_uint()) -- behind 32 bytes of header and 41 of the entry
+    if state[1] ~= "update" then return state[2]:format(subject) end
+    local name = read_string(data, 73, data(68, 4):le_uint()) -- after a 32-byte header and 41 bytes of the entry
     tree:add(fields.entry, data(73), name)
-    return state[2]:format(what) .. ": " .. (name == "" and "its root" or name)
-  elseif group == "pve_dcdb_v1" and WRITES[subtype] then
-    tree:add(fields.pmxcfs, data(2, 2), WRITES[subtype])
-    return file(tree, data(24), subtype)
+    return state[2]:format(subject) .. ": " .. (name == "" and "its root" or name)
+  elseif group == "pve_dcdb_v1" and DCDB_OPERATIONS[subtype] then
+    tree:add(fields.pmxcfs, data(2, 2), DCDB_OPERATIONS[subtype])
+    return dissect_file_operation(tree, data(24), subtype)
   elseif group == "pve_kvstore_v1" and subtype == 1 then
-    local key = text(data, 24, 256)
+    local key = read_string(data, 24, 256)
     tree:add(fields.pmxcfs, data(2, 2), "update")
     tree:add(fields.key, data(24, 256), key)
     return "tells its " .. key
@@ -198,9 +205,9 @@ local function pmxcfs(tree, data, group)
   return subtype == 3 and "adds to the cluster log" or "pmxcfs message " .. subtype
 end
 
--- ------------------------------------------------------------------------------------ what is in a message: corosync
+-- Corosync service messages
 
-local SERVICES = { -- service and function: its name, and what its sender does
+local SERVICES = { -- the name and description of each message, by service and function ID
   [0x00000] = {"cmap_mcast", "tells its config_version"}, [0x10002] = {"shutdown", "is being stopped"},
   [0x10003] = {"reload_config", "wants corosync.conf read again"}, [0x10004] = {"crypto_reconfig", "changes the key"},
   [0x20000] = {"procjoin", "has a process that joins %s"}, [0x20001] = {"procleave", "has a process that leaves %s"},
@@ -211,208 +218,212 @@ local SERVICES = { -- service and function: its name, and what its sender does
 }
 local SYNC = {[0] = {"barrier", "is ready with this step of sync"}, {"service_build", "tells what it has to sync"}}
 
-local function service(tree, data)
-  local is_sync = data(2, 2):le_uint() == 4 -- the size of the group's name: sync or a
+local function dissect_service(tree, data)
+  local is_sync = data(2, 2):le_uint() == 4 -- the length of the group name, which is "sync" or "a"
   local body = data(is_sync and 8 or 5)
   local id = body(0, 4):le_uint()
   local known_service = (is_sync and SYNC or SERVICES)[id] or {"opaque", "sends a message"}
-  local name, does = known_service[1], known_service[2]
+  local name, action = known_service[1], known_service[2]
   tree:add(fields.service, body(0, 4), name)
-  if is_sync or id < 0x20000 or id > 0x20006 or not does:find("%%s") then return does end
-  local group = text(body, 24, body(16, 4):le_uint())
+  if is_sync or id < 0x20000 or id > 0x20006 or not action:find("%%s") then return action end
+  local group = read_string(body, 24, body(16, 4):le_uint())
   tree:add(fields.group, body(24, #group), group)
-  number(tree, "pid", body, id == 0x20006 and 168 or id == 0x20003 and 160 or 152)
+  add_number(tree, "pid", body, id == 0x20006 and 168 or id == 0x20003 and 160 or 152)
   local start = id == 0x20003 and CPG_SIZE or id == 0x20006 and body(176, 4):le_uint() == 1 and CPG_SIZE + 16
-  if start and group:find("^pve_") then return pmxcfs(tree, body(start), group) end
-  return does:format(group)
+  if start and group:find("^pve_") then return dissect_pmxcfs(tree, body(start), group) end
+  return action:format(group)
 end
 
--- totempg: many small messages in one packet, one large message in many. Of a large one the first part says what it is.
-local function packed(pinfo, tree, data, sender, this_seqno)
+-- Dissect a totempg packet, which holds several small messages or one fragment of a large message.
+-- Only the first fragment of a large message shows its type.
+local function dissect_totempg(pinfo, tree, data, sender, this_seqno)
   tree:add(fields.fragmented, data(4, 1))
   tree:add(fields.continuation, data(5, 1))
   tree:add_le(fields.messages, data(6, 2))
   local fragmented, continuation, count = data(4, 1):uint(), data(5, 1):uint(), data(6, 2):le_uint()
-  local offset, said, now = 8 + 2 * count, {}, known_of(pinfo)
+  local offset, actions, info = 8 + 2 * count, {}, get_frame_info(pinfo)
   for index = 1, count do
-    local size, does = data(6 + 2 * index, 2):le_uint(), nil
-    local piece, is_part = data(offset, size), index == count and fragmented > 0
+    local size, action = data(6 + 2 * index, 2):le_uint(), nil
+    local piece, is_fragment = data(offset, size), index == count and fragmented > 0
     local branch = tree:add(totem3, piece, "Message " .. index .. " of " .. count)
     if index == 1 and continuation > 0 then
-      now.goes_on = now.goes_on or unfinished[sender .. "." .. this_seqno - 1] or {}
-      does = now.goes_on.does and "goes on: " .. now.goes_on.does or "sends more of a message"
-      if now.goes_on.path then branch:add(fields.path, piece, now.goes_on.path) end
+      info.continued = info.continued or unfinished[sender .. "." .. this_seqno - 1] or {}
+      action = info.continued.action and "goes on: " .. info.continued.action or "sends more of a message"
+      if info.continued.path then branch:add(fields.path, piece, info.continued.path) end
     else
-      local fine, what = pcall(service, branch, piece)
-      does = fine and what or is_part and "begins a message" or "sends what cannot be read"
+      local ok, result = pcall(dissect_service, branch, piece)
+      action = ok and result or is_fragment and "begins a message" or "sends what cannot be read"
     end
-    branch:append_text(": " .. does)
-    if is_part and not pinfo.visited then
-      unfinished[sender .. "." .. this_seqno] = index == 1 and continuation > 0 and now.goes_on
-        or {does = does, path = does:match("/etc/pve/.*")}
+    branch:append_text(": " .. action)
+    if is_fragment and not pinfo.visited then
+      unfinished[sender .. "." .. this_seqno] = index == 1 and continuation > 0 and info.continued
+        or {action = action, path = action:match("/etc/pve/.*")}
     end
-    said[index <= 3 and index or 4] = index <= 3 and does or "and " .. count - 3 .. " more"
+    actions[index <= 3 and index or 4] = index <= 3 and action or "and " .. count - 3 .. " more"
     offset = offset + size
   end
-  return table.concat(said, ", ")
+  return table.concat(actions, ", ")
 end
 
--- -------------------------------------------------------------------------------------------- the six messages of Totem
+-- The six Totem message types
 
--- How long the token needed to come this far: since it, or the last of the ring before, was passed on.
-local function turn(pinfo, tree, id, node, token_seq)
-  local now = known_of(pinfo)
+-- Measure the time since this ring's token, or the last token of the node's previous ring, was passed.
+local function time_token(pinfo, tree, id, node, token_seq)
+  local info = get_frame_info(pinfo)
   if not pinfo.visited then
-    local time, last = pinfo.rel_ts, turned[id] or turned[node]
-    local is_same = last and turned[id] and last.token_seq == token_seq
+    local time, last = pinfo.rel_ts, last_tokens[id] or last_tokens[node]
+    local is_same = last and last_tokens[id] and last.token_seq == token_seq
     local before = is_same and last.before or not is_same and last and last.time
-    now.since = before and (time - before) * 1000
-    now.again = is_same and time - last.time > 0.02 -- sooner it is the same datagram, captured twice
-    if not is_same then turned[id] = {token_seq = token_seq, time = time, before = before} end
-    turned[node] = turned[id]
+    info.since = before and (time - before) * 1000
+    info.is_retransmit = is_same and time - last.time > 0.02 -- an earlier repeat is the same datagram, captured twice
+    if not is_same then last_tokens[id] = {token_seq = token_seq, time = time, before = before} end
+    last_tokens[node] = last_tokens[id]
   end
-  if now.since then tree:add(fields.since_token, now.since):set_generated() end
-  return now
+  if info.since then tree:add(fields.since_token, info.since):set_generated() end
+  return info
 end
 
-local function again(tree)
+local function mark_retransmitted(tree)
   tree:add(fields.again, true):set_generated()
   tree:add_proto_expert_info(resent)
 end
 
-local function orf_token(pinfo, tree, data, node, target)
-  local seq, token_seq = number(tree, "seq", data, 13), number(tree, "token_seq", data, 17)
-  local aru = number(tree, "aru", data, 21)
-  number(tree, "aru_addr", data, 25)
-  local id = ring(tree, "ring_id", data, 29)
-  number(tree, "backlog", data, 41)
-  number(tree, "fcc", data, 45)
-  number(tree, "retrans_flg", data, 49)
-  local count, wanted = number(tree, "rtr_list_entries", data, 53), {}
-  for index = 1, math.min(count, ASKED_MAX) do
+local function dissect_token(pinfo, tree, data, node, target)
+  local seq, token_seq = add_number(tree, "seq", data, 13), add_number(tree, "token_seq", data, 17)
+  local aru = add_number(tree, "aru", data, 21)
+  add_number(tree, "aru_addr", data, 25)
+  local id = add_ring_id(tree, "ring_id", data, 29)
+  add_number(tree, "backlog", data, 41)
+  add_number(tree, "fcc", data, 45)
+  add_number(tree, "retrans_flg", data, 49)
+  local count, rtr_seqs = add_number(tree, "rtr_list_entries", data, 53), {}
+  for index = 1, math.min(count, MAX_RTR_ENTRIES) do
     local offset = 41 + 16 * index
-    local of = ring(tree, "rtr_ring_id", data, offset)
-    wanted[index] = number(tree, "rtr", data, offset + 12)
-    if not pinfo.visited then asked[of .. "/" .. wanted[index]] = true end
+    local rtr_ring = add_ring_id(tree, "rtr_ring_id", data, offset)
+    rtr_seqs[index] = add_number(tree, "rtr", data, offset + 12)
+    if not pinfo.visited then requested[rtr_ring .. "/" .. rtr_seqs[index]] = true end
   end
-  local now, words = turn(pinfo, tree, id, node, token_seq), "Node %d passes the token to node %d"
-  if now.again then
-    again(tree)
-    words = "Node %d sends the token to node %d again"
+  local info, summary = time_token(pinfo, tree, id, node, token_seq), "Node %d passes the token to node %d"
+  if info.is_retransmit then
+    mark_retransmitted(tree)
+    summary = "Node %d sends the token to node %d again"
   end
-  words = words:format(node, target)
-  if now.since then words = words .. (" after %.1f ms"):format(now.since) end
-  words = words .. (": ring %s, seq %d, aru %s"):format(id, seq, aru_text(aru))
-  return count > 0 and words .. ", asks for " .. table.concat(wanted, " ") or words
+  summary = summary:format(node, target)
+  if info.since then summary = summary .. (" after %.1f ms"):format(info.since) end
+  summary = summary .. (": ring %s, seq %d, aru %s"):format(id, seq, format_aru(aru))
+  return count > 0 and summary .. ", asks for " .. table.concat(rtr_seqs, " ") or summary
 end
 
-local function mcast(pinfo, tree, data, node, _, host)
-  local from, seq = number(tree, "system_from", data, 13), number(tree, "seq", data, 17)
-  local this_seqno = number(tree, "this_seqno", data, 21)
-  local id = ring(tree, "ring_id", data, 25)
-  number(tree, "node_id", data, 37)
-  number(tree, "guarantee", data, 41)
-  local now = known_of(pinfo)
-  if not pinfo.visited then now[id] = asked[id .. "/" .. seq] or host and host ~= from end
-  if now[id] then again(tree) end
-  local place = (" (message %d of ring %s%s)"):format(seq, id, now[id] and ", sent again" or "")
+local function dissect_mcast(pinfo, tree, data, node, _, host)
+  local from, seq = add_number(tree, "system_from", data, 13), add_number(tree, "seq", data, 17)
+  local this_seqno = add_number(tree, "this_seqno", data, 21)
+  local id = add_ring_id(tree, "ring_id", data, 25)
+  add_number(tree, "node_id", data, 37)
+  add_number(tree, "guarantee", data, 41)
+  local info = get_frame_info(pinfo)
+  if not pinfo.visited then info[id] = requested[id .. "/" .. seq] or host and host ~= from end
+  if info[id] then mark_retransmitted(tree) end
+  local suffix = (" (message %d of ring %s%s)"):format(seq, id, info[id] and ", sent again" or "")
   if data(4, 1):uint() == 1 then
     local branch = tree:add(totem3, data(MCAST_SIZE), "A message of an old ring")
-    return "Node " .. from .. " sends again in recovery: " .. totem(pinfo, branch, data(MCAST_SIZE)) .. place
+    return "Node " .. from .. " sends again in recovery: " .. dissect_totem(pinfo, branch, data(MCAST_SIZE)) .. suffix
   end
-  return "Node " .. from .. " " .. packed(pinfo, tree, data(MCAST_SIZE), from, this_seqno) .. place
+  return "Node " .. from .. " " .. dissect_totempg(pinfo, tree, data(MCAST_SIZE), from, this_seqno) .. suffix
 end
 
-local function merge_detect(_, tree, data)
-  local from = number(tree, "system_from", data, 13)
-  return "Node " .. from .. " asks whether there is another ring than " .. ring(tree, "ring_id", data, 17)
+local function dissect_merge_detect(_, tree, data)
+  local from = add_number(tree, "system_from", data, 13)
+  return "Node " .. from .. " asks whether there is another ring than " .. add_ring_id(tree, "ring_id", data, 17)
 end
 
-local function join(_, tree, data, node)
-  local from = number(tree, "system_from", data, 13)
-  local candidates, given_up = data(17, 4):le_uint(), data(21, 4):le_uint()
+local function dissect_join(_, tree, data, node)
+  local from = add_number(tree, "system_from", data, 13)
+  local candidates, failed_count = data(17, 4):le_uint(), data(21, 4):le_uint()
   tree:add_le(fields.ring_seq, data(25, 8))
-  assert(candidates <= NODES_MAX and given_up <= NODES_MAX)
-  local proc = numbers(tree, "proc", data, 33, candidates)
-  local failed = numbers(tree, "failed", data, 33 + 4 * candidates, given_up)
+  assert(candidates <= MAX_NODES and failed_count <= MAX_NODES)
+  local proc = add_numbers(tree, "proc", data, 33, candidates)
+  local failed = add_numbers(tree, "failed", data, 33 + 4 * candidates, failed_count)
   if node == 0 then return "Node " .. from .. " leaves the ring; there remain " .. proc end
-  local words = "Node " .. from .. " looks for members: " .. proc
-  return given_up > 0 and words .. ", has given up " .. failed or words
+  local summary = "Node " .. from .. " looks for members: " .. proc
+  return failed_count > 0 and summary .. ", has given up " .. failed or summary
 end
 
-local function commit_token(_, tree, data, node, target)
-  number(tree, "token_seq", data, 13)
-  local id = ring(tree, "ring_id", data, 17)
-  number(tree, "retrans_flg", data, 29)
-  number(tree, "memb_index", data, 33)
+local function dissect_commit_token(_, tree, data, node, target)
+  add_number(tree, "token_seq", data, 13)
+  local id = add_ring_id(tree, "ring_id", data, 17)
+  add_number(tree, "retrans_flg", data, 29)
+  add_number(tree, "memb_index", data, 33)
   local count = data(37, 4):le_uint()
-  assert(count <= NODES_MAX)
-  local members = numbers(tree, "addr", data, 41, count)
+  assert(count <= MAX_NODES)
+  local members = add_numbers(tree, "addr", data, 41, count)
   for index = 1, count do
     local offset = 41 + 4 * count + 24 * (index - 1)
-    ring(tree, "old_ring_id", data, offset)
-    number(tree, "old_aru", data, offset + 12)
-    number(tree, "high_delivered", data, offset + 16)
-    number(tree, "received_flg", data, offset + 20)
+    add_ring_id(tree, "old_ring_id", data, offset)
+    add_number(tree, "old_aru", data, offset + 12)
+    add_number(tree, "high_delivered", data, offset + 16)
+    add_number(tree, "received_flg", data, offset + 20)
   end
   return ("Node %d passes the commit token to node %d: ring %s of %s"):format(node, target, id, members)
 end
 
-local function hold_cancel(_, tree, data, node)
-  return "Node " .. node .. " has something to send: no hold of the token in ring " .. ring(tree, "ring_id", data, 13)
+local function dissect_hold_cancel(_, tree, data, node)
+  return "Node " .. node .. " has something to send: no hold of the token in ring "
+    .. add_ring_id(tree, "ring_id", data, 13)
 end
 
-local READERS = {[0] = orf_token, mcast, merge_detect, join, commit_token, hold_cancel}
+local DISSECTORS = {
+  [0] = dissect_token, dissect_mcast, dissect_merge_detect, dissect_join, dissect_commit_token, dissect_hold_cancel,
+}
 
 local function is_totem(data)
   return data:len() >= 13 and data(0, 3):uint() == 0x70C003 and data(3, 1):uint() <= 5
 end
 
-function totem(pinfo, tree, data, host)
+function dissect_totem(pinfo, tree, data, host)
   tree:add(fields.type, data(3, 1))
   tree:add(fields.encapsulated, data(4, 1))
-  local node, target = number(tree, "nodeid", data, 5), number(tree, "target", data, 9)
+  local node, target = add_number(tree, "nodeid", data, 5), add_number(tree, "target", data, 9)
   local type = data(3, 1):uint()
-  local fine, words = pcall(READERS[type], pinfo, tree, data, node, target, host)
-  if fine then return words end
+  local ok, summary = pcall(DISSECTORS[type], pinfo, tree, data, node, target, host)
+  if ok then return summary end
   tree:add_proto_expert_info(damaged)
   return TYPES[type] .. " of node " .. node .. ", cut or damaged"
 end
 
--- ----------------------------------------------------------------------------------------------- knet, and what it packs
+-- knet packets
 
 local function is_knet(data)
   local size = data:len()
   if size < 9 or data(0, 1):uint() ~= 1 or data(5, 1):uint() ~= 0 then return false end
   local type = data(1, 1):uint()
-  if type == 0x81 or type == 0x82 then return size == PING_SIZE or SIGNATURES[size - PING_SIZE] or false end
+  if type == 0x81 or type == 0x82 then return size == PING_SIZE or SIGNATURE_SIZES[size - PING_SIZE] or false end
   if type == 0 then return size > KNET_SIZE and data(9, 1):uint() == 0 and data(13, 1):uint() == 0 end
   return KNET_TYPES[type] ~= nil
 end
 
--- The slices of a large message come as packets of their own: with the last of them they are put together.
-local function joined(pinfo, data, host, seq, count, slice)
-  local now = known_of(pinfo)
-  if pinfo.visited then return now end
-  local key = table.concat({tostring(pinfo.src), tostring(pinfo.dst), host, seq % HALF_MESSAGES}, " ")
-  local half, bytes = slices[key], data:raw()
-  if not half or half.seq ~= seq or half[slice] and half[slice] ~= bytes then
-    half = {seq = seq, missing = count, packets = {}}
-    slices[key] = half
+-- Collect the knet fragments of a large message, and reassemble the message when the last fragment arrives.
+local function reassemble(pinfo, data, host, seq, count, fragment)
+  local info = get_frame_info(pinfo)
+  if pinfo.visited then return info end
+  local key = table.concat({tostring(pinfo.src), tostring(pinfo.dst), host, seq % MAX_INCOMPLETE_MESSAGES}, " ")
+  local partial, bytes = incomplete[key], data:raw()
+  if not partial or partial.seq ~= seq or partial[fragment] and partial[fragment] ~= bytes then
+    partial = {seq = seq, missing = count, packets = {}}
+    incomplete[key] = partial
   end
-  if not half[slice] then half.missing = half.missing - 1 end
-  half[slice] = bytes
-  half.packets[#half.packets + 1] = now
-  if half.missing == 0 then
-    for _, packet in ipairs(half.packets) do packet.whole_in = pinfo.number end
-    now.whole = table.concat(half)
-    slices[key] = nil
+  if not partial[fragment] then partial.missing = partial.missing - 1 end
+  partial[fragment] = bytes
+  partial.packets[#partial.packets + 1] = info
+  if partial.missing == 0 then
+    for _, packet in ipairs(partial.packets) do packet.reassembled_in = pinfo.number end
+    info.reassembled = table.concat(partial)
+    incomplete[key] = nil
   end
-  return now
+  return info
 end
 
-local function knet_data(pinfo, tree, branch, data, host)
-  local seq, model, count, slice = data(6, 2):uint(), data(8, 1):uint(), data(11, 1):uint(), data(12, 1):uint()
+local function dissect_knet_data(pinfo, tree, branch, data, host)
+  local seq, model, count, fragment = data(6, 2):uint(), data(8, 1):uint(), data(11, 1):uint(), data(12, 1):uint()
   branch:add(fields["knet.seq"], data(6, 2))
   branch:add(fields["knet.model"], data(8, 1))
   branch:add(fields["knet.bcast"], data(10, 1))
@@ -421,35 +432,37 @@ local function knet_data(pinfo, tree, branch, data, host)
   branch:add(fields["knet.channel"], data(13, 1))
   local message = data(KNET_SIZE)
   if count > 1 then
-    local now = joined(pinfo, message, host, seq, count, slice)
-    if now.whole_in then branch:add(fields["knet.whole_in"], now.whole_in):set_generated() end
-    if not now.whole then return ("Node %d sends part %d of %d of a large message"):format(host, slice, count) end
-    message = ByteArray.new(now.whole, true):tvb("Put together")()
+    local info = reassemble(pinfo, message, host, seq, count, fragment)
+    if info.reassembled_in then branch:add(fields["knet.whole_in"], info.reassembled_in):set_generated() end
+    if not info.reassembled then
+      return ("Node %d sends part %d of %d of a large message"):format(host, fragment, count)
+    end
+    message = ByteArray.new(info.reassembled, true):tvb("Put together")()
     branch:add(fields["knet.size"], message, message:len()):set_generated()
   end
   if model > 0 then
-    local words = ("Node %d sends a message, compressed with %s"):format(host, MODELS[model] or model)
-    return count > 1 and words or words .. "; totemviz replay FILE --pcap clear.pcap undoes that"
+    local summary = ("Node %d sends a message, compressed with %s"):format(host, COMPRESSION_MODELS[model] or model)
+    return count > 1 and summary or summary .. "; totemviz replay FILE --pcap clear.pcap undoes that"
   elseif not is_totem(message) then
     return "Node " .. host .. " sends what is no message of Totem"
   end
-  return totem(pinfo, tree:add(totem3, message, "Totem"), message, host)
+  return dissect_totem(pinfo, tree:add(totem3, message, "Totem"), message, host)
 end
 
-local LINKS = {
+local CONTROL_TEXTS = {
   [0x81] = "Node %d asks on link %d: are you there?", [0x82] = "Node %d answers on link %d",
   [0x83] = "Node %d tries on link %d how large a packet may be", [0x84] = "Node %d had that large packet on link %d",
 }
 
-local function knet(pinfo, tree, data)
+local function dissect_knet(pinfo, tree, data)
   local type, host, size = data(1, 1):uint(), data(2, 2):uint(), data:len()
   if (type == 0x81 or type == 0x82) and size > PING_SIZE then signature_size = size - PING_SIZE end
   local branch = tree:add(totem3, data(0, type == 0 and KNET_SIZE or size), "Kronosnet")
   branch:add(fields["knet.type"], data(1, 1))
   branch:add(fields["knet.host"], data(2, 2))
-  if type == 0 then return knet_data(pinfo, tree, branch, data(0, size - signature_size), host) end
+  if type == 0 then return dissect_knet_data(pinfo, tree, branch, data(0, size - signature_size), host) end
   branch:add(fields["knet.link"], data(6, 1))
-  return LINKS[type]:format(host, data(6, 1):uint())
+  return CONTROL_TEXTS[type]:format(host, data(6, 1):uint())
 end
 
 function totem3.dissector(buffer, pinfo, root)
@@ -457,19 +470,19 @@ function totem3.dissector(buffer, pinfo, root)
   local tree = root:add(totem3, data)
   pinfo.cols.protocol = "Totem"
   if is_totem(data) then
-    pinfo.cols.info = totem(pinfo, tree, data)
+    pinfo.cols.info = dissect_totem(pinfo, tree, data)
   elseif is_knet(data) then
-    pinfo.cols.info = knet(pinfo, tree, data)
+    pinfo.cols.info = dissect_knet(pinfo, tree, data)
   else
-    local words = "Encrypted. To read it: totemviz replay FILE --authkey authkey --pcap clear.pcap"
+    local summary = "Encrypted. To read it: totemviz replay FILE --authkey authkey --pcap clear.pcap"
     tree:add(fields.encrypted, true):set_generated()
-    tree:append_text(": " .. words)
-    pinfo.cols.info = words
+    tree:append_text(": " .. summary)
+    pinfo.cols.info = summary
   end
   return buffer:len()
 end
 
--- Links 0 to 7 have these ports. A ring with another mcastport gives itself away.
+-- Links 0 to 7 use these ports by default. The heuristic below detects clusters that set another mcastport.
 for port = 5405, 5412 do DissectorTable.get("udp.port"):add(port, totem3) end
 
 totem3:register_heuristic("udp", function(buffer, pinfo, root)

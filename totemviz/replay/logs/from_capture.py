@@ -85,7 +85,7 @@ def _iter_equivalent_lines(
             (str(body.ring_id), f" joined:{_format_node_ids(body.joined)} left:{_format_node_ids(body.left)}"),
         )
         if body.unannounced:
-            yield node, catalog.NO_GOODBYE[0], (f" failed:{_format_node_ids(body.unannounced)}",)
+            yield node, catalog.NO_LEAVE_MESSAGE[0], (f" failed:{_format_node_ids(body.unannounced)}",)
     elif isinstance(body, StateEntered):
         timeouts_ms = started.timeouts_ms
         yield node, catalog.TOKEN_LOST[0], (str(timeouts_ms.get("token", 0)), str(timeouts_ms.get("consensus", 0)))

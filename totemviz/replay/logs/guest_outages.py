@@ -280,7 +280,7 @@ class _GuestOutageTracker:
 
     def _has_start_failed_after(self, entry: LogEntry) -> bool:
         """Return whether the master reports within five minutes of `entry` that the guest didn't start."""
-        templates = (*catalog.GUEST_NOT_STARTED_THERE, *catalog.GUEST_IN_ERROR, *catalog.GUEST_STATE)
+        templates = (*catalog.GUEST_START_FAILED_ON_NODE, *catalog.GUEST_IN_ERROR, *catalog.GUEST_STATE)
         lines = (
             line
             for host in self._history.hosts

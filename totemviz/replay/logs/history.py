@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 S = TypeVar("S", bound="CommandOutput")
 
-IMMINENT_RESET_TEMPLATES = (*catalog.WATCHDOG_EXPIRED, *catalog.HA_DAEMON_ENDED, *catalog.WATCHDOG_FIRES)
+IMMINENT_RESET_TEMPLATES = (*catalog.WATCHDOG_EXPIRED, *catalog.WATCHDOG_CLIENT_DIED, *catalog.WATCHDOG_FIRES)
 """The messages that are always followed by a watchdog reset."""
 WATCHDOG_TIMEOUT_MS = 1000 * CLIENT_TIMEOUT_S
 """How long watchdog-mux waits for a keepalive from the HA services."""

@@ -26,8 +26,8 @@ from totemviz.logcatalog.matcher import (
     match_line,
     match_truncated_line,
 )
-from totemviz.replay.logs import structured as journal
 from totemviz.replay.logs.reader import clean_line, read_numbered_lines
+from totemviz.replay.logs.structured import STRUCTURED_FORMATS
 from totemviz.replay.logs.syslog_header import UNRELATED_PROCESS, SplitLine, split_line, strip_function_name
 from totemviz.replay.logs.timestamps import NO_TIME, TimestampParser, is_dst_end
 from totemviz.units import SECOND
@@ -48,7 +48,7 @@ _LIST_TEMPLATES = frozenset(
         *catalog.SYNC_JOINED,
         *catalog.SYNC_LEFT,
         *catalog.NEW_RING,
-        *catalog.NO_GOODBYE,
+        *catalog.NO_LEAVE_MESSAGE,
         *catalog.RETRANSMIT,
     )
 )
@@ -229,7 +229,7 @@ class LogFileParser:
         lines = read_numbered_lines(self._source, self.stats.warnings)
         first = next((line for line in lines if line[1].strip()), (0, ""))
         all_lines = chain([first], lines) if first[0] else lines
-        for matches_format, read_format in journal.STRUCTURED_FORMATS:
+        for matches_format, read_format in STRUCTURED_FORMATS:
             if matches_format(first[1]):
                 yield from ((number, header or "") for number, header in read_format(all_lines))
                 return

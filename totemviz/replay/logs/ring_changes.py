@@ -22,7 +22,7 @@ _LINE_ORDER: dict[str, int] = {
             catalog.SYNC_JOINED,
             catalog.SYNC_LEFT,
             (*catalog.NEW_RING, *catalog.NEW_RING_BEFORE_22),
-            catalog.NO_GOODBYE,
+            catalog.NO_LEAVE_MESSAGE,
             (*catalog.QUORATE, *catalog.NOT_QUORATE),
             catalog.MEMBERS,
             catalog.SYNC_COMPLETED,
@@ -127,7 +127,7 @@ def _apply_entry(ring: RingChange, entry: LogEntry) -> None:
         ring.left |= id_lists.get("left", frozenset())
     elif template in catalog.NEW_RING_BEFORE_22:
         ring.ring_id = values[0]
-    elif template in catalog.NO_GOODBYE:
+    elif template in catalog.NO_LEAVE_MESSAGE:
         ring.unannounced = _parse_id_lists(values[0]).get("failed", frozenset())
     elif template in (*catalog.QUORATE, *catalog.NOT_QUORATE):
         ring.quorate = template in catalog.QUORATE

@@ -25,7 +25,7 @@ _START_REASON_MESSAGES = (
     *(
         *catalog.GUEST_RECOVERED,
         *catalog.GUEST_RELOCATED,
-        *catalog.COMMANDED,
+        *catalog.CRM_COMMAND,
         *catalog.GUEST_NOT_STARTED,
         *catalog.GUEST_STOPPED,
     ),
@@ -123,7 +123,9 @@ def _make_id_placeholders(guests: Iterable[str]) -> dict[str, str]:
 
 def _classify_guest_failure(history: LogHistory, guest: str, lines: Sequence[LogEntry]) -> tuple[str, list[LogEntry]]:
     """Return the case that fits HA's last message about a guest, and the lines of the failed tasks."""
-    if manual_moves := [entry for entry in history.iter_entries(*catalog.MOVED_BY_HAND) if entry.values[0] == guest]:
+    if manual_moves := [
+        entry for entry in history.iter_entries(*catalog.GUEST_ON_WRONG_NODE) if entry.values[0] == guest
+    ]:
         return "by_hand", manual_moves
     tasks = _find_failed_tasks(history, guest, lines[0].time_ns)
     if any(_MISSING_DISK_ERROR.search(entry.text) for entry in tasks):
@@ -221,7 +223,7 @@ def guest_hangs(history: LogHistory) -> Iterator[Finding]:
     for host in history.hosts:
         lines = [
             entry
-            for entry in host.iter_entries(*catalog.VM_SILENT)
+            for entry in host.iter_entries(*catalog.QMP_COMMAND_FAILED)
             if not re.search("'guest-|not running", entry.values[1])
         ]
         if guests := sorted({entry.values[0] for entry in lines}):
@@ -236,8 +238,8 @@ def guest_moved_back(history: LogHistory) -> Iterator[Finding]:
     """Detect that HA moved a guest back after a manual migration, or after its node returned."""
     for host in history.hosts:
         commands: dict[str, LogEntry] = {}
-        for entry in host.iter_entries(*catalog.COMMANDED, *catalog.MIGRATES):
-            if entry.template in catalog.COMMANDED:
+        for entry in host.iter_entries(*catalog.CRM_COMMAND, *catalog.MIGRATES):
+            if entry.template in catalog.CRM_COMMAND:
                 commands |= dict.fromkeys(entry.text.split()[4:5], entry)
             elif (command := commands.get(entry.values[0])) and not command.text.endswith(f" {entry.values[1]}"):
                 yield make_finding([], [command, entry], guests=[entry.values[0]], home=[entry.values[1]])

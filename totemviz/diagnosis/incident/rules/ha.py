@@ -25,14 +25,14 @@ _UNRESPONSIVE_STATE = re.compile("dead|unable")
 def fenced_by_watchdog(history: LogHistory) -> Iterator[Finding]:
     """Detect that the watchdog reset a node, because its HA services stopped or couldn't renew their lock."""
     for host in history.hosts:
-        killed = host.select(*catalog.HA_DAEMON_ENDED)
+        killed = host.select(*catalog.WATCHDOG_CLIENT_DIED)
         expired = host.iter_entries(*catalog.WATCHDOG_EXPIRED, *catalog.WATCHDOG_FIRES)
         lines = [entry for entry in expired if not killed.has_any_within(entry.time_ns, 30, 0)]
         if lines := lines or ([] if killed else _find_reset_after_warning(host)):
             case = _classify_watchdog_expiry(host, lines[0])
             last = TimeBeforeEntry(lines[0], float(WATCHDOG_TIMEOUT_MS))
             yield make_finding([host.name], lines, case, is_explained=case == "clock_jumped", last=last)
-        for entry in host.iter_entries(*catalog.HA_DAEMON_ENDED):
+        for entry in host.iter_entries(*catalog.WATCHDOG_CLIENT_DIED):
             pid = int("".join(filter(str.isdecimal, "".join(entry.values))) or 0)
             daemon = next((entry.process for entry in host.entries if pid and entry.pid == pid), None)
             is_sure = any("code=killed" in entry.text for entry in host.iter_entries(*catalog.HA_EXITED))

@@ -18,7 +18,7 @@ DISK_ERROR_MESSAGES = (
     *catalog.HUNG_TASK,
     *catalog.DISK_FULL,
     *catalog.RING_ID_NOT_STORED,
-    *catalog.NOT_STORED,
+    *catalog.DATABASE_WRITE_FAILED,
 )
 PMXCFS_MOUNT_POINTS = ("/", "/var", "/var/lib", "/var/lib/pve-cluster")
 _SYSTEM_MOUNT_POINTS = ("/run", "/tmp", "/dev/shm", "/boot", "/boot/efi", "/var/log", "/var/tmp")
@@ -121,7 +121,7 @@ def extract_storage_names(lines: Iterable[LogEntry]) -> dict[str, None]:
 def storage_silent(history: LogHistory) -> Iterator[Finding]:
     """Detect network storage that is offline or whose mount doesn't respond."""
     for host in history.hosts:
-        if lines := sorted(host.iter_entries(*catalog.STORAGE_SILENT), key=lambda entry: entry.time_ns):
+        if lines := sorted(host.iter_entries(*catalog.STORAGE_NOT_RESPONDING), key=lambda entry: entry.time_ns):
             yield make_finding([host.name], lines, storages=tuple(extract_storage_names(lines)))
 
 

@@ -38,7 +38,7 @@ def sync_not_completed(history: LogHistory) -> Iterator[Finding]:
                 continue
             end_ns = following.time_ns if following is not None else host.entries[-1].time_ns
             duration_s = (end_ns - ring.time_ns) / SECOND
-            wait = host.select(*catalog.RETRY, *catalog.SEND_REFUSED).find_first_since(ring.time_ns + 1)
+            wait = host.select(*catalog.RETRY, *catalog.CPG_SEND_FAILED).find_first_since(ring.time_ns + 1)
             waits = [wait] if wait is not None and wait.time_ns <= end_ns else []
             if (waits and duration_s > 2) or (complete_log and NOT_SYNCED_AFTER_S < duration_s < DAY_S):
                 last = ring.joined if len(ring.joined) < (ring.size or 0) else ()
@@ -63,11 +63,15 @@ def _iter_blocking_symptoms(host: HostLog) -> Iterator[tuple[str, Sequence[LogEn
     unsent = [entry for entry in retries if parse_number(entry.values[1]) >= MIN_BLOCKED_RETRIES]
     no_quorum = (*catalog.RESYNC, *catalog.NO_QUORUM)
     others = host.iter_entries(
-        *catalog.SEND_REFUSED, *no_quorum, *catalog.OUT_OF_THE_GROUP, *catalog.NO_LOCK, *catalog.NO_CERTIFICATES
+        *catalog.CPG_SEND_FAILED,
+        *no_quorum,
+        *catalog.CLUSTER_CONNECTION_STOPPED,
+        *catalog.NO_LOCK,
+        *catalog.NO_CERTIFICATES,
     )
     lines = unsent + [entry for entry in others if not host.is_stopping(entry.time_ns)]
     templates = {entry.template for entry in lines}
-    if templates & {*catalog.OUT_OF_THE_GROUP}:
+    if templates & {*catalog.CLUSTER_CONNECTION_STOPPED}:
         yield "out_of_the_group", lines
     for case, only in (("no_lock", catalog.NO_LOCK), ("at_start", catalog.NO_CERTIFICATES), ("no_quorum", no_quorum)):
         if templates and templates <= {*only, *catalog.NO_CERTIFICATES}:
@@ -107,7 +111,7 @@ def _find_failed_connects(host: HostLog) -> list[LogEntry]:
 def data_differed(history: LogHistory) -> Iterator[Finding]:
     """Detect that the hourly data verification found a different tree on this node than on the others."""
     for host in history.hosts:
-        for entry in host.iter_entries(*catalog.DATA_DIFFERED):
+        for entry in host.iter_entries(*catalog.CHECKSUM_MISMATCH):
             synced = host.select(*catalog.DATA_SYNCED).find_first_since(entry.time_ns + 1)
             lines = [entry, *([synced] if synced is not None else [])]
             yield make_finding([host.name], lines, is_explained=True, until=synced)
@@ -138,7 +142,7 @@ def _find_pmxcfs_crashes(host: HostLog) -> list[LogEntry]:
     ended = [entry for entry in host.iter_entries(*catalog.PMXCFS_EXITED) if "code=exited" not in entry.text]
     ended += [entry for entry in host.iter_entries(*catalog.SEGFAULT) if "pmxcfs[" in entry.text]
     if not (ended or any(host.iter_entries(*catalog.PMXCFS_EXITED, *catalog.PMXCFS_FAILED))):
-        ended = list(host.iter_entries(*catalog.PMXCFS_AGAIN))
+        ended = list(host.iter_entries(*catalog.PMXCFS_RESTART_SCHEDULED))
     return [entry for entry in ended if not host.is_stopping(entry.time_ns)]
 
 

@@ -361,7 +361,7 @@ def _is_qdevice_connected(history: LogHistory) -> bool:
 
 def _make_qdevice_lost_finding(host: HostLog, lines: list[LogEntry]) -> Finding:
     """Create the finding for a node whose log shows that it lost the QDevice."""
-    asked = host.select(*catalog.QDEVICE_AWAITED).find_within(lines[0].time_ns, 60, 0)
+    asked = host.select(*catalog.WAITING_FOR_QDEVICE).find_within(lines[0].time_ns, 60, 0)
     waited_ms = (lines[0].time_ns - asked[-1].time_ns) / 1e6 if asked else 0.0
     if any("ertificate" in entry.text for entry in lines):
         return make_finding([host.name], lines, "certificate", is_explained=True)
@@ -374,7 +374,7 @@ def _make_qdevice_lost_finding(host: HostLog, lines: list[LogEntry]) -> Finding:
 def qdevice_late(history: LogHistory) -> Iterator[Finding]:
     """Detect that a new membership was blocked for several seconds while it waited for the QDevice's vote."""
     for host in history.hosts:
-        for entry in host.iter_entries(*catalog.QDEVICE_AWAITED):
+        for entry in host.iter_entries(*catalog.WAITING_FOR_QDEVICE):
             done = host.select(*catalog.SYNC_COMPLETED, *catalog.QDEVICE_VOTE_LOST).find_first_since(entry.time_ns)
             waited_ms = (done.time_ns - entry.time_ns) / 1e6 if done is not None else 0.0
             if done is not None and QDEVICE_SLOW_MS <= waited_ms <= parse_number(entry.values[1]) + 1000:

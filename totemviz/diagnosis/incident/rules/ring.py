@@ -13,7 +13,7 @@ from totemviz.replay.logs.ring_changes import SEQ_STEP, RingChange
 from totemviz.replay.logs.time_index import TimeIndex
 from totemviz.units import SECOND
 
-TOKEN_LOSS_MESSAGES = (*catalog.TOKEN_LOST, *catalog.TOKEN_LOST_BEFORE_31, *catalog.TOKEN_LOST_WORKING)
+TOKEN_LOSS_MESSAGES = (*catalog.TOKEN_LOST, *catalog.TOKEN_LOST_BEFORE_31, *catalog.TOKEN_LOST_IN_OPERATIONAL)
 PAUSE_MESSAGES = (*catalog.NOT_SCHEDULED, *catalog.PAUSED)
 """Messages in which corosync reports that it wasn't scheduled."""
 RESUME_MARGIN_NS = 100_000_000
@@ -39,7 +39,7 @@ def find_next_ring(host: HostLog, entry: LogEntry, within_s: float) -> RingChang
 def token_late(history: LogHistory) -> Iterator[Finding]:
     """Detect a warning about a late token that wasn't followed by a token timeout or a new membership."""
     for host in history.hosts:
-        lost, no_ring = host.select(*TOKEN_LOSS_MESSAGES), host.select(*catalog.NO_RING_AT_ALL)
+        lost, no_ring = host.select(*TOKEN_LOSS_MESSAGES), host.select(*catalog.CANNOT_FORM_CLUSTER)
         late = [
             entry
             for entry in host.iter_entries(*catalog.TOKEN_LATE)
@@ -65,7 +65,7 @@ def token_lost(history: LogHistory) -> Iterator[Finding]:
         lost = sorted(
             host.iter_entries(*catalog.TOKEN_LOST, *catalog.TOKEN_LOST_BEFORE_31), key=lambda entry: entry.time_ns
         )
-        for entry in lost or host.iter_entries(*catalog.TOKEN_LOST_WORKING):
+        for entry in lost or host.iter_entries(*catalog.TOKEN_LOST_IN_OPERATIONAL):
             token_ms, consensus_ms = (
                 map(parse_number, entry.values) if entry.template in catalog.TOKEN_LOST else (0.0, 0.0)
             )
@@ -251,7 +251,7 @@ def no_stable_ring(history: LogHistory) -> Iterator[Finding]:
             yield make_finding(
                 [host.name], lines, "numbered_on", summarize_retransmits(host, lines[0]), rings=rings, took=took_ms
             )
-        elif entries := list(host.iter_entries(*catalog.NO_RING_AT_ALL)):
+        elif entries := list(host.iter_entries(*catalog.CANNOT_FORM_CLUSTER)):
             yield make_finding([host.name], entries, "none_at_all", why=next(iter(entries[0].values), None))
 
 

@@ -72,7 +72,7 @@ _CONF_ERROR_CASES = {
 def corosync_refuses(history: LogHistory) -> Iterator[Finding]:
     """Detect that corosync exited at startup with an error message, usually about corosync.conf."""
     for host in history.hosts:
-        if lines := list(host.iter_entries(*catalog.COROSYNC_REFUSES)):
+        if lines := list(host.iter_entries(*catalog.COROSYNC_CONFIG_ERROR)):
             message = lines[0].text.removeprefix("parse error in config: ").rstrip(".")
             case = next((case for phrase, case in _CONF_ERROR_CASES.items() if phrase in lines[0].text), "")
             yield make_finding([host.name], lines, case, words=message)
@@ -138,7 +138,7 @@ def _find_lost_corosync(host: HostLog) -> list[LogEntry]:
 def _has_known_exit_reason(host: HostLog) -> bool:
     """Return whether corosync logged a reason for exiting that another rule reports."""
     reasons = host.iter_entries(
-        *catalog.COROSYNC_REFUSES,
+        *catalog.COROSYNC_CONFIG_ERROR,
         *catalog.CONFIG_VERSION_MISMATCH,
         *catalog.AUTHKEY_TOO_SHORT,
         *catalog.RING_ID_NOT_STORED,
@@ -235,5 +235,5 @@ def pve_not_mounted(history: LogHistory) -> Iterator[Finding]:
         if lines := list(host.iter_entries(*catalog.PVE_NOT_MOUNTED)):
             is_full = any("File exists" in entry.text for entry in lines)
             yield make_finding([host.name], lines, files=is_full or None)
-        elif lines := list(host.iter_entries(*catalog.PMXCFS_LEFT_OUT)):
+        elif lines := list(host.iter_entries(*catalog.PMXCFS_ORDERING_CYCLE)):
             yield make_finding([host.name], lines, "left_out")

@@ -8,9 +8,8 @@ from collections import Counter, deque
 from collections.abc import Iterator, Sequence
 from functools import partial
 
-from tests.conformance.actor import RingDriver
-from tests.conformance.links import Reachability
-from tests.conformance.record import (
+from tests.conformance.initial_state import RecordedVisit, SocketOrder, StartupConditions, build_ring_at_visit
+from tests.conformance.node_traffic import (
     MAX_RESPONSE_NS,
     MAX_TIMER_LEAD_NS,
     Arrival,
@@ -18,7 +17,8 @@ from tests.conformance.record import (
     ProcessLifetime,
     SentDatagram,
 )
-from tests.conformance.start import RecordedVisit, SocketOrder, StartupConditions, build_ring_at_visit
+from tests.conformance.reachability import Reachability
+from tests.conformance.ring_driver import RingDriver
 from totemviz.replay.inference.link_state import FOREVER_NS
 from totemviz.totem import token as token_visit
 from totemviz.totem.config import TotemConfig

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.replay.pcaps import build_udp_packet, write_frames
+from tests.replay.capture_files import build_udp_packet, write_frames
 from totemviz.replay.capture.pcap import Capture, CapturedDatagram, CaptureError
 
 MAC = b"\x02\0\0\0\0\1"

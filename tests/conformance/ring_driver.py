@@ -14,8 +14,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
-from tests.conformance.links import Reachability
-from tests.conformance.record import (
+from tests.conformance.node_traffic import (
     MAX_RESPONSE_NS,
     MAX_TIMER_LEAD_NS,
     PAUSE_THRESHOLD_NS,
@@ -25,6 +24,7 @@ from tests.conformance.record import (
     ProcessLifetime,
     SentDatagram,
 )
+from tests.conformance.reachability import Reachability
 from totemviz.replay.inference.link_state import FOREVER_NS
 from totemviz.totem.config import SOCKET_BUFFER_PACKETS, TotemConfig, Transport
 from totemviz.totem.effects import (

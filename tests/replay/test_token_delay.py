@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.replay.pcaps import read_frames, write_frames
-from tests.replay.traces import DATA, KNET
+from tests.replay.capture_files import read_frames, write_frames
+from tests.replay.recordings import DATA, KNET
 from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.loader import load_recording
 from totemviz.trace.events import CaptureGap, NodeSilent
@@ -18,7 +18,7 @@ from totemviz.units import SECOND
     ("name", "node", "how", "seconds"),
     [
         # Corosync was stopped for 3.0 s, and the capture was made two hops away.
-        ("still-pve1.pcap", 4, "stood still", 3),
+        ("paused-pve1.pcap", 4, "stood still", 3),
         ("kill-pve1.pcap.gz", 3, "ended", 20),
         ("delay-kill-pve1.pcap.gz", 2, "ended", 10),
         ("partition-pmxcfs-pve3.pcap.gz", 3, "cut off", 15),  # The node's own capture.
@@ -26,7 +26,7 @@ from totemviz.units import SECOND
 )
 def test_node_that_delayed_the_token_is_identified(name: str, node: int, how: str, seconds: int) -> None:
     """The expected values are the faults that were injected in the lab."""
-    notable_events = load_recording([DATA / name], Keyring.load([DATA / "still.key"])).notable_events
+    notable_events = load_recording([DATA / name], Keyring.load([DATA / "paused.key"])).notable_events
     (late,) = (event.body for event in notable_events if isinstance(event.body, NodeSilent))
     assert (late.nodes, late.how, round(late.lasted_ns / SECOND)) == ((node,), how, seconds)
 

@@ -9,7 +9,7 @@ from itertools import product, takewhile
 
 import msgspec
 
-from tests.conformance.record import MAX_RESPONSE_NS, NodeTraffic, ProcessLifetime, SentDatagram
+from tests.conformance.node_traffic import MAX_RESPONSE_NS, NodeTraffic, ProcessLifetime, SentDatagram
 from totemviz.totem.config import TotemConfig
 from totemviz.totem.effects import RingId
 from totemviz.totem.ring import Ring

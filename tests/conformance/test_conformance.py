@@ -16,8 +16,8 @@ from tests.conformance.compare import ShadowResult, find_capturing_node, shadow_
 from tests.conformance.services import shadow_services
 from tests.conformance.table import RECORDINGS, TABLE, format_row, list_all_captures
 from tests.conformance.table import shadow_capture as both_shadowed
-from tests.replay.pcaps import read_frames, write_capture_tail, write_frames, write_node_capture
-from tests.replay.traces import DATA, TRACES
+from tests.replay.capture_files import read_frames, write_capture_tail, write_frames, write_node_capture
+from tests.replay.recordings import DATA, TRACES
 from totemviz.corosync.cpg import CpgService
 from totemviz.replay.loader import load_recording
 from totemviz.sim import interventions as do

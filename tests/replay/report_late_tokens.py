@@ -1,4 +1,4 @@
-"""The `python -m tests.replay.late DIRECTORY...` command, which reports the late tokens in captures.
+"""The `python -m tests.replay.report_late_tokens DIRECTORY...` command, which reports the late tokens in captures.
 
 Each capture is analyzed by itself, and together with another capture from the same period. The key files in the
 directory are used for decryption.

@@ -13,8 +13,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from tests.replay.pcaps import Frame, read_frames, write_frames
-from tests.replay.traces import COLDBOOT, DATA, KNET
+from tests.replay.capture_files import Frame, read_frames, write_frames
+from tests.replay.recordings import COLDBOOT, DATA, KNET
 from totemviz.replay.loader import CaptureSummary, Recording, load_recording
 from totemviz.totem.effects import TokenIgnored
 from totemviz.totem.wire import Join

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.replay.pcaps import (
+from tests.replay.capture_files import (
     Frame,
     build_udp_packet,
     read_frames,
@@ -19,7 +19,7 @@ from tests.replay.pcaps import (
     write_frames,
     write_node_capture,
 )
-from tests.replay.traces import COLDBOOT, DATA, KNET
+from tests.replay.recordings import COLDBOOT, DATA, KNET
 from tests.sim.runs import run_cluster, seconds
 from totemviz.analysis.causal_chain import build_causal_chain
 from totemviz.analysis.causal_graph import CausalGraph

@@ -15,8 +15,8 @@ from pathlib import Path
 import pytest
 
 from tests.diagnosis import diagnose_logs
-from tests.replay.test_recording import check_timeline, find_membership_events, list_memberships
-from tests.replay.traces import TRACES, find_unencrypted_captures
+from tests.replay.recordings import TRACES, find_unencrypted_captures
+from tests.replay.test_inference import check_timeline, find_membership_events, list_memberships
 from tests.replica_export.replica import export_database
 from tests.replica_export.test_export import read_recorded_rows, read_rows
 from totemviz.diagnosis.incident.summary import summarize_incident

@@ -8,7 +8,7 @@ from itertools import pairwise
 
 import msgspec
 
-from tests.conformance.record import MAX_RESPONSE_NS, NodeTraffic, get_ring_seq
+from tests.conformance.node_traffic import MAX_RESPONSE_NS, NodeTraffic, get_ring_seq
 from totemviz.replay.inference.link_state import FOREVER_NS
 from totemviz.totem.config import RING_SEQ_STEP, TotemConfig
 from totemviz.trace.events import HostLinkChanged

@@ -16,7 +16,7 @@ TEXT = "[QUORUM] Members[3]: 1 2 3"
 EXPECTED_MATCH = ("Members[{}]: {}", ("3", "1 2 3"))
 TIME_NS = 1_793_953_998 * SECOND  # November 6, 2026, 08:33:18
 
-FORMATS = tomllib.loads(Path(__file__).with_name("forms.toml").read_text(encoding="utf-8"))
+FORMATS = tomllib.loads(Path(__file__).with_name("formats.toml").read_text(encoding="utf-8"))
 
 
 def parse_logs(tmp_path: Path, *texts: str) -> list[LogEntry]:
