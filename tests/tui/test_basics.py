@@ -54,7 +54,7 @@ async def test_any_panel_as_large_as_can_be(size):
             assert widget.region == before, panel
             assert not app.screen.query(f".{ALONE}")
         await pilot.press("question_mark")
-        assert "What corosync and pmxcfs write to their logs" in app.screen._fields[0], "help begins with the panel"
+        assert "What corosync and pmxcfs write to their logs" in app.screen._lines[0], "help begins with the panel"
 
 
 def test_leaving_keeps_the_session_and_resume_opens_it(monkeypatch):

@@ -34,7 +34,7 @@ def test_the_four_stages_are_told_by_what_does_them():
     """A helper that only makes the struct would be shown instead: such structs are made where the work is done."""
     stages = ("TokenReceived", "RetransmitChecked", "MessagesMulticast", "TokenPassed")
     assert [[function.name for function in find_callers(stage)] for stage in stages] == [
-        ["visit"],
+        ["handle_token"],
         ["_check_retransmits"],
         ["_multicast"],
         ["_pass_token"],
