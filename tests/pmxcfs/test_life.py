@@ -81,9 +81,9 @@ def test_clean_shutdown(tmp_path):
     waiting = bus.call(2, "create", "never-delivered")
     since = len(host.outputs)
     bus._handle(host, bus.daemon(2).stop(bus.now_ns))
-    assert [getattr(output, "call", type(output).__name__) for output in host.outputs[since:] if not isinstance(output, Log)] == [
-        "FuseReply", "leave", "finalize", "leave", "finalize", "PmxcfsExited",
-    ]  # fmt: skip
+    effects = [output for output in host.outputs[since:] if not isinstance(output, Log)]
+    names = [getattr(effect, "call", type(effect).__name__) for effect in effects]
+    assert names == ["FuseReply", "leave", "finalize", "leave", "finalize", "PmxcfsExited"]
     assert host.log("main", since) == ["teardown filesystem", "exit proxmox configuration filesystem (0)"]
     assert host.results[waiting] == -16
     assert host.log("status", since) == [], "quorum is dropped without a word"

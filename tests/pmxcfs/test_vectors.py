@@ -96,7 +96,7 @@ def test_calls_produce_recorded_messages_and_results(node):
     for number, call in enumerate(CALLS, 1):
         run_until_second(node, call["second"])
         options = {name: call[name] for name in ("to", "offset", "truncate") if name in call}
-        result = node.result(1, call["operation"], call["path"], data=call.get("data", "").encode(), **options)
+        result = node.call_and_wait(1, call["operation"], call["path"], data=call.get("data", "").encode(), **options)
         assert result == call["result"], call
         assert decode_message(multicast_payloads(node.hosts[1], 0)[-1]).count == number
         if "message" in call:
@@ -151,20 +151,20 @@ def test_lock_checksum_and_unlock_messages():
 def test_lock_expires_after_120_seconds_and_not_before(node):
     for second, path in ((0, "dir1"), (1, "dir1/f"), (2, "dir1/g"), *((3, f"d{n}") for n in range(6))):
         run_until_second(node, second)
-        node.result(1, "mkdir", path)
+        node.call_and_wait(1, "mkdir", path)
     run_until_second(node, 4)
     for path in ("priv", "priv/lock", "priv/lock/a"):
-        assert node.result(1, "mkdir", path) == 0
+        assert node.call_and_wait(1, "mkdir", path) == 0
     run_until_second(node, 13)
-    assert node.result(1, "mtime", "priv/lock/a", offset=T0 + 13) == 0
+    assert node.call_and_wait(1, "mtime", "priv/lock/a", offset=T0 + 13) == 0
     lock = node.daemon(1).memdb.lookup("priv/lock/a")
     assert (lock.inode, lock.parent, lock.version, lock.mtime) == (13, 12, 14, T0 + 13)
     assert entry_checksum(lock) == LOCK_CHECKSUM
     run_until_second(node, 133)
-    assert node.result(1, "mtime", "priv/lock/a", offset=0) == -13
+    assert node.call_and_wait(1, "mtime", "priv/lock/a", offset=0) == -13
     assert node.daemon(1).memdb.lookup("priv/lock/a") is not None
     run_until_second(node, 134)
-    assert node.result(1, "mtime", "priv/lock/a", offset=0) == -13
+    assert node.call_and_wait(1, "mtime", "priv/lock/a", offset=0) == -13
     assert node.daemon(1).memdb.lookup("priv/lock/a") is None
     unlock = decode_message(multicast_payloads(node.hosts[1], 0)[-1])
     assert unlock.subtype == DcdbMessageType.UNLOCK

@@ -12,6 +12,7 @@ from totemviz.totem.config import Quirks, TotemConfig, Transport
 from totemviz.totem.effects import RingId, StateEntered, TokenReceived
 from totemviz.totem.states import MembershipState
 from totemviz.totem.wire import EMPTY_ENTRY, ORDINARY, CommitToken, Join, Mcast, Token, TotemMessage
+from totemviz.trace.events import Event
 
 EVENTS_MAX = 150_000
 CPG_MCAST = (2 << 16 | 3).to_bytes(4, "little")
@@ -284,12 +285,13 @@ def failed_to_receive() -> None:
         )
     )
     cluster.write(1, b"lost on node 2")
-    entered = lambda: [
-        event for event in cluster.timeline if type(event.body) is StateEntered and event.body.reason == 6
-    ]  # noqa: E731
-    cluster.run_until(lambda: bool(entered()), 6000 * MS)
-    if (entered()[0].node, entered()[0].body.failed) != (2, (2,)):
-        raise ScenarioCheckError("somebody else is given up on")
+
+    def failures() -> list[Event]:
+        return [event for event in cluster.timeline if type(event.body) is StateEntered and event.body.reason == 6]
+
+    cluster.run_until(lambda: bool(failures()), 6000 * MS)
+    if (failures()[0].node, failures()[0].body.failed) != (2, (2,)):
+        raise ScenarioCheckError("the wrong node was marked as failed")
     cluster.hooks.clear()
     cluster.run(convergence_time_ns(cluster))
     cluster.verify(everywhere=False)

@@ -17,8 +17,9 @@ def test_scenario_passes_without_mutation(story: Callable[[], None]) -> None:
 
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name.replace(" ", "-"))
 def test_mutant_is_detected(mutant: Mutant) -> None:
-    with apply_mutant(mutant), pytest.raises(Exception):  # noqa: B017 - any failure counts as a detection
+    with apply_mutant(mutant), pytest.raises(Exception) as failure:
         mutant.detected_by()
+    assert not isinstance(failure.value, NameError), "the mutant uses a name that no longer exists"
 
 
 def test_mutant_is_reverted() -> None:

@@ -129,7 +129,8 @@ class CpgService(ServiceEngine):
         connection = self.connections[client]
         error = MCAST_RESULTS[connection.state]
         if error is not CpgError.OK:
-            text = f"*** {client:#x} can't mcast to group {_escape_group_name(connection.group)} state:{connection.state:d}"
+            name = _escape_group_name(connection.group)
+            text = f"*** {client:#x} can't mcast to group {name} state:{connection.state:d}"
             self._log(f"{text}, error:{error:d}", LogLevel.ERROR)
             return
         group, pid, source, size = connection.group, connection.pid, (self._core.nodeid, client), len(payload)
@@ -319,7 +320,8 @@ class CpgService(ServiceEngine):
         return f"got {kind} message from cluster node {source} ({self._core.format_interfaces(source)}) for pid {pid}"
 
     def _format_process(self, process: GroupMember) -> str:
-        return f"group:{_escape_group_name(process.group)}, ip:{self._core.format_interfaces(process.nodeid)}, pid:{process.pid}"
+        addresses = self._core.format_interfaces(process.nodeid)
+        return f"group:{_escape_group_name(process.group)}, ip:{addresses}, pid:{process.pid}"
 
 
 def _to_cpg_member(process: GroupMember, reason: ConfchgReason) -> CpgMember:

@@ -249,9 +249,8 @@ class _TreeBuilder:
             names = {}  # A directory that is its own parent isn't listed in any directory.
         other = names.setdefault(entry.name, entry)
         if other is not entry:
-            raise TreeLoadError(
-                f"found entry with duplicate name '{entry.name}' - A:{_format_entry(other)} vs. B:{_format_entry(entry)}"
-            )
+            details = f"A:{_format_entry(other)} vs. B:{_format_entry(entry)}"
+            raise TreeLoadError(f"found entry with duplicate name '{entry.name}' - {details}")
         self._entries[entry.inode] = entry
 
     def finish(self) -> dict[int, TreeEntry]:

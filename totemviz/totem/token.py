@@ -268,7 +268,7 @@ def _check_retransmits(node: TotemInstance, token: Token, allowance: int) -> tup
 
 
 def _multicast(node: TotemInstance, token: Token, allowance: int) -> int:
-    """Number and send up to `allowance` queued packets, and return how many were sent.
+    """Send up to `allowance` queued packets with new sequence numbers, and return how many were sent.
 
     Source: `orf_token_mcast`.
     """
