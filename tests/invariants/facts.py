@@ -245,7 +245,7 @@ class Facts:
         self._record_disturbance(event)
 
     def _on_datagram_dropped(self, event: Event, body: ev.DatagramDropped) -> None:
-        if body.why in (ev.RANDOM_LOSS_REASON, "dropped by hand"):
+        if body.reason in (ev.RANDOM_LOSS_REASON, "dropped by hand"):
             self._record_disturbance(event)
 
     def _on_datagram_sent(self, event: Event, body: ev.DatagramSent) -> None:

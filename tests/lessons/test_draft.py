@@ -63,7 +63,7 @@ def test_dropped_packet_is_identified_by_kind():
     while run.step is not None:
         complete_phase(run)
     sent = next(event for event in run.session.timeline if get_event_kind(event.body) == "change_queued")
-    (lost,) = (event for event in run.session.timeline if getattr(event.body, "why", "") == "dropped by hand")
+    (lost,) = (event for event in run.session.timeline if getattr(event.body, "reason", "") == "dropped by hand")
     assert (lost.node, lost.body.source) == (3, 1)
     killed = next(event for event in run.session.timeline if get_event_kind(event.body) == "process_killed")
     assert sent.time_ns < lost.time_ns <= killed.time_ns < lost.time_ns + 50_000

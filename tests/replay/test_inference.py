@@ -133,7 +133,7 @@ def test_causal_chain_leads_from_late_token_to_new_membership() -> None:
     """The late token is also the first anomaly, at which the capture opens."""
     timeline = load_recording([KILL]).timeline
     anomaly = timeline[find_first_anomaly(timeline)[0]]
-    assert (anomaly.body.nodes, anomaly.body.how) == ((3,), "ended")
+    assert (anomaly.body.nodes, anomaly.body.silence_kind) == ((3,), "ended")
     removal_id = next(
         event.id for event in timeline if isinstance(event.body, MembershipInstalled) and event.body.unannounced
     )

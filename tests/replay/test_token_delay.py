@@ -15,7 +15,7 @@ from totemviz.units import SECOND
 
 
 @pytest.mark.parametrize(
-    ("name", "node", "how", "seconds"),
+    ("name", "node", "silence_kind", "seconds"),
     [
         # Corosync was stopped for 3.0 s, and the capture was made two hops away.
         ("paused-pve1.pcap", 4, "stood still", 3),
@@ -24,11 +24,11 @@ from totemviz.units import SECOND
         ("partition-pmxcfs-pve3.pcap.gz", 3, "cut off", 15),  # The node's own capture.
     ],
 )
-def test_node_that_delayed_the_token_is_identified(name: str, node: int, how: str, seconds: int) -> None:
+def test_node_that_delayed_the_token_is_identified(name: str, node: int, silence_kind: str, seconds: int) -> None:
     """The expected values are the faults that were injected in the lab."""
     notable_events = load_recording([DATA / name], Keyring.load([DATA / "paused.key"])).notable_events
     (late,) = (event.body for event in notable_events if isinstance(event.body, NodeSilent))
-    assert (late.nodes, late.how, round(late.lasted_ns / SECOND)) == ((node,), how, seconds)
+    assert (late.nodes, late.silence_kind, round(late.lasted_ns / SECOND)) == ((node,), silence_kind, seconds)
 
 
 def test_capture_gap_is_not_blamed_on_a_node(tmp_path: Path) -> None:

@@ -110,7 +110,8 @@ def test_hung_disk_blocks_pmxcfs_but_not_the_token() -> None:
     world = run_cluster(20, make_initial_write(), make_fault("stuck"), late, host_model=MEASURED)
     assert not find_events(world.timeline, MembershipInstalled, after_s=2)
     blocked = [
-        (event.time_ns // 10**9, body.why) for event, body in find_events(world.timeline, ev.ProcessBlocked, after_s=2)
+        (event.time_ns // 10**9, body.reason)
+        for event, body in find_events(world.timeline, ev.ProcessBlocked, after_s=2)
     ]
     assert blocked == [(8, "writing config.db-wal: the disk does not answer")]
 
@@ -216,7 +217,7 @@ def test_background_load_delays_the_ring_id_file() -> None:
     )
     blocked = find_events(world.timeline, ev.ProcessBlocked, 3, after_s=2)
     assert blocked[0][1].processes == ("corosync",)
-    assert blocked[0][1].why == "writing the ring-id file: the disk's queue is full"
+    assert blocked[0][1].reason == "writing the ring-id file: the disk's queue is full"
     assert not find_events(world.timeline, ev.ProcessBlocked, 1, after_s=2)
 
 

@@ -175,7 +175,7 @@ def test_queued_joins_are_flushed_after_a_pause() -> None:
     kill = KillProcess(at=seconds(5), node=3)
     world = run_lab_cluster(20, kill, PauseProcess(at=seconds(9), node=2, duration=seconds(3)))
     flushed = [
-        body for _, body in find_events(world.timeline, ev.DatagramDropped) if body.why == "flushed after a pause"
+        body for _, body in find_events(world.timeline, ev.DatagramDropped) if body.reason == "flushed after a pause"
     ]
     assert len(flushed) > 10
     assert {body.target for body in flushed} == {2}

@@ -114,7 +114,7 @@ def _is_unreturned_token(event: ev.Event, effect: ev.Event) -> bool:
 
 def is_random_loss(event: ev.Event) -> bool:
     """Return whether the event is a packet that a lossy link dropped at random."""
-    return isinstance(event.body, ev.DatagramDropped) and event.body.why == ev.RANDOM_LOSS_REASON
+    return isinstance(event.body, ev.DatagramDropped) and event.body.reason == ev.RANDOM_LOSS_REASON
 
 
 def _classify_root_cause(event: ev.Event) -> str:

@@ -253,12 +253,12 @@ class CausalGraph(IncrementalIndex):
 
     def _why_ha_state_changed(self, event: Event, body: ev.HaStateChanged) -> Cause | None:
         """Find why the HA master changed the state of a node or guest."""
-        if body.what == "node" and body.old == "fence":
+        if body.subject == "node" and body.old == "fence":
             lock = f"priv/lock/ha_agent_{body.name}_lock"
             return Cause(self._find_previous(pmxcfs.LockExpired, lock, event), "so it can be taken")
-        if body.what == "service" and body.old == "fence":
+        if body.subject == "service" and body.old == "fence":
             return Cause(self._find_previous(ev.HaStateChanged, FENCED_NODE_KEY, event), "so")
-        if body.what == "service" and body.old == "recovery":
+        if body.subject == "service" and body.old == "recovery":
             return Cause(
                 self._find_previous((ev.HaStateChanged, ev.GuestStopped), body.name, event), "a node was found for it"
             )
@@ -323,7 +323,7 @@ _INDEX_KEYS: dict[type, Callable[[Event, Any, Timeline], tuple[object, ...]]] = 
     ev.DatagramQueued: lambda event, body, _: ((body.sent, event.node),),
     ev.DatagramDropped: _get_dropped_keys,
     ev.HaStateChanged: lambda event, body, _: (
-        (body.name, FENCED_NODE_KEY) if (body.what, body.old) == ("node", "fence") else (body.name,)
+        (body.name, FENCED_NODE_KEY) if (body.subject, body.old) == ("node", "fence") else (body.name,)
     ),
     **dict.fromkeys((ev.GuestStarted, ev.GuestStopped), lambda event, body, _: (body.guest,)),
     ev.LrmStateChanged: lambda event, body, _: (event.node,) if body.new == "lost_agent_lock" else (),

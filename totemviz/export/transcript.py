@@ -24,7 +24,7 @@ from totemviz.trace.timeline import Timeline
 MAX_DISPLAYED_BYTES = 16
 OMITTED_FIELDS = {
     *((ChangeApplied, "entry"), (ChangeApplied, "gone"), (ChangeCommitted, "rows"), (TreeLoaded, "rows")),
-    *((Intervened, "story"), (ProcessBlocked, "disk"), (DaemonExited, "old_conf")),
+    *((Intervened, "is_scripted"), (ProcessBlocked, "disk"), (DaemonExited, "old_conf")),
 }
 """The (body type, field) pairs that transcripts omit.
 
@@ -104,8 +104,11 @@ def _format_details(event: Event) -> str:
         return f"[{body.subsystem:<6}] {body.level:<7} {body.text}"
     if isinstance(body, DatagramSent):
         return f"to {body.target or 'all'}: {format_datagram(body.data)}"
-    fields = (field for field in body.__struct_fields__ if (type(body), field) not in OMITTED_FIELDS)
-    return "  ".join(f"{field} {_format_value(getattr(body, field))}" for field in fields)
+    return "  ".join(
+        f"{label} {_format_value(getattr(body, field))}"
+        for field, label in zip(body.__struct_fields__, body.__struct_encode_fields__, strict=True)
+        if (type(body), field) not in OMITTED_FIELDS
+    )
 
 
 def format_datagram(data: bytes) -> str:

@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from totemviz.errors import UserError, suggest_names
-from totemviz.trace.events import BODY_BY_KIND, Event
+from totemviz.trace.events import BODY_BY_KIND, Event, get_event_fields
 from totemviz.units import SignedDuration
 
 COMPARISONS: dict[str, Callable[[Any, Any], bool]] = {
@@ -73,18 +73,18 @@ class EventMatcher:
 def _compile_comparison(
     event: str, field: str, comparison: str, value: Any
 ) -> tuple[str, Callable[[Any, Any], bool], Any]:
-    """Validate one `where` entry and return (field name, comparison function, expected value)."""
-    types = {info.name: info.type for info in msgspec.structs.fields(BODY_BY_KIND[event])}
+    """Validate one `where` entry and return (attribute name, comparison function, expected value)."""
+    fields = get_event_fields(BODY_BY_KIND[event])
     key_path = ("where", field)
-    if field not in types:
-        raise LessonFieldError(key_path, f"{event} has no {field!r}; it has {', '.join(types) or 'no fields'}")
+    if field not in fields:
+        raise LessonFieldError(key_path, f"{event} has no {field!r}; it has {', '.join(fields) or 'no fields'}")
     if comparison not in COMPARISONS:
         raise LessonFieldError(key_path, f"unknown comparison {comparison!r}; use {', '.join(COMPARISONS)}")
     if comparison != "contains":
         try:
             if field.endswith("_ns") and isinstance(value, str):
                 value = int(SignedDuration.parse(value))
-            value = msgspec.convert(value, types[field])
+            value = msgspec.convert(value, fields[field].type)
         except ValueError as error:
             raise LessonFieldError(key_path, f"{field} cannot be {value!r}: {error}") from None
-    return field, COMPARISONS[comparison], value
+    return fields[field].name, COMPARISONS[comparison], value

@@ -10,10 +10,8 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-import msgspec
-
 from totemviz.narration.formatting import format_duration
-from totemviz.trace.events import BODY_BY_KIND, Event, RunStarted
+from totemviz.trace.events import BODY_BY_KIND, Event, RunStarted, get_event_fields
 from totemviz.units import MS
 
 PLACEHOLDER_PATTERN = re.compile(r"\{(\w+):([^{}]*)\}")
@@ -45,7 +43,7 @@ def find_placeholder_error(text: str, event_kinds: Mapping[str, str]) -> str:
                 available = ", ".join(event_kinds) or "none"
                 return f"{{{kind}:{argument}}}: no check named {name!r} is met by then (there: {available}); give one that name"
         if kind == "value":
-            fields = [info.name for info in msgspec.structs.fields(BODY_BY_KIND[event_kinds[names[0]]])]
+            fields = get_event_fields(BODY_BY_KIND[event_kinds[names[0]]])
             if argument.partition(".")[2] not in fields:
                 return f"{{{kind}:{argument}}}: {event_kinds[names[0]]} has {', '.join(fields)}; write {{value:{names[0]}.FIELD}}"
     return ""
@@ -81,8 +79,8 @@ def fill_placeholders(text: str, named_events: Mapping[str, Event], start_event:
         if kind == "span":
             return format_duration(abs(last.time_ns - first.time_ns))
         # Lessons are untrusted, and text from a variant reaches this point without being validated.
-        fields = msgspec.structs.asdict(first.body)
-        return _format_field_value(field, fields[field]) if field in fields else "…"
+        fields = get_event_fields(type(first.body))
+        return _format_field_value(field, getattr(first.body, fields[field].name)) if field in fields else "…"
 
     return PLACEHOLDER_PATTERN.sub(substitute, text)
 

@@ -102,7 +102,7 @@ def _label_nodes_in_intervention(body: ev.Intervened, state: ClusterState) -> st
 
 
 def _describe_intervened(body: ev.Intervened, _node: str, state: ClusterState) -> str:
-    return f"{'somebody' if body.story else 'you'}: {_label_nodes_in_intervention(body, state)}"
+    return f"{'somebody' if body.is_scripted else 'you'}: {_label_nodes_in_intervention(body, state)}"
 
 
 def _describe_datagram_sent(body: ev.DatagramSent, node: str, state: ClusterState) -> str:
@@ -240,7 +240,7 @@ EVENT_TEXTS: dict[type, EventText] = {
     ev.Intervened: EventText(
         _describe_intervened,
         True,
-        lambda body: EventStyle() if body.story else EventStyle("you", "you"),
+        lambda body: EventStyle() if body.is_scripted else EventStyle("you", "you"),
         is_headline=True,
     ),
     ev.TimeoutsChanged: EventText(_describe_timeouts_changed),

@@ -291,7 +291,7 @@ class ClusterState:
         self.silence_event = event
         for node in self.nodes.values():
             if node.info.nodeid in body.nodes and body.breaks_ring(node.token_ms):
-                node.state, node.state_text, node.state_since_ns = "SILENT", body.how, event.time_ns
+                node.state, node.state_text, node.state_since_ns = "SILENT", body.silence_kind, event.time_ns
                 node.token_deadline_ns = -1
 
     def _on_not_recorded(self, event: ev.Event, _body: ev.CaptureGap) -> None:
@@ -472,11 +472,11 @@ class ClusterState:
         )
 
     def _on_ha_state_changed(self, event: ev.Event, body: ev.HaStateChanged) -> None:
-        if body.what == "service":
+        if body.subject == "service":
             guest = self.guests.get(body.name) or GuestSnapshot(body.name)
             stays_stopped = guest.state in STOPPED_STATES and body.new in STATES_THAT_KEEP_STOPPED
             self._update_guest(body.name, state=guest.state if stays_stopped else body.new)
-        elif body.what == "crm":
+        elif body.subject == "crm":
             node = self._get_or_add_node(event)
             node.crm_state, node.crm_since_ns = body.new, event.time_ns
 

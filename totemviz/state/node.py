@@ -156,7 +156,7 @@ class NodeSnapshot(msgspec.Struct):
 
     def on_process_blocked(self, event: ev.Event, body: ev.ProcessBlocked) -> None:
         self.blocked_since_ns = event.time_ns
-        self.blocked_reason = body.why
+        self.blocked_reason = body.reason
         self.waits_for_disk = bool(body.disk)
         self.blocked_processes = body.processes
 

@@ -8,7 +8,7 @@
 - `history` reconstructs each node's starts, stops, and membership changes (`group_ring_changes`).
 - `command_output` parses the output of status commands, and `combine` adds it to the history.
 - `mixed_text` finds the logs, configuration, and command output in a forum post.
-- `guest_outages` finds the periods in which HA-managed guests were down.
+- `guest_outages` finds the periods in which HA-managed guests were down (`outage_model`).
 - `to_timeline` converts a history to a timeline, and `from_capture` converts a capture to log entries.
 """
 

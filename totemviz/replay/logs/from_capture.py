@@ -106,7 +106,7 @@ def _iter_equivalent_lines(
     elif isinstance(body, NodeSilent):
         lasted = (str(max(0, body.lasted_ns) / MS), str((body.until_ns - event.time_ns) / MS))
         for nodeid in body.nodes or (started.nodes[0].nodeid,):
-            yield nodeid, TOKEN_DELAYED, (body.how, _format_node_ids(body.nodes), *lasted)
+            yield nodeid, TOKEN_DELAYED, (body.silence_kind, _format_node_ids(body.nodes), *lasted)
 
 
 def _format_node_ids(nodes: Sequence[int]) -> str:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
-from enum import StrEnum
 
 import msgspec
 
@@ -17,6 +16,7 @@ from totemviz.ha.node_status import FENCE_DELAY_S
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import BOOT_TEMPLATES, NO_TIME, LogEntry
 from totemviz.replay.logs.history import IMMINENT_RESET_TEMPLATES, MASTER_TAKEOVER_S, HostLog, LogHistory, parse_number
+from totemviz.replay.logs.outage_model import GuestOutage, OutageCause
 from totemviz.units import SECOND
 
 WATCHDOG_RESET_DELAY_NS = 11 * SECOND
@@ -51,52 +51,6 @@ _GUEST_TEMPLATES = frozenset(
     )
 )
 """The templates whose first value is an HA service ID, such as `vm:100`."""
-
-
-class OutageCause(StrEnum):
-    """The reason that a guest was down."""
-
-    FENCED = "its node was given up, and another one started it"
-    NODE = "its node went down, and started it again"
-    CRASHED = "it ended by itself"
-    MOVED = "it was moved to another node"
-
-
-class GuestOutage(msgspec.Struct):
-    """A period in which a guest was down although it should have been running.
-
-    Unknown times are `NO_TIME`.
-
-    Attributes:
-        guest: The HA service ID, such as `vm:100`.
-        original_node: The node on which the guest was running.
-        since_ns: The start of the outage.
-        is_start_certain: False if `since_ns` is only the earliest possible start.
-        cause: The reason for the outage.
-        evidence: The log entries that show the outage.
-        node: The node that restarted the guest, or "" if none did.
-        until_ns: The end of the outage. It is unknown if only a missing log would show it.
-        fence_started_ns: When the HA master decided to fence the original node.
-        recovered_ns: When the HA master confirmed the fencing and recovered the guest.
-        new_master: Whether a new HA master had to take over first.
-    """
-
-    guest: str
-    original_node: str
-    since_ns: int
-    is_start_certain: bool
-    cause: OutageCause
-    evidence: list[LogEntry]
-    node: str = ""
-    until_ns: int = NO_TIME
-    fence_started_ns: int = NO_TIME
-    recovered_ns: int = NO_TIME
-    new_master: bool = False
-
-    @property
-    def duration_ns(self) -> int:
-        """The longest possible duration of the outage."""
-        return self.until_ns - self.since_ns
 
 
 class _DownTime(msgspec.Struct, frozen=True):

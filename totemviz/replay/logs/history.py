@@ -17,6 +17,7 @@ import msgspec
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.replay.logs import BOOT_MARKER, BOOT_TEMPLATES, LAST_LINE_BEFORE_BOOT, NO_TIME, LogEntry, MergedLogs
+from totemviz.replay.logs.outage_model import GuestOutage
 from totemviz.replay.logs.ring_changes import RingChange, group_ring_changes
 from totemviz.replay.logs.time_index import TimeIndex
 from totemviz.units import SECOND
@@ -24,9 +25,8 @@ from totemviz.units import SECOND
 if TYPE_CHECKING:
     from totemviz.corosync.conf import CorosyncConf
     from totemviz.replay.logs.command_output import CommandOutput
-    from totemviz.replay.logs.guest_outages import GuestOutage
 
-S = TypeVar("S", bound="CommandOutput")
+OutputT = TypeVar("OutputT", bound="CommandOutput")
 
 IMMINENT_RESET_TEMPLATES = (*catalog.WATCHDOG_EXPIRED, *catalog.WATCHDOG_CLIENT_DIED, *catalog.WATCHDOG_FIRES)
 """The messages that are always followed by a watchdog reset."""
@@ -177,7 +177,7 @@ class LogHistory(msgspec.Struct, dict=True):
         """Iterate over the entries that match these templates, grouped by node."""
         return (entry for host in self.hosts for entry in host.iter_entries(*templates))
 
-    def get_outputs(self, output_type: type[S]) -> list[S]:
+    def get_outputs(self, output_type: type[OutputT]) -> list[OutputT]:
         """Return the command outputs of one type, from all nodes."""
         return [output for output in self.outputs if isinstance(output, output_type)]
 

@@ -316,7 +316,7 @@ _LABELS: dict[type, Callable[[Any], Span | None]] = {
     ev.Intervened: lambda body: (f"▲ {body.text}", USER) if body.action != "write" else None,
     ev.ProcessStarted: lambda body: (f"{body.process} starts", PLAIN),
     ev.ProcessKilled: lambda body: (f"✖ {body.process} dies", ERROR),
-    ev.ProcessBlocked: lambda body: (f"⏳ {body.why}", ERROR),
+    ev.ProcessBlocked: lambda body: (f"⏳ {body.reason}", ERROR),
     ev.ProcessResumed: lambda body: (f"goes on after {format_duration(body.blocked_ns)}", PLAIN),
     ev.FsyncFinished: lambda body: (
         (f"fsync {format_duration(body.took_ns)}", ERROR) if body.took_ns > SLOW_FSYNC_NS else None

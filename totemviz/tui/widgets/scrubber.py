@@ -27,7 +27,7 @@ ANOMALY_GAP_NS = SECOND
 def get_tick_glyph(event: Event) -> str:
     """Return the glyph that marks an event on the time bar, or "" if the event isn't marked."""
     match event.body:
-        case ev.Intervened(story=False):
+        case ev.Intervened(is_scripted=False):
             return "▲"
         case totem.MembershipInstalled():
             return "╂"

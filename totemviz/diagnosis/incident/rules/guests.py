@@ -12,8 +12,9 @@ from totemviz.diagnosis.incident.rules.membership import quorum_twice
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import HaManagerStatus
-from totemviz.replay.logs.guest_outages import LRM_INTERVAL_NS, GuestOutage, OutageCause, find_guest_outages
+from totemviz.replay.logs.guest_outages import LRM_INTERVAL_NS, find_guest_outages
 from totemviz.replay.logs.history import MASTER_TAKEOVER_S, LogHistory
+from totemviz.replay.logs.outage_model import GuestOutage, OutageCause
 from totemviz.units import SECOND
 
 _VMID_IN_VOLUME = re.compile(r"\b(?:vm|subvol|base)-([0-9]+)-")

@@ -1,0 +1,55 @@
+"""The data types that describe the outage of a guest. `guest_outages` finds the outages in logs."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+import msgspec
+
+from totemviz.replay.logs import NO_TIME, LogEntry
+
+
+class OutageCause(StrEnum):
+    """The reason that a guest was down."""
+
+    FENCED = "its node was given up, and another one started it"
+    NODE = "its node went down, and started it again"
+    CRASHED = "it ended by itself"
+    MOVED = "it was moved to another node"
+
+
+class GuestOutage(msgspec.Struct):
+    """A period in which a guest was down although it should have been running.
+
+    Unknown times are `NO_TIME`.
+
+    Attributes:
+        guest: The HA service ID, such as `vm:100`.
+        original_node: The node on which the guest was running.
+        since_ns: The start of the outage.
+        is_start_certain: False if `since_ns` is only the earliest possible start.
+        cause: The reason for the outage.
+        evidence: The log entries that show the outage.
+        node: The node that restarted the guest, or "" if none did.
+        until_ns: The end of the outage. It is unknown if only a missing log would show it.
+        fence_started_ns: When the HA master decided to fence the original node.
+        recovered_ns: When the HA master confirmed the fencing and recovered the guest.
+        new_master: Whether a new HA master had to take over first.
+    """
+
+    guest: str
+    original_node: str
+    since_ns: int
+    is_start_certain: bool
+    cause: OutageCause
+    evidence: list[LogEntry]
+    node: str = ""
+    until_ns: int = NO_TIME
+    fence_started_ns: int = NO_TIME
+    recovered_ns: int = NO_TIME
+    new_master: bool = False
+
+    @property
+    def duration_ns(self) -> int:
+        """The longest possible duration of the outage."""
+        return self.until_ns - self.since_ns
