@@ -141,7 +141,7 @@ def test_random_packet_loss_is_a_root_cause() -> None:
     """The chain stops at the random loss, and not at the intervention that set the loss rate."""
     timeline = simulate(
         SetPacketLoss(percent=20, at=to_duration(3)),
-        WriteFile(node=1, count=30, every=Duration(20 * MS), at=to_duration(3)),
+        WriteFile(node=1, count=30, interval=Duration(20 * MS), at=to_duration(3)),
         seconds=8,
     )
     graph = CausalGraph(timeline)

@@ -31,7 +31,7 @@ def create_spinning_world(nodes: int, timeline: Timeline) -> World:
     totem = {"seqno_unchanged_const": 1_000_000_000}
     cluster = ClusterSpec(nodes=nodes, totem=totem)
     # Keep pmxcfs from starting during the measurement.
-    start = StartSpec(stagger=Duration(0), pmxcfs_after=Duration(3600 * 10**9))
+    start = StartSpec(stagger=Duration(0), pmxcfs_delay=Duration(3600 * 10**9))
     scenario = Scenario(host_model=HostModel.MEASURED, cluster=cluster, start=start)
     world = World(scenario, build_cluster_conf(scenario), timeline)
     world.run_until(BOOT_NS)

@@ -32,7 +32,9 @@ def read_rss_bytes() -> int:
 @cache
 def create_long_run() -> tuple[Simulation, int]:
     """Return a long simulation with periodic writes, and the bytes of memory that it uses."""
-    write = WriteFile(node=1, path="qemu-server/{n}.conf", count=800, every=Duration(20 * MS), at=Duration(3 * SECOND))
+    write = WriteFile(
+        node=1, path="qemu-server/{n}.conf", count=800, interval=Duration(20 * MS), at=Duration(3 * SECOND)
+    )
     scenario = Scenario(interventions=(write,))
     session = Simulation(scenario, build_cluster_conf(scenario))
     before = read_rss_bytes()

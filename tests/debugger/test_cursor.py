@@ -40,7 +40,9 @@ def folded(timeline: Timeline, position: int) -> ClusterState:
 
 @pytest.fixture(scope="module")
 def timeline() -> Timeline:
-    write = WriteFile(node=1, path="qemu-server/{n}.conf", count=20, every=Duration(40 * MS), at=Duration(2 * SECOND))
+    write = WriteFile(
+        node=1, path="qemu-server/{n}.conf", count=20, interval=Duration(40 * MS), at=Duration(2 * SECOND)
+    )
     scenario = Scenario(interventions=(write, KillProcess(node=2, at=Duration(2 * SECOND + 500 * MS))))
     world = World(scenario, build_cluster_conf(scenario))
     world.run_until(9 * SECOND)
@@ -100,7 +102,7 @@ def test_delivered_everywhere_is_the_last_delivery_of_a_packet(timeline: Timelin
 
 
 def test_the_view_knows_the_aru_of_every_node_at_every_moment() -> None:
-    write = WriteFile(node=1, path="f{n}", count=40, every=Duration(5 * MS), at=Duration(2 * SECOND))
+    write = WriteFile(node=1, path="f{n}", count=40, interval=Duration(5 * MS), at=Duration(2 * SECOND))
     loss = NetworkSpec(loss_percent=3.0)
     scenario = Scenario(seed=3, network=loss, interventions=(write,))
     world = World(scenario, build_cluster_conf(scenario))

@@ -157,7 +157,7 @@ FAULT_CASES: dict[str, FaultCase] = {
         seen_by_others=False,
     ),
     "guest starts nowhere": FaultCase(
-        lambda _, node, at_s, __: iter([do.CrashGuest(at=_seconds(at_s), node=node, starts="nowhere")]),
+        lambda _, node, at_s, __: iter([do.CrashGuest(at=_seconds(at_s), node=node, can_start="nowhere")]),
         {"guest_failed"},
         {"node_fenced", "fenced_by_watchdog", "node_vanished", *HARMLESS},
         seen_by_others=False,
@@ -179,7 +179,7 @@ def generate_incident(seed: int) -> RandomIncident:
     scenario = Scenario(
         seed=seed,
         cluster=ClusterSpec(nodes=len(nodes)),
-        ha=HaSpec(guests=guests, boot=_seconds(rng.choice((40, 90)))),
+        ha=HaSpec(guests=guests, boot_time=_seconds(rng.choice((40, 90)))),
         interventions=tuple(FAULT_CASES[cause].make_interventions(rng, node, at_s, nodes)),
     )
     return RandomIncident(seed, cause, node, at_s, scenario)

@@ -215,7 +215,7 @@ def test_reported_fault_tolerance_matches_power_cuts() -> None:
 
 def is_quorate(conf: CorosyncConf, *dead: int) -> bool:
     """Return whether any node has quorum some time after the given nodes lose power together."""
-    world = World(Scenario(start=StartSpec(pmxcfs_after=Duration(10**6 * SECOND))), conf)
+    world = World(Scenario(start=StartSpec(pmxcfs_delay=Duration(10**6 * SECOND))), conf)
     world.run_until(5 * SECOND)
     for node in dead:
         world.intervene(CutPower(node=node))

@@ -41,7 +41,7 @@ class RingIds(Invariant):
         }
 
     def _on_intervened(self, event: Event, body: Intervened) -> None:
-        if body.action == "power_cut":
+        if body.action == "power_loss":
             self._lost_power.add(event.node)
 
     def _fail(self, event: Event, reason: str, rep: int) -> None:

@@ -372,7 +372,7 @@ def test_reused_ring_id_is_a_known_quirk_only_after_power_cut() -> None:
     run = TamperedRun()
     reuse_ring_id(run)
     assert {violation.quirk for violation in run.check() if violation.invariant == 13} == {""}
-    run.replace_body(run.events[5], Intervened("power_cut", ""))
+    run.replace_body(run.events[5], Intervened("power_loss", ""))
     run.events[5] = msgspec.structs.replace(run.events[5], node=2)
     assert {violation.quirk for violation in run.check() if violation.invariant == 13} == {"ring_id_not_synced"}
 
@@ -380,10 +380,10 @@ def test_reused_ring_id_is_a_known_quirk_only_after_power_cut() -> None:
 RING_ID_TWICE = """
 host_model = "measured"
 interventions = [
-  { action = "cut", at = "0s", nodes = [3] },
+  { action = "partition", at = "0s", nodes = [3] },
   { action = "heal", at = "1s" },
-  { action = "cut", at = "2s", nodes = [3] },
-  { action = "power_cut", at = "2.1s", node = 3 },
+  { action = "partition", at = "2s", nodes = [3] },
+  { action = "power_loss", at = "2.1s", node = 3 },
   { action = "restart", at = "2.5s", node = 3 },
 ]
 """

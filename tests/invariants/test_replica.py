@@ -34,13 +34,13 @@ def simulate_correct_run() -> tuple[Event, ...]:
     """Return the events of a run with writes, a partition, a merge, a crash, and a lock that expires."""
     world = run_cluster(
         150,
-        WriteFile(at=seconds(4), node=1, path="a", count=5, every=seconds(0.2), replace=True),
+        WriteFile(at=seconds(4), node=1, path="a", count=5, interval=seconds(0.2), replace=True),
         MakeDirectory(at=seconds(5), node=3, path="priv/lock/storage-x"),
         CutLinks(at=seconds(6), nodes=(3,)),
         WriteFile(at=seconds(16), node=2, path="storage.cfg"),
         WriteFile(at=seconds(16), node=3, path="storage.cfg"),
         RestoreLinks(at=seconds(18)),
-        WriteFile(at=seconds(20), node=3, path="b", count=3, every=seconds(0.2)),
+        WriteFile(at=seconds(20), node=3, path="b", count=3, interval=seconds(0.2)),
         KillProcess(at=seconds(22), node=3),
         StartNode(at=seconds(35), node=3),
         # Node 1 measures the lock's age, and its count never restarts because it never adopts another tree.

@@ -54,7 +54,7 @@ def test_dropped_packet_is_identified_by_kind():
     session.warm_up()
     session.intervene(WriteFile(node=1))
     run_job(session.run_until_job(compile_condition("happened(mcast, A)", build_node_infos(conf)), SECOND))
-    session.intervene(DropPacket(sent=session.cursor.position, target=3, kind="mcast"))
+    session.intervene(DropPacket(sent_event=session.cursor.position, target=3, kind="mcast"))
     session.intervene(CutPower(node=1))
     session.advance(10 * SECOND)
     lesson = parse_lesson(generate_lesson(serialize_session(session), conf, "mine"), Path("mine.toml"))
@@ -70,7 +70,7 @@ def test_dropped_packet_is_identified_by_kind():
 
 
 def test_packet_id_from_another_version_is_tolerated():
-    lost = DropPacket(at=Duration(3 * SECOND), sent=1, target=3)
+    lost = DropPacket(at=Duration(3 * SECOND), sent_event=1, target=3)
     scenario = Scenario(interventions=(lost,), stop_after=Duration(4 * SECOND))
     lesson = parse_lesson(generate_lesson(scenario, build_cluster_conf(scenario), "mine"), Path("mine.toml"))
     assert lesson.steps[0].task == "Drop a message to C."

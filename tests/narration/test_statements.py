@@ -77,7 +77,7 @@ def make_random_world(seed: int, end_ns: int) -> World:
 
     every = Duration(rng.randrange(5 * MS, 400 * MS))
     writes = [
-        do.WriteFile(at=Duration(SECOND), node=node, path=f"{node}{{n}}", count=200, every=every) for node in nodeids
+        do.WriteFile(at=Duration(SECOND), node=node, path=f"{node}{{n}}", count=200, interval=every) for node in nodeids
     ]
     scenario = Scenario(
         seed=seed,
@@ -324,7 +324,7 @@ def test_loss_of_qdevice_is_explained() -> None:
     ][:1]
     causes = CausalGraph(session.timeline)
     firsts = [causes.trace_back(cause.event_id)[-1][0].body for cause in causes.find_causes(alone)]
-    assert {"quorum_device", "power_cut"} <= {getattr(first, "action", "") for first in firsts}
+    assert {"qdevice_power", "power_loss"} <= {getattr(first, "action", "") for first in firsts}
     session.intervene(do.SetQdevicePower(power="on"))
     waiting = set()
     while not session.cursor.state.nodes[1].quorate:

@@ -102,7 +102,7 @@ def test_inconsistent_session_is_rejected(session: Simulation) -> None:
     assert saved.session is not None
     for change, message in (
         ({"current": "elsewhere"}, "no branch “elsewhere”"),
-        ({"stops": ("nonsense(",)}, "session.stops"),
+        ({"breakpoints": ("nonsense(",)}, "session.breakpoints"),
     ):
         invalid = replace(saved, session=replace(saved.session, **change))
         with pytest.raises(ScenarioError, match=message):

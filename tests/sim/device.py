@@ -75,7 +75,7 @@ def simulate_case(case: str, phase_s: int) -> list[list[QuorumOutcome]]:
     cluster, _, actions = case.partition(": ")
     nodes, algorithm = cluster.split()
     conf = parse(build_conf(int(nodes), algorithm), "home")
-    world = World(Scenario(start=StartSpec(pmxcfs_after=seconds(10**6))), conf)
+    world = World(Scenario(start=StartSpec(pmxcfs_delay=seconds(10**6))), conf)
     now_s = START_S + phase_s
     verdicts: list[list[QuorumOutcome]] = []
     cuts: list[list[tuple[int, int]]] = []

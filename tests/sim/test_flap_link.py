@@ -19,7 +19,7 @@ from totemviz.units import Duration
 def test_node_with_flapping_nic_leaves_and_rejoins() -> None:
     cut = CutLinkOneWay(at=seconds(4), source=3, target=1)
     flap = FlapLink(at=seconds(5), node=3, duration=seconds(20))
-    timeline = run_cluster(40, cut, flap, network=NetworkSpec(logged=True)).timeline
+    timeline = run_cluster(40, cut, flap, network=NetworkSpec(log_link_changes=True)).timeline
     changes = [(event.time_ns // 10**9, link.cut) for event, link in find_events(timeline, LinkChanged, after_s=5)]
     assert sorted(set(changes)) == [(5, True), (9, False), (15, True), (19, False)]
     assert len(changes) == 4 * 3, "the link that was cut by hand stays cut"
@@ -84,5 +84,5 @@ def test_failover_works_with_overlapping_failures_and_a_reboot() -> None:
 
 @pytest.mark.parametrize(("every_ms", "down_ms"), [(1000, 0), (1000, 1000)])
 def test_flap_downtime_must_fit_the_interval(every_ms: int, down_ms: int) -> None:
-    flap = FlapLink(node=1, every=Duration(every_ms * 10**6), down=Duration(down_ms * 10**6))
-    assert (flap.validate_fields(None) or "")[0] == "down"  # type: ignore[arg-type]
+    flap = FlapLink(node=1, interval=Duration(every_ms * 10**6), downtime=Duration(down_ms * 10**6))
+    assert (flap.validate_fields(None) or "")[0] == "downtime"  # type: ignore[arg-type]

@@ -51,7 +51,7 @@ def make_workload(begin_s: float, kind: str, size: int, writes: int) -> list[Wri
             content="x" * size,
             replace=kind == "replace",
             count=FILES,
-            every=seconds(EVERY_S),
+            interval=seconds(EVERY_S),
         )
         for first in range(0, writes, FILES)
     ]

@@ -106,7 +106,7 @@ def test_calls_fail_when_pmxcfs_is_killed():
 
 def test_power_loss_terminates_running_commands():
     run = run_measured(
-        do.CreateGuest(at=at(5), node=3, takes=at(4)),
+        do.CreateGuest(at=at(5), node=3, duration=at(4)),
         do.CutLinks(at=at(6), nodes=(3,)),
         do.CreateGuest(at=at(6.1), node=3, vmid=101),
         do.CutPower(at=at(6.2), node=3),
@@ -132,9 +132,9 @@ def test_concurrent_creation_of_one_vmid_has_one_winner():
 
 def test_storage_lock_makes_other_commands_wait():
     run = run_measured(
-        do.CreateGuest(at=at(5), node=1, vmid=100, storage="ceph", takes=at(3)),
-        do.CreateGuest(at=at(5.5), node=2, vmid=101, storage="ceph", takes=at(1)),
-        do.CreateGuest(at=at(5.5), node=3, vmid=102, storage="other", takes=at(1)),
+        do.CreateGuest(at=at(5), node=1, vmid=100, storage="ceph", duration=at(3)),
+        do.CreateGuest(at=at(5.5), node=2, vmid=101, storage="ceph", duration=at(1)),
+        do.CreateGuest(at=at(5.5), node=3, vmid=102, storage="other", duration=at(1)),
         seconds=14,
     )
     assert [round(took) for _, took in list_results(run)] == [1, 3, 4]

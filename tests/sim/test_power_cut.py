@@ -34,7 +34,12 @@ def make_world(model: HostModel) -> World:
         network=NetworkSpec(delay=seconds(0.0005)),
         interventions=(
             WriteFile(
-                at=seconds(FIRST_S), node=1, path="files-{n}", content="x" * 1500, count=WRITES, every=seconds(EVERY_S)
+                at=seconds(FIRST_S),
+                node=1,
+                path="files-{n}",
+                content="x" * 1500,
+                count=WRITES,
+                interval=seconds(EVERY_S),
             ),
         ),
     )

@@ -51,7 +51,7 @@ CASES: dict[str, tuple[Scenario, float]] = {
     "kill": (
         Scenario(
             host_model=HostModel.MEASURED,
-            start=StartSpec(stagger=seconds(1.5e-6), pmxcfs_after=seconds(1.3)),
+            start=StartSpec(stagger=seconds(1.5e-6), pmxcfs_delay=seconds(1.3)),
             network=NetworkSpec(delay=seconds(1e-6)),
             interventions=(
                 KillProcess(at=seconds(7.38), node=3),
@@ -65,7 +65,7 @@ CASES: dict[str, tuple[Scenario, float]] = {
     "partition": (
         Scenario(
             host_model=HostModel.MEASURED,
-            start=StartSpec(stagger=seconds(1e-5), pmxcfs_after=seconds(1.3)),
+            start=StartSpec(stagger=seconds(1e-5), pmxcfs_delay=seconds(1.3)),
             interventions=(CutLinks(at=seconds(7.466), nodes=(3,)), RestoreLinks(at=seconds(22.567))),
         ),
         35,

@@ -29,7 +29,9 @@ def make_lossy_world(seed: int) -> World:
     def at(second: float) -> Duration:
         return Duration(round(second * SECOND))
 
-    writes = [do.WriteFile(at=at(1), node=node, path=f"{node}{{n}}", count=900, every=at(0.02)) for node in (1, 2, 3)]
+    writes = [
+        do.WriteFile(at=at(1), node=node, path=f"{node}{{n}}", count=900, interval=at(0.02)) for node in (1, 2, 3)
+    ]
     scenario = Scenario(
         seed=seed,
         cluster=ClusterSpec(nodes=4),

@@ -44,7 +44,7 @@ def make_faulty_world(model: HostModel) -> World:
         host_model=model,
         disks={"3": "usb-stick"},
         interventions=(
-            do.WriteFile(at=at(2), node=1, path="{n}", count=40, every=Duration(30 * MS)),
+            do.WriteFile(at=at(2), node=1, path="{n}", count=40, interval=Duration(30 * MS)),
             do.StallDisk(at=at(2.5), node=3, duration=at(1.7)),
             do.PauseProcess(at=at(5), node=2, duration=at(2.9)),
             do.PauseProcess(at=at(11), node=1, process="host", duration=at(0.4)),

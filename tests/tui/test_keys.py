@@ -81,7 +81,7 @@ async def test_every_fault():
             assert [getattr(command, "node", C) in (C, 0) for command in done] == [True], fault.label
         done.clear()
         await pilot.press("x", "right", "P")  # it opens on C again
-        assert done == [do.CutPower(node=nodeid, together=nodeid > 1) for nodeid in (1, 2, 3)], "one deed"
+        assert done == [do.CutPower(node=nodeid, with_previous=nodeid > 1) for nodeid in (1, 2, 3)], "one deed"
         assert app.notice.startswith("You: cut the power of A, B and C.")
     many = FaultMenu(
         [NodeSnapshot(ev.NodeInfo(n + 1, f"pve{n}", letter=letter), 0) for n, letter in enumerate("ABCDEFGH")], 1

@@ -30,14 +30,14 @@ def typed(key: str, text: str, node: int = 1) -> Intervention:
 @pytest.mark.parametrize(
     ("key", "text", "made"),
     [
-        ("K", "5min", do.SkewClock(node=3, ahead=SignedDuration(300 * SECOND))),
-        ("K", "10 minutes", do.SkewClock(node=3, ahead=SignedDuration(600 * SECOND))),
-        ("K", "-70s", do.SkewClock(node=3, ahead=SignedDuration(-70 * SECOND))),
+        ("K", "5min", do.SkewClock(node=3, offset=SignedDuration(300 * SECOND))),
+        ("K", "10 minutes", do.SkewClock(node=3, offset=SignedDuration(600 * SECOND))),
+        ("K", "-70s", do.SkewClock(node=3, offset=SignedDuration(-70 * SECOND))),
         ("E", "totem.token=2000", do.EditConf(node=3, key="totem.token", value="2000")),
         ("E", "quorum.two_node= here", do.EditConf(node=3, key="quorum.two_node", file=HOST_PATH)),
         ("O", "action=create_guest vmid=7 config='memory: 1'", do.CreateGuest(node=3, vmid=7, config="memory: 1")),
         ("O", "action=write path='two words'", do.WriteFile(node=3, path="two words")),
-        ("O", "action=cut nodes=a,C", do.CutLinks(nodes=(1, 3))),
+        ("O", "action=partition nodes=a,C", do.CutLinks(nodes=(1, 3))),
         ("O", "action=duplicate percent=5", do.SetPacketDuplication(percent=5.0)),
         ("O", "action=kill node=1", do.KillProcess(node=1)),
         ("O", "action=migrate_guest target=b vmid=101", do.MigrateGuest(node=3, target=2, vmid=101)),

@@ -181,7 +181,7 @@ def choose_run_options(data: bytes) -> list[str]:
 
     A scenario whose token is never held always runs briefly, because it legitimately prints a million lines in 4 s.
     """
-    is_long = zlib.crc32(data) % 8 == 0 and b"idle_token_is_held" not in data
+    is_long = zlib.crc32(data) % 8 == 0 and b"holds_idle_token" not in data
     return ["--headless", "--transcript", "--for", "4s" if is_long else "50ms"]
 
 

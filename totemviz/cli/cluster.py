@@ -50,7 +50,7 @@ def build_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
             seed=scenario.seed if options.seed is None else options.seed,
             host_model=HostModel(options.host_model or scenario.host_model),
             interventions=tuple(action.without_position() for action in scenario.interventions),
-            session=SavedSession(stops=scenario.session.stops) if scenario.session is not None else None,
+            session=SavedSession(breakpoints=scenario.session.breakpoints) if scenario.session is not None else None,
         )
     return disable_quirks(scenario, conf, options.without)
 
@@ -119,12 +119,12 @@ def _configure_ha(scenario: Scenario, conf: CorosyncConf, *, enabled: bool) -> H
     from totemviz.sim.scenario import HaSpec
 
     if not enabled:
-        return replace(scenario.ha, protects=False)
-    if scenario.start.database_packed:
+        return replace(scenario.ha, managed=False)
+    if scenario.start.database_compressed:
         raise UserError("--ha can't add guests to a scenario that starts from a config.db. Remove --ha.")
     guests = scenario.ha.get_placement(conf) or HaSpec(tuple(node.nodeid for node in conf.nodes)).get_placement(conf)
     # Listing the guests by name distinguishes this from a bare --conf, for which the UI would ask about HA.
-    return replace(scenario.ha, nodes=(), guests=guests, protects=True)
+    return replace(scenario.ha, nodes=(), guests=guests, managed=True)
 
 
 def _configure_disks(scenario: Scenario, conf: CorosyncConf, values: tuple[str, ...]) -> dict[str, str]:

@@ -362,7 +362,7 @@ class LessonRun:
             if applied.intervention.after_event >= self._task_start_id
         ]
         performed = {
-            (type(intervention), getattr(intervention, "node", 0)) for intervention in done if not intervention.story
+            (type(intervention), getattr(intervention, "node", 0)) for intervention in done if not intervention.scripted
         }
         required = (action for action in self.step.solution if isinstance(action, Intervention))
         return {

@@ -56,14 +56,14 @@ def generate_lesson(saved: Scenario, conf: CorosyncConf, title: str) -> str:
     import tomlkit  # noqa: PLC0415
 
     run = extract_current_branch(saved)
-    scripted = tuple(action.without_position() for action in run.interventions if action.story)
-    actions = [action for action in run.interventions if not action.story]
+    scripted = tuple(action.without_position() for action in run.interventions if action.scripted)
+    actions = [action for action in run.interventions if not action.scripted]
     if not actions:
         raise ValueError("nothing was done in it; a lesson needs something to do")
     timeline = _replay(saved, run, conf)
     intervention_events = (event for event in timeline if isinstance(event.body, Intervened))
     user_events = [
-        event for action, event in zip(run.interventions, intervention_events, strict=False) if not action.story
+        event for action, event in zip(run.interventions, intervention_events, strict=False) if not action.scripted
     ]
     begin_ns = max(0, user_events[0].time_ns - SECOND // 2)
     ends = [*(event.id for event in user_events[1:]), len(timeline)]
@@ -81,8 +81,8 @@ def generate_lesson(saved: Scenario, conf: CorosyncConf, title: str) -> str:
         if second.time_ns - first.time_ns > SECOND // 10:
             wait = Duration((second.time_ns - first.time_ns) // 1_000_000 * 1_000_000)
             step["solution"].insert(0, {"action": "wait", "duration": str(wait)})
-    if saved.session is not None and saved.session.stops:
-        steps[-1]["goal"] = saved.session.stops[0]
+    if saved.session is not None and saved.session.breakpoints:
+        steps[-1]["goal"] = saved.session.breakpoints[0]
     scenario = msgspec.structs.replace(run, title=title, interventions=scripted)
     document = {
         "title": title,
@@ -108,15 +108,17 @@ def _make_replayable(action: AnyIntervention, timeline: Timeline) -> tuple[AnyIn
 
     Event IDs differ between runs, so a packet is identified by its kind and sender instead.
     """
-    if not isinstance(action, PacketIntervention) or not action.sent:
+    if not isinstance(action, PacketIntervention) or not action.sent_event:
         return action, []
-    sent = timeline[action.sent] if action.sent < len(timeline) else None
+    sent = timeline[action.sent_event] if action.sent_event < len(timeline) else None
     # The run was saved by another version, in which this event was a packet.
     if sent is None or not isinstance(sent.body, DatagramSent):
         kind, goal = action.kind or "mcast", f"happened({action.kind or 'mcast'})"
     else:
         kind, goal = sent.body.kind, f"happened({sent.body.kind}, {sent.node})"
-    return msgspec.structs.replace(action, sent=0, kind=kind), [{"action": "wait", "duration": "10s", "goal": goal}]
+    return msgspec.structs.replace(action, sent_event=0, kind=kind), [
+        {"action": "wait", "duration": "10s", "goal": goal}
+    ]
 
 
 def _find_outcome(timeline: Timeline, intervention: Event, end: int) -> Event | None:

@@ -26,6 +26,7 @@ from totemviz.lessons.quiz import Question, validate_question
 from totemviz.lessons.variants import LessonVariant
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention
+from totemviz.sim.legacy_names import upgrade_names
 from totemviz.sim.scenario import (
     Scenario,
     ScenarioError,
@@ -210,7 +211,7 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
 
 def _mark_scripted(interventions: tuple[AnyIntervention, ...]) -> tuple[AnyIntervention, ...]:
     """Return copies of the interventions that are marked as scripted, so that they can't be undone."""
-    return tuple(msgspec.structs.replace(intervention, story=True) for intervention in interventions)
+    return tuple(msgspec.structs.replace(intervention, scripted=True) for intervention in interventions)
 
 
 def load_lesson(path: Path) -> Lesson:
@@ -234,7 +235,7 @@ def parse_lesson(text: str, path: Path) -> Lesson:
     `path` is used in error messages, and to locate the variants file.
     """
     try:
-        file = parse_toml(text, _LessonFile, _get_error_hint)
+        file = parse_toml(text, _LessonFile, _get_error_hint, upgrade_names)
     except TomlError as error:
         raise LessonError(f"{path}:{error}") from None
     scenario, conf = _resolve_lesson_scenario(file, text, path)
@@ -294,7 +295,7 @@ def _load_variants(path: Path) -> tuple[LessonVariant, ...]:
     """
     text = read_small_text(path)
     try:
-        variants = parse_toml(text, _VariantsFile, _get_error_hint).variants
+        variants = parse_toml(text, _VariantsFile, _get_error_hint, upgrade_names).variants
     except TomlError as error:
         raise LessonError(f"{path}:{error}") from None
     names = [variant.name for variant in variants]

@@ -177,4 +177,4 @@ def _strip_positions(scenario: Scenario) -> Scenario:
         return scenario
     replace = msgspec.structs.replace
     branches = tuple(replace(branch, position=-1, until=Duration(0)) for branch in saved.branches)
-    return replace(scenario, session=SavedSession(branches=branches, stops=saved.stops))
+    return replace(scenario, session=SavedSession(branches=branches, breakpoints=saved.breakpoints))

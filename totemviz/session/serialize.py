@@ -61,7 +61,7 @@ def serialize_session(session: Simulation) -> Scenario:
     saved_session = SavedSession(
         current=session.branch_tree.current.name,
         branches=tuple(branches),
-        stops=tuple(session.breakpoints),
+        breakpoints=tuple(session.breakpoints),
         panel=session.panel,
     )
     scenario = embed_conf(session.branch_tree.branches[0].to_scenario(), session.conf)
@@ -93,7 +93,7 @@ def prepare_session(scenario: Scenario, conf: CorosyncConf, source: str) -> tupl
     saved_session = scenario.session or SavedSession()
     if saved_session.branches:
         return session, restore_session_job(session, saved_session, source)
-    if saved_session.stops:
+    if saved_session.breakpoints:
         session.cursor.move_to(0)  # The first event defines the node names that breakpoints refer to.
         _restore_breakpoints(session, saved_session, source)
     return session, None
@@ -129,11 +129,11 @@ def restore_session_job(session: Simulation, saved_session: SavedSession, source
 
 def _restore_breakpoints(session: Simulation, saved_session: SavedSession, source: str) -> None:
     """Set the saved breakpoints. Raise `ScenarioError` if a condition is invalid."""
-    for text in saved_session.stops:
+    for text in saved_session.breakpoints:
         try:
             session.add_breakpoint(text)
         except ConditionError as error:
-            raise ScenarioError(f"{source}: in session.stops: {error}") from None
+            raise ScenarioError(f"{source}: in session.breakpoints: {error}") from None
 
 
 def _restore_branch_job(
@@ -180,7 +180,7 @@ def describe_private_data(scenario: Scenario) -> str:
     """Describe the user's own files that are embedded in a scenario, or return "" if there are none."""
     parts = {
         "the corosync.conf it runs on, with the names and addresses of its nodes": scenario.cluster.conf_text,
-        "the config.db it began with: guests, users, passwords and private keys": scenario.start.database_packed,
+        "the config.db it began with: guests, users, passwords and private keys": scenario.start.database_compressed,
     }
     return "; and ".join(description for description, content in parts.items() if content)
 

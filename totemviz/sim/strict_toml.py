@@ -57,10 +57,13 @@ def find_line_number(text: str, key_path: list[str]) -> int:
     return best
 
 
-def parse_toml(text: str, struct_type: type[T], get_hint: Callable[[str], str]) -> T:
+def parse_toml(
+    text: str, struct_type: type[T], get_hint: Callable[[str], str], upgrade: Callable[[Any], Any] | None = None
+) -> T:
     """Parse TOML text into a struct. Durations are written as strings with a unit.
 
-    `get_hint` receives the message of a schema error, and returns text to append to it.
+    `get_hint` receives the message of a schema error, and returns text to append to it. `upgrade` converts the
+    parsed document from an older format before it is validated.
 
     Raises:
         TomlError: The text is malformed, doesn't fit the schema, or exceeds a limit.
@@ -72,6 +75,8 @@ def parse_toml(text: str, struct_type: type[T], get_hint: Callable[[str], str]) 
         raise TomlError(f"{number}: a key of so many parts means nothing here; take it out")
     try:
         tree = tomllib.loads(text)
+        if upgrade is not None:
+            tree = upgrade(tree)
     except tomllib.TOMLDecodeError as error:
         match = re.search(r"\(at line (\d+), column (\d+)\)", str(error))
         line = match[1] if match else str(text.count("\n") + 1)

@@ -428,7 +428,7 @@ class ClusterState:
         if body.action == "break_watchdog":
             for nodeid, node in self.nodes.items():
                 node.watchdog_broken |= event.node in (0, nodeid)
-        elif body.action == "power_cut":
+        elif body.action == "power_loss":
             node = self._get_or_add_node(event)
             node.lrm_state, node.watchdog_fed_ns = "", -1
 

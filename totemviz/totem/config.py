@@ -86,7 +86,7 @@ class Quirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     each quirk.
     """
 
-    idle_token_rests: bool = True
+    holds_idle_token: bool = True
     """After 30 idle visits, the representative holds the token for the hold time.
 
     A node that wants to send releases the token with a hold cancel message. See `my_token_held` in
@@ -99,7 +99,7 @@ class Quirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     Clients can request safe delivery, but `totemsrp_mcast` only transmits the `guarantee` field, and nothing reads it.
     """
 
-    waits_before_asking: bool = True
+    delays_retransmit_request: bool = True
     """A node requests a retransmission only after a message has been missing for five token visits.
 
     See `miss_count_const` in `orf_token_rtr`.
@@ -112,10 +112,10 @@ class Quirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     `timer_function_token_retransmit_timeout` says that it does.
     """
 
-    idle_rings_call: bool = True
+    sends_merge_detect: bool = True
     """The representative of an idle ring sends merge detect messages (`memb_merge_detect_transmit`)."""
 
-    goodbye_is_said: bool = True
+    sends_leave_message: bool = True
     """On a clean shutdown, a node sends a join that lists itself as failed (`memb_leave_message_send`)."""
 
     pause_flushes_joins: bool = True

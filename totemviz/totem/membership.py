@@ -149,7 +149,7 @@ def handle_merge_detect_timeout(node: TotemInstance) -> None:
     The timer runs only while the ring is idle (`timer_function_merge_detect_timeout`).
     """
     node.merge_detect_running = False
-    if node.state is OPERATIONAL and node.is_rep and node.config.quirks.idle_rings_call:
+    if node.state is OPERATIONAL and node.is_rep and node.config.quirks.sends_merge_detect:
         node.multicast(MergeDetect(node.nodeid, 0, node.nodeid, node.ring_id))
 
 

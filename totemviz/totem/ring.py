@@ -79,7 +79,7 @@ class Ring(TotemInstance):
     def leave(self, now_ns: int) -> list[Output]:
         """Multicast a leave message for a clean shutdown (`totemsrp_finalize`)."""
         self.now_ns = now_ns
-        if self.config.quirks.goodbye_is_said:
+        if self.config.quirks.sends_leave_message:
             membership.send_leave(self)
         return self._drain_outputs()
 

@@ -33,7 +33,7 @@ def handle_token(node: TotemInstance, token: Token) -> None:
     limit, quirks = node.config.seqno_unchanged_const, node.config.quirks
     is_rep = node.is_rep
     is_idle = node.seq_unchanged > limit if is_rep else node.seq_unchanged >= limit
-    node.token_held = is_idle and quirks.idle_token_rests
+    node.token_held = is_idle and quirks.holds_idle_token
     hold = is_rep and node.token_held
 
     if node.state is COMMIT:
@@ -257,7 +257,7 @@ def _check_retransmits(node: TotemInstance, token: Token, allowance: int) -> tup
         if seq in queue:
             continue
         count = queue.record_miss(seq)
-        if count < node.config.miss_count_const and node.config.quirks.waits_before_asking:
+        if count < node.config.miss_count_const and node.config.quirks.delays_retransmit_request:
             missing.append((seq, count))
         elif seq not in listed:
             entries.append((node.ring_id, seq))

@@ -11,6 +11,7 @@ import msgspec
 from totemviz.errors import suggest_names
 from totemviz.lessons.placeholders import PLACEHOLDER_PATTERN, UI_PLACEHOLDERS
 from totemviz.lessons.schema import Lesson, LessonError
+from totemviz.sim.legacy_names import resolve_action
 from totemviz.trace.events import BODY_BY_KIND
 from totemviz.tui.keymap import KEY_BINDINGS, KeyBinding
 from totemviz.tui.screens.fault_menu import ALL_FAULTS
@@ -41,7 +42,7 @@ def fill_ui_placeholders(text: str, keys: Mapping[str, KeyBinding]) -> str:
         if kind == "key":
             return f"`{keys[name].prose_label}`"
         if kind == "fault":
-            return get_fault_labels()[name]
+            return get_fault_labels()[resolve_action(name)]
         return name if kind == "see" else match[0]
 
     return PLACEHOLDER_PATTERN.sub(substitute, text)
@@ -77,6 +78,8 @@ def _find_problems(tree: object) -> Iterator[tuple[str, str]]:
     known = {"key": [key.id for key in KEY_BINDINGS], "fault": [*get_fault_labels()]}
     for match in PLACEHOLDER_PATTERN.finditer(tree):
         kind, name = match.groups()
+        if kind == "fault":
+            name = resolve_action(name)
         if kind in UI_PLACEHOLDERS and kind in known and name not in known[kind]:
             yield f"there is no such {kind}; {suggest_names(known[kind], name)}", match[0]
     id_by_label = {key.label: key.id for key in KEY_BINDINGS}

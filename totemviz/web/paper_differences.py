@@ -45,7 +45,7 @@ def command(name: str, scenario: Scenario) -> str:
 def stop_of(scenario: Scenario) -> str:
     """The condition that is true with the quirk, and never without."""
     assert scenario.session is not None
-    return scenario.session.stops[0]
+    return scenario.session.breakpoints[0]
 
 
 def address(name: str, scenario: Scenario) -> str:

@@ -131,7 +131,7 @@ def simulate_failures(conf: CorosyncConf) -> tuple[FailureTrial, ...]:
     conf = msgspec.structs.replace(conf, quorum=fast_quorum)
     if not conf.has_quorum or len(conf.nodes) ** 3 * _estimate_settle_time_ns(conf) / SECOND > MAX_SIMULATION_COST:
         return ()
-    scenario = Scenario(start=StartSpec(pmxcfs_after=_NEVER))
+    scenario = Scenario(start=StartSpec(pmxcfs_delay=_NEVER))
     return tuple(_FailureSimulator(World(scenario, conf)).run_trials())
 
 

@@ -222,7 +222,7 @@ class Host:
         """Power on the host if necessary, and start any daemons that aren't running."""
         self.processes.powered = True
         self.start_corosync(cause)
-        after_ns = int(self.world.scenario.start.pmxcfs_after)
+        after_ns = int(self.world.scenario.start.pmxcfs_delay)
         self.world.scheduler.after(after_ns, self.start_pmxcfs, cause)
         if self.world.has_ha:
             self.world.scheduler.after(after_ns, self.ha.start_all, cause)
@@ -260,7 +260,7 @@ class Host:
             self.disk.sync_all()
             self.power_cut(event)
             if job == "reboot":
-                self.world.scheduler.after(int(self.world.scenario.ha.boot) or BOOT_NS, self.boot, event)
+                self.world.scheduler.after(int(self.world.scenario.ha.boot_time) or BOOT_NS, self.boot, event)
 
         def stop_crm(event: int) -> None:
             self.ha.stop(PVE_HA_CRM, event, job, partial(self.stop_cluster_services, on_exit=power_off))
@@ -296,7 +296,7 @@ class Host:
     def _reset(self, event: int) -> None:
         """Reset the host for the watchdog. The page cache is lost, but no writes are torn."""
         self.power_cut(event)
-        if boot_ns := int(self.world.scenario.ha.boot):
+        if boot_ns := int(self.world.scenario.ha.boot_time):
             self.world.scheduler.after(boot_ns, self.boot, event)
 
     def _get_cluster_info(self) -> ClusterInfo:

@@ -39,8 +39,8 @@ class Intervention(
         after_event: The ID of the preceding event, once the intervention has been applied. Otherwise -1.
         after_step: The number of preceding scheduler steps, or -1 if only `at` counts. This is needed for exact replay,
             because many steps record no event.
-        story: Whether the intervention is scripted, and therefore can't be undone.
-        together: Whether undo treats this intervention and the previous one as a unit.
+        scripted: Whether the intervention is scripted, and therefore can't be undone.
+        with_previous: Whether undo treats this intervention and the previous one as a unit.
     """
 
     zero_means_all_nodes: ClassVar[bool] = False
@@ -55,8 +55,8 @@ class Intervention(
     at: Duration = Duration(0)
     after_event: int = -1
     after_step: int = -1
-    story: bool = False
-    together: bool = False
+    scripted: bool = False
+    with_previous: bool = False
 
     def without_position(self) -> Self:
         """Return a copy that keeps its time but not its exact position, for use in another run."""

@@ -62,15 +62,15 @@ class EditConf(Intervention, frozen=True, kw_only=True, tag="edit_conf"):
     """Edit corosync.conf on `node`, and set `key` (such as `totem.token`) to `value`.
 
     An empty `value` deletes the key. If `file` is the one in /etc/pve, pmxcfs copies it to all nodes and corosync
-    reloads it. The file in /etc/corosync affects only this node, at its next start or reload. `bump` increments
-    `config_version`, which is required for the change to be distributed.
+    reloads it. The file in /etc/corosync affects only this node, at its next start or reload. `increment_version`
+    increments `config_version`, which is required for the change to be distributed.
     """
 
     node: int
     key: str
     value: str = ""
     file: Literal["/etc/pve/corosync.conf", "/etc/corosync/corosync.conf"] = "/etc/pve/corosync.conf"
-    bump: bool = True
+    increment_version: bool = True
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if not EDITABLE_KEY_PATTERN.fullmatch(self.key):
@@ -84,7 +84,7 @@ class EditConf(Intervention, frozen=True, kw_only=True, tag="edit_conf"):
         cluster_content = None if host.pmxcfs is None else host.pmxcfs.memdb.read(COROSYNC_CONF)
         text = ((host.host_conf.content if is_local else cluster_content) or b"").decode(errors="replace")
         try:
-            content = edit_conf_text(text, key=self.key, value=self.value, bump=self.bump).encode()
+            content = edit_conf_text(text, key=self.key, value=self.value, bump=self.increment_version).encode()
         except ConfError as error:
             host.record(event, ToolAnswered(f"edit {self.file}", str(error)))
             return
@@ -105,10 +105,10 @@ class ReloadConf(Intervention, frozen=True, kw_only=True, tag="reload_conf"):
         world.hosts[self.node].reload_conf(event)
 
 
-class SetQdevicePower(Intervention, frozen=True, kw_only=True, tag="quorum_device"):
+class SetQdevicePower(Intervention, frozen=True, kw_only=True, tag="qdevice_power"):
     """Turn the QNetd host off or on, as set by `power`.
 
-    To cut its network connection instead, use `cut` or `cut_one_way` with node 0.
+    To cut its network connection instead, use `partition` or `partition_one_way` with node 0.
     """
 
     power: Literal["off", "on"] = "off"

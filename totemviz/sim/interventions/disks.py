@@ -65,7 +65,7 @@ class InjectDiskFault(Intervention, frozen=True, kw_only=True, tag="disk_fault")
         world.hosts[self.node].storage.inject_fault(self.fault, self.factor, event)
 
 
-class RepairDisk(Intervention, frozen=True, kw_only=True, tag="mend_disk"):
+class RepairDisk(Intervention, frozen=True, kw_only=True, tag="repair_disk"):
     """Repair the disk of `node`. Requests that were waiting then complete."""
 
     node: int

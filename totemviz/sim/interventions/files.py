@@ -15,7 +15,7 @@ class WriteFile(Intervention, frozen=True, kw_only=True, tag="write"):
     """Write `content` to the file `path` in /etc/pve on `node`, like `echo ... > path`.
 
     With `replace`, a temporary file is written and then renamed, as the Proxmox VE tools do. The write is repeated
-    `count` times at the interval `every`, and `{n}` in the path or content is replaced by the number of the write.
+    `count` times, once per `interval`, and `{n}` in the path or content is replaced by the number of the write.
     """
 
     node: int
@@ -23,7 +23,7 @@ class WriteFile(Intervention, frozen=True, kw_only=True, tag="write"):
     content: str = "cores: 2\nmemory: 2048\n"
     replace: bool = False
     count: int = 1
-    every: Duration = Duration(1_000_000_000)
+    interval: Duration = Duration(1_000_000_000)
 
     def apply(self, world: World, event: int) -> None:
         world.scheduler.after(0, self._write, world, event, 1)
@@ -32,7 +32,7 @@ class WriteFile(Intervention, frozen=True, kw_only=True, tag="write"):
         path, content = (text.replace("{n}", str(number)) for text in (self.path, self.content))
         world.clients.write(self.node, path, content.encode(), event, replace=self.replace)
         if number < self.count:
-            world.scheduler.after(int(self.every), self._write, world, event, number + 1)
+            world.scheduler.after(int(self.interval), self._write, world, event, number + 1)
 
 
 class MakeDirectory(Intervention, frozen=True, kw_only=True, tag="mkdir"):

@@ -39,28 +39,28 @@ class GuestIntervention(Intervention, frozen=True, kw_only=True):
 class CreateGuest(GuestIntervention, frozen=True, kw_only=True, tag="create_guest"):
     """Run `qm create` or `pct create`, depending on whether `kind` is `qemu` or `lxc`.
 
-    `config` is the guest's configuration. Creating its disks lasts for `takes`, and holds a cluster-wide lock if
+    `config` is the guest's configuration. Creating its disks lasts for `duration`, and holds a cluster-wide lock if
     `storage` names a shared storage. The command fails if the VMID is in use on any node.
     """
 
     kind: Literal["qemu", "lxc"] = "qemu"
     config: str = "cores: 2\nmemory: 2048\n"
     storage: str = ""
-    takes: Duration = _DISK_CREATION_TIME
+    duration: Duration = _DISK_CREATION_TIME
 
     def apply(self, world: World, event: int) -> None:
         clients, config = world.clients, self.config.encode()
         process = clients.hosts[self.node].make_client_process()
         guest = pve_commands.GuestRef(self.vmid, self.kind, world.hosts[self.node].info.name)
-        program = pve_commands.create_guest(process, guest, config, self.storage, int(self.takes))
+        program = pve_commands.create_guest(process, guest, config, self.storage, int(self.duration))
         clients.run(self.node, guest.path, program, event, size=len(self.config))
 
 
 class MigrateGuest(GuestIntervention, frozen=True, kw_only=True, tag="migrate_guest"):
-    """Run `qm migrate` to move the guest to the node `target`. Copying it lasts for `takes`."""
+    """Run `qm migrate` to move the guest to the node `target`. Copying it lasts for `duration`."""
 
     target: int
-    takes: Duration = Duration(1000 * MS)
+    duration: Duration = Duration(1000 * MS)
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if self.target == self.node:
@@ -73,4 +73,4 @@ class MigrateGuest(GuestIntervention, frozen=True, kw_only=True, tag="migrate_gu
         if world.guests.is_ha_managed(name, self.node):
             RunHaManager(node=self.node, command=f"crm-command migrate {name} {target_name}").apply(world, event)
         else:
-            world.guests.migrate(name, self.node, target_name, event, copy_ns=int(self.takes), service=False)
+            world.guests.migrate(name, self.node, target_name, event, copy_ns=int(self.duration), service=False)

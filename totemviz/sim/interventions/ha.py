@@ -82,22 +82,22 @@ def _make_resource_editor(verb: str, sid: str, state: str) -> Callable[[bytes], 
 class CrashGuest(Intervention, frozen=True, kw_only=True, tag="crash_guest"):
     """Crash the guest `vmid` on `node`, or all guests on that node if `vmid` is 0.
 
-    `starts` sets where the guest can be restarted until it is repaired: `again` (on any node), `elsewhere` (only on
+    `can_start` sets where the guest can be restarted until it is repaired: `anywhere`, `elsewhere` (only on
     other nodes), or `nowhere`.
     """
 
     node: int
     vmid: int = 0
-    starts: Literal["again", "elsewhere", "nowhere"] = "again"
+    can_start: Literal["anywhere", "elsewhere", "nowhere"] = "anywhere"
 
     def apply(self, world: World, event: int) -> None:
         for guest in world.guests.list_running(self.node, self.vmid):
             world.guests.mark_stopped(guest, self.node, "crashed", event)
-            if self.starts != "again":
-                world.guests.broken.add((guest, self.node if self.starts == "elsewhere" else 0))
+            if self.can_start != "anywhere":
+                world.guests.broken.add((guest, self.node if self.can_start == "elsewhere" else 0))
 
 
-class RepairGuest(Intervention, frozen=True, kw_only=True, tag="mend_guest"):
+class RepairGuest(Intervention, frozen=True, kw_only=True, tag="repair_guest"):
     """Allow the crashed guest `vmid` to start on any node again. 0 selects all guests."""
 
     vmid: int = 0
@@ -107,7 +107,7 @@ class RepairGuest(Intervention, frozen=True, kw_only=True, tag="mend_guest"):
         world.guests.broken = {entry for entry in broken if self.vmid and not entry[0].endswith(f":{self.vmid}")}
 
 
-class ShutDownNode(Intervention, frozen=True, kw_only=True, tag="shut_down"):
+class ShutDownNode(Intervention, frozen=True, kw_only=True, tag="shutdown"):
     """Shut down `node` cleanly, and start it again if `reboot` is true.
 
     `policy` sets what happens to its HA-managed guests: `freeze` (stop them until the node returns), `failover`
@@ -137,18 +137,18 @@ class ShutDownNode(Intervention, frozen=True, kw_only=True, tag="shut_down"):
 
 
 class RestartService(Intervention, frozen=True, kw_only=True, tag="restart_service"):
-    """Run `systemctl restart` for `process` on `node`. The service stays stopped for `down`."""
+    """Run `systemctl restart` for `process` on `node`. The service stays stopped for `downtime`."""
 
     valid_processes = (COROSYNC, PMXCFS, *HA_DAEMONS[1:])
     node: int
     process: str = PMXCFS
-    down: Duration = Duration(500 * MS)
+    downtime: Duration = Duration(500 * MS)
 
     def apply(self, world: World, event: int) -> None:
         host = world.hosts[self.node]
 
         def start(cause: int) -> None:
-            world.scheduler.after(int(self.down), host.start_service, self.process, cause)
+            world.scheduler.after(int(self.downtime), host.start_service, self.process, cause)
 
         host.stop_service(self.process, event, start)
 

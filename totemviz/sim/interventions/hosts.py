@@ -40,18 +40,20 @@ class KillProcess(Intervention, frozen=True, kw_only=True, tag="kill"):
             world.hosts[self.node].kill(process, event)
 
 
-class CutPower(Intervention, frozen=True, kw_only=True, tag="power_cut"):
+class CutPower(Intervention, frozen=True, kw_only=True, tag="power_loss"):
     """Cut the power of `node`. Data that hasn't reached its disk is lost.
 
-    With `torn`, the disk was in the middle of writing, so unsynced data is randomly kept, lost, or partly written,
-    unless the disk has power-loss protection. Use `restart` to boot the node again.
+    With `torn_writes`, the disk was in the middle of writing, so unsynced data is randomly kept, lost, or partly
+    written, unless the disk has power-loss protection. Use `restart` to boot the node again.
     """
 
     node: int
-    torn: bool = False
+    torn_writes: bool = False
 
     def apply(self, world: World, event: int) -> None:
-        world.hosts[self.node].power_cut(event, world.make_rng(f"power/{self.node}/{event}") if self.torn else None)
+        world.hosts[self.node].power_cut(
+            event, world.make_rng(f"power/{self.node}/{event}") if self.torn_writes else None
+        )
 
 
 class StartNode(Intervention, frozen=True, kw_only=True, tag="restart"):
@@ -94,20 +96,20 @@ class AddNode(Intervention, frozen=True, kw_only=True, tag="add_node"):
 
 
 class SkewClock(Intervention, frozen=True, kw_only=True, tag="skew_clock"):
-    """Set the wall clock of `node` to be `ahead` of true time.
+    """Set the wall clock of `node` to be `offset` ahead of true time.
 
     A negative value sets the clock behind, and 0 corrects it. Corosync's timers use the monotonic clock, so they aren't
     affected.
     """
 
     node: int
-    ahead: SignedDuration = SignedDuration(0)
+    offset: SignedDuration = SignedDuration(0)
 
     def apply(self, world: World, event: int) -> None:
-        world.hosts[self.node].set_clock(int(self.ahead), event)
+        world.hosts[self.node].set_clock(int(self.offset), event)
 
 
-class StopClusterServices(Intervention, frozen=True, kw_only=True, tag="leave"):
+class StopClusterServices(Intervention, frozen=True, kw_only=True, tag="stop_services"):
     """Stop pmxcfs and corosync on `node` cleanly, with SIGTERM."""
 
     node: int

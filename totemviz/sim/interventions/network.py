@@ -56,7 +56,7 @@ class LinkIntervention(Intervention, frozen=True, kw_only=True):
         return self.source in (0, source) and self.target in (0, target)
 
 
-class CutLinks(Intervention, frozen=True, kw_only=True, tag="cut"):
+class CutLinks(Intervention, frozen=True, kw_only=True, tag="partition"):
     """Isolate `nodes` from the rest of the cluster, in both directions. Node 0 is the QNetd host."""
 
     zero_means_qdevice = True
@@ -66,7 +66,7 @@ class CutLinks(Intervention, frozen=True, kw_only=True, tag="cut"):
         change_links(world, event, lambda source, target: (source in self.nodes) != (target in self.nodes), cut=True)
 
 
-class CutLinkOneWay(Intervention, frozen=True, kw_only=True, tag="cut_one_way"):
+class CutLinkOneWay(Intervention, frozen=True, kw_only=True, tag="partition_one_way"):
     """Drop all packets from `source` to `target`, but not the reverse. Node 0 is the QNetd host."""
 
     zero_means_qdevice = True
@@ -141,25 +141,25 @@ class FailSwitch(Intervention, frozen=True, kw_only=True, tag="fail_switch"):
 
 
 class FlapLink(Intervention, frozen=True, kw_only=True, tag="flap_link"):
-    """Make the NIC of `node` flap for `duration`, going down for `down` at the interval `every`."""
+    """Make the NIC of `node` flap for `duration`, going down for `downtime` once per `interval`."""
 
     node: int
     duration: Duration = Duration(30 * SECOND)
-    every: Duration = Duration(10 * SECOND)
-    down: Duration = Duration(4 * SECOND)
+    interval: Duration = Duration(10 * SECOND)
+    downtime: Duration = Duration(4 * SECOND)
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
-        if not 0 < self.down < self.every:
-            return "down", f"{self.down} does not fit into {self.every}; use more than 0 and less than 'every'"
+        if not 0 < self.downtime < self.interval:
+            return "downtime", f"{self.downtime} must be more than 0 and less than the interval of {self.interval}"
         return None
 
     def apply(self, world: World, event: int) -> None:
         end_ns = world.now_ns + int(self.duration)
 
         def flap() -> None:
-            _cut_temporarily(world, event, int(self.down), lambda *pair: self.node in pair)
-            if world.now_ns + int(self.every) < end_ns:
-                world.scheduler.after(int(self.every), flap)
+            _cut_temporarily(world, event, int(self.downtime), lambda *pair: self.node in pair)
+            if world.now_ns + int(self.interval) < end_ns:
+                world.scheduler.after(int(self.interval), flap)
 
         flap()
 
@@ -168,62 +168,62 @@ class PacketIntervention(Intervention, frozen=True, kw_only=True):
     """A change to one packet that is in flight to `target`, where 0 selects all nodes.
 
     The packet is the last one of its `kind`, such as `mcast` or `orf_token`, or the one that was sent by the event with
-    the ID `sent`. Copies that have already arrived aren't affected.
+    the ID `sent_event`. Copies that have already arrived aren't affected.
     """
 
     zero_means_all_nodes = True
-    sent: int = 0
+    sent_event: int = 0
     target: int = 0
     kind: str = ""
 
     @property
     def datagram(self) -> str:
-        label = PACKET_LABELS[self.kind] if self.kind else f"the datagram of event {self.sent}"
+        label = PACKET_LABELS[self.kind] if self.kind else f"the datagram of event {self.sent_event}"
         return f"{label} to node {self.target}" if self.target else label
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
-        if self.kind not in PACKET_LABELS and (self.kind or not self.sent):
+        if self.kind not in PACKET_LABELS and (self.kind or not self.sent_event):
             return "kind", f"there is no datagram {self.kind!r}; use {', '.join(PACKET_LABELS)}"
         return None
 
 
-class DropPacket(PacketIntervention, frozen=True, kw_only=True, tag="drop_datagram"):
+class DropPacket(PacketIntervention, frozen=True, kw_only=True, tag="drop_packet"):
     """Drop the packet."""
 
     def apply(self, world: World, event: int) -> None:
-        for packet in world.find_packets_in_flight(self.sent, self.target, self.kind):
+        for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):
             world.scheduler.cancel(packet)
             source, target, sent, data = packet.args
             world.record_packet_drop(source, target, sent, data, "dropped by hand", event)
 
 
-class DelayPacket(PacketIntervention, frozen=True, kw_only=True, tag="delay_datagram"):
+class DelayPacket(PacketIntervention, frozen=True, kw_only=True, tag="delay_packet"):
     """Delay the packet by `duration`. Later packets can overtake it."""
 
     duration: Duration
 
     def apply(self, world: World, event: int) -> None:
-        for packet in world.find_packets_in_flight(self.sent, self.target, self.kind):
+        for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):
             world.scheduler.cancel(packet)
             world.scheduler.at(packet.time_ns + int(self.duration), packet.action, *packet.args)
             world.stall_causes.note_packet_blocked(packet.args[3], event)
 
 
-class DuplicatePacket(PacketIntervention, frozen=True, kw_only=True, tag="duplicate_datagram"):
+class DuplicatePacket(PacketIntervention, frozen=True, kw_only=True, tag="duplicate_packet"):
     """Deliver the packet twice, with the second copy arriving `duration` after the first."""
 
     duration: Duration = Duration(50 * US)
 
     def apply(self, world: World, event: int) -> None:
-        for packet in world.find_packets_in_flight(self.sent, self.target, self.kind):
+        for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):
             world.scheduler.at(packet.time_ns + int(self.duration), packet.action, *packet.args)
 
 
-class ReorderPacket(PacketIntervention, frozen=True, kw_only=True, tag="hold_datagram"):
+class ReorderPacket(PacketIntervention, frozen=True, kw_only=True, tag="reorder_packet"):
     """Hold the packet until the next packet on the same link has overtaken it."""
 
     def apply(self, world: World, event: int) -> None:
-        for packet in world.find_packets_in_flight(self.sent, self.target, self.kind):
+        for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):
             world.scheduler.cancel(packet)
             world.network.held.setdefault(packet.args[:2], []).append(packet.args)
             world.stall_causes.note_packet_blocked(packet.args[3], event)

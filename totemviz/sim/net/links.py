@@ -24,14 +24,14 @@ QNETD_ID = 0
 class NetworkSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """The initial `delay`, random `jitter`, and `loss_percent` of every link.
 
-    The default delay was measured on three real nodes, whose token rotation took 0.16 ms. With `logged`, corosync logs
-    when knet links go down and come up. It always does so if the cluster has redundant links.
+    The default delay was measured on three real nodes, whose token rotation took 0.16 ms. With `log_link_changes`,
+    corosync logs when knet links go down and come up. It always does so if the cluster has redundant links.
     """
 
     delay: Duration = Duration(50 * US)
     jitter: Duration = Duration(0)
     loss_percent: float = 0.0
-    logged: bool = False
+    log_link_changes: bool = False
 
 
 class Link(msgspec.Struct):

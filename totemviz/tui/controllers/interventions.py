@@ -68,7 +68,7 @@ class InterventionController:
         def on_applied(_: object) -> None:
             for other in others:
                 # The first intervention has already created a branch, if one was needed.
-                session.intervene(msgspec.structs.replace(other, together=True))
+                session.intervene(msgspec.structs.replace(other, with_previous=True))
             session.advance(0)  # Show the immediate effects.
             if playback.clock.playing:
                 playback.clock.start(session.cursor_time_ns)

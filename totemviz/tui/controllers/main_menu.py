@@ -330,7 +330,7 @@ class MainMenuController:
         def start_demo(_key: str, selection: tuple[Scenario, CorosyncConf]) -> None:
             scenario, conf = selection
             interventions = tuple(
-                msgspec.structs.replace(intervention, story=True) for intervention in scenario.interventions
+                msgspec.structs.replace(intervention, scripted=True) for intervention in scenario.interventions
             )
             self.app.lesson.end()
             self.app.show_session(restore_session(msgspec.structs.replace(scenario, interventions=interventions), conf))

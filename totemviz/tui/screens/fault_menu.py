@@ -24,6 +24,7 @@ from totemviz.pmxcfs.corosync_conf import HOST_PATH
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import COROSYNC
 from totemviz.sim.interventions import INTERVENTION_TYPES, Intervention, WriteFile
+from totemviz.sim.legacy_names import resolve_action
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES
 from totemviz.sim.strict_toml import decode_duration, parse_validation_error
 from totemviz.state.node import NodeSnapshot
@@ -75,7 +76,7 @@ def parse_intervention(
     fixed_fields: Mapping[str, object],
     example: str,
 ) -> Intervention:
-    """Build an intervention from typed parameters such as `vmid=100 takes=3s`.
+    """Build an intervention from typed parameters such as `vmid=100 duration=3s`.
 
     Args:
         text: The user's input. Values without a name fill the remaining fields in order.
@@ -93,7 +94,7 @@ def parse_intervention(
         raise FaultInputError("a quotation mark is missing; write e.g. message='two words'") from None
     if kind is None:
         action = next((word for word in words if word.startswith("action=")), "")
-        kind = INTERVENTION_TYPES.get(action.removeprefix("action="))
+        kind = INTERVENTION_TYPES.get(resolve_action(action.removeprefix("action=")))
         if kind is None:
             raise FaultInputError(f"which action? type e.g. {example}; totemviz run --actions lists them")
         words.remove(action)
@@ -200,7 +201,7 @@ class FaultMenuItem(NamedTuple):
 
 def list_packet_faults(packet: InFlightPacket, source: str, target: str) -> tuple[FaultMenuItem, ...]:
     """Return the menu entries for a packet in flight and its link. `source` and `target` are labels."""
-    fields = {"sent": packet.send_event_id, "target": packet.target, "kind": packet.kind}
+    fields = {"sent_event": packet.send_event_id, "target": packet.target, "kind": packet.kind}
     return (
         FaultMenuItem("d", "drop it", do.DropPacket, fixed_fields=fields),
         FaultMenuItem("l", "let it take longer", do.DelayPacket, "how much?", "500ms", fields),

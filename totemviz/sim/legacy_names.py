@@ -1,0 +1,78 @@
+"""The former names of scenario actions and keys, so that older scenarios, saved sessions, and lessons still load."""
+
+from __future__ import annotations
+
+from typing import Any
+
+ACTIONS = {
+    "cut": "partition",
+    "cut_one_way": "partition_one_way",
+    "delay_datagram": "delay_packet",
+    "drop_datagram": "drop_packet",
+    "duplicate_datagram": "duplicate_packet",
+    "hold_datagram": "reorder_packet",
+    "leave": "stop_services",
+    "mend_disk": "repair_disk",
+    "mend_guest": "repair_guest",
+    "power_cut": "power_loss",
+    "quorum_device": "qdevice_power",
+    "shut_down": "shutdown",
+}
+"""The current name of each renamed action, by its former name."""
+
+KEYS = {
+    "interventions": {
+        "ahead": "offset",
+        "bump": "increment_version",
+        "down": "downtime",
+        "every": "interval",
+        "sent": "sent_event",
+        "starts": "can_start",
+        "story": "scripted",
+        "takes": "duration",
+        "together": "with_previous",
+        "torn": "torn_writes",
+    },
+    "ha": {"boot": "boot_time", "protects": "managed"},
+    "network": {"logged": "log_link_changes"},
+    "quirks": {
+        "goodbye_is_said": "sends_leave_message",
+        "idle_rings_call": "sends_merge_detect",
+        "idle_token_rests": "holds_idle_token",
+        "waits_before_asking": "delays_retransmit_request",
+    },
+    "session": {"stops": "breakpoints"},
+    "start": {"database_packed": "database_compressed", "pmxcfs_after": "pmxcfs_delay"},
+}
+"""The current name of each renamed key, by its table and its former name."""
+
+
+def resolve_action(name: str) -> str:
+    """Return the current name of an action. Current and unknown names are returned unchanged."""
+    return ACTIONS.get(name, name)
+
+
+def upgrade_names(value: Any, table_name: str = "") -> Any:
+    """Return a copy of a parsed scenario or lesson in which all former names are replaced.
+
+    If a table has both the former and the current name of a key, both are kept, so that validation rejects the table.
+
+    Args:
+        value: A parsed TOML document, or a part of one.
+        table_name: The key under which `value` is stored.
+    """
+    if isinstance(value, list):
+        return [upgrade_names(item, table_name) for item in value]
+    if not isinstance(value, dict):
+        return resolve_action(value) if table_name == "action" and isinstance(value, str) else value
+    if table_name == "action":  # A comparison in a lesson's event pattern, such as {not = "cut"}.
+        return {comparison: upgrade_names(operand, "action") for comparison, operand in value.items()}
+
+    # Lessons keep interventions under several keys. A `where` table names the fields of an event, which are unchanged.
+    is_intervention = "action" in value and table_name != "where"
+    renames = KEYS.get("interventions" if is_intervention else table_name, {})
+    renames = {former: current for former, current in renames.items() if current not in value}
+    table = {renames.get(key, key): upgrade_names(item, key) for key, item in value.items()}
+    if is_intervention and value.get("starts") == "again":
+        table["can_start"] = "anywhere"
+    return table
