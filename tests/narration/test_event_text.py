@@ -167,7 +167,7 @@ def test_format_duration(time_ns, text):
 
 
 @pytest.mark.parametrize(
-    ("state", "told"),
+    ("state", "expected"),
     [
         ("COMMIT", "A and B have agreed on ring 1.13, C has agreed on ring 3.13: the commit token goes round twice."),
         (
@@ -176,7 +176,7 @@ def test_format_duration(time_ns, text):
         ),
     ],
 )
-def test_each_forming_ring_is_listed_with_its_members(state, told):
+def test_each_forming_ring_is_listed_with_its_members(state, expected):
     story = Story()
     story.boot()
     for ring, members in ((RingId(1, 0x13), (A, B)), (RingId(3, 0x13), (C,))):
@@ -185,4 +185,4 @@ def test_each_forming_ring_is_listed_with_its_members(state, told):
             story.state(node, state, -1, "", members)
     cursor = Cursor(story.timeline)
     cursor.move_to(len(story.timeline) - 1)
-    assert render_headline(cursor.state) == told
+    assert render_headline(cursor.state) == expected

@@ -40,13 +40,13 @@ def simulate_demo(name: str) -> Timeline:
 
 
 @pytest.mark.parametrize(
-    ("name", "at_s", "told"),
-    [(name, float(at), told) for name, row in EXPECTED_HEADLINES.items() for at, told in row.items()],
+    ("name", "at_s", "expected"),
+    [(name, float(at), expected) for name, row in EXPECTED_HEADLINES.items() for at, expected in row.items()],
 )
-def test_headline_at_key_moment(name: str, at_s: float, told: str) -> None:
+def test_headline_at_key_moment(name: str, at_s: float, expected: str) -> None:
     cursor = Cursor(simulate_demo(name))
     cursor.seek_time(round(at_s * 10**9))
-    assert told in render_headline(cursor.state, round(at_s * 10**9))
+    assert expected in render_headline(cursor.state, round(at_s * 10**9))
 
 
 def test_cleanly_closed_watchdog_shows_no_countdown() -> None:
@@ -61,7 +61,7 @@ def test_cleanly_closed_watchdog_shows_no_countdown() -> None:
 
 
 @pytest.mark.parametrize(
-    ("command", "told"),
+    ("command", "expected"),
     [
         (
             "remove vm:130",
@@ -72,11 +72,11 @@ def test_cleanly_closed_watchdog_shows_no_countdown() -> None:
         ("crm-command disarm-ha freeze", {150: "frozen until C's HA manager is active"}),
     ],
 )
-def test_no_restart_is_promised_for_guest_that_ha_will_not_start(command: str, told: dict[int, str]) -> None:
+def test_no_restart_is_promised_for_guest_that_ha_will_not_start(command: str, expected: dict[int, str]) -> None:
     actions = RunHaManager(at=seconds(4), node=1, command=command), CutLinks(nodes=(3,), at=seconds(40))
     actions += (CutPower(node=3, at=seconds(90)),)
-    cursor = Cursor(run_cluster(max(told), *actions, host_model=HostModel.MEASURED, ha=HaSpec((1, 2, 3))).timeline)
-    for at_s, text in told.items():
+    cursor = Cursor(run_cluster(max(expected), *actions, host_model=HostModel.MEASURED, ha=HaSpec((1, 2, 3))).timeline)
+    for at_s, text in expected.items():
         cursor.seek_time(at_s * SECOND)
         actual = render_headline(cursor.state, at_s * SECOND)
         assert text in actual

@@ -133,21 +133,21 @@ def has_message(machine: Ring | None, seq: int) -> bool:
 
 def check_stage(statement: ring.TokenStageCompleted, truth: GroundTruth) -> bool:
     """Check that the node has the reported messages and, at the end of a visit, the reported queue."""
-    machine, done = truth[statement.node], statement.done
+    machine, stage = truth[statement.node], statement.stage
     if machine is None:
         return True
-    if isinstance(done, totem.TokenReceived):
-        return has_message(machine, done.my_aru + 1) == (done.my_aru >= done.seq) or done.my_aru == done.seq
-    if isinstance(done, totem.RetransmitChecked):
-        missed = (*done.requested, *(seq for seq, _ in done.missing))
-        return all(has_message(machine, seq) for seq in done.resent) and not any(
+    if isinstance(stage, totem.TokenReceived):
+        return has_message(machine, stage.my_aru + 1) == (stage.my_aru >= stage.seq) or stage.my_aru == stage.seq
+    if isinstance(stage, totem.RetransmitChecked):
+        missed = (*stage.requested, *(seq for seq, _ in stage.missing))
+        return all(has_message(machine, seq) for seq in stage.resent) and not any(
             has_message(machine, seq) for seq in missed
         )
-    if isinstance(done, totem.MessagesMulticast):
-        return all(has_message(machine, done.first_seq + offset) for offset in range(done.count))
+    if isinstance(stage, totem.MessagesMulticast):
+        return all(has_message(machine, stage.first_seq + offset) for offset in range(stage.count))
     # A message that doesn't fill a packet waits in the packer.
     waiting = len(machine.active_send_queue()) + machine.packer.staged
-    return machine.successor() == done.successor and truth.view.nodes[statement.node].queue <= waiting
+    return machine.successor() == stage.successor and truth.view.nodes[statement.node].queue <= waiting
 
 
 def check_messages_received(statement: ring.MessagesReceived, truth: GroundTruth) -> bool:
@@ -155,7 +155,7 @@ def check_messages_received(statement: ring.MessagesReceived, truth: GroundTruth
     visit = truth.view.visit
     ring_id = visit.received.ring_id
     members = [machine for machine in truth.running if machine.ring_id == ring_id and machine.state is OPERATIONAL]
-    return all(machine.aru >= statement.seq - len(statement.open) for machine in members)
+    return all(machine.aru >= statement.seq - len(statement.unconfirmed) for machine in members)
 
 
 def check_gathering(statement: ring.NodeGathering, truth: GroundTruth) -> bool:
@@ -174,7 +174,7 @@ def check_forming(statement: ring.RingsForming, truth: GroundTruth) -> bool:
 
 def check_token_position(statement: ring.TokenLocated, truth: GroundTruth) -> bool:
     """Check that the token is really held, waiting in a socket, in flight, or absent."""
-    position, machine = statement.place, truth[statement.place.node] if statement.place.node else None
+    position, machine = statement.position, truth[statement.position.node] if statement.position.node else None
     if position.status == "held":
         callers = [caller for nodeid in position.hold_cancelers if (caller := truth[nodeid]) is not None]
         called = all(caller.active_send_queue() or caller.packer.staged for caller in callers)
@@ -219,19 +219,19 @@ def check_without_quorum(statement: nodes.NodesWithoutQuorum, truth: GroundTruth
 
 
 def check_offline(statement: nodes.NodeOffline, truth: GroundTruth) -> bool:
-    if statement.how in ("dead", "goodbye") and not statement.has_token:
+    if statement.cause in ("dead", "leaving") and not statement.has_token:
         return truth.is_down_unnoticed(statement.node)
     return truth[statement.node] is None
 
 
 def check_disk_problem(statement: nodes.LatentDiskProblem, truth: GroundTruth) -> bool:
     disk, now_ns = truth.host(statement.node).disk, truth.world.now_ns
-    if statement.trouble == "hangs":
+    if statement.problem == "hangs":
         return disk.device.is_unresponsive(now_ns)
     if statement.left_ns:
         return max(disk.device.backup_until_ns, disk.device.guests_until_ns) > now_ns
     faults = {"full": disk.full, "io_error": disk.io_error, "lies": disk.lies, "slow": disk.device.slowness > 1}
-    return bool(faults[statement.trouble])
+    return bool(faults[statement.problem])
 
 
 def check_writes_lost(statement: nodes.WritesLost, truth: GroundTruth) -> bool:
@@ -277,7 +277,7 @@ def test_consequences_of_isolation_are_predicted_immediately() -> None:
         for statement in select_statements(session.cursor.state)
         if isinstance(statement, nodes.QuorumLossPredicted)
     ]
-    assert (prediction.nodes, prediction.keeping, prediction.reset) == ((2,), (1,), (2,))
+    assert (prediction.nodes, prediction.staying_quorate, prediction.to_be_fenced) == ((2,), (1,), (2,))
     reset_ns = session.cursor.state.time_ns + prediction.left_ns
     session.advance(prediction.left_ns + 3 * SECOND)
     state = session.cursor.state
@@ -301,7 +301,7 @@ def test_loss_of_qdevice_is_explained() -> None:
         if isinstance(statement, nodes.QdeviceUnreachable)
     ]
     assert missed.nodes == (1, 2)
-    assert len(missed.render(session.cursor.state)) < 80, "the word that matters is its last but three"
+    assert len(missed.render(session.cursor.state)) < 80, "the important words at the end must fit on one line"
     assert check_qdevice_unreachable(missed, GroundTruth(session.world, session.cursor))
     session.intervene(do.CutPower(node=2))
     read_only = []
@@ -318,7 +318,7 @@ def test_loss_of_qdevice_is_explained() -> None:
             for statement in select_statements(state)
             if isinstance(statement, nodes.NodesWithoutQuorum | nodes.NodesToStart)
         ]
-    assert read_only[-2:] == [nodes.NodesWithoutQuorum((1,)), nodes.NodesToStart((2, 0), together=False)]
+    assert read_only[-2:] == [nodes.NodesWithoutQuorum((1,)), nodes.NodesToStart((2, 0), needs_all=False)]
     (alone,) = [
         event for event, body in find_events(session.timeline, QuorumChanged, 1, after_s=8) if not body.quorate
     ][:1]
@@ -336,8 +336,8 @@ def test_loss_of_qdevice_is_explained() -> None:
         read_only += [
             statement for statement in select_statements(state) if isinstance(statement, nodes.NodesWithoutQuorum)
         ]
-    assert read_only[-1] == nodes.NodesWithoutQuorum((1,), awaited=True), (
-        "whoever is about to have quorum needs no other node"
+    assert read_only[-1] == nodes.NodesWithoutQuorum((1,), is_vote_pending=True), (
+        "a node that is about to get the QDevice vote needs no other node"
     )
     assert "the quorum device has to vote first" in waiting
     session.intervene(do.CutPower(node=1))
@@ -368,7 +368,7 @@ CHECKS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
     nodes.AllNodesDown: lambda statement, truth: not truth.running,
     nodes.ClusterPartitioned: check_partitions,
     nodes.NodesWithoutQuorum: check_without_quorum,
-    nodes.NodesToStart: lambda statement, truth: all(truth[node] is None for node in statement.off if node),
+    nodes.NodesToStart: lambda statement, truth: all(truth[node] is None for node in statement.nodes if node),
     nodes.QuorumLossPredicted: check_quorum_loss,
     nodes.WritesLost: check_writes_lost,
     nodes.LatentDiskProblem: check_disk_problem,
@@ -445,7 +445,7 @@ def test_message_of_crashed_sender_is_not_reported_as_received() -> None:
         for statement in select_statements(session.cursor.state)
         if isinstance(statement, ring.MessagesReceived)
     ]
-    assert [len(statement.open) for statement in statements] == [1]
+    assert [len(statement.unconfirmed) for statement in statements] == [1]
 
 
 def test_every_statement_type_has_a_check() -> None:
@@ -453,7 +453,7 @@ def test_every_statement_type_has_a_check() -> None:
 
     def iter_subclasses(kind: type[Statement]) -> Iterator[type[Statement]]:
         for subclass in kind.__subclasses__():
-            if subclass.__module__.startswith("totemviz.trace"):
+            if subclass.__module__.startswith("totemviz.narration"):
                 yield subclass
             yield from iter_subclasses(subclass)
 

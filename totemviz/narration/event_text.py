@@ -189,7 +189,8 @@ def _describe_cpg_confchg(body: corosync.CpgConfchg, node: str, state: ClusterSt
 
 def _describe_cpg_delivered(body: corosync.CpgDelivered, node: str, state: ClusterState) -> str:
     content = "a change of /etc/pve" if body.group == DCDB_GROUP and body.payload[:2] == b"\0\0" else "a message"
-    return f"{node} delivers {content} from {formatting.format_node(state, body.nodeid)} to group {body.group} (seq {body.seq})"
+    sender = formatting.format_node(state, body.nodeid)
+    return f"{node} delivers {content} from {sender} to group {body.group} (seq {body.seq})"
 
 
 def _describe_quorum_changed(body: corosync.QuorumChanged, node: str, state: ClusterState) -> str:

@@ -18,9 +18,11 @@ LOCK_EXPIRY_NS = 121 * SECOND
 FENCE_DELAY_NS = 63 * SECOND
 """How long a node must be offline before the HA master starts to fence it."""
 
-FAILOVER_ROUNDS_NS, LRM_ROUND_NS = 30 * SECOND, 10 * SECOND
-"""How long the rounds of the HA managers take at most until a guest runs: the master's and its new node's; or only that
-of its own node."""
+FAILOVER_ROUNDS_NS = 30 * SECOND
+"""The maximum time that the rounds of the HA master and the new node's LRM take to start a guest."""
+
+LRM_ROUND_NS = 10 * SECOND
+"""The maximum time that a node's own LRM takes to start a guest."""
 
 CONFIG_LOST_REASON = "its configuration was on no disk yet when the power went, and is gone"
 MIGRATING_STATES = ("migrate", "relocate")

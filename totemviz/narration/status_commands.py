@@ -21,8 +21,12 @@ from totemviz.state.file_trees import FileTree
 from totemviz.state.node import NodeSnapshot
 
 PMXCFS_DOWN_ERROR = "ipcc_send_rec[1] failed: Connection refused"
-MAX_STATUS_AGE_S, MIN_STATUS_AGE_S = 30, -2
-"""How old what a daemon says of itself may be, and how far in the future."""
+
+MAX_STATUS_AGE_S = 30
+"""An HA daemon whose status is older than this is shown as possibly dead."""
+
+MIN_STATUS_AGE_S = -2
+"""A status whose timestamp is further in the future than this is shown as time drift."""
 
 _PVECM_TEMPLATES = tomllib.loads(Path(__file__).with_name("pvecm.toml").read_text(encoding="utf-8"))
 _INACTIVE_SERVICE_STATES = (ServiceState.STOPPED, ServiceState.FREEZE, ServiceState.ERROR, ServiceState.REQUEST_START)
@@ -57,7 +61,8 @@ def render_pvecm_status(node: NodeSnapshot, quorum: QuorumChanged | None, tree: 
         flags=" ".join(name for name, is_set in flags.items() if is_set),
     )
     members = [
-        f"0x{member.nodeid:08x} {member.votes:>10} {member.addresses[0]}{' (local)' if member.nodeid == node.info.nodeid else ''}"
+        f"0x{member.nodeid:08x} {member.votes:>10} {member.addresses[0]}"
+        + (" (local)" if member.nodeid == node.info.nodeid else "")
         for member in conf.nodes
         if member.nodeid in quorum.members
     ]
@@ -87,7 +92,8 @@ def render_ha_manager_status(node: NodeSnapshot, tree: FileTree | None, now_s: i
         return
     yield "quorum OK" if node.quorate else f"quorum No quorum on node '{node.info.name}'!"
     if status.master_node:
-        yield f"master {status.master_node} ({_describe_status_age(now_s, status.timestamp)}, {_format_date(status.timestamp)})"
+        age = _describe_status_age(now_s, status.timestamp)
+        yield f"master {status.master_node} ({age}, {_format_date(status.timestamp)})"
     for name, lrm in lrms.items():
         if not lrm.timestamp:
             yield f"lrm {name} (unable to read lrm status)"

@@ -4,13 +4,15 @@ Everything that the user sees is read from a `ClusterState`. It depends only on 
 work the same way. Numbers that a recording doesn't show stay `UNKNOWN`. Use `totemviz.debugger.cursor.Cursor` to get
 the state at any point in a timeline.
 
-Event handlers are found by name. An event of kind `KIND` goes to the first of these methods that exists:
-`ClusterState._on_KIND`, `NodeSnapshot.on_KIND`, and `WriteTracker.on_KIND`.
+Event handlers are found by the class name of the event's body. For example, a `DiskChanged` event goes to the first of
+these methods that exists: `ClusterState._on_disk_changed`, `NodeSnapshot.on_disk_changed`, and
+`WriteTracker.on_disk_changed`.
 """
 
 from __future__ import annotations
 
 import copy
+import re
 from collections.abc import Callable
 from typing import Any, cast
 
@@ -51,7 +53,7 @@ class ClusterState:
         host_links: The latest change of each knet link in a recording, by (node, host, link number).
         packets_in_flight: Packets that haven't arrived yet, by (ID of the sending event, target node).
         guests: The HA-managed guests, by service ID, such as `vm:130`.
-        last_fault_ns: The time of the latest intervention, or -1 if there was none.
+        last_intervention_ns: The time of the latest intervention, or -1 if there was none.
     """
 
     def __init__(self) -> None:
@@ -80,9 +82,12 @@ class ClusterState:
         self.last_event: ev.Event | None = None
         self.silence_event: ev.Event | None = None
         """In a recording, the `NodeSilent` event that shows where the token stopped. A new membership clears it."""
-        self.milestone_event_id = self.last_fault_ns = -1
-        """The latest event after which the cluster was another: a member lost, and since then a new ring, a reset, a
-        guest that runs again; and when something was done last."""
+        self.milestone_event_id = -1
+        """The ID of the latest milestone of a failure, or -1.
+
+        The milestones are the loss of a member, each later membership, a fenced node, and a recovered guest.
+        """
+        self.last_intervention_ns = -1
 
     @property
     def cut_links(self) -> dict[tuple[int, int], ev.LinkChanged]:
@@ -294,7 +299,7 @@ class ClusterState:
                 node.state, node.state_text, node.state_since_ns = "SILENT", body.silence_kind, event.time_ns
                 node.token_deadline_ns = -1
 
-    def _on_not_recorded(self, event: ev.Event, _body: ev.CaptureGap) -> None:
+    def _on_capture_gap(self, event: ev.Event, _body: ev.CaptureGap) -> None:
         self._move_token(TokenPosition("none", 0, 0, event.time_ns))
 
     def _on_datagram_queued(self, event: ev.Event, body: ev.DatagramQueued) -> None:
@@ -424,7 +429,7 @@ class ClusterState:
             self._mark_durable(event, self._get_or_add_node(event))
 
     def _on_intervened(self, event: ev.Event, body: ev.Intervened) -> None:
-        self.last_fault_ns = event.time_ns
+        self.last_intervention_ns = event.time_ns
         if body.action == "break_watchdog":
             for nodeid, node in self.nodes.items():
                 node.watchdog_broken |= event.node in (0, nodeid)
@@ -457,18 +462,26 @@ class ClusterState:
 
     def _on_guest_started(self, event: ev.Event, body: ev.GuestStarted) -> None:
         guest = self.guests.get(body.guest) or GuestSnapshot(body.guest)
-        self._update_guest(body.guest, runs_on=(*guest.runs_on, event.node), off_ns=-1)
+        self._update_guest(body.guest, runs_on=(*guest.runs_on, event.node), down_since_ns=-1)
         if guest.down_since_ns >= 0:
             downtime_ns = event.time_ns - guest.down_since_ns
             total_downtime_ns = guest.total_downtime_ns + downtime_ns
-            self._update_guest(body.guest, was_off_ns=total_downtime_ns, last_off_ns=downtime_ns, back_ns=event.time_ns)
+            self._update_guest(
+                body.guest,
+                total_downtime_ns=total_downtime_ns,
+                last_downtime_ns=downtime_ns,
+                recovered_ns=event.time_ns,
+            )
             self.milestone_event_id = event.id
 
     def _on_guest_stopped(self, event: ev.Event, body: ev.GuestStopped) -> None:
         guest = self.guests.get(body.guest) or GuestSnapshot(body.guest)
         remaining_nodes = tuple(nodeid for nodeid in guest.runs_on if nodeid != event.node)
         self._update_guest(
-            body.guest, runs_on=remaining_nodes, source=event.node, off_ns=-1 if remaining_nodes else event.time_ns
+            body.guest,
+            runs_on=remaining_nodes,
+            previous_node=event.node,
+            down_since_ns=-1 if remaining_nodes else event.time_ns,
         )
 
     def _on_ha_state_changed(self, event: ev.Event, body: ev.HaStateChanged) -> None:
@@ -489,7 +502,7 @@ class ClusterState:
     def _on_link_changed(self, event: ev.Event, body: ev.LinkChanged) -> None:
         self.links[body.source, body.target] = body
 
-    def _on_device_hears(self, event: ev.Event, body: ev.QnetdConnectionsChanged) -> None:
+    def _on_qnetd_connections_changed(self, event: ev.Event, body: ev.QnetdConnectionsChanged) -> None:
         self.qdevice = body
 
     # Writes to /etc/pve
@@ -515,7 +528,7 @@ class ClusterState:
             self.write_tracker.record_tree_replaced(event, body.rows)
             names = {entry.name for entry in body.rows} if self.guests else set()
             for name, guest in list(self.guests.items()):
-                self._update_guest(name, is_gone=f"{guest.vmid}.conf" not in names)
+                self._update_guest(name, is_config_lost=f"{guest.vmid}.conf" not in names)
 
     _on_tree_loaded = _on_change_committed
 
@@ -523,15 +536,16 @@ class ClusterState:
 EventHandler = Callable[[ClusterState, ev.Event, Any], None]
 
 
-def _find_handler(kind: str) -> EventHandler | None:
-    """Return the handler for a kind of event, or None if such events don't change the state."""
-    if cluster_handler := getattr(ClusterState, f"_on_{kind}", None):
+def _find_handler(body_type: type) -> EventHandler | None:
+    """Return the handler for a type of event, or None if such events don't change the state."""
+    name = "on" + re.sub("[A-Z]", r"_\g<0>", body_type.__name__).lower()
+    if cluster_handler := getattr(ClusterState, f"_{name}", None):
         return cast("EventHandler", cluster_handler)
-    if node_handler := getattr(NodeSnapshot, f"on_{kind}", None):
+    if node_handler := getattr(NodeSnapshot, name, None):
         return lambda state, event, body: node_handler(state._get_or_add_node(event), event, body)
-    if write_handler := getattr(WriteTracker, f"on_{kind}", None):
+    if write_handler := getattr(WriteTracker, name, None):
         return lambda state, event, body: write_handler(state.write_tracker, event, body)
     return None
 
 
-_HANDLERS = {body: handler for kind, body in ev.BODY_BY_KIND.items() if (handler := _find_handler(kind)) is not None}
+_HANDLERS = {body: handler for body in ev.BODY_BY_KIND.values() if (handler := _find_handler(body)) is not None}

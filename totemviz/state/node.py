@@ -1,6 +1,6 @@
 """The state of one node or one HA-managed guest at a point in a timeline.
 
-Events that concern only one node are handled here, by the method `on_KIND` for events of kind `KIND`.
+Events that concern only one node are handled here, by methods that are named after the event types.
 """
 
 from __future__ import annotations
@@ -164,10 +164,10 @@ class NodeSnapshot(msgspec.Struct):
         self.blocked_since_ns = -1
         self.blocked_reason, self.blocked_processes, self.queued_packets = "", (), 0
 
-    def on_device_asked(self, event: ev.Event, body: corosync.QdeviceVoteRequested) -> None:
+    def on_qdevice_vote_requested(self, event: ev.Event, body: corosync.QdeviceVoteRequested) -> None:
         self.qdevice_vote = "asked"
 
-    def on_device_voted(self, event: ev.Event, body: ev.QdeviceVoted) -> None:
+    def on_qdevice_voted(self, event: ev.Event, body: ev.QdeviceVoted) -> None:
         if self.votes != ev.UNKNOWN:
             # votequorum reports the new total only if the quorum status changes.
             self.votes += body.votes - self.qdevice_votes
@@ -199,7 +199,7 @@ class NodeSnapshot(msgspec.Struct):
     def on_disk_faulted(self, event: ev.Event, body: ev.DiskFaulted) -> None:
         self.disk_fault = body.fault
 
-    def on_disk_mended(self, event: ev.Event, body: ev.DiskRepaired) -> None:
+    def on_disk_repaired(self, event: ev.Event, body: ev.DiskRepaired) -> None:
         self.disk_fault, self.stalled_until_ns = "", -1
 
     # High availability

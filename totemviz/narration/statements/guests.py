@@ -39,11 +39,11 @@ class GuestsDown(Statement, frozen=True):
 
 
 class GuestsRecovered(Statement, frozen=True):
-    """Guests are running again on `nodes`. `off_ns` is the longest downtime among them."""
+    """Guests are running again on `nodes`. `downtime_ns` is the longest downtime among them."""
 
     guests: tuple[str, ...]
     nodes: tuple[int, ...]
-    off_ns: int
+    downtime_ns: int
 
 
 def report_guests_down(state: ClusterState, now_ns: int) -> Iterator[Statement]:

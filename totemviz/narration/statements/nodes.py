@@ -31,26 +31,27 @@ class NodeBlocked(Statement, frozen=True):
 
     Attributes:
         processes: The blocked processes. Empty if the whole node is blocked.
-        for_ns: How long they have been blocked.
-        fsync: Whether they are waiting for an fsync. If not, `why` gives the reason.
-        token: The effect on the token: `none` (corosync isn't blocked), `held`, `waiting` (in the socket), or `away`.
-        given_up: The nodes that have stopped waiting for the token and entered gather.
+        duration_ns: How long they have been blocked.
+        is_in_fsync: Whether they are waiting for an fsync. If not, `reason` says what blocks them.
+        token_status: The effect on the token: `none` (corosync isn't blocked), `held`, `waiting` (in the socket),
+            or `away`.
+        gathering_nodes: The nodes that have stopped waiting for the token and entered gather.
     """
 
     node: int
     processes: tuple[str, ...]
-    for_ns: int
-    fsync: bool
-    why: str
-    token: str
-    given_up: tuple[int, ...] = ()
+    duration_ns: int
+    is_in_fsync: bool
+    reason: str
+    token_status: str
+    gathering_nodes: tuple[int, ...] = ()
 
     @property
-    def waits(self) -> str:
+    def wait_description(self) -> str:
         """A phrase that says what the node is waiting for, and for how long."""
-        if self.fsync:
-            return f"waiting for its disk (fsync {format_duration(self.for_ns)} so far)"
-        return f"blocked for {format_duration(self.for_ns)} so far: {self.why}"
+        if self.is_in_fsync:
+            return f"waiting for its disk (fsync {format_duration(self.duration_ns)} so far)"
+        return f"blocked for {format_duration(self.duration_ns)} so far: {self.reason}"
 
 
 class BlockedNodeRemoved(NodeBlocked, frozen=True):
@@ -61,14 +62,14 @@ class PmxcfsHung(Statement, frozen=True):
     """A node's pmxcfs is waiting for a hung disk, and no watchdog will reset the node.
 
     Attributes:
-        alone: Whether other nodes use HA while this node doesn't.
-        is_first: Whether this is the first change since pmxcfs started, which is always synced.
+        peers_use_ha: Whether other nodes use HA while this node doesn't.
+        is_first_change: Whether this is the first change since pmxcfs started, which is always synced.
     """
 
     node: int
-    for_ns: int
-    alone: bool
-    is_first: bool
+    duration_ns: int
+    peers_use_ha: bool
+    is_first_change: bool
 
 
 def is_blocked_and_removed(state: ClusterState, nodeid: int) -> bool:
@@ -128,27 +129,28 @@ class NodeOffline(Statement, frozen=True):
     """A node is down or was removed from the membership.
 
     Attributes:
-        how: The cause, which selects the wording in `statements.toml`.
+        cause: `dead` or `leaving` (a crash or clean shutdown that no other node has noticed yet), `left_cleanly`,
+            `reset` (fenced), `old_conf` (outdated corosync.conf), or `out` (removed for an unknown reason).
         ago_ns: How long ago the node went offline.
         has_token: Whether the token is in flight to the node.
     """
 
     node: int
-    how: str
+    cause: str
     ago_ns: int
     has_token: bool = False
 
 
 class AllNodesDown(Statement, frozen=True):
-    """All nodes are down. `reset` lists those that were fenced."""
+    """All nodes are down. `fenced` lists those that were fenced."""
 
-    reset: tuple[int, ...]
+    fenced: tuple[int, ...]
 
 
 def _classify_unnoticed_exit(node: NodeSnapshot) -> str:
     """Return the `NodeOffline` cause for a node whose exit the other nodes haven't noticed yet."""
     # `state_text` holds the reason why corosync exited.
-    return "goodbye" if node.state_text == "signal" else "dead"
+    return "leaving" if node.state_text == "signal" else "dead"
 
 
 def report_offline_node(state: ClusterState, now_ns: int) -> Iterator[Statement]:
@@ -163,7 +165,7 @@ def report_offline_node(state: ClusterState, now_ns: int) -> Iterator[Statement]
         elif node.state == "DOWN" and len(find_peers_listing_node(state, nodeid)) == len(running) > 0:
             cause = _classify_unnoticed_exit(node)
         elif not node.state:
-            cause = {REMOVED: "out", LEFT_CLEANLY: "goodbye_heard"}.get(node.state_text, "")
+            cause = {REMOVED: "out", LEFT_CLEANLY: "left_cleanly"}.get(node.state_text, "")
         if cause:
             yield NodeOffline(nodeid, cause, now_ns - since_ns)
             return
@@ -202,7 +204,8 @@ class ClusterPartitioned(Statement, frozen=True):
     quorate_partitions: tuple[tuple[int, ...], ...] | None
 
     def render(self, state: ClusterState) -> str:
-        text = f"The cluster is in {len(self.partitions)} parts: {' │ '.join(format_nodes(state, partition) for partition in self.partitions)}"
+        partitions = " │ ".join(format_nodes(state, partition) for partition in self.partitions)
+        text = f"The cluster is in {len(self.partitions)} parts: {partitions}"
         if self.quorate_partitions is None:
             return f"{text}."
         if not self.quorate_partitions:
@@ -220,21 +223,21 @@ class ClusterPartitioned(Statement, frozen=True):
 class NodesWithoutQuorum(Statement, frozen=True):
     """Some nodes have no quorum, so /etc/pve is read-only on them.
 
-    `awaited` is true if no action is needed because the QDevice is about to vote.
+    `is_vote_pending` is true if no action is needed because the QDevice is about to vote.
     """
 
     nodes: tuple[int, ...]
-    awaited: bool = False
+    is_vote_pending: bool = False
 
 
 class NodesToStart(Statement, frozen=True):
     """Starting offline nodes would restore quorum.
 
-    If `together` is true, all nodes in `off` are needed. Otherwise, any one is enough. Node ID 0 is the QDevice.
+    If `needs_all` is true, all nodes in `nodes` are needed. Otherwise, any one is enough. Node ID 0 is the QDevice.
     """
 
-    off: tuple[int, ...]
-    together: bool
+    nodes: tuple[int, ...]
+    needs_all: bool
 
 
 class QuorumLossPredicted(Statement, frozen=True):
@@ -242,14 +245,14 @@ class QuorumLossPredicted(Statement, frozen=True):
 
     Attributes:
         nodes: The nodes that will lose quorum.
-        keeping: The nodes that will keep quorum.
-        reset: The nodes that will lose quorum and have an armed watchdog.
+        staying_quorate: The nodes that will keep quorum.
+        to_be_fenced: The nodes that will lose quorum and have an armed watchdog.
         left_ns: The time until the first of them is fenced, or 0 if none will be.
     """
 
     nodes: tuple[int, ...]
-    keeping: tuple[int, ...]
-    reset: tuple[int, ...]
+    staying_quorate: tuple[int, ...]
+    to_be_fenced: tuple[int, ...]
     left_ns: int
 
 
@@ -297,9 +300,9 @@ def report_nodes_without_quorum(state: ClusterState) -> Iterator[Statement]:
     """Yield a statement about nodes without quorum. If no node has quorum, add which nodes to start."""
     nodes = state.nodes.items()
     if inquorate := tuple(nodeid for nodeid, node in nodes if node.quorate is False and node.state == "OPERATIONAL"):
-        awaited = any(is_awaiting_qdevice_vote(state, nodeid) for nodeid in inquorate)
-        yield NodesWithoutQuorum(inquorate, awaited)
-        if not awaited and not any(node.quorate for _, node in nodes):
+        is_vote_pending = any(is_awaiting_qdevice_vote(state, nodeid) for nodeid in inquorate)
+        yield NodesWithoutQuorum(inquorate, is_vote_pending)
+        if not is_vote_pending and not any(node.quorate for _, node in nodes):
             yield from suggest_nodes_to_start(
                 state, min(state.nodes[nodeid].quorum - state.nodes[nodeid].votes for nodeid in inquorate)
             )
@@ -319,7 +322,7 @@ def suggest_nodes_to_start(state: ClusterState, missing_votes: int) -> Iterator[
         enough = tuple(nodeid for nodeid, count in votes.items() if count >= missing_votes)
         by_votes = sorted(votes, key=votes.__getitem__, reverse=True)
         count = 1 + sum(total < missing_votes for total in accumulate(votes[nodeid] for nodeid in by_votes))
-        yield NodesToStart(enough or tuple(by_votes[:count]), together=not enough)
+        yield NodesToStart(enough or tuple(by_votes[:count]), needs_all=not enough)
 
 
 def predict_quorum_loss(state: ClusterState, now_ns: int) -> Iterator[Statement]:
@@ -330,10 +333,12 @@ def predict_quorum_loss(state: ClusterState, now_ns: int) -> Iterator[Statement]
     quorate = [nodeid for nodeid, node in state.nodes.items() if node.quorate and node.state != "DOWN"]
     losing = tuple(nodeid for nodeid in quorate if count_reachable_votes(state, nodeid) < state.nodes[nodeid].quorum)
     left_ns = {nodeid: get_time_until_reset_ns(state.nodes[nodeid], now_ns) for nodeid in losing}
-    reset = tuple(nodeid for nodeid in losing if left_ns[nodeid] >= 0)
+    to_be_fenced = tuple(nodeid for nodeid in losing if left_ns[nodeid] >= 0)
     if losing and state.is_simulated:
-        keeping = tuple(nodeid for nodeid in quorate if nodeid not in losing)
-        yield QuorumLossPredicted(losing, keeping, reset, min((left_ns[nodeid] for nodeid in reset), default=0))
+        staying_quorate = tuple(nodeid for nodeid in quorate if nodeid not in losing)
+        yield QuorumLossPredicted(
+            losing, staying_quorate, to_be_fenced, min((left_ns[nodeid] for nodeid in to_be_fenced), default=0)
+        )
 
 
 def report_lost_writes(state: ClusterState, now_ns: int) -> Iterator[Statement]:
@@ -357,27 +362,27 @@ class LatentDiskProblem(Statement, frozen=True):
     """A node's disk has a problem, but no process is waiting for the disk yet.
 
     Attributes:
-        trouble: The name of a disk fault, or `hangs`, `backup`, or `vm-io`.
+        problem: The name of a disk fault, or `hangs`, `backup`, or `vm-io`.
         left_ns: The remaining duration of a `backup` or `vm-io` load.
-        ring_waits: Whether the run uses the host model in which the token also waits for the disk.
+        blocks_token: Whether the run uses the host model in which the token also waits for the disk.
     """
 
     node: int
-    trouble: str
+    problem: str
     left_ns: int = 0
-    ring_waits: bool = False
+    blocks_token: bool = False
 
 
 class KnetLinkDown(Statement, frozen=True):
     """A knet link from `node` to the ring member `host` is down.
 
-    `other` is the number of the link that carries the traffic instead, or -1 if there is none.
+    `fallback_link` is the number of the link that carries the traffic instead, or -1 if there is none.
     """
 
     node: int
     host: int
     link: int
-    other: int
+    fallback_link: int
 
 
 def report_latent_disk_problem(state: ClusterState, now_ns: int) -> Iterator[Statement]:
@@ -387,7 +392,7 @@ def report_latent_disk_problem(state: ClusterState, now_ns: int) -> Iterator[Sta
             continue
         if node.is_disk_hung(now_ns):
             yield LatentDiskProblem(
-                nodeid, "hangs", ring_waits=state.run is not None and state.run.host_model == "article"
+                nodeid, "hangs", blocks_token=state.run is not None and state.run.host_model == "article"
             )
         elif node.disk_fault:
             yield LatentDiskProblem(nodeid, node.disk_fault)

@@ -133,14 +133,14 @@ def report_new_ring(state: ClusterState, now_ns: int) -> Iterator[Statement]:
 class TokenLost(Statement, frozen=True):
     """The token was lost between `node` and `target`.
 
-    The sender retransmits it every `again_ms` (0 if unknown). If `target` is 0, the token was lost because its holder
-    went down, and the other nodes are still waiting for it.
+    The sender retransmits it every `retransmit_ms` (0 if unknown). If `target` is 0, the token was lost because its
+    holder went down, and the other nodes are still waiting for it.
     """
 
     node: int
     target: int
     ago_ns: int
-    again_ms: int = 0
+    retransmit_ms: int = 0
 
 
 def report_lost_token(state: ClusterState, now_ns: int) -> Iterator[Statement]:
@@ -152,8 +152,8 @@ def report_lost_token(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     if node is not None and node.state == "STARTING" and node.state_since_ns > position.since_ns:
         return  # The node has restarted since then, so it has no copy of the token to retransmit.
     if position.target and (node is None or node.corosync_alive):
-        again_ms = state.get_timeout_ms(position.node, "token_retransmit")
-        yield TokenLost(position.node, position.target, now_ns - position.since_ns, again_ms)
+        retransmit_ms = state.get_timeout_ms(position.node, "token_retransmit")
+        yield TokenLost(position.node, position.target, now_ns - position.since_ns, retransmit_ms)
     elif any(peer.state != "DOWN" and position.node in peer.members for peer in state.nodes.values()):
         yield TokenLost(position.node, 0, now_ns - position.since_ns)
 
@@ -168,11 +168,11 @@ class TokenLocated(TokenStatement, frozen=True):
     `is_new` is true if the token has just reached its target, or is waiting for the first rotation of a new ring.
     """
 
-    place: TokenPosition
+    position: TokenPosition
     is_new: bool = False
 
     def render(self, state: ClusterState) -> str:
-        if self.place.status == "none" and not state.is_simulated:
+        if self.position.status == "none" and not state.is_simulated:
             return "No token is seen here now."
         return super().render(state)
 
@@ -184,25 +184,25 @@ class TokenHoldRemaining(TokenStatement, frozen=True):
 
 
 class MessagesReceived(TokenStatement, frozen=True):
-    """Every running member has all messages up to `seq`, except those in `open`.
+    """Every running member has all messages up to `seq`, except those in `unconfirmed`.
 
-    `asked` lists the sequence numbers whose retransmission the token requests.
+    `requested` lists the sequence numbers whose retransmission the token requests.
     """
 
     seq: int
-    open: tuple[int, ...]
-    asked: tuple[int, ...]
+    unconfirmed: tuple[int, ...]
+    requested: tuple[int, ...]
 
 
 class TokenStageCompleted(TokenStatement, frozen=True):
-    """A node has completed one of the four stages of a token visit. `done` is that stage's event body."""
+    """A node has completed one of the four stages of a token visit. `stage` is that stage's event body."""
 
     node: int
-    done: totem.TokenReceived | totem.RetransmitChecked | totem.MessagesMulticast | totem.TokenPassed
+    stage: totem.TokenReceived | totem.RetransmitChecked | totem.MessagesMulticast | totem.TokenPassed
 
     def render(self, state: ClusterState) -> str:
         return render_template(
-            STATEMENT_TEMPLATES[type(self.done).__name__], self.done, state, node=format_node(state, self.node)
+            STATEMENT_TEMPLATES[type(self.stage).__name__], self.stage, state, node=format_node(state, self.node)
         )
 
 
@@ -214,8 +214,8 @@ def report_token(state: ClusterState) -> Iterator[Statement]:
         yield EventOccurred(silence)
         return
     if position.status == "at" and visit is not None:
-        if done := visit.passed or visit.multicast or visit.checked or visit.received:
-            yield TokenStageCompleted(visit.node, done)
+        if stage := visit.passed or visit.multicast or visit.checked or visit.received:
+            yield TokenStageCompleted(visit.node, stage)
     elif position.status == "flying" and last is not None:
         has_arrived = isinstance(last.body, ev.DatagramReceived) and last.body.kind == "orf_token"
         yield TokenLocated(position, is_new=has_arrived and last.node == position.target)

@@ -30,12 +30,12 @@ class GuestsRunningTwice(Statement, frozen=True):
 class FencingPredicted(Statement, frozen=True):
     """The watchdog will reset these nodes, the first of them in `left_ns`.
 
-    `why` and `unless` are the clauses from `WatchdogCountdown`.
+    `reason` and `unless` are the clauses from `WatchdogCountdown`.
     """
 
     left_ns: int
     nodes: tuple[int, ...]
-    why: str
+    reason: str
     unless: str
 
 

@@ -111,7 +111,7 @@ class Headline(Panel):
             if context.beginner_mode
             else render_statements(statements, state)
         )
-        if not (statements or context.in_lesson or context.hides_cause or state.last_fault_ns == state.time_ns):
+        if not (statements or context.in_lesson or context.hides_cause or state.last_intervention_ns == state.time_ns):
             text = HEALTHY_SIMULATION_TEXT if context.session.can_intervene else HEALTHY_RECORDING_TEXT
         if notice and state.run is None:
             text, notice = notice, ""
