@@ -41,7 +41,7 @@ UPSTREAM_FILES = {"totem": "totemsrp.c", "cpg": "cpg.c", "votequorum": "votequor
 UPSTREAM_FILES |= dict.fromkeys(("dcdb", "corosync_conf"), "dcdb.c")
 """Where the real function is that a docstring names alone, by our room or module."""
 
-CITATION_PATTERN = r"`((?:[\w/]+/)?[\w-]+\.(?:c|pm|h): [\w, ]+)`|(?:\(|Source: )`(\w+_\w+)`"
+CITATION_PATTERN = r"`((?:[\w/]+/)?[\w-]+\.(?:c|pm|h): [\w, ]+)`|(?:\(|Source: |See )`(\w+_\w+)`"
 """Matches a reference to the upstream source in a docstring, with or without the file name."""
 
 MIN_LITERAL_LENGTH = 6
