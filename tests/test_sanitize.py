@@ -25,7 +25,7 @@ ALLOWED_WRITERS = {
     "tui/terminal/frame_throttle.py",
     "web/__main__.py",
     "web/driver.py",
-    "web/build.py",
+    "web/dependencies.py",
     "web/paper_differences.py",
 }
 """The modules that can write to the terminal.

@@ -18,7 +18,7 @@ from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
 from tests.bench.timed_process import TimedPtyProcess
-from tests.web.visitor import Visitor, visiting
+from tests.web.browser import BrowserUser, open_site
 
 SIZE = (140, 42)
 LESSON, FIRST_TASK_TEXT = "rebooted", "A holds the token"
@@ -64,7 +64,7 @@ def measure(work: Callable[[], object]) -> Timing:
     return Timing(time.perf_counter() - began[0], read_process_tree_cpu_s() - began[1])
 
 
-def measure_key_latency_ms(visitor: Visitor) -> float:
+def measure_key_latency_ms(user: BrowserUser) -> float:
     """Return the median time from a key press to the next rendered frame."""
     script = """key => new Promise(done => {
         const began = performance.now();
@@ -73,55 +73,55 @@ def measure_key_latency_ms(visitor: Visitor) -> float:
     })"""
     times = []
     for number in range(KEY_PRESSES):
-        times.append(visitor.page.evaluate(script, "\x1b[C" if number % 2 == 0 else "\x1b[D"))
+        times.append(user.page.evaluate(script, "\x1b[C" if number % 2 == 0 else "\x1b[D"))
         time.sleep(0.3)
     return statistics.median(times)
 
 
-def measure_tap_latency_ms(visitor: Visitor) -> float:
+def measure_tap_latency_ms(user: BrowserUser) -> float:
     """Return the median time from a click on a step button to the update of the HTML headline."""
     script = """key => new Promise(done => {
         const began = performance.now();
         new MutationObserver((_, seen) => { seen.disconnect(); done(performance.now() - began); })
-            .observe(document.getElementById("said"), { childList: true });
-        document.querySelector(`#keys [data-key=${key}]`).click();
+            .observe(document.getElementById("headline"), { childList: true });
+        document.querySelector(`#toolbar [data-key=${key}]`).click();
     })"""
     times = []
     for number in range(KEY_PRESSES):
-        times.append(visitor.page.evaluate(script, "right" if number % 2 == 0 else "left"))
+        times.append(user.page.evaluate(script, "right" if number % 2 == 0 else "left"))
         time.sleep(0.3)
     return statistics.median(times)
 
 
 def main() -> None:
     """Run the measurements and print the results."""
-    with TemporaryDirectory() as directory, visiting(Path(directory) / "site") as visitor:
+    with TemporaryDirectory() as directory, open_site(Path(directory) / "site") as user:
         environment = {"TOTEMVIZ_STATE_DIR": f"{directory}/state", "TERM": "xterm-256color", "COLORTERM": "truecolor"}
         terminal = TimedPtyProcess(["lesson", LESSON], SIZE, environment)
         native = Timing(terminal.read_until(FIRST_TASK_TEXT), terminal.read_cpu_s())
         terminal.close()
         print(f"terminal: first frame  {native}")
         for visit in ("first", "second", "third"):
-            visitor.page.goto("about:blank")
-            spent = measure(lambda: (visitor.page.goto(f"#lesson={LESSON}"), visitor.sees(FIRST_TASK_TEXT)))
-            painted_ms = visitor.page.evaluate("performance.getEntriesByName('first-contentful-paint')[0].startTime")
+            user.page.goto("about:blank")
+            spent = measure(lambda: (user.page.goto(f"#lesson={LESSON}"), user.wait_for_text(FIRST_TASK_TEXT)))
+            painted_ms = user.page.evaluate("performance.getEntriesByName('first-contentful-paint')[0].startTime")
             sooner = f"the text {spent.wall_s * 1000 / painted_ms:.0f} times sooner, after {painted_ms:.0f} ms"
             print(f"page: {visit} visit {spent}; {sooner}")
             time.sleep(15)  # Give the browser and the service worker time to fill their caches.
-        print(f"page: key to frame {measure_key_latency_ms(visitor):.0f} ms (median of {KEY_PRESSES})")
-        print(f"page: tap to sentence {measure_tap_latency_ms(visitor):.0f} ms (median of {KEY_PRESSES})")
+        print(f"page: key to frame {measure_key_latency_ms(user):.0f} ms (median of {KEY_PRESSES})")
+        print(f"page: tap to sentence {measure_tap_latency_ms(user):.0f} ms (median of {KEY_PRESSES})")
         sent = [path for path in Path(directory).rglob("*") if path.is_file() and not re.match("later|rare", path.name)]
         size = sum(
-            path.stat().st_size if path.suffix == ".pack" else len(gzip.compress(path.read_bytes())) for path in sent
+            path.stat().st_size if path.suffix == ".bundle" else len(gzip.compress(path.read_bytes())) for path in sent
         )
         print(f"page: before the first frame {size / 1e6:.1f} MB, gzipped")
         measure(
             lambda: (
-                visitor.page.evaluate("command => totemviz.run({ command })", RUN_COMMAND),
-                visitor.sees("of cluster time"),
+                user.page.evaluate("command => totemviz.run({ command })", RUN_COMMAND),
+                user.wait_for_text("token hops"),
             )
         )
-        print(f"page: {' '.join(RUN_COMMAND)}: {re.search('in ([0-9.]+) s', visitor.screen)[1]} s")
+        print(f"page: {' '.join(RUN_COMMAND)}: {re.search('in ([0-9.]+) s', user.visible_text)[1]} s")
         os.execv(sys.executable, [sys.executable, "-m", "totemviz", *RUN_COMMAND])
 
 

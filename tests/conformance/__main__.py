@@ -10,7 +10,8 @@ import msgspec
 
 from tests.commands import run_as_main
 from tests.conformance.table import find_captures, shadow_capture
-from totemviz.cli.output import authkey_option, say, say_json
+from totemviz.cli.options import authkey_option
+from totemviz.cli.output import print_json, print_line
 from totemviz.errors import UserError
 from totemviz.replay.capture.crypto import Keyring
 
@@ -40,14 +41,16 @@ def shadow(paths: tuple[str, ...], authkeys: tuple[str, ...], as_json: bool) -> 
 def _print_comparison(capture: Path, keys: Keyring | None, as_json: bool) -> None:
     ring, services = shadow_capture(capture, keys)
     if as_json:
-        say_json(msgspec.to_builtins(ring) | {"services": msgspec.to_builtins(services)})
+        print_json(msgspec.to_builtins(ring) | {"services": msgspec.to_builtins(services)})
         return
-    say(f"node {ring.node}: {ring.matched} of {ring.outbound} datagrams match, {ring.off_time} of them off time")
+    print_line(f"node {ring.node}: {ring.matched} of {ring.outbound} datagrams match, {ring.off_time} of them off time")
     if ring.not_compared:
-        say(f"  {ring.not_compared} not compared: sent before the capture shows enough")
+        print_line(f"  {ring.not_compared} not compared: sent before the capture shows enough")
     if ring.resync_count:
-        say(f"  {ring.resync_count}× ours lost the way, as if something was not captured, and took up the real state")
-    say(f"services: {services.matched} of {services.total} messages match")
+        print_line(
+            f"  {ring.resync_count}× ours lost the way, as if something was not captured, and took up the real state"
+        )
+    print_line(f"services: {services.matched} of {services.total} messages match")
     differences = [
         f"{difference.time_ns / 1e9:.6f} s, {difference.type} {difference.field}: "
         f"{difference.expected}, ours {difference.got}"
@@ -59,9 +62,9 @@ def _print_comparison(capture: Path, keys: Keyring | None, as_json: bool) -> Non
         for difference in services.mismatches
     ]
     for line in differences[:MAX_LISTED_DIFFERENCES]:
-        say(line)
+        print_line(line)
     if len(differences) > MAX_LISTED_DIFFERENCES:
-        say(f"… and {len(differences) - MAX_LISTED_DIFFERENCES} more; --json has them all")
+        print_line(f"… and {len(differences) - MAX_LISTED_DIFFERENCES} more; --json has them all")
 
 
 def _print_summary(captures: list[Path], keys: Keyring | None) -> None:
@@ -72,7 +75,7 @@ def _print_summary(captures: list[Path], keys: Keyring | None) -> None:
         try:
             ring, services = shadow_capture(capture, keys)
         except UserError as error:
-            say(f"{'':8}{name}: {error}")
+            print_line(f"{'':8}{name}: {error}")
             continue
         capture_matched, capture_total = ring.matched + services.matched, ring.outbound + services.total
         percent = 100 * capture_matched / capture_total
@@ -82,8 +85,8 @@ def _print_summary(captures: list[Path], keys: Keyring | None) -> None:
             failures + (percent < MIN_MATCH_PERCENT),
         )
         counts = f"{ring.matched}/{ring.outbound} datagrams, {services.matched}/{services.total} messages"
-        say(f"{percent:6.2f}% {name}: {counts}")
-    say(f"{100 * matched / max(total, 1):6.2f}% all: {matched}/{total}")
+        print_line(f"{percent:6.2f}% {name}: {counts}")
+    print_line(f"{100 * matched / max(total, 1):6.2f}% all: {matched}/{total}")
     if failures:
         sys.exit(1)
 

@@ -9,7 +9,9 @@ import click
 
 from tests.commands import run_as_main
 from tests.invariants import check
-from totemviz.cli.output import VIOLATED, duration, say
+from totemviz.cli.errors import EXIT_CHECK_FAILED
+from totemviz.cli.options import parse_duration_option
+from totemviz.cli.output import print_line
 from totemviz.session.serialize import extract_current_branch
 from totemviz.sim.scenario import load_scenario
 from totemviz.sim.world import World
@@ -17,7 +19,9 @@ from totemviz.sim.world import World
 
 @click.command()
 @click.argument("scenario")
-@click.option("--for", "for_ns", callback=duration, metavar="30s", help="Run so long; to its end if not given.")
+@click.option(
+    "--for", "for_ns", callback=parse_duration_option, metavar="30s", help="Run so long; to its end if not given."
+)
 def check_scenario(scenario: str, for_ns: int | None) -> None:
     """Check the protocol invariants on a run of SCENARIO. Exit with code 1 if any is violated."""
     loaded, conf = load_scenario(Path(scenario))
@@ -25,9 +29,9 @@ def check_scenario(scenario: str, for_ns: int | None) -> None:
     world.run_until(int(loaded.stop_after) if for_ns is None else for_ns)
     violations = check(world.timeline, end_ns=world.now_ns)
     for violation in violations:
-        say(str(violation))
-    say(f"{len(violations)} of the invariants' sentences are false" if violations else "all invariants hold")
-    sys.exit(VIOLATED if violations else 0)
+        print_line(str(violation))
+    print_line(f"{len(violations)} of the invariants' sentences are false" if violations else "all invariants hold")
+    sys.exit(EXIT_CHECK_FAILED if violations else 0)
 
 
 if __name__ == "__main__":

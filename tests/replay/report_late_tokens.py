@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from itertools import groupby
 from pathlib import Path
 
-from totemviz.cli.output import say
+from totemviz.cli.output import print_line
 from totemviz.narration.event_text import describe_event
 from totemviz.narration.formatting import format_wall_time
 from totemviz.session.inputs import InputOpener, Inputs
@@ -65,6 +65,6 @@ def describe_directory(folder: Path) -> Iterator[tuple[str, list[str]]]:
 if __name__ == "__main__":
     for name in sys.argv[1:]:
         for files, lines in describe_directory(Path(name)):
-            say(f"== {files}")
+            print_line(f"== {files}")
             for line in lines:
-                say(f"   {line}")
+                print_line(f"   {line}")

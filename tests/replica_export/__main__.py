@@ -9,8 +9,9 @@ import click
 
 from tests.commands import run_as_main
 from tests.replica_export.replica import export_database
-from totemviz.cli.output import authkey_option, force_option, new_file, say
-from totemviz.fileio.atomic import write_atomic
+from totemviz.cli.options import authkey_option, force_option
+from totemviz.cli.output import print_line
+from totemviz.fileio.atomic import check_output_path, write_atomic
 from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.loader import load_recording
 
@@ -26,14 +27,14 @@ from totemviz.replay.loader import load_recording
 @force_option
 def export(capture: str, node: int, database: str, conf: str | None, authkeys: tuple[str, ...], force: bool) -> None:
     """Replay a node's recorded CPG messages through our pmxcfs, and write the resulting database."""
-    new_file(database, force)
+    check_output_path(database, overwrite=force)
     text = Path(conf or Path(capture).parent / "corosync.conf").read_bytes()
     timeline = load_recording([capture], keys=Keyring.load(authkeys) if authkeys else None).timeline
     with TemporaryDirectory() as folder:
         file = Path(folder) / "config.db"
         states = export_database(timeline, node, file, text)
         write_atomic(Path(database), file.read_bytes(), private=True)
-    say(f"{database}: /etc/pve of node {node}; {states} recorded states agree")
+    print_line(f"{database}: /etc/pve of node {node}; {states} recorded states agree")
 
 
 if __name__ == "__main__":

@@ -19,7 +19,7 @@ from tests.commands import run_totemviz
 from totemviz.fileio.filetypes import SUPPORTED_TYPES, FileType, detect_file_type
 from totemviz.session.inputs import InputOpener
 from totemviz.sim.scenario import Scenario
-from totemviz.web.report import explained
+from totemviz.web.report import analyze_files
 
 NAMES = {1: "alpha", 2: "beta", 3: "gamma"}
 VOTES = "provider: corosync_votequorum"
@@ -115,7 +115,7 @@ def test_order_and_packaging_do_not_affect_the_result(tmp_path, monkeypatch):
     argument_lists = ("log", "c.conf"), ("c.conf", "log"), ("log", "--conf", "c.conf")
     (transcript,) = {run_totemviz("replay", *names, "--transcript").stdout for names in argument_lists}
     assert "token=7650" in transcript
-    assert "At 03:10:00 gamma was gone without a goodbye." in explained(["c.conf", "log"])
+    assert "At 03:10:00 gamma was gone without a goodbye." in analyze_files(["c.conf", "log"])
 
 
 def test_pipe_is_read_once_and_archive_size_is_limited(tmp_path, monkeypatch):

@@ -14,7 +14,7 @@ from unittest.mock import patch
 import pytest
 
 from tests.commands import run_totemviz
-from totemviz.cli.dispatch import has_input
+from totemviz.cli.dispatch import is_stdin_redirected
 from totemviz.session.session import Simulation
 from totemviz.sim.interventions import CutLinks
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
@@ -56,7 +56,7 @@ def test_options_can_come_first_and_text_can_be_an_argument(tmp_path):
     text = tmp_path / "text"
     text.write_text("A new membership (1.2b1) was formed. Members left: 2 3")
     with text.open() as file, patch.object(sys, "stdin", file):  # Simulate piped input.
-        assert has_input()
+        assert is_stdin_redirected()
     for line, expected in {
         "corosync[1423]:   [TOTEM ] A new membership (1.2b1) was formed. Members left: 2 3": "left those who are gone",
         "pmxcfs[1299]: [quorum] crit: quorum_initialize failed: 2": "corosync does not start",

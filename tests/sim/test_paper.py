@@ -11,7 +11,7 @@ from totemviz.sim.scenario import build_cluster_conf, disable_quirks
 from totemviz.totem.config import Quirks
 from totemviz.web import paper_differences
 
-RUNS = paper_differences.runs()
+RUNS = paper_differences.load_quirk_scenarios()
 
 
 @pytest.mark.parametrize("name", RUNS)
@@ -22,7 +22,7 @@ def test_breakpoint_is_hit_only_with_the_quirk(name: str) -> None:
         session, _ = prepare_session(scenario, conf, name)
         session.advance(int(scenario.stop_after))
         pause_reasons.append(session.pause_reason and session.pause_reason.text)
-    assert pause_reasons == [paper_differences.stop_of(RUNS[name]), None]
+    assert pause_reasons == [paper_differences.get_breakpoint(RUNS[name]), None]
 
 
 def test_all_quirks_are_enabled_by_default() -> None:
@@ -32,4 +32,4 @@ def test_all_quirks_are_enabled_by_default() -> None:
 def test_published_page_is_up_to_date() -> None:
     """Compare the page with its source. `python -m tests.update_golden paper` regenerates it."""
     page = (Path(__file__).parents[2] / "assets" / "paper.md").read_text(encoding="utf-8")
-    assert page == paper_differences.told(paper_differences.command)
+    assert page == paper_differences.render_markdown(paper_differences.render_commands)

@@ -66,7 +66,7 @@ def test_failed_autosave_warns_and_prints_share_string(tmp_path, options):
 def test_ctrl_z_suspends_app_until_fg(tmp_path):
     with PtyShell(env={"TOTEMVIZ_STATE_DIR": str(tmp_path), "TOTEMVIZ_CONFIG": "/none"}) as terminal:
         for typed, answer in [
-            (f"TERM=dumb {shlex.join(PtyProcess.PROGRAM)}\r", "TERM=dumb: nothing can be drawn there"),
+            (f"TERM=dumb {shlex.join(PtyProcess.PROGRAM)}\r", "(TERM=dumb) can't display"),
             (f"{shlex.join(PtyProcess.PROGRAM)}\r", "measured model"),
             ("\x1a", "Stopped"),
             ("fg\r", "measured model"),

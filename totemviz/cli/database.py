@@ -1,4 +1,4 @@
-"""`totemviz database`: a config.db, read only: is it whole, what is in it, its files."""
+"""`totemviz database`: checks a config.db and extracts its files, without modifying the database."""
 
 from __future__ import annotations
 
@@ -10,103 +10,113 @@ from urllib.parse import quote
 
 import click
 
-from totemviz.cli.dispatch import files_of
-from totemviz.cli.output import BAD_INPUT, may_write_into, report_options, say, say_report
+from totemviz.cli.dispatch import open_inputs
+from totemviz.cli.errors import EXIT_BAD_INPUT
+from totemviz.cli.options import report_options
+from totemviz.cli.output import print_line, print_report
 from totemviz.errors import UserError
+from totemviz.fileio.atomic import check_directory_writable
 from totemviz.fileio.filetypes import FileType
 
 if TYPE_CHECKING:
     from totemviz.fileio.streams import InputSource
     from totemviz.pmxcfs.memdb import Memdb
 
-BYTES_MAX = 64 * 1024 * 1024
-"""The largest database that is read."""
+MAX_DATABASE_BYTES = 64 * 1024 * 1024
 
-NAME_MAX = 200
-"""Bytes of a name that every file system takes, with room for a number."""
+MAX_FILE_NAME_BYTES = 200
+"""Maximum length of an extracted file name. This is below the limit of common file systems, with room for a suffix."""
 
 
 @click.command()
 @click.argument("file", metavar="FILE")
-@click.option("--out", metavar="FOLDER", help="Write all its files into a new folder, readable by you alone.")
+@click.option("--out", metavar="DIR", help="Extract all files into a new directory that only you can read.")
 @report_options
-def database(file: str, out: str | None, form: str | None, anonymous: bool) -> None:
-    """Say whether a config.db is whole and what is in it, and get its files out.
+def database(file: str, out: str | None, output_format: str | None, anonymous: bool) -> int:
+    """Check a config.db and extract its files.
 
-    It is the database of /etc/pve: /var/lib/pve-cluster/config.db. The file is only read. Its newest changes may be in
-    config.db-wal: keep it in the same folder. It holds keys: think of that before you give it away. What a node had
-    before it joined a cluster is in /var/lib/pve-cluster/backup/config-TIME.sql.gz, which is read, too.
+    The contents of /etc/pve are stored in /var/lib/pve-cluster/config.db. This command reports whether a copy of that
+    database is intact and what it contains, without modifying it. Recent changes might still be in config.db-wal, so
+    copy that file into the same directory. The database contains private keys, so be careful who you share it with.
 
-    The exit code is 2 if it is damaged.
+    You can also pass the backup that a node makes when it joins a cluster:
+    /var/lib/pve-cluster/backup/config-TIME.sql.gz
+
+    If the database is damaged, the exit code is 2.
     """
     from totemviz.diagnosis.config_db import build_database_report, inspect_database
 
-    content, log = _read(file)
-    found = inspect_database(content, log, file)
+    content, wal = _read_database(file)
+    inspection = inspect_database(content, wal, file)
     if out is not None:
-        _write(found.tree, out)
-    say_report(build_database_report(found, file, has_wal=bool(log)), form, anonymous)
-    if out is not None and form is None:
-        say()
-        say(f"All of it is in {out}, and only you can read it. Keep it so: there are keys in it.")
-    if found.problem:
-        raise SystemExit(BAD_INPUT)
+        _extract_files(inspection.tree, out)
+    print_report(build_database_report(inspection, file, has_wal=bool(wal)), output_format, anonymous=anonymous)
+    if out is not None and output_format is None:
+        print_line()
+        print_line(f"Extracted all files to {out}. They include private keys, so only you can read this directory.")
+    return EXIT_BAD_INPUT if inspection.problem else 0
 
 
-def _read(file: str) -> tuple[bytes, bytes]:
-    """The database and its write-ahead log, from wherever they are. Raises UserError, OSError."""
+def _read_database(file: str) -> tuple[bytes, bytes]:
+    """Return the content of a database and of its write-ahead log, which is empty if there is none.
+
+    `file` can also be a directory or an archive that contains the database.
+    """
     from totemviz.fileio.streams import InputSource
 
-    databases, logs = [InputSource(file)], {}
-    with suppress(UserError):  # it is known by its first page, which may be gone
-        found = files_of([file]).sources
-        databases = found[FileType.DATABASE] or databases
-        logs = {source.name: source for source in found[FileType.WAL]}
-    beside = f"{databases[0].name}-wal"
-    if os.path.exists(beside):
-        logs[beside] = InputSource(beside)
-    return _content(databases[0]), _content(logs[beside]) if beside in logs else b""
+    database_source, wal_sources = InputSource(file), {}
+    with suppress(UserError):  # A database with a damaged first page isn't recognized, but might still be readable.
+        sources = open_inputs([file]).sources
+        database_source = next(iter(sources[FileType.DATABASE]), database_source)
+        wal_sources = {source.name: source for source in sources[FileType.WAL]}
+    wal_name = f"{database_source.name}-wal"
+    if os.path.exists(wal_name):
+        wal_sources[wal_name] = InputSource(wal_name)
+    return _read_source(database_source), _read_source(wal_sources[wal_name]) if wal_name in wal_sources else b""
 
 
-def _content(source: InputSource) -> bytes:
-    """All of it; of packed data that is damaged, what comes before that. Raises UserError, OSError."""
+def _read_source(source: InputSource) -> bytes:
+    """Return the content of a file. If compressed data is damaged, return the part before the damage."""
     from totemviz.fileio.streams import DecompressionError
 
     content = bytearray()
     with source, suppress(DecompressionError):
-        while part := source.file.read1(1 << 20):
-            content += part
-            if len(content) > BYTES_MAX:
-                raise UserError(f"{source.name}: too large for a database of /etc/pve; name another")
+        while chunk := source.file.read1(1 << 20):
+            content += chunk
+            if len(content) > MAX_DATABASE_BYTES:
+                raise UserError(f"{source.name} is too large to be a config.db. Check that this is the right file.")
     return bytes(content)
 
 
-def _write(tree: Memdb, out: str) -> None:
-    """Write the tree into a folder that is new or empty. No name leads out of it, none takes another's place."""
+def _extract_files(tree: Memdb, out: str) -> None:
+    """Write all files of the database into a new or empty directory.
+
+    Names are escaped, so a crafted entry can neither leave the directory nor overwrite another entry.
+    """
     from totemviz.pmxcfs.index import ROOT_INODE
 
-    folder = Path(out)
-    if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
-        raise UserError(f"{out}: is there already; name a new folder")
-    may_write_into(folder.parent, out)
-    folder.mkdir(mode=0o700, exist_ok=True)
-    folders = {ROOT_INODE: folder}
+    root = Path(out)
+    if root.exists() and (not root.is_dir() or any(root.iterdir())):
+        raise UserError(f"{out} already exists. Specify a new or empty directory.")
+    check_directory_writable(root.parent, out)
+    root.mkdir(mode=0o700, exist_ok=True)
+    directories = {ROOT_INODE: root}
     for _, entry in tree.walk():
-        path = folders[entry.parent] / _file_name(entry.name)
-        if os.path.lexists(path):  # two names are one to some file systems
+        path = directories[entry.parent] / _escape_file_name(entry.name)
+        if os.path.lexists(path):  # Different names can collide, for example on a case-insensitive file system.
             path = path.with_name(f"{path.name}~{entry.inode:x}")
         if entry.is_directory:
             path.mkdir(mode=0o700)
-            folders[entry.inode] = path
+            directories[entry.inode] = path
             continue
         with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
             file.write(entry.data)
         os.utime(path, (entry.mtime, entry.mtime))
 
 
-def _file_name(name: str) -> str:
-    """One name in its folder on every file system; what is odd in it is written as in web addresses."""
+def _escape_file_name(name: str) -> str:
+    """Return a name that is a single path component on every file system. Unsafe characters are percent-encoded."""
     from totemviz.pmxcfs.index import encode_name
 
-    safe = quote(encode_name(name), safe=" !#$&'()+,;=@[]{}^")[:NAME_MAX]
-    return safe if safe.strip(".") else safe.replace(".", "%2E") or "%00"
+    escaped = quote(encode_name(name), safe=" !#$&'()+,;=@[]{}^")[:MAX_FILE_NAME_BYTES]
+    return escaped if escaped.strip(".") else escaped.replace(".", "%2E") or "%00"

@@ -1,4 +1,4 @@
-"""Files, folders, archives and pipes in a command line: whatever they are, the command that reads them."""
+"""Opens the input files of a command, and selects the command when the user passes only files."""
 
 from __future__ import annotations
 
@@ -7,19 +7,19 @@ import stat
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from itertools import pairwise
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
-from totemviz.cli.output import progress, warn
+from totemviz.cli.output import progress_bar, warn
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
 from totemviz.fileio.streams import is_inline_text
 
 if TYPE_CHECKING:
     from totemviz.session.inputs import Inputs
-
 
 REMOVED_COMMANDS = {
     "conf": "The conf command was renamed. Run: totemviz lint FILE",
@@ -30,49 +30,63 @@ REMOVED_COMMANDS = {
 }
 """The error message for each command that no longer exists."""
 
-_NOT_READ = ("--out", "--pcap")
-"""Behind these stands what is to be written."""
+_OUTPUT_OPTIONS = ("--out", "--pcap")
+"""Options whose value is an output file, which must not be mistaken for an input."""
 
 
-def files_of(names: Iterable[str], conf: str | None = None, authkeys: Iterable[str] = ()) -> Inputs:
-    """The files of one cluster; `conf` and `authkeys` are what the user says. Raises UserError, OSError."""
+def open_inputs(names: Iterable[str], conf: str | None = None, authkeys: Iterable[str] = ()) -> Inputs:
+    """Open and classify the input files of the current command. They are closed when the command ends.
+
+    Args:
+        names: Paths of files, directories, or archives, `-` for standard input, or literal text.
+        conf: The value of `--conf`.
+        authkeys: The values of `--authkey`.
+
+    Raises:
+        UserError: An input has an unsupported type.
+        OSError: An input can't be read.
+    """
     from totemviz.fileio.streams import InputSource
     from totemviz.session.inputs import InputOpener
 
     root = click.get_current_context().find_root()
-    if root.obj is None:  # else they were looked into to find the command, and a pipe can be read once
+    if root.obj is None:  # Reuse the opener that selected the command, because a pipe can be read only once.
         root.obj = root.with_resource(InputOpener())
-    files: Inputs = root.obj.open_inputs(names)
-    files.sources[FileType.CONF] += [InputSource(conf)] if conf is not None else []
-    files.sources[FileType.KEY] += map(InputSource, authkeys)
-    return files
+    inputs: Inputs = root.obj.open_inputs(names)
+    inputs.sources[FileType.CONF] += [InputSource(conf)] if conf is not None else []
+    inputs.sources[FileType.KEY] += map(InputSource, authkeys)
+    return inputs
 
 
 @contextmanager
-def reading(files: Inputs) -> Iterator[None]:
-    """Progress for a person while files are read; then what is missing from them."""
-    sources = files.sources[FileType.CAPTURE] + files.sources[FileType.LOG]
-    with progress(sum(source.size for source in sources), "reading") as bar:
+def show_read_progress(inputs: Inputs) -> Iterator[None]:
+    """Show a progress bar while the block reads the logs and captures, and then print any warnings about them."""
+    sources = inputs.sources[FileType.CAPTURE] + inputs.sources[FileType.LOG]
+    with progress_bar(sum(source.size for source in sources), "Reading") as bar:
         for source in sources:
             source.progress = bar.update
         yield
-    for warning in files.warnings:
+    for warning in inputs.warnings:
         warn(warning)
 
 
-def has_input() -> bool:
-    """Is standard input a pipe or a file, which somebody filled?"""
+def is_stdin_redirected() -> bool:
+    """Return whether standard input is a pipe or a regular file."""
     try:
         mode = os.fstat(sys.stdin.fileno()).st_mode
-    except OSError:  # a page has none
+    except OSError:  # In the browser, standard input has no file descriptor.
         return False
     return stat.S_ISFIFO(mode) or stat.S_ISREG(mode)
 
 
-class FileGroup(click.Group):
-    """The commands, and files in their place: `totemviz FILE...` does what suits them, in any order.
+def _is_input(argument: str) -> bool:
+    return argument == "-" or os.path.exists(argument) or is_inline_text(argument)
 
-    So does a pipe without any word: `journalctl | totemviz`.
+
+class FileDispatchGroup(click.Group):
+    """A command group that also accepts input files instead of a command name.
+
+    `totemviz FILE...` runs the command that reads that type of file, and `journalctl | totemviz` runs `explain`.
     """
 
     def list_commands(self, ctx: click.Context) -> list[str]:
@@ -80,32 +94,41 @@ class FileGroup(click.Group):
         return list(self.commands)
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Options of a command may stand before it, or before the file in its place."""
-        own = {name for one in self.get_params(ctx) for name in one.opts}
-        if not args or (args[0].startswith("-") and args[0] not in own | {"-"}):
-            place = next((place for place, one in enumerate(args) if one == "-" or not one.startswith("-")), None)
-            if place is not None:
-                args = [args[place], *args[:place], *args[place + 1 :]]
-            elif has_input():
+        """Parse the arguments, allowing the options of a command to precede the command name or the first file."""
+        group_options = {name for parameter in self.get_params(ctx) for name in parameter.opts}
+        if not args or (args[0].startswith("-") and args[0] not in group_options | {"-"}):
+            index = next((index for index, arg in enumerate(args) if arg == "-" or not arg.startswith("-")), None)
+            if index is not None:
+                args = [args[index], *args[:index], *args[index + 1 :]]
+            elif is_stdin_redirected():
                 args = ["explain", *args]
         return super().parse_args(ctx, args)
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        """A command by its name, or by the files that stand in its place."""
-        from totemviz.session.serialize import is_share_string
+        """Return the command that the first argument names, or the command that reads the given files."""
+        if args[0] not in self.commands and (name := _select_command(args)) is not None:
+            return name, self.commands[name], args
+        return super().resolve_command(ctx, args)
 
-        first, name = args[0], ""
-        if self.get_command(ctx, first) is not None:
-            pass
-        elif is_share_string(first):
-            name = "run"
-        elif first == "-" or os.path.exists(first) or is_inline_text(first):
-            given = (arg for before, arg in zip(("", *args), args, strict=False) if before not in _NOT_READ)
-            name = files_of(arg for arg in given if arg == "-" or os.path.exists(arg) or is_inline_text(arg)).command
-        elif first in REMOVED_COMMANDS:
-            raise UserError(REMOVED_COMMANDS[first])
-        elif Path(first).suffix or "/" in first:
-            raise UserError(f"{first}: no such file, and no command; see totemviz --help")
-        return (name, self.get_command(ctx, name), args) if name else super().resolve_command(ctx, args)
+
+def _select_command(args: list[str]) -> str | None:
+    """Return the name of the command for the inputs in `args`, or None if `args` doesn't start with an input.
+
+    Raises:
+        UserError: The first argument is a removed command, or looks like the path of a missing file.
+    """
+    from totemviz.session.serialize import is_share_string
+
+    first = args[0]
+    if is_share_string(first):
+        return "run"
+    if _is_input(first):
+        names = (arg for previous, arg in pairwise(("", *args)) if previous not in _OUTPUT_OPTIONS and _is_input(arg))
+        return open_inputs(names).command
+    if first in REMOVED_COMMANDS:
+        raise UserError(REMOVED_COMMANDS[first])
+    if Path(first).suffix or "/" in first:
+        raise UserError(f"{first}: No such file or command. For help, run: totemviz --help")
+    return None

@@ -1,4 +1,4 @@
-"""`totemviz explain`: logs of real nodes, and what happened."""
+"""`totemviz explain`: diagnoses an incident from the logs of a real cluster."""
 
 from __future__ import annotations
 
@@ -8,16 +8,18 @@ from contextlib import contextmanager, nullcontext
 
 import click
 
-from totemviz.cli.dispatch import files_of, reading
-from totemviz.cli.lint import say_conf
-from totemviz.cli.output import authkey_option, conf_option, refusal, report_options, say, say_report
+from totemviz.cli.dispatch import open_inputs, show_read_progress
+from totemviz.cli.errors import format_os_error
+from totemviz.cli.lint import print_lint_report
+from totemviz.cli.options import authkey_option, conf_option, report_options
+from totemviz.cli.output import print_line, print_report
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
 from totemviz.replay.logs import JOURNALCTL_COMMAND
 
-MONITORING = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
-"""By exit code; a | would begin figures there."""
-UNKNOWN = 3
+CHECK_STATUS_NAMES = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
+"""The statuses of a Nagios-style monitoring plugin, indexed by exit code."""
+EXIT_UNKNOWN = 3
 
 
 @click.command()
@@ -27,53 +29,67 @@ UNKNOWN = 3
 @click.option(
     "--check",
     is_flag=True,
-    help="For monitoring: one line, and exit code 0 quiet, 1 worth a look, 2 something broke, 3 cannot tell.",
+    help="Act as a monitoring plugin. Print one line, and exit with 0 (OK), 1 (warning), 2 (critical), or 3 (unknown).",
 )
 @report_options
 def explain(
-    files: tuple[str, ...], conf: str | None, authkeys: tuple[str, ...], check: bool, form: str | None, anonymous: bool
-) -> None:
-    """Say what happened, from the logs of one or several nodes, what the cluster says of itself, or a whole post.
+    files: tuple[str, ...],
+    conf: str | None,
+    authkeys: tuple[str, ...],
+    check: bool,
+    output_format: str | None,
+    anonymous: bool,
+) -> int:
+    """Explain what happened in a cluster, based on its logs.
 
-    What helps most is the whole log of every node for the same hours:
+    \b
+    For the best result, save the full log of each node for the same period:
+      journalctl --since yesterday -o short-iso-precise > NODE.log
 
-    journalctl --since yesterday -o short-iso-precise > NODE.log
+    You can also pass the output of pvecm status, ha-manager status, or corosync-cfgtool -s, a corosync.conf, or a forum
+    post that contains any of these. To look up a single log line, pass it in quotes instead of a file name. If FILE is
+    missing or is -, standard input is read.
 
-    Without a file, or for -, standard input is read: journalctl --since yesterday | totemviz explain
-
-    A post in a forum may hold pvecm status, ha-manager status, corosync-cfgtool -s, a corosync.conf, logs and words.
-    A text may stand in a file's place: totemviz explain 'one line of a log' says what it means.
-
-    --json prints one object. verdict: quiet, worth_a_look, something_broke or cannot_tell; headline: the same in a
-    sentence. findings, in order of time: kind; nodes, those it happened to; at, the time in ISO 8601 without what the
-    log does not tell (a missing year is that of the file); text. Sentences: guests, not_shown, advice, notes.
-    recipes: what is advised, by name. node_names: by node id. lines: by file, how many were read, known and unknown.
-    """
+    \b
+    The --json output has these fields:
+      verdict     quiet, worth_a_look, something_broke, or cannot_tell
+      headline    The verdict as a sentence.
+      findings    The findings in chronological order. Each one has the fields
+                  kind, nodes, at (an ISO 8601 time), and text. If the log has
+                  no year, the year is taken from the date of the file.
+      guests, not_shown, advice, notes
+                  Lists of sentences.
+      recipes     The names of the recommended runbooks.
+      node_names  The host name for each node ID.
+      lines       The number of read, known, and unknown lines in each file.
+    """  # noqa: D301 - click needs a literal backspace character
     from totemviz.diagnosis.report import Anonymizer
 
     if not files and sys.stdin.isatty():
-        raise UserError(f"name a log, or send one: {JOURNALCTL_COMMAND} | totemviz explain")
-    with _unknown() if check else nullcontext():
-        given = files_of(files or ("-",), conf, authkeys)
-        if given.primary_type is FileType.CONF:
-            say_conf(given.build_report(), form, anonymous)
-        with reading(given):
-            found = given.build_report()
-            state = given.diagnosis.health if check else 0
-    if check and form != "json":
-        headline = f"{MONITORING[state]}: {found.headline.replace('|', '/')}"
-        say(Anonymizer(found.pseudonyms)(headline) if anonymous else headline)
+        raise UserError(f"No input was given. Pass a log file, or run: {JOURNALCTL_COMMAND} | totemviz explain")
+    with _report_errors_as_unknown() if check else nullcontext():
+        inputs = open_inputs(files or ("-",), conf, authkeys)
+        if inputs.primary_type is FileType.CONF:
+            return print_lint_report(inputs.build_report(), output_format, anonymous=anonymous)
+        with show_read_progress(inputs):
+            report = inputs.build_report()
+            exit_code = int(inputs.diagnosis.health) if check else 0
+    if check and output_format != "json":
+        headline = report.headline.replace("|", "/")  # In plugin output, "|" starts the performance data.
+        status_line = f"{CHECK_STATUS_NAMES[exit_code]}: {headline}"
+        print_line(Anonymizer(report.pseudonyms)(status_line) if anonymous else status_line)
     else:
-        say_report(found, form, anonymous)
-    if check:
-        raise SystemExit(int(state))
+        print_report(report, output_format, anonymous=anonymous)
+    return exit_code
 
 
 @contextmanager
-def _unknown() -> Iterator[None]:
-    """For monitoring it is an answer, too, that there is none."""
+def _report_errors_as_unknown() -> Iterator[None]:
+    """Turn invalid input into the monitoring status UNKNOWN, because the usual exit code 2 would mean CRITICAL."""
     try:
         yield
     except (UserError, OSError) as error:
-        say(f"{MONITORING[UNKNOWN]}: {refusal(error) if isinstance(error, OSError) else error}")
-        raise SystemExit(UNKNOWN) from None
+        print_line(
+            f"{CHECK_STATUS_NAMES[EXIT_UNKNOWN]}: {format_os_error(error) if isinstance(error, OSError) else error}"
+        )
+        raise SystemExit(EXIT_UNKNOWN) from None

@@ -1,13 +1,16 @@
-"""`totemviz lesson`: list the lessons, or start one."""
+"""`totemviz lesson`: lists, starts, checks, and creates lessons."""
 
 from __future__ import annotations
 
 from collections.abc import Coroutine
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
 
-from totemviz.cli.output import VIOLATED, need_terminal, on_screen, say
+from totemviz.cli.errors import EXIT_CHECK_FAILED
+from totemviz.cli.output import print_line
+from totemviz.cli.terminal import require_terminal, wait_for_tui
 from totemviz.errors import UserError
 
 if TYPE_CHECKING:
@@ -16,79 +19,89 @@ if TYPE_CHECKING:
 
 @click.command()
 @click.argument("name", metavar="[NAME | FILE.toml]", required=False)
-@click.option("--check", is_flag=True, help="Play every way through it, and say what cannot be reached.")
-@click.option("--new", is_flag=True, help="Draft FILE from what was last done in the cockpit; the words are yours.")
+@click.option("--check", is_flag=True, help="Play every path through the lesson, and report any problems.")
+@click.option("--new", is_flag=True, help="Create a lesson draft in FILE.toml from your most recent session.")
 def lesson(name: str | None, check: bool, new: bool) -> Coroutine[None, None, int] | int:
-    """List the lessons, or start one."""
-    from totemviz.lessons.catalog import find_lesson, load_all_lessons, sort_in_course_order
-    from totemviz.lessons.challenges import CHALLENGE_LESSON, is_challenge, list_challenges
+    """List the lessons and challenges, or start one."""
+    from totemviz.lessons.catalog import find_lesson
 
     if new:
-        return _draft(name)
+        _write_draft(Path(name or ""))
+        return 0
     if name is not None:
-        found = find_lesson(name)
-        if check:
-            return _check(found)
-        need_terminal()
-        from totemviz.tui.controllers.lesson import run_lesson
-        from totemviz.tui.controllers.main_menu import run_challenge
-
-        return on_screen(run_challenge(found) if is_challenge(found) else run_lesson(found))
+        return _check_lesson(find_lesson(name)) if check else _start_lesson(find_lesson(name))
     if check:
-        raise UserError("--check: name a lesson, or a file.toml")
-    lessons = load_all_lessons()
-    width = max(map(len, lessons), default=0)
-    say("Lessons")
-    for known in sort_in_course_order(lessons):
-        say(f"{known.place or '·':>2}  {known.name:<{width}}  {known.minutes:>2} min  {known.summary}")
-    say()
-    say("Challenges")
-    for challenge in list_challenges(lessons[CHALLENGE_LESSON]):
-        say(f"    {challenge.name:<{width}}  {challenge.summary}")
-    say()
-    say("To start a lesson or a challenge, run: totemviz lesson NAME")
+        raise UserError("--check needs a lesson name or a .toml file.")
+    _print_lesson_list()
     return 0
 
 
-def _check(found: Lesson) -> int:
-    """Say what is wrong with a lesson, a line each; exit code 1 if anything is."""
+def _print_lesson_list() -> None:
+    from totemviz.lessons.catalog import load_all_lessons, sort_in_course_order
+    from totemviz.lessons.challenges import CHALLENGE_LESSON, list_challenges
+
+    lessons = load_all_lessons()
+    width = max(map(len, lessons), default=0)
+    print_line("Lessons")
+    for entry in sort_in_course_order(lessons):
+        print_line(f"{entry.place or '·':>2}  {entry.name:<{width}}  {entry.minutes:>2} min  {entry.summary}")
+    print_line()
+    print_line("Challenges")
+    for challenge in list_challenges(lessons[CHALLENGE_LESSON]):
+        print_line(f"    {challenge.name:<{width}}  {challenge.summary}")
+    print_line()
+    print_line("To start a lesson or a challenge, run: totemviz lesson NAME")
+
+
+def _start_lesson(selected: Lesson) -> Coroutine[None, None, int]:
+    """Return the coroutine that runs a lesson or a challenge in the terminal UI."""
+    require_terminal()
+    from totemviz.lessons.challenges import is_challenge
+
+    if is_challenge(selected):
+        from totemviz.tui.controllers.main_menu import run_challenge
+
+        return wait_for_tui(run_challenge(selected))
+    from totemviz.tui.controllers.lesson import run_lesson
+
+    return wait_for_tui(run_lesson(selected))
+
+
+def _check_lesson(selected: Lesson) -> int:
+    """Print one line for each problem in a lesson and its variants, and return the exit code."""
     from totemviz.lessons.validate import validate_lesson
     from totemviz.tui.lesson_placeholders import validate_ui_references
 
-    validate_ui_references(found)
-    count = 0
-    for number in range(max(1, len(found.variants))):
-        for problem in validate_lesson(found.for_attempt(number)):
-            variant = f"variant {number + 1}: " if found.variants else ""
-            say(f"{found.path}: {variant}{problem}")
-            count += 1
-    if not count:
-        say(f"{found.path}: every way through it leads to its end")
-    return VIOLATED if count else 0
+    validate_ui_references(selected)
+    exit_code = 0
+    for index in range(max(1, len(selected.variants))):
+        prefix = f"variant {index + 1}: " if selected.variants else ""
+        for problem in validate_lesson(selected.for_attempt(index)):
+            print_line(f"{selected.path}: {prefix}{problem}")
+            exit_code = EXIT_CHECK_FAILED
+    if not exit_code:
+        print_line(f"{selected.path}: No problems found. Every path reaches the end of the lesson.")
+    return exit_code
 
 
-def _draft(name: str | None) -> int:
-    """Write a lesson that leads through the session that was kept last."""
-    from pathlib import Path
-
+def _write_draft(path: Path) -> None:
+    """Write a lesson draft whose tasks repeat the most recent autosaved session."""
     from totemviz.lessons.scaffold import generate_lesson
     from totemviz.session.paths import list_autosave_paths
     from totemviz.sim.scenario import load_scenario
 
-    path = Path(name or "")
     if path.suffix != ".toml":
-        raise UserError("--new: name the file to write, such as my-lesson.toml")
+        raise UserError("--new needs the name of the file to create, such as my-lesson.toml.")
     if path.exists():
-        raise UserError(f"{path}: it is there already; name a new file")
-    if not (kept := list_autosave_paths()):
+        raise UserError(f"{path} already exists. Use a different file name.")
+    if not (session_paths := list_autosave_paths()):
         raise UserError(
-            "--new: nothing was done in the cockpit yet; do there what the lesson shall teach (with a lesson open: in "
-            "free play), and leave it"
+            "There is no saved session to create a lesson from. Start the simulator, perform the steps that you want "
+            "to teach, and quit. If a lesson is open, switch to free play first."
         )
     try:
-        text = generate_lesson(*load_scenario(kept[0]), path.stem.replace("-", " "))
+        text = generate_lesson(*load_scenario(session_paths[0]), path.stem.replace("-", " "))
     except ValueError as error:
-        raise UserError(f"{kept[0]}: {error}") from None
+        raise UserError(f"{session_paths[0]}: {error}") from None
     path.write_text(text, encoding="utf-8")
-    say(f"{path} is written. Put words where … stands, then: totemviz lesson --check {path}")
-    return 0
+    print_line(f"Created {path}. Replace each … with your own text, and then run: totemviz lesson --check {path}")

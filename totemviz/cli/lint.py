@@ -1,4 +1,4 @@
-"""`totemviz lint`: a corosync.conf explained to its admin."""
+"""`totemviz lint`: checks a corosync.conf."""
 
 from __future__ import annotations
 
@@ -6,8 +6,10 @@ from typing import TYPE_CHECKING
 
 import click
 
-from totemviz.cli.dispatch import files_of
-from totemviz.cli.output import BAD_INPUT, report_options, say_report
+from totemviz.cli.dispatch import open_inputs
+from totemviz.cli.errors import EXIT_BAD_INPUT
+from totemviz.cli.options import report_options
+from totemviz.cli.output import print_report
 from totemviz.fileio.filetypes import FileType
 
 if TYPE_CHECKING:
@@ -17,22 +19,24 @@ if TYPE_CHECKING:
 @click.command()
 @click.argument("file", metavar="FILE")
 @report_options
-def lint(file: str, form: str | None, anonymous: bool) -> None:
-    """Explain a corosync.conf: does it start, who may fail, how long it takes, and what to mend.
+def lint(file: str, output_format: str | None, anonymous: bool) -> int:
+    """Check a corosync.conf for errors and risky settings.
 
-    Its cluster is started in a simulation and its nodes are cut off, one after the other.
+    The report shows whether corosync accepts the file, which node failures the cluster tolerates, the effective
+    timeouts, and what to change. To test fault tolerance, totemviz simulates the cluster and isolates its nodes.
+
+    If corosync would reject the file, the exit code is 2.
     """
     from totemviz.fileio.streams import InputSource
     from totemviz.session.inputs import build_conf_report
 
-    files = files_of([file])
-    confs = files.sources[FileType.CONF] or [InputSource(file)]
-    say_conf(
-        files.build_report() if files.primary_type is FileType.CONF else build_conf_report(confs[0]), form, anonymous
-    )
+    inputs = open_inputs([file])
+    sources = inputs.sources[FileType.CONF] or [InputSource(file)]
+    report = inputs.build_report() if inputs.primary_type is FileType.CONF else build_conf_report(sources[0])
+    return print_lint_report(report, output_format, anonymous=anonymous)
 
 
-def say_conf(found: Report, form: str | None, anonymous: bool) -> None:
-    """Print what is to be said of it, and end with an exit code that tells whether corosync takes it."""
-    say_report(found, form, anonymous)
-    raise SystemExit(BAD_INPUT if any(one["kind"] == "refused" for one in found.json_fields["findings"]) else 0)
+def print_lint_report(report: Report, output_format: str | None, *, anonymous: bool) -> int:
+    """Print the report on a corosync.conf, and return the exit code, which is 2 if corosync would reject the file."""
+    print_report(report, output_format, anonymous=anonymous)
+    return EXIT_BAD_INPUT if any(finding["kind"] == "refused" for finding in report.json_fields["findings"]) else 0

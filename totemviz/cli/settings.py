@@ -1,27 +1,30 @@
-"""`totemviz settings`: where the settings are, and what is in force."""
+"""`totemviz settings`: shows the current settings and where they are stored."""
 
 from __future__ import annotations
 
 import click
 
-from totemviz.cli.output import say
+from totemviz.cli.output import print_line
 from totemviz.errors import UserError
 
 
 @click.command()
-@click.option("--init", is_flag=True, help="Write a file with every setting in it, commented out.")
+@click.option("--init", is_flag=True, help="Create a settings file that lists every setting as a comment.")
 def settings(init: bool) -> None:
-    """Show the settings in force, where they are set, and the id of every key."""
+    """Show the current settings and key bindings."""
     from totemviz.session.paths import get_settings_path, get_state_dir, write_private_file
     from totemviz.tui.settings import Settings, format_settings, load_settings
 
     path = get_settings_path()
     if init:
         if path.exists():
-            raise UserError(f"{path}: exists already; edit it, or move it away")
+            raise UserError(f"{path} already exists. Edit that file, or delete it first.")
         write_private_file(path, format_settings(Settings(), "# "))
     current = load_settings()
-    say(f"# settings: {path}" + ("" if path.exists() else " (absent; --init writes one)"))
-    say(f"# state: {get_state_dir()}")
-    for line in (*(f"# ignored: {line}" for line in current.ignored), "", *format_settings(current).splitlines()):
-        say(line)
+    print_line(f"# Settings file: {path}" + ("" if path.exists() else " (to create it, add --init)"))
+    print_line(f"# Saved sessions and progress: {get_state_dir()}")
+    for problem in current.ignored:
+        print_line(f"# Ignored: {problem}")
+    print_line()
+    for line in format_settings(current).splitlines():
+        print_line(line)

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import errno
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+
+from totemviz.errors import UserError
 
 PARTIAL_SUFFIX = ".partial"
 """The suffix of the temporary files that `write_atomic` creates."""
@@ -55,3 +58,33 @@ def write_atomic(path: Path, content: str | bytes | Iterable[bytes], *, private:
         if isinstance(error, OSError):
             raise OSError(error.errno, error.strerror, str(path)) from None
         raise
+
+
+def check_output_path(name: str | None, *, overwrite: bool) -> None:
+    """Fail early if an output file can't be written. Nothing is created.
+
+    Args:
+        name: The path as the user typed it. None, pipes, and devices always pass.
+        overwrite: Allow an existing, non-empty file.
+
+    Raises:
+        OSError: The path is a directory, or its parent is missing or not writable.
+        UserError: The file exists and isn't empty, and `overwrite` is false.
+    """
+    if name is None or (os.path.exists(name) and not os.path.isfile(name) and not os.path.isdir(name)):
+        return
+    path = Path(os.path.realpath(name))
+    if path.is_dir() or not path.parent.is_dir():
+        code = errno.EISDIR if path.is_dir() else errno.ENOENT
+        raise OSError(code, os.strerror(code), name)
+    check_directory_writable(path.parent, name)
+    if not overwrite and path.is_file() and path.stat().st_size:
+        raise UserError(f"{name} already exists. Use a different file name, or add --force to overwrite it.")
+
+
+def check_directory_writable(directory: Path, name: str) -> None:
+    """Raise `OSError` about the file `name` unless `directory` is writable or can be created."""
+    existing = next(path for path in (directory, *directory.absolute().parents) if path.exists())
+    if not existing.is_dir() or not os.access(existing, os.W_OK):
+        code = errno.EACCES if existing.is_dir() else errno.ENOTDIR
+        raise OSError(code, os.strerror(code), name)

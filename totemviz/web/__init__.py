@@ -1,25 +1,22 @@
-"""The same program in a browser tab: Python as WebAssembly, a terminal drawn by the page, and no server behind it.
+"""The website, which runs totemviz in the browser without a server.
 
-Nothing of the program is written again. `build.py` puts a folder of static files together:
-Pyodide, which is CPython for browsers, xterm.js, the packages, and ours as they are. In the page `site/worker.js`
-runs Python in a worker, so that the page answers while a cluster is computed, and gives it what a shell would:
-standard output goes to the terminal, arguments come from the address, files from where the user drops them.
-`cli.command_in_page` then does what `totemviz ARGUMENTS` does. `site/program.js` is that terminal. Textual meets
-it in `terminal.py`.
+`python -m totemviz.web DIR` builds a directory of static files. It contains Pyodide (CPython for WebAssembly),
+xterm.js, the Python dependencies, and the unmodified `totemviz` package.
 
-What is text in the cockpit is text of the page: `beside.py` makes lessons and dialogs HTML, their keys buttons, and
-the page shows that beside the terminal, or on a phone in its place. So mouse, finger, clipboard and screen reader can
-do what keys do. Logs are explained by `reports.py` in a worker of its own, without a screen; `night.py` draws who
-was away, and when.
+Building the site:
 
-What is kept (progress, sessions, settings) is kept in the browser. Nothing is sent anywhere: a content security
-policy forbids the page, and the worker with it, to talk to any other host.
+- `build` assembles the site, `dependencies` downloads the pinned packages, and `server` serves the result locally.
+- `pages` renders the HTML pages from `templates/`, and `paper_differences` generates the page about the Totem paper.
+- `bundler` packs the Python modules into bundles, so that the browser downloads only what it needs.
 
-What a visitor meets first needs none of that: `site/page.js` fetches the program when somebody is about to begin.
-`pages.py` renders the static pages.
+In the browser:
 
-A site is these pages, the service worker `offline.js`, and a folder per release for all else, named after what is
-in it: whatever a browser or a host keeps, files of two releases never meet.
+- `site/page.js` runs on every page, and loads the simulator or the log analyzer on demand.
+- The simulator runs in `site/app-worker.js`, which calls `totemviz.cli.run_in_browser`. `driver` connects Textual to
+  the xterm.js terminal in `site/app.js`. `html_mirror` also renders lessons and dialogs as HTML, so that they work
+  with a touch screen and a screen reader, and `ring_svg` draws the cluster on narrow screens.
+- The log analyzer runs in `site/analyzer-worker.js`. `report` and `outage_chart` render its results as HTML.
 
-`packing.py` makes the start short: a rehearsal when the page is built finds what the first screen needs.
+Progress, sessions, and settings are stored in the browser. A content security policy prevents the pages and their
+workers from connecting to any other host.
 """

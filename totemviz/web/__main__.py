@@ -9,7 +9,8 @@ import click
 
 from totemviz.errors import UserError
 from totemviz.sanitize import escape_controls
-from totemviz.web.build import build_page, serving
+from totemviz.web.build import build_site
+from totemviz.web.server import create_server
 
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})
@@ -27,13 +28,13 @@ def main(directory: Path, url: str, source: str, serve: bool, port: int) -> None
     The build needs Node.js and pip. The first build downloads packages from npm and PyPI.
     """
     try:
-        build_page(directory, url, source, lambda message: click.echo(message, err=True))
+        build_site(directory, url, source, lambda message: click.echo(message, err=True))
         if not serve:
             click.echo(
                 escape_controls(f"Built the site in {directory}. To preview it, run this command again with --serve.")
             )
             return
-        with serving(directory, port) as server:
+        with create_server(directory, port) as server:
             click.echo(f"Serving on http://127.0.0.1:{server.server_port}/ (press Ctrl+C to stop).")
             server.serve_forever()
     except (UserError, OSError) as error:

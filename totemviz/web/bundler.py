@@ -1,10 +1,18 @@
-"""Which files the page fetches when, found out by a rehearsal; runs inside the page's own Python, started by node.
+"""Splits the Python code into bundles that the browser downloads on demand.
 
-Compiling takes most of a start, so modules travel as bytecode, which only this very Python can make. A pack is a JSON
-object {path: bytes} behind its length (four bytes, little endian), then all files, one after the other. `start` has
-what is loaded when the first screen is there, `reports` what explaining a log takes, which needs no screen, `later`
-what the rest of the program can load, `rare` all other sources. The page fetches `later` by itself, and any pack in
-the moment in which somebody imports a module out of it (`latecomers`).
+This module runs inside Pyodide. At build time, `bundle.mjs` starts the application under Node.js and records which
+modules it imports. Modules are shipped as bytecode, because compiling them would take most of the startup time, and
+only Pyodide's own Python version can produce that bytecode.
+
+There are four bundles:
+
+- `start` has everything that the first screen of the simulator needs.
+- `analyzer` has everything that the log analyzer needs.
+- `later` has the rest of what totemviz can import. The browser fetches it after the first screen is drawn.
+- `rare` has the remaining library sources. It is fetched only if one of its modules is imported.
+
+A bundle consists of the length of its index (four bytes, little-endian), the index (a JSON object that maps each path
+to its size), and the contents of the files in the order of the index.
 """
 
 from __future__ import annotations
@@ -21,133 +29,145 @@ from importlib.util import MAGIC_NUMBER, cache_from_source
 from pathlib import Path
 from threading import Thread
 from types import CodeType, ModuleType
+from typing import TypeAlias
 
-PROGRAM = "/program"
-LIBRARY = "/lib/python3.14"
-"""The standard library; in it, in `site-packages`, all packages."""
+APP_ROOT = "/app"
+"""The directory that contains the `totemviz` package in Pyodide's file system."""
 
-INDEX = f"{PROGRAM}/packs.json"
-"""Module names and the pack each is in."""
+LIBRARY_ROOT = "/lib/python3.14"
+"""The directory of the standard library. Third-party packages are in its `site-packages` subdirectory."""
 
-LOG = "Mar 10 11:02:12 pve1 corosync[1201]: [TOTEM] A new membership (1.70) was formed. Members left: 3\n"
-"""Something to explain."""
+MODULE_INDEX = f"{APP_ROOT}/bundles.json"
+"""The file that maps each module name to the name of its bundle."""
 
-NOT_CHECKED = MAGIC_NUMBER + (1).to_bytes(4, "little") + bytes(8)
-"""The head of bytecode that is taken as it is, whatever its source looks like."""
+SAMPLE_LOG = "Mar 10 11:02:12 pve1 corosync[1201]: [TOTEM] A new membership (1.70) was formed. Members left: 3\n"
 
-SLOW = ("jinja2", "networkx", "tomlkit")
-"""Imported by the program when they are needed."""
+UNCHECKED_PYC_HEADER = MAGIC_NUMBER + (1).to_bytes(4, "little") + bytes(8)
+"""The header of a .pyc file that Python loads without checking it against the source (PEP 552)."""
 
-Files = dict[str, bytes]
+LAZY_DEPENDENCIES = ("jinja2", "networkx", "tomlkit")
+"""Packages that totemviz imports only inside functions."""
+
+FileContents: TypeAlias = dict[str, bytes]
+"""The content of each file, by its absolute path in Pyodide's file system."""
 
 
-def prepare() -> dict[str, ModuleType]:
-    """For the rehearsal: bytecode is kept for the next one; what is given to a thread is not for the first screen.
+def record_analyzer_modules() -> dict[str, ModuleType]:
+    """Run the log analyzer and return the loaded modules, and then prepare for recording the first screen.
 
-    Gives the modules that explaining a log takes; those of ours are forgotten again, as the first screen needs others.
+    The totemviz modules are unloaded again, and threads are disabled, so that neither adds modules to `start`.
     """
-    sys.dont_write_bytecode = False
-    import_module("totemviz.web.report").explained([LOG])
-    reports = dict(sys.modules)
-    for name in reports:
+    sys.dont_write_bytecode = False  # Cached bytecode speeds up the next build.
+    import_module("totemviz.web.report").analyze_files([SAMPLE_LOG])
+    modules = dict(sys.modules)
+    for name in modules:
         if name.startswith("totemviz.") and name != __name__:
             del sys.modules[name]
     Thread.start = lambda _: None  # type: ignore[assignment, method-assign]
-    return reports
+    return modules
 
 
-def write_packs(folder: str, reports: Mapping[str, ModuleType]) -> None:
-    """Write all packs: `start` has the modules that are in use now, `reports` those given."""
-    first = dict(sys.modules)
-    own_modules = (module.name for module in pkgutil.walk_packages([f"{PROGRAM}/totemviz"], "totemviz."))
-    for name in (*SLOW, *own_modules):
-        with suppress(ImportError, OSError):  # some are not for pages
+def write_bundles(directory: str, analyzer_modules: Mapping[str, ModuleType]) -> None:
+    """Write all bundles to a directory. The modules that are currently loaded go into `start`."""
+    startup_modules = dict(sys.modules)
+    app_modules = (module.name for module in pkgutil.walk_packages([f"{APP_ROOT}/totemviz"], "totemviz."))
+    for name in (*LAZY_DEPENDENCIES, *app_modules):
+        with suppress(ImportError, OSError):  # Some modules can't be imported in a browser.
             if not name.endswith("__main__"):
                 import_module(name)
-    own = _files(PROGRAM)  # sources, which the cockpit's page of code shows, lessons, style sheets
-    sources = {path: text for path, text in own.items() if path.endswith(".py")}
-    start = _compiled(first) | {path: text for path, text in own.items() if path not in sources}
-    others = {name: module for name, module in sys.modules.items() if name not in first}
-    later = _compiled(others, sourced=True) | sources
+    remaining_modules = {name: module for name, module in sys.modules.items() if name not in startup_modules}
+
+    app_files = _read_files(APP_ROOT)
+    app_sources = {path: content for path, content in app_files.items() if path.endswith(".py")}  # For the source tab.
+    app_data = {path: content for path, content in app_files.items() if path not in app_sources}
+    start = _compile_modules(startup_modules) | app_data
+    later = _compile_modules(remaining_modules, next_to_sources=True) | app_sources
     rare = {
-        path: text
-        for path, text in _files(LIBRARY, "*.py").items()
+        path: content
+        for path, content in _read_files(LIBRARY_ROOT, "*.py").items()
         if f"{path}c" not in start and f"{path}c" not in later
     }
-    packs = {"later": later, "rare": rare, "start": start}
-    start[INDEX] = json.dumps({_module(path): pack for pack in packs for path in packs[pack]}).encode()
-    texts = {path: text for path, text in own.items() if path.endswith(".toml") and "/_data/" not in path}
-    packs["reports"] = _compiled(reports) | texts | {INDEX: start[INDEX]}
-    for pack, files in packs.items():
-        _write(Path(folder) / f"{pack}.pack", files)
+    bundles = {"later": later, "rare": rare, "start": start}
+    index = {_module_name(path): name for name, files in bundles.items() for path in files}
+    start[MODULE_INDEX] = json.dumps(index).encode()
+    tables = {path: content for path, content in app_data.items() if path.endswith(".toml") and "/_data/" not in path}
+    bundles["analyzer"] = _compile_modules(analyzer_modules) | tables | {MODULE_INDEX: start[MODULE_INDEX]}
+    for name, files in bundles.items():
+        _write_bundle(Path(directory) / f"{name}.bundle", files)
 
 
-def latecomers(fetch: Callable[[str], None], tell: Callable[[int], None]) -> None:
-    """Fetch modules that are not here with their pack when somebody imports one; `tell` hears how many there are."""
-    packs: dict[str, str] = json.loads(Path(INDEX).read_text(encoding="utf-8"))
+def install_bundle_finder(fetch_bundle: Callable[[str], None], on_import: Callable[[int], None]) -> None:
+    """Install an import hook that downloads the bundle of a module that is missing.
 
-    class Latecomers:
-        """Asked before everybody else: of a package that is not here a folder with other parts of it may be."""
+    Args:
+        fetch_bundle: Downloads and unpacks the bundle with the given name, synchronously.
+        on_import: Receives the number of loaded modules before each import, for the progress bar.
+    """
+    bundle_by_module: dict[str, str] = json.loads(Path(MODULE_INDEX).read_text(encoding="utf-8"))
+
+    class BundleFinder:
+        """Runs before the other finders, which would mistake a partly unpacked package for a namespace package."""
 
         @staticmethod
         def find_spec(name: str, path: Iterable[str] | None, _target: ModuleType | None = None) -> ModuleSpec | None:
-            tell(len(sys.modules))
-            if name not in packs:
+            on_import(len(sys.modules))
+            if name not in bundle_by_module:
                 return None
-            places = None if path is None else list(path)
-            spec = PathFinder.find_spec(name, places)
+            search_path = None if path is None else list(path)
+            spec = PathFinder.find_spec(name, search_path)
             if spec is None or spec.origin is None:
-                fetch(packs[name])
+                fetch_bundle(bundle_by_module[name])
                 invalidate_caches()
-                spec = PathFinder.find_spec(name, places)
+                spec = PathFinder.find_spec(name, search_path)
             return spec
 
-    sys.meta_path.insert(0, Latecomers)
+    sys.meta_path.insert(0, BundleFinder)
 
 
-def _compiled(modules: Mapping[str, ModuleType], *, sourced: bool = False) -> Files:
-    """Modules as they lie in the page's file system: bytecode, or a library of machine code.
+def _compile_modules(modules: Mapping[str, ModuleType], *, next_to_sources: bool = False) -> FileContents:
+    """Return the bytecode of Python modules and the shared libraries of extension modules.
 
-    Other people's come without docstrings and line numbers, which are half of it; ours keep them for the commands' help
-    and for what a failure says. Where our sources are, too (`sourced`), Python looks for bytecode in another place.
+    Library modules lose their docstrings and line numbers, which halves their size. The totemviz modules keep both,
+    for command help and tracebacks. If `next_to_sources` is true, their bytecode goes into `__pycache__`, because
+    Python looks only there when the source file is present.
     """
-    files: Files = {}
+    files: FileContents = {}
     for name, module in modules.items():
         origin = getattr(module.__spec__, "origin", None) or ""
         if origin.endswith(".so"):
             files[origin] = Path(origin).read_bytes()
         elif origin.endswith(".py") and name != "__main__":
-            own = origin.startswith(PROGRAM)
-            code = compile(Path(origin).read_bytes(), origin, "exec", dont_inherit=True, optimize=0 if own else 2)
-            path = cache_from_source(origin) if sourced and own else f"{origin}c"
-            files[path] = NOT_CHECKED + marshal.dumps(code if own else _without_lines(code))
+            is_app = origin.startswith(APP_ROOT)
+            code = compile(Path(origin).read_bytes(), origin, "exec", dont_inherit=True, optimize=0 if is_app else 2)
+            path = cache_from_source(origin) if next_to_sources and is_app else f"{origin}c"
+            files[path] = UNCHECKED_PYC_HEADER + marshal.dumps(code if is_app else _strip_line_numbers(code))
     return files
 
 
-def _without_lines(code: CodeType) -> CodeType:
-    """The same to run; a traceback has no line for it."""
-    inner = tuple(_without_lines(one) if isinstance(one, CodeType) else one for one in code.co_consts)
-    return code.replace(co_consts=inner, co_linetable=b"")
+def _strip_line_numbers(code: CodeType) -> CodeType:
+    constants = tuple(_strip_line_numbers(value) if isinstance(value, CodeType) else value for value in code.co_consts)
+    return code.replace(co_consts=constants, co_linetable=b"")
 
 
-def _files(root: str, names: str = "*") -> Files:
-    """Those of these names, at any depth."""
-    found = (
-        path for path in Path(root).rglob(names) if path.is_file() and not {"__pycache__", "tests"} & {*path.parts}
-    )
-    return {str(path): path.read_bytes() for path in found}
+def _read_files(root: str, pattern: str = "*") -> FileContents:
+    """Read the matching files below a directory, except for cached bytecode and tests."""
+    return {
+        str(path): path.read_bytes()
+        for path in Path(root).rglob(pattern)
+        if path.is_file() and not {"__pycache__", "tests"} & {*path.parts}
+    }
 
 
-def _module(path: str) -> str:
-    """The name of the module in a file."""
-    for root in (f"{LIBRARY}/site-packages/", f"{LIBRARY}/", f"{PROGRAM}/"):
+def _module_name(path: str) -> str:
+    """Return the dotted name of the module that a source, bytecode, or library file contains."""
+    for root in (f"{LIBRARY_ROOT}/site-packages/", f"{LIBRARY_ROOT}/", f"{APP_ROOT}/"):
         if path.startswith(root):
             name = path.removeprefix(root).replace("__pycache__/", "").split(".")[0]
             return name.removesuffix("/__init__").replace("/", ".")
     raise ValueError(path)
 
 
-def _write(path: Path, files: Files) -> None:
+def _write_bundle(path: Path, files: FileContents) -> None:
     index = json.dumps({name: len(content) for name, content in files.items()}).encode()
     with path.open("wb") as file:
         file.writelines((len(index).to_bytes(4, "little"), index, *files.values()))

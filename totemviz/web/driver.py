@@ -1,9 +1,8 @@
-"""Textual on a terminal that is a page: xterm.js draws what the program prints, and sends what is typed and clicked.
+"""A Textual driver for the xterm.js terminal in the browser.
 
-Output takes the way of every program, standard output, which the worker hands to the page. Input and sizes come by
-`done` and `resized`, called by the worker. What only a page can do is asked for by an escape sequence of
-our own, `OSC 7378` with JSON: to choose files, and to show beside the terminal what `beside.told` tells. Pages have
-no threads.
+Frames are written to standard output, which `site/app-worker.js` forwards to the terminal. The worker passes input and
+size changes to `dispatch_input` and `set_terminal_size`. Messages for the surrounding page, such as the state from
+`html_mirror`, are sent as JSON in the private escape sequence `OSC 7378`, so they stay in order with the frames.
 """
 
 from __future__ import annotations
@@ -23,118 +22,130 @@ from textual.geometry import Size
 from textual.keys import key_to_character
 from textual.widgets import Input, OptionList
 
-from totemviz.web.html_mirror import told
+from totemviz.web.html_mirror import render_page_state
 
 if TYPE_CHECKING:
     from totemviz.tui.app import TotemvizApp
 
-ENTER = "\x1b[?1049h\x1b[?1000h\x1b[?1003h\x1b[?1006h\x1b[?25l\x1b[?2004h\x1b[?2026$p"
-"""The other screen; the mouse, all of it, as SGR; no cursor; pastes in brackets; whole frames only, if it can."""
+ENTER_APPLICATION_MODE = "\x1b[?1049h\x1b[?1000h\x1b[?1003h\x1b[?1006h\x1b[?25l\x1b[?2004h\x1b[?2026$p"
+"""Enables the alternate screen, SGR mouse tracking, and bracketed paste, hides the cursor, and queries for
+synchronized output."""
 
-OUTSIDE = "-outside"
-"""The class of an app whose lessons are shown by somebody else."""
+LEAVE_APPLICATION_MODE = "\x1b[?2004l\x1b[?25h\x1b[?1006l\x1b[?1003l\x1b[?1000l\x1b[?1049l"
 
-LOOK_S, LOOKS, REST = 0.04, 4, 8
-"""The page looks for what is new beside the terminal so many times after a frame, then only every eighth time."""
+HTML_LESSON_CLASS = "-outside"
+"""The CSS class that hides the lesson panel in the terminal, because the page shows the lesson as HTML."""
 
-LEAVE = "\x1b[?2004l\x1b[?25h\x1b[?1006l\x1b[?1003l\x1b[?1000l\x1b[?1049l"
+POLL_INTERVAL_S = 0.04
+"""How often the page state is checked for changes right after a frame."""
+POLLS_AFTER_FRAME = 4
+IDLE_POLL_FACTOR = 8
+"""After `POLLS_AFTER_FRAME` polls without a new frame, the interval is this many times longer."""
 
 
-class PageDriver(Driver):
-    """What Textual wants to know of a terminal."""
+class BrowserDriver(Driver):
+    """Connects a Textual application to the terminal in the browser.
+
+    Attributes:
+        columns: The current width of the terminal.
+        rows: The current height of the terminal.
+        active: The driver of the running application, or None between applications.
+    """
 
     columns, rows = 80, 24
-    running: PageDriver | None = None
+    active: BrowserDriver | None = None
 
     def __init__(self, app: App[Any], **options: Any) -> None:
         super().__init__(app, **options)
         self._parser = XTermParser()
-        self._told: dict[str, Any] = {}
-        self._looks = 0
-        app.add_class(OUTSIDE)
+        self._sent_state: dict[str, Any] = {}
+        self._polls_since_frame = 0
+        app.add_class(HTML_LESSON_CLASS)
 
     def write(self, data: str) -> None:
-        """A frame, for one; what the page shows beside it follows."""
-        self._looks = 0
+        self._polls_since_frame = 0
         print(end=data, flush=True, file=sys.__stdout__)
 
     def start_application_mode(self) -> None:
-        PageDriver.running = self
-        self.write(ENTER)
-        self.tell_size()
-        self._loop.call_later(LOOK_S, self._look)
+        BrowserDriver.active = self
+        self.write(ENTER_APPLICATION_MODE)
+        self.send_resize()
+        self._loop.call_later(POLL_INTERVAL_S, self._poll_page_state)
 
-    def tell_size(self) -> None:
-        """The screen is laid out for the size the terminal has now."""
+    def disable_input(self) -> None:
+        BrowserDriver.active = None
+
+    def stop_application_mode(self) -> None:
+        self.write(LEAVE_APPLICATION_MODE)
+
+    def send_resize(self) -> None:
+        """Send the current terminal size to the application."""
         self._size = size = Size(self.columns, self.rows)
         self.send_message(events.Resize(size, size))
 
     def choose_files(self) -> None:
-        """The browser's own way to open files; whatever is chosen is opened as if it had been dropped."""
-        self._ask({"files": True})
+        """Open the browser's file picker. The page handles the selected files like dropped files."""
+        self._send_to_page({"chooseFiles": True})
 
-    def _ask(self, order: dict[str, Any]) -> None:
-        self.write(f"\x1b]7378;{json.dumps(order)}\x07")
+    def _send_to_page(self, message: dict[str, Any]) -> None:
+        self.write(f"\x1b]7378;{json.dumps(message)}\x07")
 
-    def _look(self) -> None:
-        """Tell the page what is new beside the terminal."""
-        if PageDriver.running is not self:
+    def _poll_page_state(self) -> None:
+        """Send the parts of the page state that have changed, and schedule the next poll."""
+        if BrowserDriver.active is not self:
             return
-        self._loop.call_later(LOOK_S, self._look)
-        self._looks += 1
-        if self._looks > LOOKS and self._looks % REST:
+        self._loop.call_later(POLL_INTERVAL_S, self._poll_page_state)
+        self._polls_since_frame += 1
+        if self._polls_since_frame > POLLS_AFTER_FRAME and self._polls_since_frame % IDLE_POLL_FACTOR:
             return
-        with suppress(NoMatches):  # a box is being put together
-            now = told(cast("TotemvizApp", self._app))
-            if new := {what: text for what, text in now.items() if self._told.get(what) != text}:
-                self._told = now
-                self._ask(new)
+        with suppress(NoMatches):  # A dialog or panel is still being composed.
+            state = render_page_state(cast("TotemvizApp", self._app))
+            if changes := {key: value for key, value in state.items() if self._sent_state.get(key) != value}:
+                self._sent_state = state
+                self._send_to_page(changes)
 
-    def disable_input(self) -> None:
-        PageDriver.running = None
+    # `dispatch_input` calls the following methods by name.
 
-    def stop_application_mode(self) -> None:
-        self.write(LEAVE)
-
-    def typed(self, text: str) -> None:
-        """Keys, clicks and answers of the terminal."""
+    def feed_input(self, text: str) -> None:
+        """Process raw terminal input, such as keys, mouse events, and replies to queries."""
         for message in self._parser.feed(text):
             self.process_message(message)
 
-    def pressed(self, key: str) -> None:
-        """A button that stands for a key, by Textual's name."""
+    def press_key(self, key: str) -> None:
+        """Press the key with the given Textual name."""
         self.process_message(events.Key(key, key_to_character(key)))
 
-    def chosen(self, line: int) -> None:
-        """A line of the list in the open dialog."""
+    def select_option(self, index: int) -> None:
+        """Select an entry of the list in the open dialog."""
         options = self._app.screen.query_one(OptionList)
-        options.highlighted = line
+        options.highlighted = index
         options.action_select()
 
-    def filled(self, field: str, text: str) -> None:
-        """What was typed into a field of the open dialog."""
-        line = self._app.screen.query_one(f"#{field}", Input)
-        line.value = text
-        line.focus()
+    def fill_field(self, field_id: str, text: str) -> None:
+        """Set the text of an input field on the current screen, and focus the field."""
+        field = self._app.screen.query_one(f"#{field_id}", Input)
+        field.value = text
+        field.focus()
 
-    def left(self) -> None:
-        """End the screen, as something else was opened."""
+    def exit_app(self) -> None:
+        """Exit the application, so that another command can start."""
         self._app.exit()
 
 
-def done(what: str, *how: Any) -> None:
-    """What is done on the page: `typed`, `pressed` and so on; nobody hears it between two screens."""
-    if (running := PageDriver.running) is not None:
-        running._app.call_later(getattr(running, what), *how)  # a timer that is set from outside never fires
+def dispatch_input(method: str, *arguments: Any) -> None:
+    """Call an input method of the active driver, such as `press_key`. Input between applications is dropped."""
+    if (driver := BrowserDriver.active) is not None:
+        # Run the method in the application's context, because timers that are set outside of it never fire.
+        driver._app.call_later(getattr(driver, method), *arguments)
 
 
-def resized(columns: int, rows: int) -> None:
-    """The size of the terminal, before the first screen and whenever it changes."""
-    PageDriver.columns, PageDriver.rows = columns, rows
-    if PageDriver.running is not None:
-        PageDriver.running.tell_size()
+def set_terminal_size(columns: int, rows: int) -> None:
+    """Set the terminal size for the running application and for later ones."""
+    BrowserDriver.columns, BrowserDriver.rows = columns, rows
+    if BrowserDriver.active is not None:
+        BrowserDriver.active.send_resize()
 
 
-def without_threads() -> None:
-    """What the program gives to a thread is done at once instead, and not at all if it would only be ahead of time."""
+def disable_threads() -> None:
+    """Make threads run synchronously, because Pyodide has none. Daemon threads only prefetch, so they are skipped."""
     Thread.start = lambda thread: None if thread.daemon else thread.run()  # type: ignore[assignment, method-assign]

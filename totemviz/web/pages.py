@@ -45,7 +45,7 @@ def render_pages(site_url: str = "", source_url: str = "") -> dict[str, str]:
     contents = {
         "index.html": _render_template("index.html", ring=_render_example_ring(), lessons=_render_lesson_list()),
         "analyze.html": _render_template("analyze.html"),
-        "paper.html": MarkdownIt().render(paper_differences.told(paper_differences.address)),
+        "paper.html": MarkdownIt().render(paper_differences.render_markdown(paper_differences.render_links)),
     }
     urls = {name: escape(site_url + name.removesuffix("index.html")) for name in contents}
     pages = {

@@ -1,6 +1,6 @@
-"""The paper and the program: where corosync differs from Totem's paper, each with a run that shows it.
+"""Generates the page that lists the differences between corosync and the Totem paper.
 
-`python -m totemviz.web.paper_differences` prints it as Markdown (`assets/paper.md`); the site has the same page.
+`python -m totemviz.web.paper_differences` prints the page as Markdown, for `assets/paper.md`.
 """
 
 from __future__ import annotations
@@ -18,42 +18,45 @@ from totemviz.sim.scenario_docs import extract_field_docs
 from totemviz.totem.config import Quirks
 
 
-def runs() -> dict[str, Scenario]:
-    """The run of each difference, by the name of its quirk, in the order of `Quirks`."""
+def load_quirk_scenarios() -> dict[str, Scenario]:
+    """Return the scenario that demonstrates each quirk, by quirk name and in the order of `Quirks`."""
     return {name: load_scenario(find_lessons_dir() / f"paper/{name}.toml")[0] for name in Quirks.__struct_fields__}
 
 
-def told(link: Callable[[str, Scenario], str]) -> str:
-    """The page in Markdown; `link` says how a run is opened."""
-    docs = dict(extract_field_docs(Quirks))
-    parts: list[str] = []
-    for name, scenario in runs().items():
-        paper, run = scenario.description.strip().split("\n\n")
-        texts = {"Paper": paper, "corosync": docs[name], "Run": run}
-        said = (f"**{who}.** {fill(text, 118)}" for who, text in texts.items())
-        parts.append("\n\n".join((f"## {scenario.title}", *said, link(name, scenario))) + "\n")
-    text = Path(__file__).parent / "templates" / "paper.md"
-    return text.read_text(encoding="utf-8").replace("$runs", "\n".join(parts))
+def render_markdown(render_instructions: Callable[[str, Scenario], str]) -> str:
+    """Return the page as Markdown. `render_instructions` is `render_commands` or `render_links`."""
+    quirk_docs = dict(extract_field_docs(Quirks))
+    sections = []
+    for name, scenario in load_quirk_scenarios().items():
+        paper, simulation = scenario.description.strip().split("\n\n")
+        texts = {"Paper": paper, "corosync": quirk_docs[name], "Simulation": simulation}
+        paragraphs = (f"**{label}.** {fill(text, 118)}" for label, text in texts.items())
+        sections.append("\n\n".join((f"## {scenario.title}", *paragraphs, render_instructions(name, scenario))) + "\n")
+    template = Path(__file__).parent / "templates" / "paper.md"
+    return template.read_text(encoding="utf-8").replace("$sections", "\n".join(sections))
 
 
-def command(name: str, scenario: Scenario) -> str:
-    """How it is run in a terminal, with the quirk and without."""
-    run = f"totemviz run lessons/paper/{name}.toml"
-    return f"```\n{run}\n{run} --without {name}\n```\n\nIt stops at `{stop_of(scenario)}`."
+def render_commands(quirk: str, scenario: Scenario) -> str:
+    """Return Markdown with the commands that run a scenario with and without its quirk."""
+    command = f"totemviz run lessons/paper/{quirk}.toml"
+    return f"```\n{command}\n{command} --without {quirk}\n```\n\nThe breakpoint is `{get_breakpoint(scenario)}`."
 
 
-def stop_of(scenario: Scenario) -> str:
-    """The condition that is true with the quirk, and never without."""
+def render_links(quirk: str, scenario: Scenario) -> str:
+    """Return Markdown links that open a scenario in the browser, with and without its quirk."""
+    with_quirk = msgspec.structs.replace(scenario, description="")
+    without_quirk, _ = disable_quirks(with_quirk, build_cluster_conf(with_quirk), [quirk])
+    return (
+        f"Run the simulation [with this difference]({SHARE_URL_FRAGMENT}{encode_share_string(with_quirk)}) "
+        f"or [without it]({SHARE_URL_FRAGMENT}{encode_share_string(without_quirk)})."
+    )
+
+
+def get_breakpoint(scenario: Scenario) -> str:
+    """Return the condition that becomes true in a quirk's scenario only if the quirk is enabled."""
     assert scenario.session is not None
     return scenario.session.breakpoints[0]
 
 
-def address(name: str, scenario: Scenario) -> str:
-    """How it is opened in a page."""
-    run = msgspec.structs.replace(scenario, description="")
-    other, _ = disable_quirks(run, build_cluster_conf(run), [name])
-    return f"[Watch it]({SHARE_URL_FRAGMENT}{encode_share_string(run)}), [and without]({SHARE_URL_FRAGMENT}{encode_share_string(other)})."
-
-
 if __name__ == "__main__":
-    print(told(command), end="")
+    print(render_markdown(render_commands), end="")

@@ -1,4 +1,4 @@
-"""What happened, for a page: an admin's files explained as HTML, and as text for a forum; no screen is needed."""
+"""The Python side of the log analyzer, which renders a diagnosis as HTML and as a forum post."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import json
 import os
 import re
 import zlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from html import escape
 from typing import Any
 
@@ -19,88 +19,101 @@ from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
 from totemviz.replay.logs import LogError
 from totemviz.session.inputs import InputOpener, Inputs
-from totemviz.web import outage_chart as film
+from totemviz.web.outage_chart import render_outage_chart
 
-LOGS = "analyze"
-"""The page about logs."""
+ANALYZER_PAGE = "analyze.html"
 
-IN_LINK = "#seen="
-"""Behind the address of the page about logs: a night that somebody wants others to see."""
+CHART_FRAGMENT = "#outage="
+"""The start of the URL fragment that holds a shared outage chart."""
 
-SEEN_BYTES_MAX = 100_000
+MAX_SHARED_CHART_BYTES = 100_000
+"""Maximum decompressed size of the chart in a link."""
 
 
-def explained(names: list[str]) -> str:
-    """What is said about these files, or texts, as JSON. `refused`: why nothing is."""
+def analyze_files(names: list[str]) -> str:
+    """Analyze files or literal texts, and return the result as a JSON object.
+
+    The object has one of three forms:
+
+    - `error` is a message that says why the input can't be analyzed.
+    - `openInSimulator` is true, because the input is a capture, a scenario, or a saved run.
+    - `html` is the report, and `chart` is the outage chart, or "" if there is none. `post` and `anonymousPost` are the
+      report for a forum, each as a pair of Markdown and HTML.
+    """
     try:
         with InputOpener() as opener:
-            return json.dumps(_explained(opener.open_inputs(names)))
+            return json.dumps(_analyze(opener.open_inputs(names)))
     except UserError as error:
-        return json.dumps({"refused": str(error)})
+        return json.dumps({"error": str(error)})
     except OSError as error:
-        return json.dumps({"refused": f"{error.filename}: {error.strerror}"})
+        return json.dumps({"error": f"{error.filename}: {error.strerror}"})
 
 
-def _explained(files: Inputs) -> dict[str, Any]:
-    """The report on logs, statuses or a corosync.conf; `film`: who was away, and when, as a picture that moves;
-    `named`, `anonymous`: for a forum, as Markdown and as HTML; `cockpit`: these files are to be looked at there.
-    """
-    if files.primary_type not in (FileType.LOG, FileType.STATUS, FileType.CONF):
-        return {"cockpit": True}
-    found, seen = files.build_report(), _night(files)
+def render_shared_chart(encoded: str) -> str:
+    """Decode the chart in a shared link, and return a JSON object with `html` and `chart`, or with `error`."""
+    try:
+        content = zlib.decompressobj().decompress(base64.urlsafe_b64decode(encoded), MAX_SHARED_CHART_BYTES)
+        headline, chart = msgspec.json.decode(content, type=tuple[str, OutageChart])
+    except (ValueError, zlib.error, msgspec.DecodeError):
+        return json.dumps({"error": "This link is incomplete or damaged. Copy the entire link and try again."})
+    return json.dumps({"html": f"<h2>{escape(headline)}</h2>", "chart": render_outage_chart(chart)})
+
+
+def _analyze(inputs: Inputs) -> dict[str, Any]:
+    if inputs.primary_type not in (FileType.LOG, FileType.STATUS, FileType.CONF):
+        return {"openInSimulator": True}
+    report, chart = inputs.build_report(), _build_chart(inputs)
     return {
-        "html": "".join(_html(found)),
-        "film": film.picture(seen) if seen is not None else "",
-        "named": _for_forum(found, seen, str),
-        "anonymous": _for_forum(found, seen, Anonymizer(found.pseudonyms)),
+        "html": "".join(_render_report(report)),
+        "chart": render_outage_chart(chart) if chart is not None else "",
+        "post": _render_forum_post(report, chart, str),
+        "anonymousPost": _render_forum_post(report, chart, Anonymizer(report.pseudonyms)),
     }
 
 
-def shared(packed: list[str]) -> str:
-    """What a link shows that `explained` made: a headline and its film."""
+def _build_chart(inputs: Inputs) -> OutageChart | None:
+    """Return the outage chart, or None if the input has no logs or shows no outage."""
     try:
-        content = zlib.decompressobj().decompress(base64.urlsafe_b64decode(packed[0]), SEEN_BYTES_MAX)
-        headline, seen = msgspec.json.decode(content, type=tuple[str, OutageChart])
-    except (ValueError, zlib.error, msgspec.DecodeError):
-        return json.dumps({"refused": "This link is damaged: copy it again, to its end."})
-    return json.dumps({"html": f"<h2>{escape(headline)}</h2>", "film": film.picture(seen)})
-
-
-def _night(files: Inputs) -> OutageChart | None:
-    try:
-        return build_outage_chart(files.diagnosis) if files.primary_type is FileType.LOG else None
-    except LogError:  # a corosync.conf beside a file that is no log
+        return build_outage_chart(inputs.diagnosis) if inputs.primary_type is FileType.LOG else None
+    except LogError:  # The input is a corosync.conf together with a text file that isn't a log.
         return None
 
 
-def _for_forum(found: Report, seen: OutageChart | None, hide: Callable[[str], str]) -> tuple[str, str]:
-    """As Markdown and as HTML, both with a link to the page, or to the film of that night."""
-    link, words = f"{LOGS}.html", "Told by totemviz"
-    if seen is not None:
-        content = hide(msgspec.json.encode((found.headline, seen)).decode())
-        link = f"{LOGS}.html{IN_LINK}{base64.urlsafe_b64encode(zlib.compress(content.encode(), 9)).decode()}"
-        words = "Watch what happened"
-    address = f"{os.environ.get('TOTEMVIZ_PAGE', '')}{link}"
-    text, html = "\n".join(render_markdown(found)), "".join(_html(found, short=True))
-    return f"{hide(text)}\n\n[{words}]({address})", f'{hide(html)}<p><a href="{address}">{words}</a></p>'
+def _render_forum_post(report: Report, chart: OutageChart | None, mask: Callable[[str], str]) -> tuple[str, str]:
+    """Return the report as Markdown and as HTML, with a link to the analyzer that includes the chart if there is one.
+
+    `mask` replaces private names in the text and in the link.
+    """
+    url, label = os.environ.get("TOTEMVIZ_PAGE", "") + ANALYZER_PAGE, "Analyzed with totemviz"
+    if chart is not None:
+        content = mask(msgspec.json.encode((report.headline, chart)).decode())
+        url += CHART_FRAGMENT + base64.urlsafe_b64encode(zlib.compress(content.encode(), 9)).decode()
+        label = "View the timeline of this outage"
+    markdown, html = "\n".join(render_markdown(report)), "".join(_render_report(report, short=True))
+    return f"{mask(markdown)}\n\n[{label}]({url})", f'{mask(html)}<p><a href="{url}">{label}</a></p>'
 
 
-def as_html(text: str) -> str:
-    """A sentence for a page: what stands between backticks is to be typed."""
+def _render_report(report: Report, *, short: bool = False) -> Iterator[str]:
+    """Yield the HTML of a report. The advice comes first, because it is the most urgent part during an outage."""
+    yield f"<h2>{_render_inline(report.headline)}</h2>"
+    for section in sorted(report.iter_sections(short=short), key=lambda section: section.key != "advice"):
+        if section.is_prose and section.items:
+            yield from (f"<p>{_render_inline(item.text)}</p>" for item in section.items)
+            continue
+        if section.title:
+            yield f"<h3>{escape(section.title)}</h3>"
+        yield "<ul>"
+        for item in section.items:
+            timestamp = f"<time>{escape(item.prefix)}</time> " if item.prefix.strip("-") else ""
+            yield f"<li>{timestamp}{_render_inline(item.text)}{_render_preformatted(item.lines)}</li>"
+        yield f"</ul>{_render_preformatted(section.table)}"
+
+
+def _render_inline(text: str) -> str:
+    """Escape text for HTML, and turn the parts in backticks into `<code>` elements."""
     return re.sub("`([^`]+)`", r"<code>\1</code>", escape(text))
 
 
-def _html(found: Report, *, short: bool = False) -> Iterator[str]:
-    """What to do comes first: who was woken up at night reads no further."""
-    yield f"<h2>{as_html(found.headline)}</h2>"
-    for section in sorted(found.iter_sections(short=short), key=lambda section: section.key != "advice"):
-        if section.is_prose and section.items:
-            yield from (f"<p>{as_html(item.text)}</p>" for item in section.items)
-            continue
-        yield f"<h3>{escape(section.title)}</h3><ul>" if section.title else "<ul>"
-        for item in section.items:
-            mark = f"<time>{escape(item.prefix)}</time> " if item.prefix.strip("-") else ""
-            lines = "\n".join(item.lines)
-            yield f"<li>{mark}{as_html(item.text)}{f'<pre>{escape(lines)}</pre>' if lines else ''}</li>"
-        table = "\n".join(section.table)
-        yield f"</ul>{f'<pre>{escape(table)}</pre>' if table else ''}"
+def _render_preformatted(lines: Sequence[str]) -> str:
+    text = "\n".join(lines)
+    return f"<pre>{escape(text)}</pre>" if text else ""

@@ -24,16 +24,16 @@ CENTER_X, CENTER_Y = 210, 128
 RING_RADIUS, NODE_RADIUS, FILE_RADIUS = 84, 13, 48
 
 
-def render_ring(view: ClusterState, now_ns: int) -> str:
+def render_ring(state: ClusterState, now_ns: int) -> str:
     """Return an `<svg>` element that shows the nodes, rings, link faults, tokens, and written files."""
-    nodeids = sorted(view.nodes)
+    nodeids = sorted(state.nodes)
     shapes = (
         f'<circle class="outline" cx="{CENTER_X}" cy="{CENTER_Y}" r="{RING_RADIUS}"/>',
-        *_draw_arcs(view, nodeids),
-        *_draw_link_faults(view, nodeids),
-        *(_draw_node(view, nodeids, nodeid, now_ns) for nodeid in nodeids),
-        *_draw_tokens(view, nodeids),
-        *_draw_files(view, nodeids),
+        *_draw_arcs(state, nodeids),
+        *_draw_link_faults(state, nodeids),
+        *(_draw_node(state, nodeids, nodeid, now_ns) for nodeid in nodeids),
+        *_draw_tokens(state, nodeids),
+        *_draw_files(state, nodeids),
     )
     return f'<svg class="ring" viewBox="0 0 {WIDTH} {HEIGHT}" aria-hidden="true">{"".join(shapes)}</svg>'
 
@@ -44,19 +44,19 @@ def _position(index: float, count: int, radius: float = RING_RADIUS) -> tuple[fl
     return round(CENTER_X + radius * math.cos(angle), 1), round(CENTER_Y + radius * math.sin(angle), 1)
 
 
-def _draw_arcs(view: ClusterState, nodeids: list[int]) -> Iterator[str]:
+def _draw_arcs(state: ClusterState, nodeids: list[int]) -> Iterator[str]:
     """Yield an arc between each pair of adjacent nodes that are in the same ring."""
-    for members in rings([*view.nodes.values()]).values():
+    for members in rings([*state.nodes.values()]).values():
         for first, second in pairwise(map(nodeids.index, [*members, members[0]])):
             if (second - first) % len(nodeids) == 1:
                 (x1, y1), (x2, y2) = _position(first, len(nodeids)), _position(second, len(nodeids))
                 yield f'<path class="arc" d="M{x1} {y1}A{RING_RADIUS} {RING_RADIUS} 0 0 1 {x2} {y2}"/>'
 
 
-def _draw_link_faults(view: ClusterState, nodeids: list[int]) -> Iterator[str]:
+def _draw_link_faults(state: ClusterState, nodeids: list[int]) -> Iterator[str]:
     """Yield a cross for each link that is down, and a label for each link that loses packets."""
     count = len(nodeids)
-    for pair, link in {tuple(sorted(pair)): link for pair, link in sorted(view.cut_links.items())}.items():
+    for pair, link in {tuple(sorted(pair)): link for pair, link in sorted(state.cut_links.items())}.items():
         first, second = map(nodeids.index, pair)
         wraps_around = 2 * (second - first) > count
         x, y = _position((first + second + count * wraps_around) / 2, count)
@@ -66,28 +66,28 @@ def _draw_link_faults(view: ClusterState, nodeids: list[int]) -> Iterator[str]:
             yield f'<text class="warning" text-anchor="middle" x="{x}" y="{y + 18}">{link.loss_percent:g}% loss</text>'
 
 
-def _draw_tokens(view: ClusterState, nodeids: list[int]) -> Iterator[str]:
+def _draw_tokens(state: ClusterState, nodeids: list[int]) -> Iterator[str]:
     """Yield a diamond for the token of each ring."""
-    for members in rings([*view.nodes.values()]).values():
-        ring_id = view.nodes[members[0]].ring_id
-        token = view.token if ring_id is None else view.tokens.get(ring_id, view.token)
+    for members in rings([*state.nodes.values()]).values():
+        ring_id = state.nodes[members[0]].ring_id
+        token = state.token if ring_id is None else state.tokens.get(ring_id, state.token)
         if token.node in nodeids and token.status in ("at", "held", "flying", "waiting"):
             x, y = _position(nodeids.index(token.node) + 0.5 * (token.status == "flying"), len(nodeids))
             yield f'<path class="token" transform="translate({x} {y})" d="M0-10l10 10L0 10l-10-10z"/>'
 
 
-def _draw_node(view: ClusterState, nodeids: list[int], nodeid: int, now_ns: int) -> str:
-    """Return a node with its label, and with its watchdog countdown if it is about to be fenced."""
-    node = view.nodes[nodeid]
+def _draw_node(state: ClusterState, nodeids: list[int], nodeid: int, now_ns: int) -> str:
+    """Return a node with its label and its watchdog countdown."""
+    node = state.nodes[nodeid]
     x, y = _position(nodeids.index(nodeid), len(nodeids))
     css_class, status = _describe_node(node, now_ns)
     shapes = f'<circle class="node {css_class}" cx="{x}" cy="{y}" r="{NODE_RADIUS}"/>'
     if (countdown := get_watchdog_countdown(node, now_ns)) is not None:
         shapes += (
-            f'<circle class="countdown" cx="{x}" cy="{y}" r="{NODE_RADIUS + 6}" pathLength="{WATCHDOG_RESET_NS // SECOND}" '
-            f'transform="rotate(-90 {x} {y})" stroke-dasharray="{countdown.left_ns // SECOND} 99"/>'
+            f'<circle class="countdown" cx="{x}" cy="{y}" r="{NODE_RADIUS + 6}" transform="rotate(-90 {x} {y})" '
+            f'pathLength="{WATCHDOG_RESET_NS // SECOND}" stroke-dasharray="{countdown.left_ns // SECOND} 99"/>'
         )
-    guests = [guest for guest in view.guests.values() if nodeid in (guest.runs_on or (guest.home,))]
+    guests = [guest for guest in state.guests.values() if nodeid in (guest.runs_on or (guest.home,))]
     running = " ".join(format_guest(guest.name) for guest in guests if guest.runs_on)
     stopped = " ".join(format_guest(guest.name) for guest in guests if not guest.runs_on)
     details = [("warning", status), ("detail", running), ("warning", stopped and f"{stopped} stopped")]
@@ -121,14 +121,14 @@ def _describe_node(node: NodeSnapshot, now_ns: int) -> tuple[str, str]:
     return ("failing", "no quorum") if node.quorate is False else ("", "")
 
 
-def _draw_files(view: ClusterState, nodeids: list[int]) -> Iterator[str]:
+def _draw_files(state: ClusterState, nodeids: list[int]) -> Iterator[str]:
     """Yield an icon for each written file at each node that has it. The icon is underlined once the file is on disk."""
     writes_by_path: dict[str, list[WriteProgress]] = {}
-    for _, write in sorted(view.writes.items()):
+    for _, write in sorted(state.writes.items()):
         if write.write > 0 and not write.failed:
             writes_by_path.setdefault(write.path, []).append(write)
     for index, nodeid in enumerate(nodeids):
-        if view.nodes[nodeid].state in ("DOWN", "STARTING"):
+        if state.nodes[nodeid].state in ("DOWN", "STARTING"):
             continue
         x, y = _position(index, len(nodeids), FILE_RADIUS)
         for column, writes in enumerate(writes_by_path.values()):

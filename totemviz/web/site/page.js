@@ -1,63 +1,62 @@
-// Every page: its text is there at once, the program comes behind it and takes over when it is wanted.
+// The script of every page. It loads the simulator and the log analyzer only when they are needed.
 const { body } = document;
-let program; // once somebody may want it
+let app; // A promise for the simulator, which is set when it starts to load.
 
-/** Beside the button, or at the edge of the window while the program comes. */
-function status(text) {
+function showStatus(text) {
     Object.assign(document.getElementById("status"), { textContent: text, className: text && "loading" });
 }
 
-/** `#lesson=domino`, `#run=…` say what `totemviz lesson domino` and so on say in a terminal. */
-function order(hash) {
-    const [, what, which] = hash.match(/^#(lesson|run|play|resume)\b=?(.*)/) ?? [];
-    return what && ({ play: [], resume: ["--resume"] }[what] ?? [what, which].filter(Boolean)); // else the text is wanted
+/**
+ * Return the command-line arguments for a URL fragment, or undefined if it doesn't open the simulator.
+ * For example, `#lesson=domino` is equivalent to `totemviz lesson domino`.
+ */
+function parseCommand(hash) {
+    const [, name, argument] = hash.match(/^#(lesson|run|play|resume)\b=?(.*)/) ?? [];
+    return name && ({ play: [], resume: ["--resume"] }[name] ?? [name, argument].filter(Boolean));
 }
 
-function load(hash) {
-    program ??= import("./program.js").then(async ({ start }) => start(hash, order(hash)));
-    return program;
+function loadApp(hash) {
+    app ??= import("./app.js").then(({ start }) => start(hash, parseCommand(hash)));
+    return app;
 }
 
-/** What the address says is on the screen: the text, or the program with this in it. */
-async function follow() {
+const loadAnalyzer = () => import("./analyzer.js");
+
+/** Show the simulator or the static page, depending on the URL. */
+async function route() {
     const { hash } = location;
-    const wanted = order(hash);
-    if (wanted) {
-        status("The program is on its way: 8 MB the first time.");
-        (await load(hash)).show(hash, { command: wanted });
-    } else if (program) {
-        status("");
-        (await program).hide();
+    const command = parseCommand(hash);
+    if (command) {
+        showStatus("Loading the simulator. The first visit downloads about 8 MB.");
+        (await loadApp(hash)).show(hash, { command });
+    } else if (app) {
+        showStatus("");
+        (await app).hide();
     }
 }
 
-const reports = () => import("./report.js");
-
-async function openInCockpit(files) {
-    if (!order(location.hash)) history.pushState(null, "", "#play");
-    (await load("#play")).show(location.hash, { files });
+async function openInSimulator(files) {
+    if (!parseCommand(location.hash)) history.pushState(null, "", "#play");
+    (await loadApp("#play")).show(location.hash, { files });
 }
 
-/** Files of an admin, or a text: what happened is told on the page, captures and runs open in the cockpit. */
-async function read(files) {
-    const given = files.map(async file => ({ name: file.name, content: await file.arrayBuffer() }));
-    if (order(location.hash)) {
-        history.pushState(null, "", location.pathname); // the report is text; Back leads to the program again
-        await follow();
+/** Analyze the files that the user has dropped or selected. Captures and saved runs open in the simulator. */
+async function openFiles(fileList) {
+    const reads = [...fileList].map(async file => ({ name: file.name, content: await file.arrayBuffer() }));
+    if (parseCommand(location.hash)) {
+        // The report is part of the static page. The browser's Back button returns to the simulator.
+        history.pushState(null, "", location.pathname);
+        await route();
     }
-    const found = await Promise.all(given);
-    if (!(await (await reports()).report(found, openInCockpit))) openInCockpit(found);
+    const files = await Promise.all(reads);
+    (await loadAnalyzer()).analyze(files, openInSimulator);
 }
 
-if (typeof WebAssembly !== "object" || typeof DecompressionStream !== "function") {
-    status("This browser is too old, or has WebAssembly switched off. Open this page in another one.");
-} else {
-    const start = document.getElementById("start"); // but for the page about files
-    addEventListener("popstate", follow); // links within the page, too
+function handleFileInput() {
     addEventListener("change", ({ target }) => {
         if (target.type !== "file" || !target.files.length) return;
-        read([...target.files]);
-        target.value = ""; // so that the same file can be chosen again
+        openFiles(target.files);
+        target.value = ""; // Otherwise, selecting the same file again wouldn't fire an event.
     });
     addEventListener("dragover", event => {
         event.preventDefault();
@@ -67,21 +66,39 @@ if (typeof WebAssembly !== "object" || typeof DecompressionStream !== "function"
     addEventListener("drop", event => {
         event.preventDefault();
         body.classList.remove("dropping");
-        if (event.dataTransfer.files.length) read([...event.dataTransfer.files]);
+        if (event.dataTransfer.files.length) openFiles(event.dataTransfer.files);
     });
-    const pasted = document.getElementById("pasted"); // only on the page about files
-    let pause;
-    pasted?.addEventListener("input", () => {
-        clearTimeout(pause);
-        pause = setTimeout(async () => {
-            const text = pasted.value.trim();
-            if (text) (await reports()).report([{ name: `${text}\n` }], openInCockpit);
+}
+
+/** Analyze the text area whenever the user stops typing. */
+function handlePastedText(textArea) {
+    let timer;
+    textArea.addEventListener("input", () => {
+        const analyzer = loadAnalyzer(); // Start loading immediately, because that takes a second or two.
+        clearTimeout(timer);
+        timer = setTimeout(async () => {
+            const text = textArea.value.trim();
+            // Python treats a name that ends with a line break as literal text.
+            if (text) (await analyzer).analyze([{ name: `${text}\n` }], openInSimulator);
         }, 500);
     });
-    pasted?.addEventListener("input", reports, { once: true }); // it takes a second or two to be ready
-    // 8 MB are for who is about to begin, not for who reads.
-    start?.addEventListener("pointerenter", () => setTimeout(() => start.matches(":hover") && load("#play"), 200));
-    follow();
-    const [, seen] = location.hash.match(/^#seen=([\w=-]+)/) ?? []; // what somebody's log told: a link to its film
-    if (seen) reports().then(({ report }) => report([{ name: seen }], openInCockpit, "shared"));
+}
+
+if (typeof WebAssembly !== "object" || typeof DecompressionStream !== "function") {
+    showStatus("This site needs a recent browser with WebAssembly enabled. Update your browser, or try a different one.");
+} else {
+    addEventListener("popstate", route); // This also fires for links within the page.
+    handleFileInput();
+    const textArea = document.getElementById("pasted");
+    if (textArea) handlePastedText(textArea);
+
+    // Preload the simulator while the pointer rests on the start button.
+    const startButton = document.getElementById("start");
+    startButton?.addEventListener("pointerenter", () => {
+        setTimeout(() => startButton.matches(":hover") && loadApp("#play"), 200);
+    });
+
+    route();
+    const [, sharedChart] = location.hash.match(/^#outage=([\w=-]+)/) ?? [];
+    if (sharedChart) loadAnalyzer().then(({ showSharedChart }) => showSharedChart(sharedChart));
 }

@@ -1,62 +1,71 @@
-// Python in a worker, with its packages out of a pack (packing.py) instead of a disk.
-import "./pyodide.asm.js"; // which that one would ask for late
+// Starts Pyodide in a worker, and loads Python modules from the bundles that bundler.py describes.
+import "./pyodide.asm.js"; // Pyodide would request this file much later.
 import { loadPyodide } from "./pyodide.js";
 
+const GZIP_WBITS = 31; // This value makes zlib expect a gzip header.
+const bundleUrl = name => new URL(`${name}.bundle`, import.meta.url);
 let FS, python;
 
-/** `tell` hears which part has come. */
-export async function fetchPack(name, tell = () => {}) {
-    const response = await fetch(new URL(`${name}.pack`, import.meta.url));
+/** Download and decompress a bundle. `onProgress` receives the downloaded fraction. */
+export async function fetchBundle(name, onProgress = () => {}) {
+    const response = await fetch(bundleUrl(name));
     if (!response.ok) throw new Error(`${response.url}: ${response.status}`);
-    const size = Number(response.headers.get("content-length")) || Infinity; // which not every host tells
-    let come = 0;
-    const counted = new TransformStream({
-        transform(part, next) {
-            tell((come += part.length) / size);
-            next.enqueue(part);
+    const totalBytes = Number(response.headers.get("content-length")) || Infinity; // Not every server sends the length.
+    let receivedBytes = 0;
+    const counter = new TransformStream({
+        transform(chunk, controller) {
+            receivedBytes += chunk.length;
+            onProgress(receivedBytes / totalBytes);
+            controller.enqueue(chunk);
         },
     });
-    return new Response(response.body.pipeThrough(counted).pipeThrough(new DecompressionStream("gzip"))).arrayBuffer();
+    return new Response(response.body.pipeThrough(counter).pipeThrough(new DecompressionStream("gzip"))).arrayBuffer();
 }
 
-/** Write the files of a pack where they belong, and say how many; packing.py has the format. */
-export function unpack(buffer) {
-    let at = 4 + new DataView(buffer).getUint32(0, true);
-    const sizes = JSON.parse(new TextDecoder().decode(new Uint8Array(buffer, 4, at - 4)));
+/** Write the files of a bundle to Python's file system, and return the number of files. */
+export function unpackBundle(buffer) {
+    const indexLength = new DataView(buffer).getUint32(0, true);
+    const sizes = JSON.parse(new TextDecoder().decode(new Uint8Array(buffer, 4, indexLength)));
+    let offset = 4 + indexLength;
     for (const [path, size] of Object.entries(sizes)) {
         FS.mkdirTree(path.slice(0, path.lastIndexOf("/")));
-        FS.writeFile(path, new Uint8Array(buffer, at, size), { canOwn: true });
-        at += size;
+        FS.writeFile(path, new Uint8Array(buffer, offset, size), { canOwn: true });
+        offset += size;
     }
     return Object.keys(sizes).length;
 }
 
-/** A module is imported that is not here yet: Python waits. gzip itself may be one; zlib is part of Python. */
-function fetchNow(name) {
+/** Load a bundle synchronously, during an import. This uses zlib, because the gzip module might be in the bundle. */
+function loadBundleSync(name) {
     const request = new XMLHttpRequest();
-    request.open("GET", new URL(`${name}.pack`, import.meta.url), false);
+    request.open("GET", bundleUrl(name), false);
     request.responseType = "arraybuffer";
     request.send();
-    const bytes = python.pyimport("zlib").decompress(python.toPy(request.response), 31).toJs();
-    unpack(bytes.buffer.slice(bytes.byteOffset, bytes.byteOffset + bytes.byteLength));
+    const bytes = python.pyimport("zlib").decompress(python.toPy(request.response), GZIP_WBITS).toJs();
+    unpackBundle(bytes.buffer.slice(bytes.byteOffset, bytes.byteOffset + bytes.byteLength));
 }
 
-/** Python that has what is in `pack`, and fetches other modules when they are imported; `prepare` fills its disk before. */
-export async function startPython(pack, env = {}, prepare = () => {}) {
-    let count, told = 0;
-    const tell = share => {
-        if (share > told + 0.01) postMessage({ loaded: (told = share) });
+/** Start Python with the modules of one bundle. `prepareFileSystem` runs before the interpreter starts. */
+export async function startPython(bundleName, env = {}, prepareFileSystem = () => {}) {
+    let fileCount;
+    let reportedProgress = 0;
+    const reportProgress = progress => {
+        if (progress <= reportedProgress + 0.01) return;
+        reportedProgress = progress;
+        postMessage({ progress });
     };
-    const packed = fetchPack(pack, share => tell(share / 2)); // one half of the start; the other is to import it
+    // The download is the first half of the progress bar, and importing the modules is the second half.
+    const bundle = fetchBundle(bundleName, fraction => reportProgress(fraction / 2));
     python = await loadPyodide({
         stdLibURL: new URL("empty.zip", import.meta.url).href,
-        env: { PYTHONPATH: "/lib/python3.14:/program", ...env },
-        async fsInit(files) {
-            FS = files;
-            await prepare(files);
-            count = unpack(await packed);
+        env: { PYTHONPATH: "/lib/python3.14:/app", ...env },
+        async fsInit(fileSystem) {
+            FS = fileSystem;
+            await prepareFileSystem(fileSystem);
+            fileCount = unpackBundle(await bundle);
         },
     });
-    python.pyimport("totemviz.web.bundler").latecomers(fetchNow, imported => tell(0.5 + imported / count / 2));
+    const onImport = moduleCount => reportProgress(0.5 + moduleCount / fileCount / 2);
+    python.pyimport("totemviz.web.bundler").install_bundle_finder(loadBundleSync, onImport);
     return python;
 }

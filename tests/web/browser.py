@@ -1,0 +1,203 @@
+"""Drives the website in a real browser, by touch or by keyboard.
+
+`python -m tests.web.browser --help` shows how to play lessons at any window size and measure how long they take.
+"""
+
+from __future__ import annotations
+
+import shutil
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from itertools import chain, cycle, permutations
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from threading import Thread
+from typing import Any
+
+import click
+
+from totemviz.lessons.catalog import find_lesson
+from totemviz.web.build import build_site
+from totemviz.web.server import create_server
+
+CHROMIUM = next(filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None)
+TIMEOUT_S = 90
+LESSON_TIMEOUT_S = 300
+SITE_URL = "https://example.org/sub/"
+
+READ_TERMINAL_JS = """(() => {
+    const buffer = globalThis.totemviz?.terminal.buffer.active;
+    const lines = Array.from({ length: buffer ? buffer.length : 0 }, (_, row) => buffer.getLine(row));
+    return lines.slice(buffer?.viewportY).map(line => line.translateToString(true)).join("\\n");
+})()"""
+
+READ_PANELS_JS = """lessonOnly => [...document.querySelectorAll(lessonOnly ? "#lesson" : "#lesson, #dialog, #headline")]
+    .map(element => element.innerHTML).join()"""
+
+OPEN_TASK_SELECTOR = "body:has(#dialog[hidden]) #lesson > div + div > :not(.done)"
+ACTION_SELECTORS = (
+    "#dialog [data-key=enter]",
+    "body:has(#dialog[hidden]) .choice",
+    f"{OPEN_TASK_SELECTOR} [data-key]:not([data-key=F], [data-key=x])",
+    "body:has(#dialog[hidden]) #lesson [data-key=H]",
+)
+"""The buttons that advance a lesson, by priority. The fault menu is skipped, because a hint injects the fault."""
+
+SPEED_UP_SELECTOR = f"{OPEN_TASK_SELECTOR} [data-key=plus]"
+
+MAX_POLLS_BY_KEY = {"space": 300, "enter": 75, "W": 75}
+"""How many times to poll for the effect of a slow key. Pressing it again too early could start the next lesson."""
+DEFAULT_MAX_POLLS = 15
+
+BROWSER_KEY_NAMES = {
+    "enter": "Enter",
+    "right": "ArrowRight",
+    "left": "ArrowLeft",
+    "escape": "Escape",
+    "space": " ",
+    "plus": "+",
+}
+"""The browser's name for each Textual key name that differs."""
+
+
+class BrowserUser:
+    """A simulated user of a Playwright page."""
+
+    def __init__(self, page: Any, *, uses_keyboard: bool = False) -> None:
+        self.page = page
+        self.uses_keyboard = uses_keyboard
+        self.press_count = 0
+        self.requested_urls: list[str] = []
+        page.context.on("request", lambda request: self.requested_urls.append(request.url))
+        page.set_default_timeout(TIMEOUT_S * 1000)
+
+    @property
+    def visible_text(self) -> str:
+        """The text of the terminal, followed by the text of the page."""
+        return f"{self.page.evaluate(READ_TERMINAL_JS)}\n{self.page.inner_text('body')}"
+
+    def wait_for_text(self, *texts: str) -> None:
+        """Wait until at least one of the texts is visible."""
+        deadline_s = time.monotonic() + TIMEOUT_S
+        while not any(text in self.visible_text for text in texts):
+            assert time.monotonic() < deadline_s, f"none of {texts} appeared in:\n{self.visible_text}"
+            time.sleep(0.1)
+
+    def press(self, *keys: str) -> None:
+        for key in keys:
+            self.page.keyboard.press(key)
+
+    def complete_lesson(self, name: str) -> None:
+        """Finish the open lesson by pressing the buttons that it offers, and by asking for hints if there are none."""
+        from playwright.sync_api import expect
+
+        lesson = find_lesson(name)
+        title = f"{lesson.summary} · totemviz"
+        expect(self.page).to_have_title(title, timeout=TIMEOUT_S * 1000)
+        done_text, deadline_s = f"“{lesson.title}” is done", time.monotonic() + LESSON_TIMEOUT_S
+        attempts: dict[str, Iterator[int]] = {}  # The answers to try for each question, in every order.
+        # If the title changes, the next lesson has started.
+        while done_text not in self.page.inner_text("#lesson") and self.page.title() == title:
+            assert time.monotonic() < deadline_s, self.visible_text
+            if self.page.is_visible("#field-time") and not self.page.input_value("#field-time"):
+                self.press(*"60") if self.uses_keyboard else self.page.fill("#field-time", "60")
+            buttons = next(filter(None, (self.page.locator(selector).all() for selector in ACTION_SELECTORS)), [])
+            if not buttons:  # The simulation is still running.
+                time.sleep(0.1)
+                continue
+            question = "".join(self.page.locator("#lesson .question").all_inner_texts())
+            count = len(buttons) if question else 1
+            orders = permutations(range(count), max(1, count - 1))  # In an ordering question, the last item is implied.
+            button = buttons[next(attempts.setdefault(question, cycle(chain(*orders)))) % len(buttons)]
+            if done_text not in self.page.inner_text("#lesson"):
+                self._activate_and_wait(button)
+
+    def _activate_and_wait(self, button: Any) -> None:
+        """Press a button and wait until the page has changed and settled. Speed up playback if the task offers that."""
+        from playwright.sync_api import Error
+
+        with suppress(Error):  # The button might have disappeared.
+            key = button.get_attribute("data-key", timeout=3000) or ""
+            starts_playback = key == "space"  # During playback, the headline changes all the time.
+            initial = current = self.page.evaluate(READ_PANELS_JS, starts_playback)
+            self._activate(button)
+            for poll in range(1, MAX_POLLS_BY_KEY.get(key, DEFAULT_MAX_POLLS)):
+                time.sleep(0.2)
+                previous, current = current, self.page.evaluate(READ_PANELS_JS, starts_playback)
+                if initial != current == previous:
+                    return
+                for speed_up in self.page.locator(SPEED_UP_SELECTOR).all() if poll % 10 == 0 else ():
+                    self._activate(speed_up)
+
+    def _activate(self, button: Any) -> None:
+        self.press_count += 1
+        if self.uses_keyboard:
+            key = button.get_attribute("data-key", timeout=3000)
+            self.press(BROWSER_KEY_NAMES.get(key, key))
+        else:
+            button.tap(timeout=3000)
+
+
+@contextmanager
+def serve(directory: Path) -> Iterator[str]:
+    """Serve a directory in a background thread, and yield its URL."""
+    with create_server(directory) as server:
+        Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
+        try:
+            yield f"http://127.0.0.1:{server.server_port}/"
+        finally:
+            server.shutdown()
+
+
+@contextmanager
+def open_site(
+    directory: Path, size: tuple[int, int] = (390, 844), *, uses_keyboard: bool = False, firefox: str = ""
+) -> Iterator[BrowserUser]:
+    """Open the site in a browser, and check afterward that no request went to another host.
+
+    If `directory` doesn't exist, the site is built there first. `firefox` is the path of a Firefox executable to use
+    instead of Chromium.
+    """
+    from playwright.sync_api import sync_playwright
+
+    if not directory.exists():
+        build_site(directory, SITE_URL)
+    device = {"viewport": {"width": size[0], "height": size[1]}, "has_touch": not uses_keyboard}
+    with serve(directory) as url, sync_playwright() as playwright, TemporaryDirectory() as profile:
+        if firefox:
+            browser = playwright.firefox.launch(executable_path=firefox, channel="moz-firefox")
+            context = browser.new_context(base_url=url, **device)
+        else:
+            context = playwright.chromium.launch_persistent_context(
+                profile,
+                executable_path=CHROMIUM,
+                args=["--no-sandbox", "--disable-gpu", "--disable-software-rasterizer"],
+                permissions=["clipboard-read", "clipboard-write"],
+                base_url=url,
+                **device,
+            )
+        user = BrowserUser((context.pages or [context.new_page()])[0], uses_keyboard=uses_keyboard)
+        yield user
+        context.close()
+    assert [request for request in user.requested_urls if not request.startswith((url, f"blob:{url}", "about:"))] == []
+
+
+@click.command()
+@click.argument("lessons", nargs=-1, required=True)
+@click.option("--site", type=click.Path(path_type=Path), required=True, help="The site. It is built if it's missing.")
+@click.option("--size", type=(int, int), default=(390, 844), help="The width and height of the window in pixels.")
+@click.option("--keys", is_flag=True, help="Use only the keyboard instead of touch.")
+@click.option("--firefox", default="", help="The path of a Firefox executable that supports WebDriver BiDi.")
+def main(lessons: tuple[str, ...], site: Path, size: tuple[int, int], keys: bool, firefox: str) -> None:
+    """Play lessons to the end in a browser, and print how long each one took."""
+    with open_site(site, size, uses_keyboard=keys, firefox=firefox) as user:
+        for lesson in lessons:
+            user.press_count, started_s = 0, time.monotonic()
+            user.page.goto(f"#lesson={lesson}")
+            user.complete_lesson(lesson)
+            print(f"{lesson}: {user.press_count} presses in {time.monotonic() - started_s:.0f} s", flush=True)
+
+
+if __name__ == "__main__":
+    main()

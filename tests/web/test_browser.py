@@ -1,0 +1,181 @@
+"""Builds the website and uses it in Chromium.
+
+All checks share one browser session, because building and starting the site takes a long time. The test is skipped if
+its tools, which aren't part of the `test` extra, are missing.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import importlib.util
+import re
+import shutil
+import time
+from pathlib import Path
+
+import pytest
+
+from tests.commands import run_totemviz
+from tests.replay.test_crypto import write_encrypted_capture
+from tests.web.browser import CHROMIUM, TIMEOUT_S, BrowserUser, open_site, serve
+from totemviz.lessons.catalog import find_lesson
+from totemviz.web.build import RELEASE_GLOB
+
+REQUIREMENTS = {
+    "chromium": CHROMIUM,
+    "node": shutil.which("node"),
+    "npm": shutil.which("npm"),
+    "pip install '.[page]'": importlib.util.find_spec("pip") and importlib.util.find_spec("playwright"),
+}
+MISSING_REQUIREMENTS = [name for name, is_available in REQUIREMENTS.items() if not is_available]
+EXAMPLE_LOGS = Path(__file__).parents[1] / "diagnosis" / "incident" / "stories"
+FREE_PLAY_SELECTOR = ".running:not(:has(#lesson > *)) #toolbar"
+
+DROP_FILE_JS = """([name, text]) => {
+    const dataTransfer = new DataTransfer();
+    dataTransfer.items.add(new File([text], name));
+    document.body.dispatchEvent(new DragEvent("drop", { dataTransfer, bubbles: true, cancelable: true }));
+}"""
+READ_CLIPBOARD_JS = """async () => {
+    const [item] = await navigator.clipboard.read();
+    return Promise.all(["text/plain", "text/html"].map(async type => (await item.getType(type)).text()));
+}"""
+FETCH_CACHED_RELEASE_JS = """async () => {
+    const [release] = (await (await caches.match(".")).text()).match(/totemviz-\\w+/);
+    return (await fetch(`${release}/pyodide.asm.wasm`)).ok;
+}"""
+
+
+@pytest.mark.skipif(bool(MISSING_REQUIREMENTS), reason=f"needs {', '.join(MISSING_REQUIREMENTS)}")
+def test_site_works_in_chromium(tmp_path: Path) -> None:
+    with open_site(tmp_path / "site") as user:
+        check_lesson_on_a_phone(user)
+        user.page.set_viewport_size({"width": 1280, "height": 800})
+        check_lesson_by_keyboard(user)
+        check_sharing_and_resuming(user)
+        check_keyboard_can_leave_the_terminal(user)
+        check_captures_and_downloads(user, tmp_path)
+        check_log_analyzer(user, tmp_path)
+        check_updates_and_offline_use(user, tmp_path / "site")
+
+
+def check_lesson_on_a_phone(user: BrowserUser) -> None:
+    page = user.page
+    page.goto(".")
+    assert page.locator("figure svg >> text=reset in").is_visible()
+    assert {url.rpartition("/")[2] for url in user.requested_urls} == {"", "page.css", "page.js"}
+    page.tap("[href='#lesson=rebooted']")
+    page.wait_for_selector(".running")
+    assert not [url for url in user.requested_urls if re.search("(rare|analyzer)[.]bundle", url)]
+    user.complete_lesson("rebooted")
+    page.go_back()
+    page.wait_for_selector("figure svg:visible")
+    assert not page.inner_text("#status"), "the loading message is gone"
+    page.tap("#start")
+    page.wait_for_selector(FREE_PLAY_SELECTOR)
+    assert page.locator("#toolbar").bounding_box()["y"] > 600, "the toolbar is at the bottom of the screen"
+
+
+def check_lesson_by_keyboard(user: BrowserUser) -> None:
+    first_step, second_step, *_ = find_lesson("domino").steps
+    user.page.goto("#lesson=domino")
+    user.wait_for_text(first_step.title)
+    user.press("x")
+    user.wait_for_text("what shall happen?")
+    user.press("s", "Enter")  # The fault menu preselects the node that the task mentions.
+    user.wait_for_text("enter goes on")
+    user.press("Enter")
+    user.wait_for_text(second_step.title)
+
+
+def check_sharing_and_resuming(user: BrowserUser) -> None:
+    page = user.page
+    page.evaluate("Object.defineProperty(navigator, 'clipboard', { configurable: true })")  # Imitate plain HTTP.
+    user.press("6", "s")
+    user.wait_for_text("#run=")
+    page.goto(page.evaluate("delete navigator.clipboard, navigator.clipboard.readText()"))
+    page.wait_for_selector(FREE_PLAY_SELECTOR)
+    user.wait_for_text("W: what if it had not been?")
+    user.press("w")
+    user.wait_for_text("write a file below")
+    user.press("Enter")
+    user.wait_for_text("shows what comes of it")
+    page.click("text=Resume a session")
+    user.wait_for_text("you: write", "You: write")
+    page.goto("#lesson=domino")
+    user.wait_for_text(find_lesson("domino").steps[1].title)
+
+
+def check_keyboard_can_leave_the_terminal(user: BrowserUser) -> None:
+    page = user.page
+    page.evaluate("totemviz.terminal.focus()")
+    assert "F6" in page.text_content(f"#{page.get_attribute(':focus', 'aria-describedby')}")
+    user.press("F6")
+    assert page.inner_text(":focus") == "◀ Back"
+    user.press("Tab", "Tab", "Shift+Tab")
+    assert page.inner_text(":focus") == "Step ▶"
+    user.press("F6")
+    assert page.locator("#terminal :focus").count() == 1
+
+
+def check_captures_and_downloads(user: BrowserUser, directory: Path) -> None:
+    page = user.page
+    key = b"".join(hashlib.sha256(bytes([index])).digest() for index in range(8))
+    (directory / "authkey").write_bytes(key)
+    page.set_input_files(
+        "#files", [write_encrypted_capture(directory / "ring.pcap", keys=(key,) * 4), directory / "authkey"]
+    )
+    user.wait_for_text("ring.pcap")
+
+    command = ["run", "--headless", "--for", "10s", "--out", "run.jsonl"]
+    with page.expect_download() as download:
+        page.evaluate("command => totemviz.run({ command })", command)
+    assert run_totemviz(*command, cwd=directory).returncode == 0
+    assert download.value.path().read_bytes() == (directory / "run.jsonl").read_bytes()
+
+
+def check_log_analyzer(user: BrowserUser, directory: Path) -> None:
+    page = user.page
+    page.evaluate(DROP_FILE_JS, ["pve1.log", (EXAMPLE_LOGS / "node-dies.log").read_text()])
+    page.click("text=Copy report and link")
+    page.wait_for_selector("text=Copied")
+    markdown, html = page.evaluate(READ_CLIPBOARD_JS)
+    assert all(page.inner_text("#report h2")[:30] in copied for copied in (markdown, html))
+    assert "11:02:04" in markdown
+    assert "alpha" not in markdown + html
+    with serve(directory) as other_url:
+        fetch_js = f"fetch('{other_url}', {{mode: 'no-cors'}}).then(() => 'sent', () => 'blocked')"
+        assert [scope.evaluate(fetch_js) for scope in (page, *page.workers)] == ["blocked"] * 3
+    page.click("text=Replay the timeline")
+    assert page.locator("#report figure .OFF").is_visible()
+    (link,) = re.findall('href="(.*?)"', html)
+    assert markdown.endswith(f"({link})")
+    wait_until_cached(user)  # Leaving the page would cancel the delayed registration of the service worker.
+
+    page.goto(link)
+    page.wait_for_selector("#report figure >> text=node-a")
+    page.fill("#pasted", "Mar 10 03:12:04 pve2 watchdog-mux[7]: client watchdog expired - disable watchdog updates")
+    page.wait_for_selector("#report h2 >> text=pve2")
+
+
+def wait_until_cached(user: BrowserUser) -> None:
+    deadline_s = time.monotonic() + TIMEOUT_S
+    while not user.page.evaluate("caches.match('.').then(Boolean)"):
+        assert time.monotonic() < deadline_s, "the service worker didn't cache the site"
+        time.sleep(0.1)
+
+
+def check_updates_and_offline_use(user: BrowserUser, site: Path) -> None:
+    page = user.page
+    (old_release,), new_name, index = site.glob(RELEASE_GLOB), f"totemviz-{'0' * 12}", site / "index.html"
+    assert not list(old_release.glob("*.mjs")), "nginx would send these files with the wrong MIME type"
+    old_release.rename(site / new_name)
+    index.write_text(index.read_text().replace(old_release.name, new_name))
+
+    request_count = len(user.requested_urls)
+    page.goto(".")
+    assert {url.split("/")[3] for url in user.requested_urls[request_count:] if "/totemviz-" in url} == {new_name}
+    page.context.set_offline(True)
+    assert page.evaluate(FETCH_CACHED_RELEASE_JS)
+    page.goto("analyze.html")
+    assert page.locator("#drop").is_visible()

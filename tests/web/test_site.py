@@ -1,0 +1,127 @@
+"""The parts of the website that can be tested without Node.js and a browser."""
+
+from __future__ import annotations
+
+import gzip
+import importlib
+import re
+import sys
+from contextvars import Context
+from http.client import HTTPConnection, HTTPMessage
+from pathlib import Path
+from urllib.parse import urlsplit
+from xml.etree import ElementTree as ET
+
+import pytest
+from click.testing import CliRunner
+
+from tests.tui.conftest import cockpit_at
+from tests.web.browser import SITE_URL, serve
+from totemviz.lessons.catalog import find_lesson, load_all_lessons
+from totemviz.session.session import Simulation
+from totemviz.sim.interventions import WriteFile
+from totemviz.sim.scenario import Scenario, build_cluster_conf
+from totemviz.tui.terminal.frame_throttle import EXIT_TIMEOUT_S, FrameThrottle
+from totemviz.units import SECOND, Duration
+from totemviz.web import bundler
+from totemviz.web.__main__ import main
+from totemviz.web.driver import BrowserDriver, dispatch_input
+from totemviz.web.html_mirror import render_page_state
+from totemviz.web.pages import render_pages
+from totemviz.web.ring_svg import render_ring
+
+
+@pytest.fixture(scope="module")
+def pages() -> dict[str, str]:
+    return render_pages(SITE_URL, "https://example.org/source")
+
+
+@pytest.mark.parametrize(("options", "message"), [([], "install Node.js"), (["--url", "example.org"], "valid URL")])
+def test_build_errors_are_one_line(
+    options: list[str], message: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("PATH", "")
+    result = CliRunner().invoke(main, [str(tmp_path), *options])
+    assert (result.exit_code, result.stderr.count("\n")) == (2, 1)
+    assert message in result.stderr
+
+
+def test_pages_are_small_and_listed_in_the_sitemap(pages: dict[str, str]) -> None:
+    html_by_url = {SITE_URL + name.removesuffix("index.html"): pages[name] for name in pages if name.endswith(".html")}
+    assert {*re.findall("<loc>(.*?)</loc>", pages["sitemap.xml"])} == {*html_by_url}
+    for url, html in html_by_url.items():
+        assert len(gzip.compress(html.encode())) <= (30_000 if url.endswith("paper.html") else 13_000)
+        assert f'<link rel="canonical" href="{url}">' in html
+
+
+def test_front_page_links_to_the_simulator_the_analyzer_and_every_lesson(pages: dict[str, str]) -> None:
+    links = set(re.findall('<a [^>]*href="(.*?)"', pages["index.html"]))
+    assert {"#play", "analyze.html"} <= links
+    assert {link for link in links if link.endswith(".html")} <= {*pages}
+    lessons = {find_lesson(link.removeprefix("#lesson=")).name for link in links if link.startswith("#lesson=")}
+    assert lessons == {*load_all_lessons(), "challenge-1"}
+
+
+def test_ring_shows_the_token_and_a_written_file_on_every_node() -> None:
+    scenario = Scenario(interventions=(WriteFile(at=Duration(3 * SECOND), node=1),))
+    simulation = Simulation(scenario, build_cluster_conf(scenario))
+    simulation.advance(4 * SECOND)
+    svg = ET.fromstring(render_ring(simulation.cursor.state, simulation.cursor_time_ns))
+    classes = [element.get("class", "").strip() for element in svg]
+    assert [classes.count(name) for name in ("node", "arc", "token", "file-0", "cross")] == [3, 3, 1, 3, 0]
+
+
+def http_get(url: str, **headers: str) -> tuple[int, HTTPMessage, bytes]:
+    """Return the status, headers, and undecoded body of a response. Underscores in header names become hyphens."""
+    parts = urlsplit(url)
+    connection = HTTPConnection(parts.netloc)
+    connection.request("GET", parts.path, headers={name.replace("_", "-"): value for name, value in headers.items()})
+    with connection.getresponse() as response:
+        return response.status, response.headers, response.read()
+
+
+def test_server_compresses_only_if_the_client_accepts_gzip(tmp_path: Path) -> None:
+    content = b"compressible " * 1000
+    for name in ("index.html", "python.wasm", "start.bundle"):
+        (tmp_path / name).write_bytes(content)
+    with serve(tmp_path) as url:
+        for path, content_type in (("", "text/html"), ("python.wasm", "application/wasm")):
+            _, headers, body = http_get(url + path, Accept_Encoding="br, gzip")
+            assert (headers["Content-Type"], headers["Content-Encoding"]) == (content_type, "gzip")
+            assert gzip.decompress(body) == content
+            assert http_get(url + path, Accept_Encoding="gzip", If_None_Match=headers["ETag"])[0] == 304
+        for path, encodings in (("python.wasm", "identity"), ("python.wasm", "gzip;q=0"), ("start.bundle", "gzip")):
+            _, headers, body = http_get(url + path, Accept_Encoding=encodings)
+            assert (headers["Content-Encoding"], body) == (None, content)
+        assert http_get(f"{url}missing.js", Accept_Encoding="gzip")[0] == 404
+
+
+def test_importing_a_partly_unpacked_package_fetches_its_bundle(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    package = tmp_path / "partly_unpacked"
+    package.mkdir()
+    (tmp_path / "bundles.json").write_text('{"partly_unpacked": "later"}')
+    monkeypatch.setattr(bundler, "MODULE_INDEX", tmp_path / "bundles.json")
+    monkeypatch.setattr(sys, "meta_path", [*sys.meta_path])
+    monkeypatch.syspath_prepend(tmp_path)
+    bundler.install_bundle_finder(lambda name: (package / "__init__.py").write_text(f"bundle = {name!r}"), id)
+    assert importlib.import_module("partly_unpacked").bundle == "later"
+
+
+async def test_narrow_screen_gets_a_headline_and_a_ring() -> None:
+    app = cockpit_at("late")
+    async with app.run_test(size=(60, 40)):
+        state = render_page_state(app)
+        assert state["headline"] and state["ring"] and not state["lesson"]
+
+
+async def test_app_exits_while_it_waits_for_the_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The app waits like this after a resize. The worker calls the driver outside of the app's context."""
+    app = cockpit_at("late")
+    async with app.run_test() as pilot:
+        monkeypatch.setattr(BrowserDriver, "active", BrowserDriver(app))
+        monkeypatch.setattr(FrameThrottle, "_is_awaiting_reply", True)
+        Context().run(dispatch_input, "exit_app")
+        await pilot.pause(2 * EXIT_TIMEOUT_S)
+        assert not app.is_running

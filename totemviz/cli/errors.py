@@ -1,0 +1,69 @@
+"""Exit codes, and the conversion of exceptions to one-line error messages."""
+
+from __future__ import annotations
+
+import errno
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import NoReturn
+
+import click
+
+from totemviz.cli.output import discard_stdout, warn
+from totemviz.errors import UserError
+
+EXIT_CHECK_FAILED = 1
+EXIT_BAD_INPUT = 2
+EXIT_INTERRUPTED = 130
+
+ERRNO_HINTS = {
+    errno.ENOENT: "Check the path.",
+    errno.ENOTDIR: "Check the path.",
+    errno.EISDIR: "Specify a file instead.",
+    errno.EACCES: "Check the permissions, or use a different path.",
+    errno.EROFS: "Use a path on a writable file system.",
+    errno.EFBIG: "Check that this is the right file.",
+    errno.ENOSPC: "Free up some space, or use a different path.",
+}
+"""The suggested fix for each file system error."""
+
+RENAMED_OPTIONS = {"--told": "--narrate"}
+"""The current name of each option that had a different name in an earlier version."""
+
+
+def format_os_error(error: OSError) -> str:
+    """Return a one-line message with the file name, the problem, and the suggested fix if there is one."""
+    filename = error.filename if error.filename is not None else "file"
+    return f"{filename}: {error.strerror or error}. {ERRNO_HINTS.get(error.errno or 0, '')}".rstrip()
+
+
+@contextmanager
+def exit_on_error() -> Iterator[None]:
+    """Turn exceptions that invalid input causes into one line on standard error and exit code 2.
+
+    An interruption and a closed pipe exit silently. All other exceptions are bugs, so they propagate.
+    """
+    try:
+        yield
+    except UserError as error:
+        _exit_with_error(str(error))
+    except click.UsageError as error:
+        command = error.ctx.command_path if error.ctx is not None else "totemviz"
+        if isinstance(error, click.NoSuchOption) and (new_name := RENAMED_OPTIONS.get(error.option_name)):
+            _exit_with_error(f"{error.option_name} was renamed. Use {new_name} instead.", command)
+        message = error.format_message()
+        period = "" if message.endswith((".", "?", "?)")) else "."
+        _exit_with_error(f"{message}{period} For help, run: {command} --help", command)
+    except click.Abort:
+        sys.exit(EXIT_INTERRUPTED)
+    except BrokenPipeError:
+        discard_stdout()
+        sys.exit(0)
+    except OSError as error:
+        _exit_with_error(format_os_error(error))
+
+
+def _exit_with_error(message: str, command: str = "totemviz") -> NoReturn:
+    warn(f"{command}: {message}")
+    sys.exit(EXIT_BAD_INPUT)

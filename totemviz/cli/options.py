@@ -1,0 +1,66 @@
+"""Command-line options that several commands share."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+import click
+
+CommandT = TypeVar("CommandT", bound=Callable[..., Any])
+
+conf_option = click.option("--conf", metavar="FILE", help="Read the node names and timeouts from this corosync.conf.")
+authkey_option = click.option(
+    "--authkey",
+    "authkeys",
+    multiple=True,
+    metavar="FILE",
+    help="Decrypt packet captures with this copy of /etc/corosync/authkey. The key is never saved. Can be repeated.",
+)
+pcap_option = click.option(
+    "--pcap", metavar="FILE", help="Write the traffic to an unencrypted packet capture, which Wireshark can open."
+)
+diagram_option = click.option("--diagram", metavar="FILE", help="Write a space-time diagram in SVG format.")
+from_option = click.option(
+    "--from",
+    "start",
+    metavar="WHEN",
+    help="Skip everything before this time (such as 4.69s or 00:51:38), or before this condition becomes true.",
+)
+transcript_option = click.option("--transcript", is_flag=True, help="Print one line for each event.")
+narrate_option = click.option("--narrate", is_flag=True, help="Print the transcript in plain English sentences.")
+force_option = click.option("--force", is_flag=True, help="Overwrite existing files.")
+
+
+def report_options(command: CommandT) -> CommandT:
+    """Add `--markdown` and `--json`, which set the parameter `output_format`, and `--anonymous` to a command."""
+    for option in (
+        click.option("--anonymous", is_flag=True, help="Replace host names and addresses with placeholders."),
+        click.option("--json", "output_format", flag_value="json", help="Print the report as a JSON object."),
+        click.option(
+            "--markdown", "output_format", flag_value="markdown", help="Print the report as Markdown, for a forum."
+        ),
+    ):
+        command = option(command)
+    return command
+
+
+def print_and_exit_option(name: str, print_text: Callable[[], None], help_text: str) -> Callable[[CommandT], CommandT]:
+    """Return a flag that calls `print_text` and exits before any other option is checked, as `--help` does."""
+
+    def callback(context: click.Context, _option: click.Parameter, is_set: bool) -> None:
+        if is_set:
+            print_text()
+            context.exit()
+
+    return click.option(name, is_flag=True, is_eager=True, expose_value=False, callback=callback, help=help_text)
+
+
+def parse_duration_option(_context: click.Context, _option: click.Parameter, text: str | None) -> int | None:
+    """Convert an option value such as `30s` to nanoseconds. This is a click callback."""
+    from totemviz.units import Duration
+
+    try:
+        return None if text is None else Duration.parse(text)
+    except ValueError as error:
+        raise click.BadParameter(str(error)) from None

@@ -1,0 +1,50 @@
+"""Helpers for the commands that open the terminal UI."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Awaitable
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from totemviz.cli.output import is_dumb_terminal, is_terminal, print_line, warn
+from totemviz.errors import UserError
+
+if TYPE_CHECKING:
+    from totemviz.tui.terminal.shutdown import ExitResult
+
+
+def require_terminal(*, reopen_stdin: bool = False) -> None:
+    """Check that the terminal UI can run.
+
+    Args:
+        reopen_stdin: Connect standard input to the terminal first. Use this if a recording is piped in, so that the
+            UI can read the keyboard.
+
+    Raises:
+        UserError: Standard input or output isn't a terminal, or the terminal can't move the cursor.
+    """
+    if reopen_stdin and is_terminal():
+        with suppress(OSError):
+            terminal_fd = os.open("/dev/tty", os.O_RDWR)
+            os.dup2(terminal_fd, 0)
+            os.close(terminal_fd)
+    if not (sys.stdin.isatty() and is_terminal()):
+        raise UserError("The interactive interface needs a terminal. In a script, use: totemviz run --headless")
+    if is_dumb_terminal():
+        raise UserError(
+            f"This terminal (TERM={os.environ['TERM']}) can't display the interactive interface. "
+            "Use a different terminal, or run: totemviz run --headless"
+        )
+
+
+async def wait_for_tui(tui: Awaitable[ExitResult]) -> int:
+    """Wait until the user quits the terminal UI, print its final messages, and return its exit code."""
+    result = await tui
+    with suppress(OSError):  # The terminal might have been closed.
+        for line in filter(None, result.warning.split("\n")):
+            warn(line)
+        for line in filter(None, result.message.split("\n")):
+            print_line(line)
+    return result.code

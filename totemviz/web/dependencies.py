@@ -1,0 +1,100 @@
+"""Downloads the pinned npm and PyPI packages of the website into the user's cache."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import zipfile
+from collections.abc import Callable
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from platformdirs import user_cache_dir
+
+from totemviz.errors import UserError
+
+PYTHON_REQUIREMENTS = Path(__file__).with_name("packages.txt")
+NPM_MANIFEST = Path(__file__).with_name("package.json")
+
+PIP_PLATFORM_OPTIONS = ("--platform", "pyemscripten_2026_0_wasm32", "--python-version", "314", "--implementation", "cp")
+"""Selects the wheels that the pinned Pyodide version can load."""
+
+PIP_FALLBACK_OPTIONS = ("--platform", "manylinux_2_28_x86_64")
+"""MarkupSafe has no wheel for Pyodide. Its Linux wheel works as pure Python after the C extension is removed."""
+
+RUNTIME_FILE_PATTERN = re.compile(
+    r"pyodide(?:\.asm)?\.(?:mjs|wasm)|pyodide-lock\.json|python_stdlib\.zip|xterm\.(?:mjs|css)|addon-\w+\.mjs"
+    r"|morphdom-esm\.js|aes\.js|_polyval\.js|utils\.js"
+)
+"""Matches the files of the npm packages that the site needs."""
+
+
+def fetch_dependencies(log: Callable[[str], None]) -> Path:
+    """Return the cache directory that holds the dependencies, after downloading them if necessary.
+
+    Its subdirectory `runtime` has the files that are served unchanged, and `library` has the Python standard library
+    and the Python packages. `log` receives progress messages.
+
+    Raises:
+        UserError: npm or pip failed.
+    """
+    options = repr((RUNTIME_FILE_PATTERN.pattern, PIP_PLATFORM_OPTIONS)).encode()
+    cache_key = hashlib.sha256(PYTHON_REQUIREMENTS.read_bytes() + NPM_MANIFEST.read_bytes() + options).hexdigest()[:12]
+    cache = Path(user_cache_dir("totemviz", appauthor=False)) / f"web-{cache_key}"
+    if cache.is_dir():
+        return cache
+    log("Downloading packages...")
+    cache.parent.mkdir(parents=True, exist_ok=True)
+    with TemporaryDirectory(prefix="web-", dir=cache.parent) as temporary:
+        staging = Path(temporary) / "staging"  # This is renamed at the end, so the cache is never incomplete.
+        runtime, library = staging / "runtime", staging / "library"
+        runtime.mkdir(parents=True)
+        _install_npm_packages(Path(temporary), runtime, library)
+        _install_python_packages(library / "site-packages")
+        licenses = (*Path(temporary, "node_modules").rglob("LICENSE*"), *library.rglob("*.dist-info/**/LICENSE*"))
+        (runtime / "licenses.txt").write_bytes(b"\n\n".join(path.read_bytes() for path in sorted(licenses)))
+        staging.rename(cache)
+    return cache
+
+
+def _install_npm_packages(prefix: Path, runtime: Path, library: Path) -> None:
+    """Install the npm packages in `prefix`, move the needed files to `runtime`, and unpack the standard library."""
+    shutil.copy(NPM_MANIFEST, prefix)
+    run_tool("npm", "install", "--silent", "--ignore-scripts", "--prefix", prefix)
+    for path in (prefix / "node_modules").rglob("*"):
+        if RUNTIME_FILE_PATTERN.fullmatch(path.name):
+            path.rename(runtime / path.name)
+
+    # The bundles replace the standard library archive, but Pyodide still requires one.
+    with zipfile.ZipFile(runtime / "python_stdlib.zip") as archive:
+        archive.extractall(library)
+    (runtime / "python_stdlib.zip").unlink()
+    zipfile.ZipFile(runtime / "empty.zip", "w").close()
+
+    # The lock file lists the packages on Pyodide's CDN, which the site never loads.
+    lock_file = runtime / "pyodide-lock.json"
+    lock = json.loads(lock_file.read_text(encoding="utf-8"))
+    lock_file.write_text(json.dumps(lock | {"packages": {}}), encoding="utf-8")
+
+
+def _install_python_packages(target: Path) -> None:
+    run_tool(
+        *(sys.executable, "-m", "pip", "install", "--quiet", "--no-deps", "--no-compile", "--only-binary=:all:"),
+        *("--disable-pip-version-check", "--root-user-action=ignore", *PIP_PLATFORM_OPTIONS, *PIP_FALLBACK_OPTIONS),
+        *("--target", target, "-r", PYTHON_REQUIREMENTS),
+    )
+    for extension in target.glob("markupsafe/*.so"):
+        extension.unlink()
+
+
+def run_tool(*command: str | os.PathLike[str]) -> None:
+    """Run a build tool. If it fails, raise `UserError` with the last line of its output."""
+    result = subprocess.run(command, capture_output=True, text=True, errors="replace", check=False)
+    if result.returncode:
+        lines = (result.stderr or result.stdout).strip().splitlines() or [f"exit code {result.returncode}"]
+        raise UserError(f"{Path(command[0]).name} failed: {lines[-1][:500]}")

@@ -1,0 +1,70 @@
+"""A local web server for previewing the site."""
+
+from __future__ import annotations
+
+import gzip
+import re
+from functools import lru_cache, partial
+from http import HTTPStatus
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from io import BytesIO
+from pathlib import Path
+from typing import BinaryIO
+
+from totemviz.errors import UserError
+
+COMPRESSIBLE_SUFFIXES = {".css", ".html", ".js", ".json", ".txt", ".wasm", ".xml"}
+"""The file types that are sent with gzip encoding. Bundles and fonts are already compressed."""
+
+
+def create_server(directory: Path, port: int = 0) -> ThreadingHTTPServer:
+    """Return a server for the directory that listens on 127.0.0.1. Port 0 selects a free port.
+
+    Raises:
+        UserError: The port isn't available.
+    """
+    try:
+        return ThreadingHTTPServer(("127.0.0.1", port), partial(_GzipFileHandler, directory=str(directory)))
+    except OSError as error:
+        raise UserError(f"Can't listen on port {port}: {error.strerror}. Select another port with --port.") from None
+
+
+class _GzipFileHandler(SimpleHTTPRequestHandler):
+    """Serves static files, with gzip encoding if the client accepts it."""
+
+    extensions_map = SimpleHTTPRequestHandler.extensions_map | {".js": "text/javascript", ".wasm": "application/wasm"}
+
+    def send_head(self) -> BinaryIO | None:
+        """Send the response headers, and return the response body."""
+        translated = self.translate_path(self.path)
+        path = Path(translated, "index.html") if translated.endswith("/") else Path(translated)
+        if not (self._accepts_gzip() and path.suffix in COMPRESSIBLE_SUFFIXES and path.is_file()):
+            return super().send_head()
+        modified_ns = path.stat().st_mtime_ns
+        etag = f'"{modified_ns:x}-gzip"'
+        if self.headers.get("If-None-Match") == etag:  # This lets the browser reuse its compiled WebAssembly.
+            self.send_response(HTTPStatus.NOT_MODIFIED)
+            self.end_headers()
+            return None
+        body = _compress_file(path, modified_ns)
+        self.send_response(HTTPStatus.OK)
+        self.send_header("Content-Type", self.guess_type(path))
+        self.send_header("Content-Encoding", "gzip")
+        self.send_header("Content-Length", str(len(body)))
+        self.send_header("ETag", etag)
+        self.send_header("Vary", "Accept-Encoding")
+        self.end_headers()
+        return BytesIO(body)
+
+    def _accepts_gzip(self) -> bool:
+        encodings = self.headers.get("Accept-Encoding", "").replace(" ", "").split(",")
+        return any(re.fullmatch(r"gzip(;q=(1|0\.0*[1-9]).*)?", encoding) for encoding in encodings)
+
+    def log_message(self, *_: object) -> None:
+        """Don't log requests."""
+
+
+@lru_cache(maxsize=64)
+def _compress_file(path: Path, _modified_ns: int) -> bytes:
+    """Return the gzipped content of a file. The modification time is only part of the cache key."""
+    return gzip.compress(path.read_bytes(), 6)

@@ -1,0 +1,69 @@
+// The log analyzer's user interface, which shows the reports from analyzer-worker.js.
+import { copyToClipboard } from "./clipboard.js";
+
+const ACTIONS_HTML = `
+    <p><button id="copy">Copy report and link</button>
+    <label><input id="include-names" type="checkbox"> Include host names and addresses</label></p>
+    <p><button id="replay-chart">Replay the timeline</button> <button id="open-logs">Open in the simulator</button></p>`;
+
+const byId = id => document.getElementById(id);
+const section = byId("report");
+const pendingReplies = []; // The worker replies in the order of the requests.
+let isWorkerReady = false;
+let latestRequest;
+
+const stylesheet = new URL("analyzer.css", import.meta.url).href;
+document.head.append(Object.assign(document.createElement("link"), { rel: "stylesheet", href: stylesheet }));
+
+// A worker inherits the page's content security policy only if it is started from a blob.
+const bootstrap = `import ${JSON.stringify(new URL("analyzer-worker.js", import.meta.url).href)};`;
+const worker = new Worker(URL.createObjectURL(new Blob([bootstrap], { type: "text/javascript" })), { type: "module" });
+worker.onmessage = ({ data }) => {
+    if (data.progress) return document.documentElement.style.setProperty("--loaded", data.progress);
+    isWorkerReady = true;
+    pendingReplies.shift()(data);
+};
+worker.onerror = () => {
+    const error = "The log analyzer couldn't be downloaded. Reload the page to try again.";
+    for (const resolve of pendingReplies.splice(0)) resolve({ error });
+};
+
+/** Send a request to the worker and show the result. Return the result, or {} if a newer request has replaced it. */
+async function showResult(request) {
+    section.textContent = isWorkerReady ? "Analyzing…" : "Loading the log analyzer. The first visit downloads about 6 MB.";
+    section.className = "loading";
+    const isTyping = document.activeElement === byId("pasted"); // Don't scroll the text area out of view.
+    if (!isTyping) section.scrollIntoView({ block: "center" });
+    latestRequest = request;
+    const result = await new Promise(resolve => {
+        pendingReplies.push(resolve);
+        worker.postMessage(request);
+    });
+    if (request !== latestRequest) return {};
+    section.className = "";
+    section.textContent = result.error ?? "";
+    if (result.html) {
+        const extras = (result.chart && `<figure>${result.chart}</figure>`) + (result.post ? ACTIONS_HTML : "");
+        section.innerHTML = result.html.replace("</h2>", () => `</h2>${extras}`);
+        if (!isTyping) section.scrollIntoView();
+    }
+    return result;
+}
+
+/** Show the report for the files, or pass them to `openInSimulator` if they are captures or saved runs. */
+export async function analyze(files, openInSimulator) {
+    const result = await showResult({ files });
+    if (result.openInSimulator) openInSimulator(files);
+    if (!result.post) return;
+    byId("copy").onclick = async () => {
+        await copyToClipboard(...(byId("include-names").checked ? result.post : result.anonymousPost));
+        byId("copy").textContent = "Copied";
+    };
+    byId("open-logs").onclick = () => openInSimulator(files);
+    byId("replay-chart").hidden = !result.chart;
+    // Inserting the chart again restarts its animation.
+    byId("replay-chart").onclick = () => (section.querySelector("figure").innerHTML = result.chart);
+}
+
+/** Show the outage chart that is encoded in a shared link. */
+export const showSharedChart = sharedChart => showResult({ sharedChart });

@@ -1,0 +1,109 @@
+// Runs the totemviz command line in a worker, so that the page stays responsive during a simulation.
+import { fetchBundle, startPython, unpackBundle } from "./python.js";
+import { persistDirectory } from "./storage.js";
+
+const STATE_DIRECTORY = "/kept/totemviz"; // This path is part of the keys in IndexedDB, so it must not change.
+const WORKING_DIRECTORY = "/home/pyodide/Downloads"; // Files that are written here are offered as downloads.
+const MIN_FRAME_BYTES = 5000; // A write of this size is a full screen, and not just terminal setup.
+
+const openedFiles = new Set(); // The names of the user's own files, which aren't offered as downloads.
+let FS, python, driver, terminalSize, prefetchTimer;
+let queue = Promise.resolve();
+let latestRequest;
+
+/** Give replay/capture/crypto.py an AES-CBC implementation, because the cryptography package isn't bundled. */
+async function installCipher() {
+    const { cbc } = await import("./aes.js");
+    python.pyimport("totemviz.replay.capture.crypto").create_decryptor = key => {
+        const cipher = cbc(key.toJs(), new Uint8Array(16), { disablePadding: true });
+        return blocks => python.toPy(cipher.decrypt(blocks.toJs())).tobytes();
+    };
+}
+
+async function prepareFileSystem(fileSystem) {
+    FS = fileSystem;
+    FS.mkdirTree(WORKING_DIRECTORY);
+    FS.mkdirTree(STATE_DIRECTORY);
+    const onFile = path => path.startsWith(`${STATE_DIRECTORY}/sessions/`) && postMessage({ hasSavedSession: true });
+    const saveChanges = await persistDirectory(FS, STATE_DIRECTORY, onFile).catch(() => {}); // Storage might be blocked.
+    if (saveChanges) setInterval(saveChanges, 100);
+}
+
+async function initialize({ siteUrl, prefersLight }) {
+    const env = {
+        TEXTUAL_DRIVER: "totemviz.web.driver:BrowserDriver",
+        TOTEMVIZ_STATE_DIR: STATE_DIRECTORY,
+        TOTEMVIZ_CONFIG: `${STATE_DIRECTORY}/config.toml`,
+        TOTEMVIZ_PAGE: siteUrl,
+        TOTEMVIZ_THEME: prefersLight ? "totemviz-light" : "",
+        COLORTERM: "truecolor",
+        TERM: "xterm-256color",
+    };
+    python = await startPython("start", env, prepareFileSystem);
+    const write = bytes => {
+        if (bytes.length > MIN_FRAME_BYTES) prefetchTimer ??= setTimeout(prefetchRemainingModules, 1000);
+        postMessage({ output: bytes.slice() });
+        return bytes.length;
+    };
+    python.setStdin({ stdin: () => null, isatty: true });
+    python.setStdout({ write, isatty: true });
+    python.setStderr({ write, isatty: true });
+    driver = python.pyimport("totemviz.web.driver");
+    driver.disable_threads();
+    driver.set_terminal_size(...terminalSize);
+    python.pyimport("os").chdir(WORKING_DIRECTORY);
+    setInterval(offerDownloads, 500);
+}
+
+async function prefetchRemainingModules() {
+    unpackBundle(await fetchBundle("later"));
+    python.pyimport("importlib").invalidate_caches();
+}
+
+/** Send new files to the page as downloads. Python can't run at the same time, so no file is partly written. */
+function offerDownloads() {
+    for (const name of FS.readdir(WORKING_DIRECTORY)) {
+        const path = `${WORKING_DIRECTORY}/${name}`;
+        if (openedFiles.has(name) || !FS.isFile(FS.stat(path).mode)) continue;
+        postMessage({ download: { name, content: FS.readFile(path) } });
+        FS.unlink(path);
+    }
+}
+
+/** Run a totemviz command, or open files in the simulator. */
+async function run(request) {
+    const { command = [], files = [] } = request;
+    if (!driver) return; // Initialization has failed, and the error has already been reported.
+    for (const { name, content } of files) {
+        openedFiles.add(name);
+        FS.writeFile(`${WORKING_DIRECTORY}/${name}`, new Uint8Array(content));
+    }
+    if (files.length) await installCipher();
+    postMessage({ started: true });
+    const cli = python.pyimport("totemviz.cli");
+    await cli.run_in_browser(python.toPy(command), python.toPy(files.map(({ name }) => name)));
+    if (request === latestRequest) postMessage({ exited: true });
+}
+
+/** Run a task after the previous one. An earlier application might still be starting, so keep asking it to exit. */
+function enqueue(task) {
+    const exitTimer = setInterval(() => driver?.dispatch_input("exit_app"), 50);
+    queue = queue
+        .then(() => clearInterval(exitTimer))
+        .then(task)
+        .catch(error => postMessage({ error: String(error.message ?? error) }));
+}
+
+onmessage = ({ data }) => {
+    if (data.input) {
+        driver?.dispatch_input(...data.input);
+    } else if (data.resize) {
+        terminalSize = data.resize; // Python might not be loaded yet.
+        driver?.set_terminal_size(...terminalSize);
+    } else if (data.initialize) {
+        enqueue(() => initialize(data.initialize));
+    } else {
+        latestRequest = data.run;
+        enqueue(() => run(data.run));
+    }
+};

@@ -1,0 +1,244 @@
+// The simulator's user interface: the terminal, the toolbar, and the HTML that html_mirror.py renders.
+// The Python code runs in app-worker.js.
+import { FitAddon } from "./addon-fit.js";
+import { Unicode11Addon } from "./addon-unicode11.js";
+import { WebglAddon } from "./addon-webgl.js";
+import { copyToClipboard } from "./clipboard.js";
+import morphdom from "./morphdom-esm.js";
+import { Terminal } from "./xterm.js";
+
+const RELEASE_URL = new URL(".", import.meta.url).href;
+const SITE_URL = new URL("..", import.meta.url).href;
+const FOCUS_KEY = "F6"; // The application uses Tab and Escape, so this key moves the focus out of the terminal.
+const PAGE_STATE_OSC = 7378; // See driver.py.
+const CLIPBOARD_OSC = 52;
+
+const { body } = document;
+const byId = id => document.getElementById(id);
+const pageTitle = document.title;
+
+let terminal, worker;
+let currentHash; // The URL fragment of the running command.
+let isRequested = false; // This is false while the simulator is only preloaded behind the static page.
+let isDrawn = false; // Whether the terminal has something to show.
+let pendingCommands = 0; // While this is positive, the output still belongs to an earlier command.
+let lessonInfo; // { name, summary } in a lesson, {} outside of lessons, and undefined before the first screen.
+let serviceWorkerTimer;
+
+const isVisible = () => body.classList.contains("running");
+const sendInput = (method, ...args) => worker.postMessage({ input: [method, ...args] });
+
+/** Show or hide the simulator, and keep the title and the URL up to date. */
+function updatePage() {
+    const shouldShow = isRequested && isDrawn;
+    const isAppearing = shouldShow && !isVisible();
+    body.classList.toggle("running", shouldShow);
+    document.title = shouldShow && lessonInfo?.summary ? `${lessonInfo.summary} · totemviz` : pageTitle;
+    if (isAppearing) focusTerminal();
+    if (!shouldShow || !lessonInfo) return;
+    // The URL follows the current lesson, so that it can be bookmarked or shared.
+    const hashWithoutLesson = currentHash?.startsWith("#lesson") ? "#play" : currentHash;
+    const hash = lessonInfo.name ? `#lesson=${lessonInfo.name}` : hashWithoutLesson;
+    if (hash !== currentHash) history.replaceState(null, "", hash);
+    currentHash = hash;
+}
+
+function hide() {
+    isRequested = false;
+    updatePage();
+}
+
+/** Focus the terminal, except on a touch screen, where that would open the on-screen keyboard. */
+function focusTerminal() {
+    if (!matchMedia("(pointer: coarse)").matches) terminal.focus();
+}
+
+/** Replace the running command. The request is { command: [arguments] } or { files: [{ name, content }] }. */
+function run(request) {
+    isDrawn &&= isVisible(); // Don't show a preloaded screen that belongs to a different command.
+    lessonInfo = undefined;
+    pendingCommands += 1;
+    worker.postMessage({ run: request });
+}
+
+/** Update the content of an element without disturbing an input field that has the focus. */
+function patchHtml(id, html) {
+    const updated = byId(id).cloneNode();
+    updated.innerHTML = html;
+    const isBeingEdited = element => element.tagName === "INPUT" && element === document.activeElement;
+    morphdom(byId(id), updated, { childrenOnly: true, onBeforeElUpdated: element => !isBeingEdited(element) });
+}
+
+/** The handlers for the messages from driver.py, which sends only the values that have changed. */
+const pageStateHandlers = {
+    chooseFiles: () => byId("files").click(),
+    headline: text => (byId("headline").textContent = text),
+    lesson: html => patchHtml("lesson", html),
+    lessonInfo: info => (lessonInfo = info),
+    colorScheme(scheme) {
+        document.documentElement.style.colorScheme = scheme;
+        terminal.options.theme = { background: getComputedStyle(body).backgroundColor };
+    },
+    dialog(html) {
+        byId("dialog").hidden = !html;
+        patchHtml("dialog", html);
+    },
+    ring(svg) {
+        byId("ring").innerHTML = svg;
+        body.classList.toggle("shows-ring", Boolean(svg));
+    },
+};
+
+function applyPageState(json) {
+    if (pendingCommands) return true;
+    for (const [name, value] of Object.entries(JSON.parse(json))) pageStateHandlers[name](value);
+    isDrawn = true;
+    updatePage();
+    // Cache the site for offline use, but wait so that those downloads don't compete with the first screen.
+    serviceWorkerTimer ??= setTimeout(() => navigator.serviceWorker?.register(`${SITE_URL}service-worker.js`), 10_000);
+    return true;
+}
+
+/** Handle OSC 52, whose payload is the name of a clipboard, a semicolon, and Base64-encoded UTF-8. */
+function copyFromTerminal(payload) {
+    const bytes = Uint8Array.from(atob(payload.split(";")[1]), character => character.charCodeAt(0));
+    copyToClipboard(new TextDecoder().decode(bytes)).catch(() => {});
+    return true;
+}
+
+function openTerminal() {
+    terminal = new Terminal({
+        allowProposedApi: true, // The Unicode add-on needs this.
+        convertEol: true,
+        scrollback: 0, // This also removes the space for a scrollbar.
+        fontFamily: "cells, monospace",
+        fontSize: Math.max(9, Math.min(15, Math.floor(innerWidth / 80 / 0.603))), // Try to fit 80 columns.
+    });
+    const fitAddon = new FitAddon();
+    terminal.loadAddon(fitAddon);
+    terminal.loadAddon(new Unicode11Addon());
+    terminal.unicode.activeVersion = "11";
+    terminal.open(byId("terminal"));
+    terminal.textarea.setAttribute("aria-describedby", "focus-hint");
+    try {
+        terminal.loadAddon(new WebglAddon()); // WebGL draws block characters without gaps.
+    } catch {
+        // Without WebGL, the terminal uses its DOM renderer.
+    }
+    fitAddon.fit();
+    new ResizeObserver(() => fitAddon.fit()).observe(byId("terminal"));
+    terminal.onResize(({ cols, rows }) => worker.postMessage({ resize: [cols, rows] }));
+    // The input parser would treat a lone escape character as the start of a sequence.
+    terminal.onData(data => (data === "\x1b" ? sendInput("press_key", "escape") : sendInput("feed_input", data)));
+    // Leave pasting, copying a selection, and the focus key to the page.
+    terminal.attachCustomKeyEventHandler(({ key, ctrlKey, altKey }) => {
+        const isClipboardKey = ctrlKey && !altKey && (key === "v" || (key === "c" && terminal.hasSelection()));
+        return key !== FOCUS_KEY && !isClipboardKey;
+    });
+    terminal.parser.registerOscHandler(PAGE_STATE_OSC, applyPageState);
+    terminal.parser.registerOscHandler(CLIPBOARD_OSC, copyFromTerminal);
+}
+
+function handleClick({ target }) {
+    const { dataset, id } = target.closest("button") ?? { dataset: {} };
+    byId("toolbar").classList.toggle("expanded", id === "more");
+    if (id === "open") byId("files").click();
+    else if (dataset.key) sendInput("press_key", dataset.key);
+    else if (dataset.option) sendInput("select_option", Number(dataset.option));
+    else if (target.closest("a, input, summary, main") || getSelection().toString()) return;
+    focusTerminal();
+}
+
+/** Handle the focus key, and forward other keys to the terminal unless the focused element needs them. */
+function handleKey(event) {
+    const { target, key, keyCode, shiftKey, ctrlKey, altKey, metaKey } = event;
+    if (!isVisible() || ctrlKey || altKey || metaKey) return;
+    if (key === FOCUS_KEY) {
+        event.preventDefault();
+        if (target.closest("#terminal")) byId("toolbar").querySelector("button").focus();
+        else terminal.focus();
+        return;
+    }
+    if (key === "Enter" && target.id.startsWith("field-")) sendInput("press_key", "enter");
+    const activatesControl = target !== body && (key === "Enter" || key === " ");
+    const movesFocus = key === "Tab" || key === "Shift";
+    if (target.closest("#terminal, input") || activatesControl || movesFocus) return;
+    event.preventDefault();
+    terminal.focus();
+    if (key.length === 1) terminal.input(key);
+    else terminal.textarea.dispatchEvent(new KeyboardEvent("keydown", { key, keyCode, shiftKey }));
+}
+
+function handleFieldInput({ target: { id, value } }) {
+    if (id.startsWith("field-")) sendInput("fill_field", id.slice("field-".length), value);
+}
+
+/** The handlers for the messages from app-worker.js. */
+const workerHandlers = {
+    progress: fraction => document.documentElement.style.setProperty("--loaded", fraction),
+    // The callback runs after the terminal has processed all output of the previous command.
+    started: () => terminal.write("\x1bc\x1b[2mLoading...\x1b[m\n", () => (pendingCommands -= 1)),
+    output: bytes => terminal.write(bytes),
+    download({ name, content }) {
+        const href = URL.createObjectURL(new Blob([content]));
+        Object.assign(document.createElement("a"), { href, download: name }).click();
+        setTimeout(() => URL.revokeObjectURL(href), 60_000);
+    },
+    /** If the user has quit the application, return to the static page. Otherwise, show the command's text output. */
+    exited() {
+        if (isDrawn) {
+            history.replaceState(null, "", location.pathname);
+            isRequested = false;
+            Object.assign(byId("status"), { textContent: "", className: "" });
+        }
+        isDrawn = true;
+        currentHash = undefined;
+        updatePage();
+    },
+    hasSavedSession: () => (byId("resume").hidden = false),
+    error(message) {
+        hide();
+        byId("status").textContent = `The simulator has stopped. Reload the page to continue. Error: ${message}`;
+    },
+};
+
+/** Add the simulator's elements and styles to the current page. */
+async function mount() {
+    const fetchText = async name => (await fetch(RELEASE_URL + name)).text();
+    const [html, ...styles] = await Promise.all(["app.html", "xterm.css", "app.css"].map(fetchText));
+    const css = styles.join("").replaceAll("url(", `url(${RELEASE_URL}`);
+    body.insertAdjacentHTML("beforeend", `<style>${css}</style>${html}`);
+    // The terminal measures its cell size when it opens, so the fonts must be loaded first.
+    await Promise.allSettled(["", "bold "].map(weight => document.fonts.load(`${weight}15px cells`)));
+    openTerminal();
+    addEventListener("click", handleClick);
+    addEventListener("keydown", handleKey);
+    addEventListener("input", handleFieldInput);
+}
+
+/** Load the simulator and run a command for a URL fragment. Nothing is visible until `show` is called. */
+export async function start(hash, command) {
+    // A worker inherits the page's content security policy only if it is started from a blob.
+    const bootstrap = `import ${JSON.stringify(`${RELEASE_URL}app-worker.js`)};`;
+    worker = new Worker(URL.createObjectURL(new Blob([bootstrap], { type: "text/javascript" })), { type: "module" });
+    worker.onmessage = ({ data }) => {
+        for (const [name, value] of Object.entries(data)) workerHandlers[name](value);
+    };
+    worker.onerror = event => workerHandlers.error(event.message ?? "A file couldn't be downloaded.");
+    await mount();
+    worker.postMessage({ resize: [terminal.cols, terminal.rows] });
+    const prefersLight = matchMedia("(prefers-color-scheme: light)").matches;
+    worker.postMessage({ initialize: { siteUrl: SITE_URL, prefersLight } });
+    currentHash = hash;
+    run({ command });
+    globalThis.totemviz = { terminal, run }; // For tests and debugging.
+    return {
+        show(hash, request) {
+            isRequested = true;
+            if (request.files || hash !== currentHash) run(request);
+            currentHash = hash;
+            updatePage();
+        },
+        hide,
+    };
+}
