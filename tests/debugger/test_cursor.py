@@ -20,12 +20,12 @@ from totemviz.units import MS, SECOND, Duration
 
 def state(view: ClusterState) -> dict[str, object]:
     """Everything a view says, down to the journeys."""
-    hidden = {"journeys", "messages", "nodes"}
+    hidden = {"write_tracker", "multicasts", "nodes"}
     said: dict[str, object] = {key: repr(value) for key, value in vars(view).items() if key not in hidden}
     messages = view.multicasts.copy()  # they change with the view
     said["messages"] = messages.messages, messages.hops
     said["nodes"] = repr(view.nodes)
-    said["journeys"] = repr(
+    said["write_tracker"] = repr(
         {key: value for key, value in vars(view.write_tracker).items() if key != "_unshared_writes"}
     )
     return said
