@@ -134,10 +134,10 @@ MUTATIONS = {
 @pytest.mark.parametrize("damage", MUTATIONS)
 def test_one_line_mutation_of_totem_is_detected(damage: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """The comparison resolves ambiguous timing in our favor, but that must not hide a real bug."""
-    capture, function, right, wrong = MUTATIONS[damage]
+    capture, function, original, mutated = MUTATIONS[damage]
     source, namespace = inspect.getsource(function), dict(function.__globals__)
-    assert source.count(right) == 1
-    exec(source.replace(right, wrong), namespace)
+    assert source.count(original) == 1
+    exec(source.replace(original, mutated), namespace)
     monkeypatch.setattr(function, "__code__", namespace[function.__name__].__code__)
     result = shadow_ring_of(DATA / f"{capture}.pcap.gz")
     assert result.matched < result.outbound or result.off_time > 5

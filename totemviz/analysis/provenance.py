@@ -107,7 +107,9 @@ def iter_cluster_origins(cursor: Cursor) -> Iterator[ValueOrigin]:
         yield from _iter_write_origins(cursor, number)
     for (source, target), link in sorted(cluster.links.items()):
         state = "cut" if link.cut else f"{link.loss_percent:g} % lost, {format_duration(link.delay_ns)}"
-        event = _find_latest(cursor, ev.LinkChanged, lambda body, at=(source, target): (body.source, body.target) == at)
+        event = _find_latest(
+            cursor, ev.LinkChanged, lambda body, endpoints=(source, target): (body.source, body.target) == endpoints
+        )
         ends = (format_node(cluster, end) if end else "device" for end in (source, target))
         yield ValueOrigin(" → ".join(ends), state, event)
     for (nodeid, host, number), event in sorted(cluster.host_links.items()):

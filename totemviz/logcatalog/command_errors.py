@@ -13,13 +13,15 @@ _RAW_PATTERNS: dict[str, str | list[str]] = tomllib.loads(
     Path(__file__).with_suffix(".toml").read_text(encoding="utf-8")
 )
 COMMAND_ERROR_PATTERNS = {
-    name: words if isinstance(words, str) else "|".join(words) for name, words in _RAW_PATTERNS.items()
+    name: pattern if isinstance(pattern, str) else "|".join(pattern) for name, pattern in _RAW_PATTERNS.items()
 }
 """The regular expression of each error, by the name of the finding text that explains it.
 
 The groups of the expression fill the placeholders of that text.
 """
-_ANY_ERROR = re.compile("|".join(re.sub(r"(?<!\\)\((?!\?)", "(?:", words) for words in COMMAND_ERROR_PATTERNS.values()))
+_ANY_ERROR = re.compile(
+    "|".join(re.sub(r"(?<!\\)\((?!\?)", "(?:", pattern) for pattern in COMMAND_ERROR_PATTERNS.values())
+)
 
 
 def match_command_error(line: str) -> tuple[str, tuple[str, ...]] | None:

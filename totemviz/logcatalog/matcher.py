@@ -33,7 +33,7 @@ TEMPLATES_BY_PROGRAM, catalog = load_catalog()
 
 Lines from other programs are skipped, unless they match one of `_GENERIC_TEMPLATES`.
 """
-_GENERIC_TEMPLATES = TEMPLATES_BY_PROGRAM.pop("anybody")
+_GENERIC_TEMPLATES = TEMPLATES_BY_PROGRAM.pop("any_program")
 TEMPLATES_BY_PROGRAM |= dict.fromkeys(sorted(PACEMAKER_PROGRAMS), ())
 HARMLESS_TEMPLATES = frozenset(line for table in TEMPLATES_BY_PROGRAM.values() for line in table if line.harmless)
 """Messages that indicate no problem by themselves, even though some look like errors."""

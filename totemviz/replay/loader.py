@@ -216,11 +216,11 @@ class CaptureLoader:
     def _summarize(self, rings: tuple[Membership, ...]) -> CaptureSummary:
         """Compute the statistics of the capture, with warnings about missing data."""
         ports, kinds = self._traffic.cluster_ports, self._traffic.type_counts
-        warnings, cut = [*self._clock_warnings], 0
+        warnings, truncated_total = [*self._clock_warnings], 0
         for capture in self._captures:
             warnings += capture.warnings
             if truncated := sum(capture.truncated[port] for port in ports):
-                cut += truncated
+                truncated_total += truncated
                 warnings.append(
                     f"{capture.file}: {truncated} of {capture.frames} frames are cut at {capture.snapshot_length} "
                     "bytes: what they said is unknown, and nothing is concluded from their absence; "
@@ -238,7 +238,7 @@ class CaptureLoader:
             messages={name: kinds[number] for number, name in enumerate(wire.TYPE_NAMES)},
             memberships=rings,
             undecoded=undecoded,
-            cut=cut,
+            cut=truncated_total,
             duration_seconds=(end_ns - begin_ns) / 1e9,
             warnings=warnings,
         )

@@ -253,9 +253,9 @@ class Traffic:
 
     def _register_repeated_packet(self, flow: Flow, fingerprint: bytes, repeated: RepeatedPacket) -> RepeatedPacket:
         """Store `repeated` unless the flow already has this fingerprint, and return the stored packet."""
-        if (known := flow.repeated_packets.setdefault(fingerprint, repeated)) is repeated:
+        if (stored := flow.repeated_packets.setdefault(fingerprint, repeated)) is repeated:
             self.repeated_packets.append(repeated)
-        return known
+        return stored
 
     def _decrypt(self, data: bytes) -> bytes:
         """Return the knet packet in a datagram. Without keys, only strip the HMAC of unencrypted packets."""

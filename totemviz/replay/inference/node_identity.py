@@ -59,9 +59,9 @@ class NodeIdentities:
             address: _filter_plausible_owners([*owners.values()]) for address, owners in claimed.items()
         }
         self.facts.node_at = self.node_at
-        known = [owner for owners in self._owners.values() for owner in owners]
-        self.change_times_ns = sorted({owner.since_ns for owner in known})
-        self.nodes = sorted({owner.node for owner in known} | traffic.mentioned - {0})
+        all_owners = [owner for owners in self._owners.values() for owner in owners]
+        self.change_times_ns = sorted({owner.since_ns for owner in all_owners})
+        self.nodes = sorted({owner.node for owner in all_owners} | traffic.mentioned - {0})
         if len(self.nodes) > PROCESSOR_COUNT_MAX:
             self._keep_busiest_nodes()
         self.capturing_nodes = {

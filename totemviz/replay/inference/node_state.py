@@ -338,8 +338,8 @@ class NodeObserver:
         self._state, self._last_join, self._visit = GATHER, lists, None
         ring = self._ring
         if ring is None or ring.seq != join.ring_seq:
-            known = self._facts.find_ring(self.nodeid, join.ring_seq)
-            ring = known or RingId(self.nodeid if alone else 0, join.ring_seq)
+            known_ring = self._facts.find_ring(self.nodeid, join.ring_seq)
+            ring = known_ring or RingId(self.nodeid if alone else 0, join.ring_seq)
         number, text = (UNKNOWN, GATHER_REASON) if reason is None else (reason.value, reason.text)
         self._gathered = self._add_before(
             event, StateEntered(GATHER, number, text, ring, join.proc, join.failed), cause

@@ -46,8 +46,13 @@ _PATTERN_TABLES: dict[str, dict[str, dict[str, list[str]]]] = tomllib.loads(
     Path(__file__).with_name("command_output.toml").read_text(encoding="utf-8")
 )
 _LINE_PATTERNS = {
-    output: [(name, re.compile(fields)) for part in parts.values() for name, every in part.items() for fields in every]
-    for output, parts in _PATTERN_TABLES.items()
+    output: [
+        (name, re.compile(source))
+        for section in sections.values()
+        for name, sources in section.items()
+        for source in sources
+    ]
+    for output, sections in _PATTERN_TABLES.items()
 }
 
 
@@ -500,9 +505,9 @@ def _compile_start_pattern(output_type: type[CommandOutput]) -> re.Pattern[str]:
 
 
 START_PATTERNS = {
-    form: _compile_start_pattern(form)
-    for form in CommandOutput.__subclasses__()
-    if "begins" in _PATTERN_TABLES.get(form.__name__, ())
+    output_type: _compile_start_pattern(output_type)
+    for output_type in CommandOutput.__subclasses__()
+    if "begins" in _PATTERN_TABLES.get(output_type.__name__, ())
 }
 """The pattern of the lines that can start each type of output."""
 

@@ -334,7 +334,7 @@ def _find_ids_lost_during_downtime(history: LogHistory, host: HostLog) -> set[st
     return {node for ring in rings for node in ring.gone}
 
 
-def _match_names_from_ha(host: HostLog, known: dict[str, str]) -> dict[str, str]:
+def _match_names_from_ha(host: HostLog, names_by_id: dict[str, str]) -> dict[str, str]:
     """Return host names by node ID, by correlating HA state changes with membership changes.
 
     HA logs names, and corosync logs IDs. If exactly one of each leaves or returns at about the same time, they are the
@@ -352,12 +352,14 @@ def _match_names_from_ha(host: HostLog, known: dict[str, str]) -> dict[str, str]
             ids |= {
                 nearby.values[0] for nearby in host.select(*catalog.NO_ACTIVE_LINKS).find_within(entry.time_ns, 30, 0)
             }
-        if len(names) == len(ids) == 1 and names.isdisjoint(known.values()) and ids.isdisjoint(known):
+        if len(names) == len(ids) == 1 and names.isdisjoint(names_by_id.values()) and ids.isdisjoint(names_by_id):
             matched[ids.pop()] = names.pop()
     return matched
 
 
-def _match_last_unnamed_id(hosts: list[HostLog], known: dict[str, str], known_hosts: Iterable[str]) -> dict[str, str]:
+def _match_last_unnamed_id(
+    hosts: list[HostLog], names_by_id: dict[str, str], known_hosts: Iterable[str]
+) -> dict[str, str]:
     """Return {ID: name} if exactly one ID and one host name remain unmatched, or an empty dict.
 
     The names come from HA's node list and from the hosts that run corosync.
@@ -366,8 +368,8 @@ def _match_last_unnamed_id(hosts: list[HostLog], known: dict[str, str], known_ho
         known_hosts
     )
     names |= {host.name for host in hosts if any(entry.process == COROSYNC for entry in host.entries)}
-    names -= {"", *known.values()}
-    ids = {node for host in hosts for node in host.mentioned_ids} - set(known)
+    names -= {"", *names_by_id.values()}
+    ids = {node for host in hosts for node in host.mentioned_ids} - set(names_by_id)
     if len(ids) != 1 or len(names) != 1:
         return {}
     peer_ids = {

@@ -204,8 +204,8 @@ def _estimate_offsets(sources: Iterable[_ClockSource], rings: _RingTimes) -> dic
         ahead[start] = next((ns for (_, node), ns in ahead.items() if node == start[1]), 0)
         reached = [start]
         for current in reached:
-            for (known, other), differences in differences_ns.items():
-                if known == current and other not in ahead:
+            for (first, other), differences in differences_ns.items():
+                if first == current and other not in ahead:
                     ahead[other] = ahead[current] + round(median(differences))
                     reached.append(other)
     return ahead

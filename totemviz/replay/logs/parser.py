@@ -464,17 +464,17 @@ def _match_message(process: str, text: str) -> tuple[LineMatch | None, str, bool
     Returns:
         A tuple of (match or None, text without the prefix and truncation marker, whether it is truncated).
     """
-    cut = _TRUNCATION_MARKER.search(text)
-    if cut is not None and (cut.group().strip() != "..." or match_line(process, text) is None):
-        text = text[: cut.start()]
+    marker = _TRUNCATION_MARKER.search(text)
+    if marker is not None and (marker.group().strip() != "..." or match_line(process, text) is None):
+        text = text[: marker.start()]
     else:
-        cut = None
+        marker = None
     variants = tuple(dict.fromkeys((text, strip_function_name(text)))) if process == COROSYNC else (text,)
     for variant in variants:
         if (match := match_line(process, variant)) is not None:
-            return match, variant, cut is not None
+            return match, variant, marker is not None
     for variant in variants:
-        has_cut_marker = cut is not None
+        has_cut_marker = marker is not None
         can_be_truncated = has_cut_marker or (process in (COROSYNC, PMXCFS) and len(variant) >= _MIN_TRUNCATED_LENGTH)
         if (
             can_be_truncated
@@ -482,4 +482,4 @@ def _match_message(process: str, text: str) -> tuple[LineMatch | None, str, bool
             and (match := match_truncated_line(process, variant, has_cut_marker)) is not None
         ):
             return match, variant, True
-    return None, text, cut is not None
+    return None, text, marker is not None

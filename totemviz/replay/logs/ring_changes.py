@@ -15,8 +15,8 @@ SEQ_STEP = 4
 """The amount by which the sequence number increases from one ring to the next."""
 
 _LINE_ORDER: dict[str, int] = {
-    template: place
-    for place, templates in enumerate(
+    template: position
+    for position, templates in enumerate(
         (
             catalog.SYNC_MEMBERS,
             catalog.SYNC_JOINED,

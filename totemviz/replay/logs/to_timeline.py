@@ -58,10 +58,10 @@ def build_log_timeline(history: LogHistory, timeouts_ms: Mapping[str, int] | Non
         file_stats = history.logs.file_stats
         raise LogError(f"{', '.join(stats.path for stats in file_stats)}: {explain_missing_entries(file_stats)}")
     nodes = _assign_node_ids(history)
-    known = set(nodes.values())
+    nodeids = set(nodes.values())
     times = [entry.time_ns for entry in history.logs.entries if entry.time_ns != NO_TIME]
     epoch_ns = times[0] if times else 0
-    effective = dict(timeouts_ms or TotemConfig.derive(len(known)).timeouts_ms)
+    effective = dict(timeouts_ms or TotemConfig.derive(len(nodeids)).timeouts_ms)
     for entry in history.iter_entries(*catalog.TOKEN_LOST):
         logged_timeouts = zip(("token", "consensus"), entry.values, strict=True)
         effective |= {key: round(parse_number(value)) for key, value in logged_timeouts if parse_number(value)}
@@ -70,7 +70,7 @@ def build_log_timeline(history: LogHistory, timeouts_ms: Mapping[str, int] | Non
     started = ev.RunStarted(
         world="recorded",
         title=", ".join(Path(stats.path).name for stats in history.logs.file_stats),
-        nodes=tuple(ev.NodeInfo(number, names[number]) for number in sorted(known)),
+        nodes=tuple(ev.NodeInfo(number, names[number]) for number in sorted(nodeids)),
         timeouts_ms=effective,
         epoch_ns=epoch_ns,
     )
