@@ -15,7 +15,7 @@ PYTEST = ["-m", "pytest", "-q", "-n", "auto"]
 GENERATORS = {
     "golden": ([*PYTEST, "-k", "golden or sentences or report", "tests"], None),
     "posts": (["-m", "tests.session.test_posts"], None),
-    "stories": (["-m", "tests.diagnosis.incident.test_stories"], None),
+    "stories": (["-m", "tests.diagnosis.incident.test_golden_reports"], None),
     "screens": ([*PYTEST, "--snapshot-update", "tests/tui"], None),
     "pictures": (["-m", "tests.tui.pictures", "assets"], None),
     "states": (["-m", "tests.totem.diagram"], "assets/states.svg"),

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from tests.diagnosis.judge import CASES, build_case_report, find_mismatches
+from tests.diagnosis.check_cases import CASES, build_case_report, find_mismatches
 from totemviz.diagnosis.incident import templates
 from totemviz.session.inputs import InputOpener
 

@@ -32,8 +32,8 @@ class TokenHold(Invariant):
     number = 24
     name = "hold"
     description = (
-        "The representative holds the token for the hold time per rotation once seq has stood still for more than "
-        "seqno_unchanged_const of its visits, and not before; whoever has something to send ends it."
+        "The representative holds the token for the hold time per rotation once seq is unchanged for more than "
+        "seqno_unchanged_const of its visits, and not before; a node that has something to send ends the hold."
     )
 
     def __init__(self, facts: Facts) -> None:
@@ -83,7 +83,7 @@ class TokenHold(Invariant):
 
     def _check_released(self, event: Event, idle: _HoldState) -> None:
         if idle.must_release is not None:
-            self.fail(event, "was told that somebody wants to send, and keeps the token")
+            self.fail(event, "keeps the token after a hold cancel")
             idle.must_release = None
 
     def _on_retransmit_checked(self, event: Event, body: RetransmitChecked) -> None:
@@ -97,9 +97,9 @@ class TokenHold(Invariant):
         is_rep = node.ring_id is not None and node.ring_id.rep == event.node
         expected = is_rep and idle.unchanged > self.facts.limits["seqno_unchanged_const"]
         if body.held and not expected:
-            self.fail(event, f"holds the token although seq stood still for only {idle.unchanged} visits")
+            self.fail(event, f"holds the token although seq was unchanged for only {idle.unchanged} visits")
         elif expected and not body.held and not idle.served_retransmit:
-            self.fail(event, f"does not hold the token although seq stood still for {idle.unchanged} visits")
+            self.fail(event, f"does not hold the token although seq was unchanged for {idle.unchanged} visits")
         if idle.held_since_ns >= 0:
             self._check_hold_duration(event, idle)
         idle.held_since_ns = event.time_ns if body.held else -1

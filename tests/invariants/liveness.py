@@ -90,9 +90,7 @@ class Accuracy(Invariant):
             and quiet_ns > self.facts.settle_ns
             and not self.facts.blocked
         ):
-            self.fail(
-                event, f"begins to look for members ({body.text}) though nothing has happened for {quiet_ns / 1e9:g} s"
-            )
+            self.fail(event, f"enters gather ({body.text}) though nothing has happened for {quiet_ns / 1e9:g} s")
 
 
 class _Departure(msgspec.Struct):

@@ -82,8 +82,8 @@ class AruSoundness(Invariant):
             if other.running and other.ring_id == ring_id and seq_lt(other.aru, last):
                 self.fail(
                     event,
-                    f"frees messages up to {last:x} of ring {ring_id}{detail}, but node {member} has received only up to "
-                    f"{other.aru:x}",
+                    f"frees messages up to {last:x} of ring {ring_id}{detail}, but node {member} has received only "
+                    f"up to {other.aru:x}",
                 )
 
     def _on_token_passed(self, event: Event, body: TokenPassed) -> None:

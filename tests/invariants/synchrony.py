@@ -147,8 +147,8 @@ class NothingLost(Invariant):
     number = 34
     name = "old state survives failed attempts"
     description = (
-        "Whatever a node had received of its old ring from somebody who comes along is delivered before the new ring, "
-        "however many attempts that takes."
+        "Every packet that a node received in its old ring from a member of the transitional set is delivered before "
+        "the new ring, however many attempts that takes."
     )
 
     def __init__(self, facts: Facts) -> None:

@@ -154,7 +154,7 @@ def test_templates_have_a_source_and_a_complete_explanation(program):
 
 def test_template_names_are_all_defined_and_used():
     sources = "".join(path.read_text(encoding="utf-8") for path in ROOT.rglob("*.py"))
-    used_names = {name for kind in FINDING_TYPES.values() for name in kind.lines}
+    used_names = {name for kind in FINDING_TYPES.values() for name in kind.messages}
     assert used_names.union(re.findall(r"\bcatalog\.([A-Z]\w+)", sources)) == vars(matcher.catalog).keys()
 
 

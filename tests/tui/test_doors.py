@@ -29,7 +29,7 @@ from totemviz.units import SECOND
 
 SIZES = [(80, 24), (120, 40)]
 POSTS = Path(__file__).parents[1] / "session/posts"
-NODE_DIES = Path(__file__).parents[1] / "diagnosis/incident/stories/node-dies.log"
+NODE_DIES = Path(__file__).parents[1] / "diagnosis/incident/golden/node-dies.log"
 
 
 @pytest.mark.parametrize("size", SIZES)

@@ -247,7 +247,7 @@ def load_log_samples() -> list[bytes]:
     from tests.diagnosis.incident.test_kinds import CASES
     from tests.replay.logs.test_formats import FORMATS
 
-    stories = sorted((TESTS / "diagnosis" / "incident" / "stories").glob("*.log"))
+    stories = sorted((TESTS / "diagnosis" / "incident" / "golden").glob("*.log"))
     kinds = ["\n".join(lines) for _, _, lines in CASES.values()]
     return [*(path.read_bytes() for path in stories), *(text.encode() for text in (*kinds, *FORMATS.values()))]
 

@@ -28,7 +28,7 @@ REQUIREMENTS = {
     "pip install '.[page]'": importlib.util.find_spec("pip") and importlib.util.find_spec("playwright"),
 }
 MISSING_REQUIREMENTS = [name for name, is_available in REQUIREMENTS.items() if not is_available]
-EXAMPLE_LOGS = Path(__file__).parents[1] / "diagnosis" / "incident" / "stories"
+EXAMPLE_LOGS = Path(__file__).parents[1] / "diagnosis" / "incident" / "golden"
 FREE_PLAY_SELECTOR = ".running:not(:has(#lesson > *)) #toolbar"
 
 DROP_FILE_JS = """([name, text]) => {
@@ -147,7 +147,7 @@ def check_log_analyzer(user: BrowserUser, directory: Path) -> None:
         fetch_js = f"fetch('{other_url}', {{mode: 'no-cors'}}).then(() => 'sent', () => 'blocked')"
         assert [scope.evaluate(fetch_js) for scope in (page, *page.workers)] == ["blocked"] * 3
     page.click("text=Replay the timeline")
-    assert page.locator("#report figure .OFF").is_visible()
+    assert page.locator("#report figure .OFFLINE").is_visible()
     (link,) = re.findall('href="(.*?)"', html)
     assert markdown.endswith(f"({link})")
     wait_until_cached(user)  # Leaving the page would cancel the delayed registration of the service worker.

@@ -18,7 +18,7 @@ from totemviz.web.outage_chart import MAX_CHART_NODES, render_outage_chart
 from totemviz.web.report import analyze_files, render_shared_chart
 
 DIAGNOSIS_TESTS = Path(__file__).parents[1] / "diagnosis"
-EXAMPLE_LOGS = DIAGNOSIS_TESTS / "incident" / "stories"
+EXAMPLE_LOGS = DIAGNOSIS_TESTS / "incident" / "golden"
 ALL_LOGS = sorted([*EXAMPLE_LOGS.glob("*.log"), *DIAGNOSIS_TESTS.glob("cases/log-*/*.txt")])
 
 
@@ -40,10 +40,10 @@ def test_chart_has_the_start_and_end_of_each_outage() -> None:
     assert read_outages("card-hangs.log") == {
         "2": [],
         "3": [],
-        "alpha": [(NodeCondition.CUT_OFF, 0, 61), (NodeCondition.RESET, 61, None)],
+        "alpha": [(NodeCondition.ISOLATED, 0, 61), (NodeCondition.FENCED, 61, None)],
     }
-    assert read_outages("guest-paused.log") == {"beta": [(NodeCondition.STILL, 0, 12)]}
-    assert read_outages("planned-reboot.log") == {"3": [(NodeCondition.OFF, 0, 173)], "alpha": []}
+    assert read_outages("guest-paused.log") == {"beta": [(NodeCondition.PAUSED, 0, 12)]}
+    assert read_outages("planned-reboot.log") == {"3": [(NodeCondition.OFFLINE, 0, 173)], "alpha": []}
 
 
 def test_shared_link_has_the_chart_and_hides_names_if_anonymous() -> None:

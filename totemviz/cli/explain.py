@@ -63,7 +63,7 @@ def explain(
       node_names  The host name for each node ID.
       lines       The number of read, known, and unknown lines in each file.
     """  # noqa: D301 - click needs a literal backspace character
-    from totemviz.diagnosis.report import Anonymizer
+    from totemviz.diagnosis.anonymize import Anonymizer
 
     if not files and sys.stdin.isatty():
         raise UserError(f"No input was given. Pass a log file, or run: {JOURNALCTL_COMMAND} | totemviz explain")

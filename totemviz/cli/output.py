@@ -92,9 +92,9 @@ def print_report(report: Report, output_format: str | None, *, anonymous: bool) 
     import msgspec
     from msgspec.structs import replace
 
+    from totemviz.diagnosis.anonymize import Anonymizer
     from totemviz.diagnosis.report import (
         DEFAULT_WIDTH,
-        Anonymizer,
         LineType,
         render_json,
         render_markdown,

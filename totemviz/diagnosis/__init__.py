@@ -5,6 +5,7 @@
 - `config_db`: checks whether a config.db is intact, and which files can be recovered.
 - `runbooks`: the repair procedures that the reports refer to.
 - `report`: the report model that all analyses share, and its text, Markdown, and JSON renderers.
+- `anonymize`: replaces names and addresses in a report with pseudonyms.
 
 This package doesn't read the user's files or display anything. `totemviz.replay` parses the input, and `totemviz.cli`
 and `totemviz.tui` show the report.

@@ -13,8 +13,9 @@ from typing import NamedTuple
 
 import apsw
 
-from totemviz.diagnosis.report import Report, ReportItem, ReportSection, assign_pseudonyms, make_bullet_section
-from totemviz.diagnosis.runbooks import expand_runbooks
+from totemviz.diagnosis.anonymize import assign_pseudonyms
+from totemviz.diagnosis.report import Report, ReportItem, ReportSection, make_bullet_section
+from totemviz.diagnosis.runbooks import render_advice
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import SQL_DUMP_PATTERN
 from totemviz.narration.formatting import format_count
@@ -183,7 +184,7 @@ def build_database_report(inspection: DatabaseInspection, name: str, *, has_wal:
     if not (has_wal or inspection.is_dump):
         limits.append("If it was copied while pmxcfs ran: its newest changes. Copy config.db-wal to the same folder.")
     state = "damaged" if inspection.problem else "kept" if inspection.is_dump else "whole"
-    advice = [*_suggest_duplicate_fix(inspection), *map(expand_runbooks, _ADVICE[state])]
+    advice = [*_suggest_duplicate_fix(inspection), *map(render_advice, _ADVICE[state])]
     sections = (
         ReportSection(
             "What is in it",

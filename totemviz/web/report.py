@@ -13,8 +13,9 @@ from typing import Any
 
 import msgspec
 
+from totemviz.diagnosis.anonymize import Anonymizer
 from totemviz.diagnosis.incident.outage_chart import OutageChart, build_outage_chart
-from totemviz.diagnosis.report import Anonymizer, Report, render_markdown
+from totemviz.diagnosis.report import Report, render_markdown
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
 from totemviz.replay.logs import LogError

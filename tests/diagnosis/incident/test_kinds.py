@@ -11,11 +11,11 @@ import pytest
 
 from tests.diagnosis import diagnose_logs
 from tests.sim.runs import run_cluster, seconds
+from totemviz.diagnosis.anonymize import Anonymizer
 from totemviz.diagnosis.incident.correlate import CANNOT_TELL, CAUSE_NOT_LOGGED, EVENT_CATEGORIES, NOTHING_BROKE
-from totemviz.diagnosis.incident.finding import FINDING_TYPES, also
+from totemviz.diagnosis.incident.finding import FINDING_TYPES, rule
 from totemviz.diagnosis.incident.report import build_incident_report
 from totemviz.diagnosis.incident.templates import find_runbooks, load_finding_texts
-from totemviz.diagnosis.report import Anonymizer
 from totemviz.diagnosis.runbooks import list_runbooks
 from totemviz.export.logfiles import write_logs
 from totemviz.logcatalog.command_errors import COMMAND_ERROR_PATTERNS
@@ -33,7 +33,7 @@ COMMAND_OUTPUT_KINDS |= {
     "own_address",
     "service_stopped",
 }
-"""Kinds that only commands tell of; their cases are in `tests/session/posts`."""
+"""Kinds that only come from command output. Their cases are in `tests/session/posts`."""
 CASES = {
     name: (expected, forbidden, tuple(lines.splitlines()))
     for name, expected, forbidden, lines in re.findall(
@@ -46,8 +46,10 @@ CASES = {
 
 def test_every_kind_has_a_case_and_all_references_exist():
     expected, forbidden = ({kind for case in CASES.values() for kind in case[column].split()} for column in (0, 1))
-    related = {name for kind in FINDING_TYPES.values() for name in (*kind.told_by, *kind.comes_of)}
-    log_kinds = {name for name, kind in FINDING_TYPES.items() if kind.weight in EVENT_CATEGORIES} - COMMAND_OUTPUT_KINDS
+    related = {name for kind in FINDING_TYPES.values() for name in (*kind.superseded_by, *kind.caused_by)}
+    log_kinds = {
+        name for name, kind in FINDING_TYPES.items() if kind.category in EVENT_CATEGORIES
+    } - COMMAND_OUTPUT_KINDS
     assert not log_kinds - expected, "these need a case"
     assert (
         not (expected | forbidden | related) - FINDING_TYPES.keys() - {NOTHING_BROKE, CANNOT_TELL, CAUSE_NOT_LOGGED}
@@ -55,7 +57,7 @@ def test_every_kind_has_a_case_and_all_references_exist():
 
 
 def test_every_text_belongs_to_a_kind_and_has_a_source():
-    """Also check that all referenced runbooks exist. Expanding an unknown runbook raises KeyError."""
+    """Also check that all referenced runbooks exist."""
     texts = load_finding_texts()
     assert {kind for kind, _ in texts} == FINDING_TYPES.keys()
     assert not [kind for (kind, case), page in texts.items() if not (case or page.source)]
@@ -63,8 +65,8 @@ def test_every_text_belongs_to_a_kind_and_has_a_source():
 
 
 def test_rule_for_unknown_kind_is_rejected():
-    with pytest.raises(LookupError, match="no page is called disk_falt"):
-        also("disk_falt")
+    with pytest.raises(LookupError, match="Unknown kind of finding: disk_falt"):
+        rule("disk_falt")
 
 
 @pytest.mark.parametrize("name", CASES)

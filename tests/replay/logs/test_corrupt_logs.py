@@ -20,7 +20,7 @@ from totemviz.replay.logs.to_timeline import build_log_timeline
 from totemviz.totem.effects import MembershipInstalled
 from totemviz.trace.timeline import Timeline
 
-SAMPLE_LOGS = sorted((Path(__file__).parents[2] / "diagnosis" / "incident" / "stories").glob("*.log"))
+SAMPLE_LOGS = sorted((Path(__file__).parents[2] / "diagnosis" / "incident" / "golden").glob("*.log"))
 INVALID_NUMBERS = (b"", b"-1", b"9" * 20, b"x", b" ")
 
 

@@ -27,7 +27,7 @@ from totemviz.units import SECOND
 
 assert rules, "importing them is what registers them"
 NOTHING_BROKE, CANNOT_TELL, CAUSE_NOT_LOGGED = "nothing_broke", "cannot_tell", "cause_outside_the_log"
-EVENT_CATEGORIES = (FindingCategory.BROKE, FindingCategory.CAUSE, FindingCategory.HARMLESS)
+EVENT_CATEGORIES = (FindingCategory.FAILURE, FindingCategory.CAUSE, FindingCategory.HARMLESS)
 SAME_EVENT_NS = 60 * SECOND
 RECURRENCE_NS = 300 * SECOND
 """If the same finding occurs again after this time, it is reported as a separate occurrence."""
@@ -62,7 +62,7 @@ class Diagnosis(msgspec.Struct, dict=True):
 
     def filter_by_category(self, *categories: FindingCategory) -> list[Finding]:
         """Return the findings that belong to any of the given categories."""
-        return [finding for finding in self.findings if FINDING_TYPES[finding.kind].weight in categories]
+        return [finding for finding in self.findings if FINDING_TYPES[finding.kind].category in categories]
 
     @property
     def events(self) -> list[Finding]:
@@ -78,7 +78,7 @@ class Diagnosis(msgspec.Struct, dict=True):
             return HealthStatus.SOMETHING_BROKE
         return (
             HealthStatus.QUIET
-            if all(FINDING_TYPES[finding.kind].everyday for finding in self.events)
+            if all(FINDING_TYPES[finding.kind].is_routine for finding in self.events)
             else HealthStatus.WORTH_A_LOOK
         )
 
@@ -102,7 +102,7 @@ class Diagnosis(msgspec.Struct, dict=True):
         The candidates are the kinds that the finding's type lists as superseding it. A finding from command output is
         also superseded by a finding of the same kind from a log.
         """
-        others = self._index_kinds(FINDING_TYPES[finding.kind].told_by).find_possibly_within(
+        others = self._index_kinds(FINDING_TYPES[finding.kind].superseded_by).find_possibly_within(
             finding.time_ns, SAME_INCIDENT_S, SAME_INCIDENT_S
         )
         concurrent = [other for other in others if _was_active([other], finding)]
@@ -122,12 +122,12 @@ class Diagnosis(msgspec.Struct, dict=True):
         """
         causes = (
             cause
-            for cause in self._index_kinds(FINDING_TYPES[finding.kind].comes_of)
+            for cause in self._index_kinds(FINDING_TYPES[finding.kind].caused_by)
             if self._can_precede(cause, finding)
         )
         candidates = (self.find_superseding(cause) or cause for cause in causes)
         return next(
-            (cause for cause in candidates if finding.kind not in (cause.kind, *FINDING_TYPES[cause.kind].comes_of)),
+            (cause for cause in candidates if finding.kind not in (cause.kind, *FINDING_TYPES[cause.kind].caused_by)),
             None,
         )
 
@@ -164,11 +164,11 @@ def is_same_incident(finding: Finding, other: Finding) -> bool:
 
 def _was_active(causes: Sequence[Finding], effect: Finding) -> bool:
     """Return whether any of the causes, which must all be of one kind, was active when `effect` occurred."""
-    lasts_s = FINDING_TYPES[causes[0].kind].lasts_s
-    if lasts_s is None or effect.time_ns == NO_TIME or all(cause.time_ns == NO_TIME for cause in causes):
+    window_s = FINDING_TYPES[causes[0].kind].window_s
+    if window_s is None or effect.time_ns == NO_TIME or all(cause.time_ns == NO_TIME for cause in causes):
         return True
     lines = TimeIndex(line for cause in causes for line in cause.evidence)
-    return lines.has_any_within(effect.time_ns, lasts_s[0] + FINDING_TYPES[effect.kind].late_s, lasts_s[1])
+    return lines.has_any_within(effect.time_ns, window_s[0] + FINDING_TYPES[effect.kind].extra_delay_s, window_s[1])
 
 
 def diagnose(history: LogHistory) -> Diagnosis:
@@ -203,7 +203,7 @@ def _drop_resolved(history: LogHistory, findings: list[Finding]) -> list[Finding
         if not (
             ring is not None
             and finding.is_current
-            and FINDING_TYPES[finding.kind].heals
+            and FINDING_TYPES[finding.kind].ends_on_rejoin
             and NO_TIME < finding.time_ns < ring.time_ns
         )
     ]
@@ -212,7 +212,7 @@ def _drop_resolved(history: LogHistory, findings: list[Finding]) -> list[Finding
 def _decide_verdict(diagnosis: Diagnosis) -> str:
     """Return the value for `Diagnosis.verdict`. Any evidence gaps are appended to the findings."""
     failures, causes = (
-        diagnosis.filter_by_category(FindingCategory.BROKE),
+        diagnosis.filter_by_category(FindingCategory.FAILURE),
         diagnosis.filter_by_category(FindingCategory.CAUSE),
     )
     if failures:
@@ -221,10 +221,10 @@ def _decide_verdict(diagnosis: Diagnosis) -> str:
             by_kind[cause.kind].append(cause)
         has_cause = any(_was_active(same_kind, effect) for same_kind in by_kind.values() for effect in failures)
         return "" if has_cause or all(finding.is_explained for finding in failures) else CAUSE_NOT_LOGGED
-    if not all(FINDING_TYPES[cause.kind].harmless_alone for cause in causes):
+    if not all(FINDING_TYPES[cause.kind].is_harmless_alone for cause in causes):
         return ""
     if (
-        any(finding.is_explained for finding in diagnosis.filter_by_category(FindingCategory.WELL))
+        any(finding.is_explained for finding in diagnosis.filter_by_category(FindingCategory.HEALTHY))
         and not diagnosis.history.logs.entries
     ):
         return NOTHING_BROKE
@@ -254,15 +254,15 @@ class IncidentChain(NamedTuple):
 def build_incident_chain(diagnosis: Diagnosis) -> IncidentChain | None:
     """Return the main failure with its causes and effects, or None if there is nothing serious."""
     events = [finding for finding in diagnosis.events if not finding.is_current]
-    failures = [finding for finding in events if FINDING_TYPES[finding.kind].weight is FindingCategory.BROKE]
-    causes = [finding for finding in events if FINDING_TYPES[finding.kind].weight is FindingCategory.CAUSE]
+    failures = [finding for finding in events if FINDING_TYPES[finding.kind].category is FindingCategory.FAILURE]
+    causes = [finding for finding in events if FINDING_TYPES[finding.kind].category is FindingCategory.CAUSE]
     if not failures:
         if diagnosis.verdict:
             return None
         roots = [
             finding
             for finding in causes
-            if diagnosis.find_origin(finding) is None and not FINDING_TYPES[finding.kind].harmless_alone
+            if diagnosis.find_origin(finding) is None and not FINDING_TYPES[finding.kind].is_harmless_alone
         ]
         return IncidentChain(roots[0], [], _group_by_kind(roots), True, frozenset()) if roots else None
     failures = [finding for finding in failures if diagnosis.find_superseding(finding) is None] or failures
@@ -270,7 +270,7 @@ def build_incident_chain(diagnosis: Diagnosis) -> IncidentChain | None:
     related = [
         finding
         for finding in failures
-        if finding is worst or (is_same_incident(finding, worst) and not FINDING_TYPES[finding.kind].is_sign)
+        if finding is worst or (is_same_incident(finding, worst) and not FINDING_TYPES[finding.kind].is_symptom)
     ]
     root = worst
     while (origin := diagnosis.find_origin(root)) in related and origin is not None and origin is not worst:
@@ -304,10 +304,10 @@ def _find_planned_offline(diagnosis: Diagnosis, worst: Finding, causes: Sequence
     departures = [
         finding
         for finding in diagnosis.findings
-        if FINDING_TYPES[finding.kind].takes_votes and finding.time_ns < worst.time_ns
+        if FINDING_TYPES[finding.kind].is_planned_absence and finding.time_ns < worst.time_ns
     ]
     if (
-        not FINDING_TYPES[worst.kind].needs_votes
+        not FINDING_TYPES[worst.kind].depends_on_votes
         or worst.time_ns == NO_TIME
         or any(finding in causes for finding in departures)
     ):

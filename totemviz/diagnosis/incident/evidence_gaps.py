@@ -31,7 +31,7 @@ def find_evidence_gaps(history: LogHistory, findings: Sequence[Finding]) -> Iter
     """Yield a `not_proven` finding for each reason why the logs can't prove that nothing failed."""
     explained_ids = {id(entry) for finding in findings for entry in finding.evidence}
     is_healthy = any(
-        FINDING_TYPES[finding.kind].weight is FindingCategory.WELL and finding.is_explained for finding in findings
+        FINDING_TYPES[finding.kind].category is FindingCategory.HEALTHY and finding.is_explained for finding in findings
     )
     for gap in _find_cluster_gaps(history, explained_ids, is_healthy=is_healthy):
         gap.kind = "not_proven"

@@ -27,27 +27,30 @@ from totemviz.units import MS
 class FindingCategory(StrEnum):
     """What a kind of finding means for the cluster, such as a failure, a cause, or a note."""
 
-    BROKE = "broke"
+    FAILURE = "failure"
     CAUSE = "cause"
     HARMLESS = "harmless"
-    WELL = "well"
+    HEALTHY = "healthy"
     """Evidence that the cluster works."""
-    GUESTS = "guests"
+    GUEST_DOWNTIME = "guest_downtime"
     """How long guests were down, and why."""
-    GAP = "gap"
+    EVIDENCE_GAP = "evidence_gap"
     """Something that the input files don't show."""
     NOTE = "note"
     """Background information."""
 
 
 class NodeCondition(StrEnum):
-    """The condition of a node during an outage, from least to most severe."""
+    """The condition of a node during an outage, from least to most severe.
 
-    STILL = "stood still"
+    The values are the labels in the outage chart, and the names are its CSS classes.
+    """
+
+    PAUSED = "stood still"
     NO_QUORUM = "no quorum"
-    CUT_OFF = "cut off"
-    OFF = "away"
-    RESET = "reset"
+    ISOLATED = "cut off"
+    OFFLINE = "away"
+    FENCED = "reset"
 
 
 FindingValue: TypeAlias = str | int | float | LogEntry | TimeBeforeEntry | Collection[str]
@@ -132,34 +135,34 @@ Rule: TypeAlias = Callable[[LogHistory], Iterator[Finding]]
 class FindingType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The properties of one kind of finding that determine how it is correlated. Loaded from `kinds/`."""
 
-    weight: FindingCategory
+    category: FindingCategory
     rank: int = 100
     """The severity of a failure. Lower is worse, and the summary starts with the worst failure."""
-    told_by: tuple[str, ...] = ()
+    superseded_by: tuple[str, ...] = ()
     """The kinds that report the same problem in more detail, and so replace this one for the same nodes."""
-    comes_of: tuple[str, ...] = ()
+    caused_by: tuple[str, ...] = ()
     """The kinds that explain this one if they occurred earlier. This finding's advice is then omitted."""
-    is_sign: bool = False
+    is_symptom: bool = False
     """Whether this is only a symptom, which adds nothing when there are other findings."""
-    lasts_s: tuple[int, int] | None = None
+    window_s: tuple[int, int] | None = None
     """For a transient event, how long before and after another finding it can be logged and still be related."""
-    late_s: int = 0
+    extra_delay_s: int = 0
     """For a failure, the extra time by which it can follow its cause."""
-    harmless_alone: bool = False
+    is_harmless_alone: bool = False
     """For a cause, whether it is harmless if nothing failed."""
-    everyday: bool = False
+    is_routine: bool = False
     """Whether this is a routine event that needs no attention by itself."""
-    heals: bool = False
+    ends_on_rejoin: bool = False
     """Whether the problem is over once all nodes are in one ring again."""
-    needs_votes: bool = False
+    depends_on_votes: bool = False
     """Whether the problem might have been avoided if all nodes had been online."""
-    takes_votes: bool = False
+    is_planned_absence: bool = False
     """Whether the affected nodes were taken offline on purpose."""
-    fate: NodeCondition | None = None
+    condition: NodeCondition | None = None
     """How the outage chart draws the affected nodes."""
-    lines: tuple[str, ...] = ()
+    messages: tuple[str, ...] = ()
     """Names of messages in `totemviz.logcatalog` that produce this finding without a rule function."""
-    only: str = ""
+    message_filter: str = ""
     """A regular expression that those messages must also match."""
 
 
@@ -192,12 +195,7 @@ FINDING_TYPES = {kind: _parse_finding_type(table) for kind, table in FINDING_TAB
 _RULES: list[tuple[str, Rule]] = []
 
 
-def rule(detect: Rule) -> Rule:
-    """Register a function as a rule for the kind of finding that has the function's name."""
-    return also(detect.__name__)(detect)
-
-
-def also(kind: str) -> Callable[[Rule], Rule]:
+def rule(kind: str) -> Callable[[Rule], Rule]:
     """Return a decorator that registers a function as a rule for the given kind of finding.
 
     A kind can have several rules.
@@ -206,7 +204,7 @@ def also(kind: str) -> Callable[[Rule], Rule]:
         LookupError: The kind isn't defined in `kinds/`.
     """
     if kind not in FINDING_TYPES:
-        raise LookupError(f"no page is called {kind}; write one in kinds/")
+        raise LookupError(f"Unknown kind of finding: {kind}. Define it in kinds/.")
 
     def register(detect: Rule) -> Rule:
         _RULES.append((kind, detect))
@@ -218,12 +216,12 @@ def also(kind: str) -> Callable[[Rule], Rule]:
 def _detect_log_messages(finding_type: FindingType, history: LogHistory) -> Iterator[Finding]:
     """Yield a finding for each node that logged one of the messages that a finding type lists.
 
-    The values in the first matching line are named `0`, `1`, and so on.
+    Templates can refer to the values in the first matching line as `args[0]`, `args[1]`, and so on.
     """
-    templates = [template for name in finding_type.lines for template in getattr(catalog, name)]
+    templates = [template for name in finding_type.messages for template in getattr(catalog, name)]
     for host in history.hosts:
         entries = sorted(
-            (entry for entry in host.iter_entries(*templates) if re.search(finding_type.only, entry.text)),
+            (entry for entry in host.iter_entries(*templates) if re.search(finding_type.message_filter, entry.text)),
             key=lambda entry: entry.time_ns,
         )
         if entries:
@@ -231,8 +229,8 @@ def _detect_log_messages(finding_type: FindingType, history: LogHistory) -> Iter
 
 
 for _name, _kind in FINDING_TYPES.items():
-    if _kind.lines:
-        also(_name)(partial(_detect_log_messages, _kind))
+    if _kind.messages:
+        rule(_name)(partial(_detect_log_messages, _kind))
 
 
 def run_rules(history: LogHistory) -> Iterator[Finding]:

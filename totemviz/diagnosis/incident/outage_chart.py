@@ -49,7 +49,7 @@ def build_outage_chart(diagnosis: Diagnosis) -> OutageChart | None:
         if finding.time_ns != NO_TIME and not finding.is_current and not diagnosis.find_superseding(finding)
     ]
     for finding in findings:
-        if (condition := FINDING_TYPES[finding.kind].fate) is not None:
+        if (condition := FINDING_TYPES[finding.kind].condition) is not None:
             since_ns = finding.began_ns
             for node in diagnosis.resolve_names(finding.nodes):
                 intervals[node].append(OutageInterval(condition, since_ns, _find_outage_end(history, finding, node)))
@@ -66,9 +66,9 @@ def build_outage_chart(diagnosis: Diagnosis) -> OutageChart | None:
 
 def _find_outage_end(history: LogHistory, finding: Finding, node: str) -> int | None:
     """Return when an outage ended: according to the finding, or when the node rejoined or restarted."""
-    if FINDING_TYPES[finding.kind].fate is NodeCondition.STILL:
+    if FINDING_TYPES[finding.kind].condition is NodeCondition.PAUSED:
         return finding.time_ns
-    if FINDING_TYPES[finding.kind].fate is NodeCondition.NO_QUORUM:
+    if FINDING_TYPES[finding.kind].condition is NodeCondition.NO_QUORUM:
         until = finding.values.get("until")
         return until.time_ns if isinstance(until, LogEntry) else None
     ids = {nodeid for nodeid, name in history.names.items() if name == node} | {node}
@@ -101,7 +101,7 @@ def _resolve_overlaps(intervals: list[OutageInterval]) -> list[OutageInterval]:
 def _build_captions(diagnosis: Diagnosis, charted: list[Finding]) -> Iterator[ChartCaption]:
     dates = spans_multiple_days(charted)
     for group in select_key_findings(group_findings(diagnosis)):
-        findings = [finding for finding in group if finding in charted and not FINDING_TYPES[finding.kind].is_sign]
+        findings = [finding for finding in group if finding in charted and not FINDING_TYPES[finding.kind].is_symptom]
         if findings and (line := findings[0].first_entry) is not None:
             timestamp = (
                 f"{format_date(line) if dates else ''} {format_time(line, findings[0].earlier_ms).partition('.')[0]}"

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from totemviz.diagnosis.anonymize import assign_pseudonyms
 from totemviz.diagnosis.incident.correlate import (
     CANNOT_TELL,
     CAUSE_NOT_LOGGED,
@@ -36,14 +37,7 @@ from totemviz.diagnosis.incident.templates import (
 )
 from totemviz.diagnosis.lint.report import lint_conf
 from totemviz.diagnosis.lint.rules import Severity
-from totemviz.diagnosis.report import (
-    Report,
-    ReportItem,
-    ReportSection,
-    assign_pseudonyms,
-    make_bullet_section,
-    make_json_finding,
-)
+from totemviz.diagnosis.report import Report, ReportItem, ReportSection, make_bullet_section, make_json_finding
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog, match_line
 from totemviz.narration.formatting import format_count, format_sentence
 from totemviz.replay.logs import NO_TIME, SECOND, LogEntry
@@ -60,12 +54,13 @@ FEW_FINDINGS = 2
 """With fewer findings than this, the report also explains individual log lines."""
 MAX_EXPLAINED_LINES = 5
 MAX_ADVICE_ITEMS = 5
-MAX_FORUM_GROUPS, MAX_FORUM_LINES_PER_GROUP = 3, 2
-"""In a forum."""
+MAX_FORUM_GROUPS = 3
+"""Maximum number of groups of findings whose lines the abridged report quotes."""
+MAX_FORUM_LINES_PER_GROUP = 2
 _ALARMING_WORDS = re.compile(r"no active|fail|error|can't|unable|did not|cannot|crit|lost|not |denied", re.IGNORECASE)
 """Words that make a log line look alarming. Such lines are explained first."""
 _NODE_NAME = re.compile(r"\bnode (?:= )?'?([A-Za-z][\w-]*)'?\)?")
-_CATEGORY_ORDER = {FindingCategory.CAUSE: 0, FindingCategory.BROKE: 1, FindingCategory.HARMLESS: 2}
+_CATEGORY_ORDER = {FindingCategory.CAUSE: 0, FindingCategory.FAILURE: 1, FindingCategory.HARMLESS: 2}
 
 
 def build_incident_report(diagnosis: Diagnosis) -> Report:
@@ -90,7 +85,8 @@ def build_incident_report(diagnosis: Diagnosis) -> Report:
         )
     )
     guest_outages = tuple(
-        _describe_finding(diagnosis, finding) for finding in diagnosis.filter_by_category(FindingCategory.GUESTS)
+        _describe_finding(diagnosis, finding)
+        for finding in diagnosis.filter_by_category(FindingCategory.GUEST_DOWNTIME)
     )
     key_lines = tuple(dict.fromkeys(_select_forum_lines(key_groups)))
     report = Report(
@@ -188,7 +184,7 @@ def explain_single_message(diagnosis: Diagnosis) -> tuple[str, str]:
         return "", ""
     match = match_line(logs.entries[0].process, logs.entries[0].text)
     follows = next((get_texts(finding).next_lines for finding in events if get_texts(finding).next_lines), "")
-    if match is None or any(FINDING_TYPES[finding.kind].weight is not FindingCategory.HARMLESS for finding in events):
+    if match is None or any(FINDING_TYPES[finding.kind].category is not FindingCategory.HARMLESS for finding in events):
         return "", follows if match is not None else ""
     reassurance = " Alone it is harmless." if match.template.harmless else ""
     return f"{match.template.text}{reassurance}", follows
@@ -249,11 +245,12 @@ def select_key_findings(groups: list[list[Finding]]) -> list[list[Finding]]:
         is kept.
     """
     kinds = [FINDING_TYPES[group[0].kind] for group in groups]
-    start = next((index for index, kind in enumerate(kinds) if not kind.everyday), 0)
+    start = next((index for index, kind in enumerate(kinds) if not kind.is_routine), 0)
     while start and NO_TIME < groups[start][0].time_ns <= groups[start - 1][-1].time_ns + SAME_EVENT_NS:
         start -= 1
     priorities = [
-        (kind.weight is FindingCategory.HARMLESS, kind.is_sign, kind.weight is FindingCategory.CAUSE) for kind in kinds
+        (kind.category is FindingCategory.HARMLESS, kind.is_symptom, kind.category is FindingCategory.CAUSE)
+        for kind in kinds
     ]
     ranked = sorted(range(start, len(groups)), key=priorities.__getitem__)
     selected = [groups[index] for index in sorted(ranked[:MAX_KEY_FINDINGS])]
@@ -323,7 +320,7 @@ def _select_forum_lines(groups: Sequence[list[Finding]]) -> Iterator[str]:
     """Yield the few log lines that show the problem to an experienced reader."""
     worst = sorted(
         groups,
-        key=lambda group: (_CATEGORY_ORDER[FINDING_TYPES[group[0].kind].weight], FINDING_TYPES[group[0].kind].rank),
+        key=lambda group: (_CATEGORY_ORDER[FINDING_TYPES[group[0].kind].category], FINDING_TYPES[group[0].kind].rank),
     )
     for group in groups:
         if group in worst[:MAX_FORUM_GROUPS]:
@@ -366,7 +363,8 @@ def _collect_advice(diagnosis: Diagnosis) -> Iterator[str]:
         yield from (
             f"In corosync.conf: {advice.text}" for advice in lint_conf(conf) if advice.severity is Severity.DANGER
         )
-    yield from (render_finding(get_texts(one).advice, one, diagnosis.history) for one in _select_actionable(diagnosis))
+    for finding in _select_actionable(diagnosis):
+        yield render_finding(get_texts(finding).advice, finding, diagnosis.history)
     for node, ahead_ns in diagnosis.history.logs.ahead_ns.items():
         if abs(ahead_ns) > CLEARLY_LATER_NS and not to_time_zone_hours(ahead_ns):
             yield f"`chronyc tracking` on {node} shows whether its clock follows a time server."
@@ -383,15 +381,15 @@ def _select_actionable(diagnosis: Diagnosis) -> list[Finding]:
         if not (finding.is_resolved or diagnosis.find_superseding(finding) or diagnosis.find_origin(finding))
     ]
     # Harmless findings would distract from the serious ones.
-    if any(FINDING_TYPES[finding.kind].weight is not FindingCategory.HARMLESS for finding in events):
-        events = [finding for finding in events if FINDING_TYPES[finding.kind].weight is not FindingCategory.HARMLESS]
+    if any(FINDING_TYPES[finding.kind].category is not FindingCategory.HARMLESS for finding in events):
+        events = [finding for finding in events if FINDING_TYPES[finding.kind].category is not FindingCategory.HARMLESS]
     groups: dict[tuple[str, str], list[Finding]] = {}
     for finding in events:
         groups.setdefault((finding.kind, finding.case), []).append(finding)
 
     def get_priority(group: list[Finding]) -> tuple[bool, int, int]:
         kind, is_current = FINDING_TYPES[group[0].kind], any(finding.is_current for finding in group)
-        return not is_current, 0 if is_current else _CATEGORY_ORDER[kind.weight], kind.rank
+        return not is_current, 0 if is_current else _CATEGORY_ORDER[kind.category], kind.rank
 
     combined = (merge_findings(diagnosis, group) for group in sorted(groups.values(), key=get_priority))
     return [finding for finding in combined if render_finding(get_texts(finding).advice, finding, diagnosis.history)][
@@ -404,11 +402,12 @@ def _list_limitations(diagnosis: Diagnosis, groups: Sequence[list[Finding]]) -> 
     history = diagnosis.history
     yield from (
         render_finding(get_texts(finding).template, finding, history)
-        for finding in diagnosis.filter_by_category(FindingCategory.GAP)[1:]
+        for finding in diagnosis.filter_by_category(FindingCategory.EVIDENCE_GAP)[1:]
     )
-    failures = diagnosis.filter_by_category(FindingCategory.BROKE)
+    failures = diagnosis.filter_by_category(FindingCategory.FAILURE)
     if without_log := _find_nodes_without_log(diagnosis, failures):
-        yield f"there is no log of {format_nodes(history, without_log)}: journalctl --since DATE there tells the other side"
+        nodes = format_nodes(history, without_log)
+        yield f"there is no log of {nodes}: journalctl --since DATE there tells the other side"
     if diagnosis.verdict == CAUSE_NOT_LOGGED:
         logged = {host.name for host in history.hosts} | {host.local_id for host in history.hosts if host.local_id}
         has_all_logs = bool(history.hosts) and all(

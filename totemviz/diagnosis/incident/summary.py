@@ -133,7 +133,7 @@ def _describe_incident(diagnosis: Diagnosis) -> str:
     has_same_nodes = (
         causes and rest and diagnosis.resolve_names(causes[0][0].nodes) == diagnosis.resolve_names(rest[0][0].nodes)
     )
-    if has_same_nodes and FINDING_TYPES[causes[0][0].kind].weight is FindingCategory.BROKE:
+    if has_same_nodes and FINDING_TYPES[causes[0][0].kind].category is FindingCategory.FAILURE:
         causes, rest = [], [*causes, *rest]  # Report consecutive failures of the same nodes as one sequence.
     effects = _join_clauses(diagnosis, rest, since=first) + _describe_recurrences(diagnosis, chain, dates)
     if chain.planned_offline:
@@ -158,7 +158,7 @@ def _describe_earlier_failure(diagnosis: Diagnosis, chain: IncidentChain, first:
     }
     earlier = [
         finding
-        for finding in diagnosis.filter_by_category(FindingCategory.BROKE)
+        for finding in diagnosis.filter_by_category(FindingCategory.FAILURE)
         if NO_TIME < finding.time_ns < first.began_ns - CLEARLY_LATER_NS
         and is_same_incident(finding, first)
         and diagnosis.find_superseding(finding) is None
@@ -193,14 +193,14 @@ def _describe_minor_events(diagnosis: Diagnosis) -> str:
         if not finding.is_current and diagnosis.find_superseding(finding) is None
     ]
     kinds = dict.fromkeys(finding.kind for finding in minor)
-    notable_kinds = [kind for kind in kinds if not FINDING_TYPES[kind].is_sign] or list(kinds)
+    notable_kinds = [kind for kind in kinds if not FINDING_TYPES[kind].is_symptom] or list(kinds)
     text = _describe_in_sequence(
         diagnosis, [[finding for finding in minor if finding.kind == kind] for kind in notable_kinds[:3]]
     )
-    gaps = diagnosis.filter_by_category(FindingCategory.GAP)
+    gaps = diagnosis.filter_by_category(FindingCategory.EVIDENCE_GAP)
     if diagnosis.verdict == CANNOT_TELL and gaps:
         is_calm = all(
-            FINDING_TYPES[finding.kind].everyday or FINDING_TYPES[finding.kind].weight is FindingCategory.HARMLESS
+            FINDING_TYPES[finding.kind].is_routine or FINDING_TYPES[finding.kind].category is FindingCategory.HARMLESS
             for finding in minor
         )
         is_calm &= bool(minor) or all(entry.template in HARMLESS_TEMPLATES for entry in history.logs.entries)
@@ -276,7 +276,7 @@ def _format_time_range(findings: Sequence[Finding], dates: bool) -> str:
 def _describe_recurrences(diagnosis: Diagnosis, chain: IncidentChain, dates: bool) -> str:
     """Return a phrase that says how often the worst failure recurred, and on which other nodes."""
     times, last, others = 0, chain.worst, dict[str, Finding]()
-    for finding in diagnosis.filter_by_category(FindingCategory.BROKE):
+    for finding in diagnosis.filter_by_category(FindingCategory.FAILURE):
         if finding.kind != last.kind or finding.is_current or finding.time_ns - last.time_ns <= RECURRENCE_NS:
             continue
         if diagnosis.resolve_names(finding.nodes) & diagnosis.resolve_names(chain.worst.nodes) or not finding.nodes:
@@ -299,7 +299,9 @@ def _describe_recurrences(diagnosis: Diagnosis, chain: IncidentChain, dates: boo
 def _describe_guest_downtime(diagnosis: Diagnosis) -> str:
     """Return one sentence about the guests that were down the longest, or ""."""
     outages = [
-        finding for finding in diagnosis.filter_by_category(FindingCategory.GUESTS) if get_texts(finding).summary
+        finding
+        for finding in diagnosis.filter_by_category(FindingCategory.GUEST_DOWNTIME)
+        if get_texts(finding).summary
     ]
     if not outages:
         return ""
@@ -316,8 +318,8 @@ def _describe_recovery(diagnosis: Diagnosis) -> str:
         diagnosis.history.latest_full_ring,
         [
             finding
-            for finding in diagnosis.filter_by_category(FindingCategory.BROKE)
-            if FINDING_TYPES[finding.kind].heals
+            for finding in diagnosis.filter_by_category(FindingCategory.FAILURE)
+            if FINDING_TYPES[finding.kind].ends_on_rejoin
         ],
     )
     if not failures or ring is None or any(finding.is_current for finding in diagnosis.findings):
@@ -338,20 +340,20 @@ def _describe_current_state(diagnosis: Diagnosis, happened: str) -> str:
     problems = roots if roots or happened else problems
     problems.sort(
         key=lambda finding: (
-            FINDING_TYPES[finding.kind].weight is not FindingCategory.BROKE,
+            FINDING_TYPES[finding.kind].category is not FindingCategory.FAILURE,
             FINDING_TYPES[finding.kind].rank,
         )
     )
     healthy = [
         render_finding(get_texts(finding).template, finding, history)
-        for finding in diagnosis.filter_by_category(FindingCategory.WELL)
+        for finding in diagnosis.filter_by_category(FindingCategory.HEALTHY)
     ]
     if problems:
         worst = problems[0]
         text = describe_briefly(
             diagnosis, [finding for finding in problems if (finding.kind, finding.case) == (worst.kind, worst.case)]
         )
-        is_healthy = FINDING_TYPES[worst.kind].weight is FindingCategory.HARMLESS and healthy
+        is_healthy = FINDING_TYPES[worst.kind].category is FindingCategory.HARMLESS and healthy
         text = f"{healthy[0]}; but {text}" if is_healthy else text
         time = format_time(worst.first_entry) if worst.first_entry is not None and worst.time_ns != NO_TIME else ""
         return finish_sentence(history, f"{f'at {time}' if time else 'now'} {text}" if happened else text)

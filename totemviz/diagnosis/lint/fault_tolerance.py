@@ -111,7 +111,8 @@ def _describe_tolerated_failures(
     rest = "the others go on" if len(names) - max_failures > 1 else "the other goes on"
     if any(QDEVICE_ID in trial.isolated[:-1] and not trial.others_quorate for trial in trials):
         rest += ", unless the quorum device is off, too"
-    yield f"{format_count(max_failures, 'node')} of {len(names)} may fail{' at once' if max_failures > 1 else ''}, whichever: {rest}."
+    at_once = " at once" if max_failures > 1 else ""
+    yield f"{format_count(max_failures, 'node')} of {len(names)} may fail{at_once}, whichever: {rest}."
     half = next((trial for trial in trials if 2 * len(trial.isolated) == len(names) > 2), None)
     if half and not half.others_quorate:
         if half.isolated_quorate:

@@ -82,7 +82,8 @@ def _check_link_numbers(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> 
     if misread:
         has_priorities = len({settings.priority for settings in links}) > 1
         ports = " and ".join(
-            f"link {settings.link} uses port {settings.port}{f' with priority {settings.priority}' if has_priorities else ''}"
+            f"link {settings.link} uses port {settings.port}"
+            + (f" with priority {settings.priority}" if has_priorities else "")
             for settings in links
         )
         every = "both interface sections are" if len(unnumbered) == 2 else "every such interface section is"

@@ -152,7 +152,7 @@ def _check_even_votes(conf: CorosyncConf) -> LintWarning | None:
         edits = (ConfEdit(QDEVICE_SECTION) if nodes % 2 else ConfEdit(f"{QDEVICE_SECTION}.votes", "1"),)
         fix = describe_edits(conf, edits)
     return make_warning(
-        conf, "even_votes", 0, *edits, votes=votes.total, half=votes.total // 2, quorum=votes.quorum, mend=fix
+        conf, "even_votes", 0, *edits, votes=votes.total, half=votes.total // 2, quorum=votes.quorum, fix=fix
     )
 
 

@@ -12,19 +12,13 @@ from contextlib import suppress
 import msgspec
 
 from totemviz.corosync.conf import ConfError, CorosyncConf, count_address_only_nodes
+from totemviz.diagnosis.anonymize import assign_pseudonyms
 from totemviz.diagnosis.lint.fault_tolerance import describe_fault_tolerance
 from totemviz.diagnosis.lint.fixes import flatten_edits
 from totemviz.diagnosis.lint.link_rules import check_links, list_link_settings
 from totemviz.diagnosis.lint.quorum_rules import VoteSummary, calculate_votes, check_quorum
 from totemviz.diagnosis.lint.rules import WATCHDOG_MS, LintWarning, Severity, check_general_rules, is_proxmox
-from totemviz.diagnosis.report import (
-    Report,
-    ReportItem,
-    ReportSection,
-    assign_pseudonyms,
-    make_bullet_section,
-    make_json_finding,
-)
+from totemviz.diagnosis.report import Report, ReportItem, ReportSection, make_bullet_section, make_json_finding
 from totemviz.diagnosis.runbooks import render_runbook
 from totemviz.narration.formatting import format_count
 from totemviz.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS, TOTEM_KEYS, TotemConfig, Transport
@@ -57,7 +51,8 @@ def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> R
     if len(conf.nodes) > 1 and conf.has_quorum:
         action = "write to /etc/pve" if is_proxmox(conf) else "send a message"
         answers.append(
-            f"A node that dies silently is out after {totem.failure_detection_ms / 1000:.1f} s; until then nobody can {action}."
+            f"A node that dies silently is out after {totem.failure_detection_ms / 1000:.1f} s; "
+            f"until then nobody can {action}."
         )
     version_note = (
         ", which was written for corosync 2" if any(warning.topic == "corosync_2" for warning in warnings) else ""
@@ -198,14 +193,16 @@ def _format_overview(conf: CorosyncConf) -> Iterator[str]:
     name = conf.cluster_name or "(no cluster_name)"
     encrypted = "encrypted" if conf.encrypted else "not encrypted"
     yield f"{conf.path}: cluster {name}, config_version {conf.config_version}"
-    yield f"{format_count(len(conf.nodes), 'node')}, {conf.transport.value}, {format_count(len(conf.links), 'link')}, {encrypted}"
+    nodes, links = format_count(len(conf.nodes), "node"), format_count(len(conf.links), "link")
+    yield f"{nodes}, {conf.transport.value}, {links}, {encrypted}"
     yield f"judged as corosync 3 reads it{', that of Proxmox VE 6 and later' if is_proxmox(conf) else ''}"
 
 
 def _format_link_table(conf: CorosyncConf) -> Iterator[str]:
     for settings in list_link_settings(conf):
         role = "carries the traffic" if settings.is_active else "is the spare"
-        yield f"link {settings.link}  {settings.addresses[0]}: {settings.protocol} port {settings.port}, priority {settings.priority}, {role}"
+        endpoint = f"{settings.addresses[0]}: {settings.protocol} port {settings.port}"
+        yield f"link {settings.link}  {endpoint}, priority {settings.priority}, {role}"
     if len(conf.nodes) > 1:
         yield "What else is on this network? Storage and backups belong on another one."
         yield "On an LACP bond? Set bond-lacp-rate fast, and the same on the switch."

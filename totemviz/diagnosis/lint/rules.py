@@ -20,7 +20,7 @@ import msgspec
 from totemviz.corosync.conf import CONF_SCHEMA, CorosyncConf
 from totemviz.corosync.conf_parser import ConfSection
 from totemviz.diagnosis.lint.fixes import ConfEdit, apply_edits, can_apply_edits, describe_edits
-from totemviz.diagnosis.runbooks import expand_runbooks
+from totemviz.diagnosis.runbooks import render_advice
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.replay.logs.mixed_text import FILLER_NODE_PREFIX
 from totemviz.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS, Transport, default_consensus_ms
@@ -70,8 +70,8 @@ def make_warning(conf: CorosyncConf, name: str, line: int = 0, *edits: ConfEdit,
     topic, _, case = name.partition(".")
     table = _WARNING_TEXTS[topic][case] if case else _WARNING_TEXTS[topic]
     values["changes"] = describe_edits(conf, edits)
-    text = expand_runbooks(table["template"], values)
-    return LintWarning(topic, Severity(table["weight"]), " ".join(text.split()), line, edits)
+    text = render_advice(table["template"], values)
+    return LintWarning(topic, Severity(table["severity"]), " ".join(text.split()), line, edits)
 
 
 def is_proxmox(conf: CorosyncConf) -> bool:
@@ -167,7 +167,7 @@ def _check_redundant_link(conf: CorosyncConf) -> LintWarning | None:
         cabling = direct_cable if len(conf.nodes) == 2 else "over another switch"
         fix = f"Give corosync a second one, {cabling}. {describe_edits(conf, edits)}"
     name = "one_link" if is_proxmox(conf) else "one_link.elsewhere"
-    return make_warning(conf, name, conf.nodes[0].line, *edits, mend=fix)
+    return make_warning(conf, name, conf.nodes[0].line, *edits, fix=fix)
 
 
 def _add_node_names(conf: CorosyncConf) -> tuple[ConfEdit, ...]:

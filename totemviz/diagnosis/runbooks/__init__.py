@@ -1,7 +1,7 @@
 """Runbooks: the repair procedures that reports recommend. All of them are tested on real daemons.
 
-Each TOML file holds the runbooks for one subject. A runbook's name must contain a hyphen. Each line is one step, and an
-indented line continues the previous step:
+Each TOML file holds the runbooks for one subject. Each line is one step, and an indented line continues the previous
+step:
 
     [forget-node]
     title = "Remove a node that has failed permanently"
@@ -15,7 +15,9 @@ A command is enclosed in backticks and starts with where to run it: `one#` for a
 turn, or `NODE#` for the affected node. Readers don't see this prefix, so the sentence must also say where to run the
 command. An uppercase word is a placeholder that the admin fills in.
 
-Any text, including another runbook, can include a runbook by its name in braces, such as `{disarm-ha}`.
+An advice template includes a runbook with `{{ runbook("disarm-ha") }}`. The steps of a runbook are a Jinja2 template
+too. There, `{{ runbook("name") }}` includes another runbook in the current step, and `{{ runbook_steps("name") }}` on a
+line of its own includes it as separate steps.
 
 `tests/interop` runs the commands on real corosync, pmxcfs, and HA daemons and records the results. The regular tests
 fail if a runbook has changed since it was last run.
@@ -81,11 +83,11 @@ def fill_placeholders(text: str, placeholders: Mapping[str, str]) -> str:
     )
 
 
-def expand_runbooks(source: str, variables: Mapping[str, object] | None = None) -> str:
-    """Replace each `{runbook-name}` in a text with that runbook's steps.
+def render_advice(source: str, variables: Mapping[str, object] | None = None) -> str:
+    """Render an advice template, in which `runbook("name")` gives the steps of a runbook.
 
     Raises:
-        KeyError: The text refers to a runbook that doesn't exist.
+        KeyError: The template refers to a runbook that doesn't exist.
     """
     return ADVICE_ENGINE.render(source, variables)
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import partial
 
-from totemviz.diagnosis.incident.finding import Finding, also, make_finding
+from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
 from totemviz.diagnosis.incident.rules.nics import get_network_prefix
 from totemviz.logcatalog.command_errors import COMMAND_ERROR_PATTERNS
 from totemviz.replay.logs.command_output import (
@@ -40,10 +40,10 @@ def _detect_command_errors(kind: str, history: LogHistory) -> Iterator[Finding]:
 
 
 for _kind in dict.fromkeys(name.partition(".")[0] for name in COMMAND_ERROR_PATTERNS):
-    also(_kind)(partial(_detect_command_errors, _kind))
+    rule(_kind)(partial(_detect_command_errors, _kind))
 
 
-@also("join_refused")
+@rule("join_refused")
 def _detect_join_on_wrong_network(history: LogHistory) -> Iterator[Finding]:
     """Detect that a joining node can't reach the cluster because an address is in a different network."""
     if not any(output.error_name == "join_refused.no_way" for output in history.get_outputs(CommandErrorOutput)):

@@ -16,8 +16,10 @@ from totemviz.units import SECOND
 
 SIMULTANEOUS_CRASH_NS = 120 * SECOND
 """The tolerance for simultaneous crashes. It allows for clock skew and lines that never reached the disk."""
-QUORUM_LOSS_WINDOW_S, WATCHDOG_RESET_S = 600, 150
-"""A loss of quorum so long before an end may have led to it; the watchdog resets a node within the latter."""
+QUORUM_LOSS_WINDOW_S = 600
+"""A loss of quorum within this time before a reboot might have caused the reboot."""
+WATCHDOG_RESET_S = 150
+"""The time within which the watchdog resets a node that has lost quorum."""
 
 
 def _find_unexplained_reboots(
@@ -47,8 +49,8 @@ def _had_lost_quorum(host: HostLog, end: UncleanReboot, within_s: float) -> bool
     )
 
 
-@rule
-def node_crashed(history: LogHistory) -> Iterator[Finding]:
+@rule("node_crashed")
+def detect_node_crash(history: LogHistory) -> Iterator[Finding]:
     """Detect a boot without a preceding shutdown."""
     for host, end in _find_unexplained_reboots(history):
         has_ha = any("active" in entry.values for entry in host.iter_entries(*catalog.HA_STATUS))
@@ -65,8 +67,8 @@ def node_crashed(history: LogHistory) -> Iterator[Finding]:
         yield make_finding([host.name], [end.last, end.boot], case, since=since, until=end.boot, last_words=message)
 
 
-@rule
-def power_lost(history: LogHistory) -> Iterator[Finding]:
+@rule("power_lost")
+def detect_power_failure(history: LogHistory) -> Iterator[Finding]:
     """Detect a shared power failure: all logs end at about the same time, without prior loss of quorum."""
     ends = sorted(_find_unexplained_reboots(history, include_uncertain=True), key=lambda reboot: reboot[1].boot.time_ns)
     count = max(len(history.hosts), len(history.ids))

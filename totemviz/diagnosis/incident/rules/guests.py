@@ -7,8 +7,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 
-from totemviz.diagnosis.incident.finding import Finding, also, make_finding, rule
-from totemviz.diagnosis.incident.rules.membership import quorum_twice
+from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
+from totemviz.diagnosis.incident.rules.membership import detect_split_brain
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import HaManagerStatus
@@ -67,8 +67,8 @@ QUORUM_AFTER_BOOT_NS = 60 * SECOND
 """The time within which a node normally has quorum after it starts, if the other nodes are online."""
 
 
-@rule
-def guest_recovered(history: LogHistory) -> Iterator[Finding]:
+@rule("guest_recovered")
+def detect_guest_recovery(history: LogHistory) -> Iterator[Finding]:
     """Detect that HA restarted the guests of a failed node on other nodes."""
     recovered = [*history.iter_entries(*catalog.GUEST_RECOVERED)]
     for node in dict.fromkeys(entry.values[1] for entry in recovered):
@@ -79,8 +79,8 @@ def guest_recovered(history: LogHistory) -> Iterator[Finding]:
 # Guests that need manual intervention
 
 
-@rule
-def guest_failed(history: LogHistory) -> Iterator[Finding]:
+@rule("guest_failed")
+def detect_guest_failure(history: LogHistory) -> Iterator[Finding]:
     """Detect guests that HA can't start, stop, migrate, or place without manual intervention."""
     by_guest: dict[str, list[LogEntry]] = defaultdict(list)
     for entry in history.iter_entries(*_FAILURE_CASES, *catalog.GUEST_STATE):
@@ -181,7 +181,7 @@ def _extract_vmid(entry: LogEntry) -> str:
     return disk[1] if disk is not None else ""
 
 
-@also("guest_failed")
+@rule("guest_failed")
 def _detect_stuck_guests(history: LogHistory) -> Iterator[Finding]:
     """Detect guest states in `ha-manager status` that persist until an admin intervenes."""
     for ha in history.get_outputs(HaManagerStatus):
@@ -207,8 +207,8 @@ def _detect_stuck_guests(history: LogHistory) -> Iterator[Finding]:
             yield make_finding(homes, ha.to_entries(*frozen), "frozen", _make_id_placeholders(frozen), guests=frozen)
 
 
-@rule
-def guest_killed(history: LogHistory) -> Iterator[Finding]:
+@rule("guest_killed")
+def detect_oom_killed_guest(history: LogHistory) -> Iterator[Finding]:
     """Detect that the OOM killer ended a VM's process, which stops the guest without a task."""
     for host in history.hosts:
         for entry in host.iter_entries(*catalog.OUT_OF_MEMORY):
@@ -218,8 +218,8 @@ def guest_killed(history: LogHistory) -> Iterator[Finding]:
                 yield make_finding([host.name], [entry], is_explained=True, guests=[guest])
 
 
-@rule
-def guest_hangs(history: LogHistory) -> Iterator[Finding]:
+@rule("guest_hangs")
+def detect_hung_guest(history: LogHistory) -> Iterator[Finding]:
     """Detect a VM whose process doesn't respond. Errors from stopped VMs and guest agents are ignored."""
     for host in history.hosts:
         lines = [
@@ -234,8 +234,8 @@ def guest_hangs(history: LogHistory) -> Iterator[Finding]:
 # Guests that HA moves or restarts
 
 
-@rule
-def guest_moved_back(history: LogHistory) -> Iterator[Finding]:
+@rule("guest_moved_back")
+def detect_guest_moved_back(history: LogHistory) -> Iterator[Finding]:
     """Detect that HA moved a guest back after a manual migration, or after its node returned."""
     for host in history.hosts:
         commands: dict[str, LogEntry] = {}
@@ -255,8 +255,8 @@ def guest_moved_back(history: LogHistory) -> Iterator[Finding]:
                 yield make_finding([], [rejoin, *home.values()], "home", guests=sorted(home), home=[rejoin.values[0]])
 
 
-@rule
-def guest_started_again(history: LogHistory) -> Iterator[Finding]:
+@rule("guest_started_again")
+def detect_guest_restart(history: LogHistory) -> Iterator[Finding]:
     """Detect that HA restarted a single guest that had exited without HA stopping it."""
     known = {(outage.guest, outage.until_ns // (60 * SECOND)) for outage in find_guest_outages(history)}
     for host in history.hosts:
@@ -283,8 +283,8 @@ def guest_started_again(history: LogHistory) -> Iterator[Finding]:
 # Downtime
 
 
-@rule
-def guests_off(history: LogHistory) -> Iterator[Finding]:
+@rule("guests_off")
+def detect_guest_downtime(history: LogHistory) -> Iterator[Finding]:
     """Detect each period in which guests were down, and what they were waiting for."""
     groups: list[list[GuestOutage]] = []
     latest_group: dict[tuple[object, ...], list[GuestOutage]] = {}
@@ -302,7 +302,7 @@ def guests_off(history: LogHistory) -> Iterator[Finding]:
             groups.append(group := [])
         group.append(outage)
         latest_group[key] = group
-    split_brain_nodes = {node for finding in quorum_twice(history) for node in finding.nodes}
+    split_brain_nodes = {node for finding in detect_split_brain(history) for node in finding.nodes}
     for group in groups:
         if group[0].cause is OutageCause.MOVED and group[0].until_ns == NO_TIME:
             continue  # The guest is already running. Its start just isn't in these logs.

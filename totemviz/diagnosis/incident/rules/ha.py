@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from totemviz.diagnosis.incident.finding import Finding, also, make_finding, rule
+from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
 from totemviz.diagnosis.incident.rules.nics import find_nic_failures
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import BOOT_TEMPLATES, NO_TIME, LogEntry
@@ -21,8 +21,8 @@ WATCHDOG_S = WATCHDOG_TIMEOUT_MS / 1000
 _UNRESPONSIVE_STATE = re.compile("dead|unable")
 
 
-@rule
-def fenced_by_watchdog(history: LogHistory) -> Iterator[Finding]:
+@rule("fenced_by_watchdog")
+def detect_watchdog_reset(history: LogHistory) -> Iterator[Finding]:
     """Detect that the watchdog reset a node, because its HA services stopped or couldn't renew their lock."""
     for host in history.hosts:
         killed = host.select(*catalog.WATCHDOG_CLIENT_DIED)
@@ -86,8 +86,8 @@ def _was_shutdown_planned(history: LogHistory, node: str, time_ns: int) -> bool:
     return any(ring.ring_id is not None and ring.unannounced is None for ring in rings)
 
 
-@rule
-def node_fenced(history: LogHistory) -> Iterator[Finding]:
+@rule("node_fenced")
+def detect_fenced_node(history: LogHistory) -> Iterator[Finding]:
     """Detect that the HA master fenced a node, which means waiting until its watchdog must have reset it."""
     by_node: dict[str, list[LogEntry]] = {}
     for entry in history.iter_entries(*catalog.HA_NODE_STATE, *catalog.HA_TOOK_OVER, *catalog.GUEST_RECOVERED):
@@ -124,8 +124,8 @@ def _has_ha_activity(history: LogHistory, ha: HaManagerStatus, node: str) -> boo
     return any(entry.values[2] == "online" and entry.time_ns > ha.time_s * SECOND for entry in states)
 
 
-@rule
-def ha_silent(history: LogHistory) -> Iterator[Finding]:
+@rule("ha_silent")
+def detect_unresponsive_ha(history: LogHistory) -> Iterator[Finding]:
     """Detect nodes whose HA services don't report, or a cluster without an HA master."""
     states = (entry.values for entry in history.iter_entries(*catalog.HA_NODE_STATE))
     removed = {node for node, _, state in states if state == "gone"}
@@ -147,7 +147,7 @@ def ha_silent(history: LogHistory) -> Iterator[Finding]:
             )
 
 
-@also("service_stopped")
+@rule("service_stopped")
 def _detect_inactive_ha_service(history: LogHistory) -> Iterator[Finding]:
     """Detect that `pve-ha-lrm` or `pve-ha-crm` is inactive on a node."""
     for unit in history.get_outputs(SystemdUnitStatus):
@@ -155,8 +155,8 @@ def _detect_inactive_ha_service(history: LogHistory) -> Iterator[Finding]:
             yield make_finding([unit.host], unit.to_entries("name", "Active"), "of_ha")
 
 
-@rule
-def ha_well(history: LogHistory) -> Iterator[Finding]:
+@rule("ha_well")
+def detect_healthy_ha(history: LogHistory) -> Iterator[Finding]:
     """Detect that HA is healthy, and report the master and the number of started guests."""
     for ha in history.get_outputs(HaManagerStatus):
         states = ha.lrm_states.values()
@@ -184,8 +184,8 @@ def ha_well(history: LogHistory) -> Iterator[Finding]:
             )
 
 
-@rule
-def ha_waits(history: LogHistory) -> Iterator[Finding]:
+@rule("ha_waits")
+def detect_ha_waiting(history: LogHistory) -> Iterator[Finding]:
     """Detect nodes and guests that HA is waiting for or isn't managing at the moment."""
     for ha in history.get_outputs(HaManagerStatus):
         in_maintenance = [node for node, state in ha.lrm_states.items() if "maint" in state]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 
-from totemviz.diagnosis.incident.finding import Finding, also, make_finding, rule
+from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import LogEntry
 from totemviz.replay.logs.command_output import ClockStatus, DirectorySizes, DiskFreeOutput, HaManagerStatus
@@ -22,12 +22,13 @@ DISK_ERROR_MESSAGES = (
 )
 PMXCFS_MOUNT_POINTS = ("/", "/var", "/var/lib", "/var/lib/pve-cluster")
 _SYSTEM_MOUNT_POINTS = ("/run", "/tmp", "/dev/shm", "/boot", "/boot/efi", "/var/log", "/var/tmp")
-MAX_CLOCK_SKEW_S, DAY_S = 300, 86_400
-"""So long a login of the future is taken; nobody asks both nodes in the same second."""
+MAX_CLOCK_SKEW_S = 300
+"""The largest tolerated clock skew. Logins accept this much, and commands run at slightly different times."""
+DAY_S = 86_400
 
 
-@rule
-def kernel_panic(history: LogHistory) -> Iterator[Finding]:
+@rule("kernel_panic")
+def detect_kernel_panic(history: LogHistory) -> Iterator[Finding]:
     """Detect a kernel panic, or a kernel oops shortly before the log ends."""
     for host in history.hosts:
         last = {id(end.last) for end in history.find_unclean_reboots(host)} | {id(host.entries[-1])}
@@ -40,8 +41,8 @@ def kernel_panic(history: LogHistory) -> Iterator[Finding]:
             yield make_finding([host.name], lines, why=lines[0].values[-1].lstrip(": "))
 
 
-@rule
-def disk_fault(history: LogHistory) -> Iterator[Finding]:
+@rule("disk_fault")
+def detect_disk_fault(history: LogHistory) -> Iterator[Finding]:
     """Detect a disk that hung, failed, or is full."""
     for host in history.hosts:
         if lines := sorted(
@@ -78,7 +79,7 @@ def _is_real_disk_error(entry: LogEntry) -> bool:
     return not waits_for_pve and re.search(r"\bdev (?:fd|sr|loop)\d", entry.text) is None
 
 
-@also("disk_fault")
+@rule("disk_fault")
 def _detect_full_file_system(history: LogHistory) -> Iterator[Finding]:
     """Detect a full file system in `df` output, and large directories that should be separate mounts."""
     for space in history.get_outputs(DiskFreeOutput):
@@ -117,16 +118,16 @@ def extract_storage_names(lines: Iterable[LogEntry]) -> dict[str, None]:
     return dict.fromkeys(entry.values[entry.template.startswith("{}")].strip("\\") for entry in lines)
 
 
-@rule
-def storage_silent(history: LogHistory) -> Iterator[Finding]:
+@rule("storage_silent")
+def detect_unresponsive_storage(history: LogHistory) -> Iterator[Finding]:
     """Detect network storage that is offline or whose mount doesn't respond."""
     for host in history.hosts:
         if lines := sorted(host.iter_entries(*catalog.STORAGE_NOT_RESPONDING), key=lambda entry: entry.time_ns):
             yield make_finding([host.name], lines, storages=tuple(extract_storage_names(lines)))
 
 
-@rule
-def clock_differs(history: LogHistory) -> Iterator[Finding]:
+@rule("clock_differs")
+def detect_clock_skew(history: LogHistory) -> Iterator[Finding]:
     """Detect clock skew between nodes from the HA status, the logs, or the output of time commands."""
     for ha in history.get_outputs(HaManagerStatus):
         if ahead := [node for node, state in ha.lrm_states.items() if "drift" in state]:

@@ -105,8 +105,8 @@ def _select_affected_nodes(history: LogHistory, host: HostLog, peers: Iterable[s
 # Unreachable nodes
 
 
-@rule
-def node_unreachable(history: LogHistory) -> Iterator[Finding]:
+@rule("node_unreachable")
+def detect_unreachable_node(history: LogHistory) -> Iterator[Finding]:
     """Detect that all links to a node are down."""
     for host in history.hosts:
         links = _LinkHistory(history, host)
@@ -195,8 +195,8 @@ def _find_single_link_failures(
     return by_link
 
 
-@rule
-def link_down(history: LogHistory) -> Iterator[Finding]:
+@rule("link_down")
+def detect_link_down(history: LogHistory) -> Iterator[Finding]:
     """Detect that one link was down while another link carried the traffic."""
     for host in history.hosts:
         for link, peers in _find_single_link_failures(history, host, repeated=False).items():
@@ -266,8 +266,8 @@ def _find_replacement_link(host: HostLog, down: LogEntry, peer: str) -> str:
     return next((entry.values[1] for entry in after), "")
 
 
-@rule
-def link_flapping(history: LogHistory) -> Iterator[Finding]:
+@rule("link_flapping")
+def detect_link_flapping(history: LogHistory) -> Iterator[Finding]:
     """Detect a link that went down at least twice."""
     for host in history.hosts:
         for link, peers in _find_single_link_failures(history, host, repeated=True).items():
@@ -293,8 +293,8 @@ def link_flapping(history: LogHistory) -> Iterator[Finding]:
         yield from _detect_faulty_rings(host, repeated=True)
 
 
-@rule
-def links_up(history: LogHistory) -> Iterator[Finding]:
+@rule("links_up")
+def detect_healthy_links(history: LogHistory) -> Iterator[Finding]:
     """Detect that `corosync-cfgtool` shows all links of a node as connected."""
     for output in history.get_outputs(LinkStatus):
         links_to = output.group_by_node()
@@ -309,8 +309,8 @@ def links_up(history: LogHistory) -> Iterator[Finding]:
 # MTU
 
 
-@rule
-def mtu_shrank(history: LogHistory) -> Iterator[Finding]:
+@rule("mtu_shrank")
+def detect_mtu_decrease(history: LogHistory) -> Iterator[Finding]:
     """Detect that a link's MTU decreased, or is lower for some peers. Normal discovery only raises it."""
     for entry in history.iter_entries(*catalog.LINK_MTU):
         peer, link, before, now = entry.values
@@ -324,8 +324,8 @@ def mtu_shrank(history: LogHistory) -> Iterator[Finding]:
                 yield make_finding(small, lines, "now", link=link, by=[output.local_id or output.host])
 
 
-@rule
-def mtu_discovery_failed(history: LogHistory) -> Iterator[Finding]:
+@rule("mtu_discovery_failed")
+def detect_mtu_discovery_failure(history: LogHistory) -> Iterator[Finding]:
     """Detect that knet's path MTU discovery failed."""
     failed = {host.name: list(host.iter_entries(*catalog.MTU_DISCOVERY_FAILED)) for host in history.hosts}
     mtu_errors = {

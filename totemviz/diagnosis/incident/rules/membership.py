@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from totemviz.diagnosis.incident.finding import Finding, FindingValue, also, make_finding, rule
+from totemviz.diagnosis.incident.finding import Finding, FindingValue, make_finding, rule
 from totemviz.diagnosis.incident.rules.ring import PAUSE_MESSAGES, TOKEN_LOSS_MESSAGES
 from totemviz.logcatalog.matcher import COROSYNC, catalog
 from totemviz.replay.logs import BOOT_MARKER, NO_TIME, TOKEN_DELAYED, LogEntry
@@ -138,8 +138,8 @@ def kept_running(history: LogHistory, node: str, ring: RingChange) -> bool:
 # Nodes that left
 
 
-@rule
-def node_left_in_order(history: LogHistory) -> Iterator[Finding]:
+@rule("node_left_in_order")
+def detect_clean_shutdown(history: LogHistory) -> Iterator[Finding]:
     """Detect that a node, or its corosync, was shut down on purpose."""
     reported = {host.name for host in history.hosts if host.stops}
     for host in history.hosts:
@@ -154,13 +154,15 @@ def node_left_in_order(history: LogHistory) -> Iterator[Finding]:
             }
             if left and not host.is_stopping(ring.time_ns):
                 frozen = _find_guest_freezes(history, ring)
-                yield make_finding(sorted(left), [*frozen[:1], *ring.entries], "restarted" if frozen else "goodbye")
+                yield make_finding(
+                    sorted(left), [*frozen[:1], *ring.entries], "restarted" if frozen else "leave_message"
+                )
         for entry in host.iter_entries(*catalog.SHUT_DOWN_BY_ADMIN):
             if (
                 not host.is_stopping(entry.time_ns)
                 and history.names.get(entry.values[0], entry.values[0]) not in reported
             ):
-                yield make_finding([entry.values[0]], [entry], "by_somebody")
+                yield make_finding([entry.values[0]], [entry], "by_admin")
 
 
 def _make_shutdown_finding(host: HostLog) -> Finding:
@@ -181,8 +183,8 @@ def _make_shutdown_finding(host: HostLog) -> Finding:
     return make_finding([host.name], host.stops[:6], case, by=command, off=[host.name] if is_off else ())
 
 
-@rule
-def configurations_deleted(history: LogHistory) -> Iterator[Finding]:
+@rule("configurations_deleted")
+def detect_deleted_guest_configs(history: LogHistory) -> Iterator[Finding]:
     """Detect that a node's directory in /etc/pve was deleted, along with its guests' configurations."""
     for typed in history.get_outputs(TypedCommand):
         yield make_finding([typed.get_last_value("deleted")], typed.to_entries("command"))
@@ -223,8 +225,8 @@ def _make_vanished_finding(history: LogHistory, host: HostLog, ring: RingChange,
     )
 
 
-@rule
-def node_vanished(history: LogHistory) -> Iterator[Finding]:
+@rule("node_vanished")
+def detect_vanished_node(history: LogHistory) -> Iterator[Finding]:
     """Detect a node that left without a leave message. One side can't tell a crash from isolation."""
     for host in history.hosts:
         for ring in host.rings:
@@ -240,7 +242,7 @@ def node_vanished(history: LogHistory) -> Iterator[Finding]:
                 yield make_finding(sorted(ring.returned), ring.entries, "back_at_once")
 
 
-@also("node_vanished")
+@rule("node_vanished")
 def _detect_silent_node_in_capture(history: LogHistory) -> Iterator[Finding]:
     """Detect a node that went silent in a capture that doesn't show the resulting membership change."""
     for host in history.hosts:
@@ -255,8 +257,8 @@ def _detect_silent_node_in_capture(history: LogHistory) -> Iterator[Finding]:
                 yield make_finding([host.name], [entry], case, lasted=float(entry.values[2]))
 
 
-@rule
-def split(history: LogHistory) -> Iterator[Finding]:
+@rule("split")
+def detect_partition(history: LogHistory) -> Iterator[Finding]:
     """Detect a partition in which both sides kept running. The smaller side is reported as affected."""
     for host in history.hosts:
         for ring in host.rings:
@@ -299,8 +301,8 @@ def _locate_fault(alone: Sequence[str]) -> dict[str, FindingValue]:
     return {"alone": alone} if alone else {"parts": True}
 
 
-@rule
-def quorum_twice(history: LogHistory) -> Iterator[Finding]:
+@rule("quorum_twice")
+def detect_split_brain(history: LogHistory) -> Iterator[Finding]:
     """Detect a split brain: the minority regained quorum on its own while the other nodes kept running."""
     for host in history.hosts:
         for entry in host.iter_entries(*catalog.QUORATE):
@@ -350,8 +352,8 @@ def _detect_node_stuck_outside_ring(history: LogHistory) -> Iterator[Finding]:
 # Nodes that joined
 
 
-@rule
-def node_joined(history: LogHistory) -> Iterator[Finding]:
+@rule("node_joined")
+def detect_node_join(history: LogHistory) -> Iterator[Finding]:
     """Detect that nodes joined or rejoined. The smaller side is reported as the one that joined."""
     for host in history.hosts:
         for ring in host.rings:
@@ -365,8 +367,8 @@ def node_joined(history: LogHistory) -> Iterator[Finding]:
             yield make_finding(sorted(newcomers), ring.entries, size=ring.size)
 
 
-@rule
-def node_restarted(history: LogHistory) -> Iterator[Finding]:
+@rule("node_restarted")
+def detect_node_restart(history: LogHistory) -> Iterator[Finding]:
     """Detect that a node, or its corosync, started again."""
     for host in history.hosts:
         for lines in _group_by_start([entry for entry in host.starts if entry.channel != RECORD_CHANNEL]):

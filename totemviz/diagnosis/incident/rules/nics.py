@@ -53,8 +53,8 @@ def find_nic_failures(host: HostLog) -> list[LogEntry]:
     ]
 
 
-@rule
-def nic_down(history: LogHistory) -> Iterator[Finding]:
+@rule("nic_down")
+def detect_nic_failure(history: LogHistory) -> Iterator[Finding]:
     """Detect a NIC that lost its link or hung, according to the kernel log or `ip` output."""
     failed = {host.name: lines for host in history.hosts if (lines := find_nic_failures(host))}
     first_ns = min((lines[0].time_ns for lines in failed.values()), default=0)
@@ -77,8 +77,8 @@ def nic_down(history: LogHistory) -> Iterator[Finding]:
                 yield make_finding([nics.host], nics.to_entries(nic), "now", card=nic, address=address)
 
 
-@rule
-def port_missing(history: LogHistory) -> Iterator[Finding]:
+@rule("port_missing")
+def detect_missing_bridge_port(history: LogHistory) -> Iterator[Finding]:
     """Detect that a bridge or /etc/network/interfaces refers to a NIC that doesn't exist."""
     for host in history.hosts:
         if lines := list(host.iter_entries(*catalog.PORT_MISSING)):
@@ -120,8 +120,8 @@ def _find_unassigned_addresses(nics: NicStatus, addresses: list[str]) -> Iterato
             )
 
 
-@rule
-def own_address(history: LogHistory) -> Iterator[Finding]:
+@rule("own_address")
+def detect_wrong_local_address(history: LogHistory) -> Iterator[Finding]:
     """Detect that corosync's own address doesn't belong to this host."""
     for links in history.get_outputs(LinkStatus):
         dead = [node for node, link_states in links.group_by_node().items() if not any(link_states.values())]

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
-from totemviz.diagnosis.incident.rules.links import node_unreachable
+from totemviz.diagnosis.incident.rules.links import detect_unreachable_node
 from totemviz.diagnosis.incident.rules.ring import PAUSE_MESSAGES
 from totemviz.diagnosis.lint.quorum_rules import calculate_votes
 from totemviz.diagnosis.lint.rules import WATCHDOG_MS
@@ -20,24 +20,24 @@ LONG_TIMEOUTS_MS = 25_000
 """A sum of the token and consensus timeouts above this value means that they were raised manually."""
 
 
-@rule
-def many_rings(history: LogHistory) -> Iterator[Finding]:
+@rule("many_rings")
+def detect_frequent_membership_changes(history: LogHistory) -> Iterator[Finding]:
     """Detect a ring sequence number that shows an unusually high number of past membership changes."""
     seq = max((ring.seq for host in history.hosts for ring in host.rings), default=0)
     if seq > MANY_RINGS * SEQ_STEP:
         yield make_finding([], [], seq=seq, rings=f"{seq // SEQ_STEP:,}")
 
 
-@rule
-def long_timeouts(history: LogHistory) -> Iterator[Finding]:
+@rule("long_timeouts")
+def detect_long_timeouts(history: LogHistory) -> Iterator[Finding]:
     """Detect unusually long token and consensus timeouts in corosync's token loss message."""
     lost = history.iter_entries(*catalog.TOKEN_LOST)
     if (timeouts_ms := max((sum(map(parse_number, entry.values)) for entry in lost), default=0.0)) > LONG_TIMEOUTS_MS:
         yield make_finding([], [], still=timeouts_ms)
 
 
-@rule
-def few_left(history: LogHistory) -> Iterator[Finding]:
+@rule("few_left")
+def detect_bare_majority(history: LogHistory) -> Iterator[Finding]:
     """Detect that the nodes that remain after a shutdown are just enough for quorum."""
     latest, count = history.latest_ring, len(history.ids)
     size = latest.size if latest is not None else None
@@ -48,8 +48,8 @@ def few_left(history: LogHistory) -> Iterator[Finding]:
         yield make_finding([], [], size=size, count=count)
 
 
-@rule
-def own_timeouts(history: LogHistory) -> Iterator[Finding]:
+@rule("own_timeouts")
+def report_configured_timeouts(history: LogHistory) -> Iterator[Finding]:
     """Report the timeouts and votes in the cluster's corosync.conf, and compare them with the incident."""
     lost = any(ring.gone for host in history.hosts for ring in host.rings) or any(history.get_outputs(QuorumStatus))
     if (conf := history.conf) is None or not (lost or any(history.iter_entries(*catalog.TOKEN_LOST))):
@@ -66,7 +66,7 @@ def own_timeouts(history: LogHistory) -> Iterator[Finding]:
     if any(history.iter_entries(*IMMINENT_RESET_TEMPLATES)):
         left_ms = float(max(0, WATCHDOG_MS - totem.failure_detection_ms))
         yield make_finding([], [], "watchdog", silent=float(totem.failure_detection_ms), left=left_ms)
-    if len(conf.links) == 1 and any(True for _ in node_unreachable(history)):
+    if len(conf.links) == 1 and any(True for _ in detect_unreachable_node(history)):
         yield make_finding([], [], "one_link")
 
 
@@ -82,8 +82,8 @@ def _compare_pauses_with_timeout(history: LogHistory, conf: CorosyncConf) -> Ite
         )
 
 
-@rule
-def node_not_in_conf(history: LogHistory) -> Iterator[Finding]:
+@rule("node_not_in_conf")
+def detect_node_missing_from_conf(history: LogHistory) -> Iterator[Finding]:
     """Detect more expected votes than the nodelist and QDevice provide, so the file lacks a node."""
     if (conf := history.conf) is None:
         return

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from itertools import zip_longest
 
-from totemviz.diagnosis.incident.finding import Finding, also, make_finding, rule
+from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
 from totemviz.diagnosis.incident.rules.startup import KILLED
 from totemviz.logcatalog.matcher import PMXCFS, catalog
 from totemviz.replay.logs import NO_TIME, LogEntry
@@ -25,8 +25,8 @@ DAY_S = 86_400.0
 PMXCFS_STARTUP_NS = 10 * SECOND
 
 
-@rule
-def sync_not_completed(history: LogHistory) -> Iterator[Finding]:
+@rule("sync_not_completed")
+def detect_incomplete_sync(history: LogHistory) -> Iterator[Finding]:
     """Detect a membership whose service synchronization never completed, which blocks all messages."""
     for host in history.hosts:
         formed = [ring for ring in host.rings if ring.ring_id]
@@ -45,8 +45,8 @@ def sync_not_completed(history: LogHistory) -> Iterator[Finding]:
                 yield make_finding([host.name], [*ring.entries, *waits], lasted=duration_s * 1000, last=last)
 
 
-@rule
-def pmxcfs_blocked(history: LogHistory) -> Iterator[Finding]:
+@rule("pmxcfs_blocked")
+def detect_blocked_pmxcfs(history: LogHistory) -> Iterator[Finding]:
     """Detect that pmxcfs is running but /etc/pve isn't writable."""
     for host in history.hosts:
         for case, lines in _iter_blocking_symptoms(host):
@@ -107,8 +107,8 @@ def _find_failed_connects(host: HostLog) -> list[LogEntry]:
     return [] if has_connected else tries
 
 
-@rule
-def data_differed(history: LogHistory) -> Iterator[Finding]:
+@rule("data_differed")
+def detect_data_mismatch(history: LogHistory) -> Iterator[Finding]:
     """Detect that the hourly data verification found a different tree on this node than on the others."""
     for host in history.hosts:
         for entry in host.iter_entries(*catalog.CHECKSUM_MISMATCH):
@@ -117,8 +117,8 @@ def data_differed(history: LogHistory) -> Iterator[Finding]:
             yield make_finding([host.name], lines, is_explained=True, until=synced)
 
 
-@rule
-def pmxcfs_missing(history: LogHistory) -> Iterator[Finding]:
+@rule("pmxcfs_missing")
+def detect_missing_pmxcfs(history: LogHistory) -> Iterator[Finding]:
     """Detect that pmxcfs crashed or that other services can't reach it, except briefly at startup."""
     for host in history.hosts:
         if ended := _find_pmxcfs_crashes(host):
@@ -146,7 +146,7 @@ def _find_pmxcfs_crashes(host: HostLog) -> list[LogEntry]:
     return [entry for entry in ended if not host.is_stopping(entry.time_ns)]
 
 
-@also("pmxcfs_missing")
+@rule("pmxcfs_missing")
 def _detect_member_without_pmxcfs(history: LogHistory) -> Iterator[Finding]:
     """Detect a node that is in the corosync membership but that pmxcfs lists as offline."""
     in_ring = {node for output in history.get_outputs(QuorumStatus) for node in output.members}

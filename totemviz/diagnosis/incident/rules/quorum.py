@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Sequence
 
 from totemviz.corosync.vote_table import majority
-from totemviz.diagnosis.incident.finding import Finding, FindingValue, also, make_finding, rule
+from totemviz.diagnosis.incident.finding import Finding, FindingValue, make_finding, rule
 from totemviz.diagnosis.incident.rules.membership import find_clean_leavers, find_unclean_leavers
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import LogEntry
@@ -37,8 +37,8 @@ _VOTE_FIELDS = "Quorate", "Total votes", "Quorum"
 # Loss of quorum in logs
 
 
-@rule
-def quorum_lost(history: LogHistory) -> Iterator[Finding]:
+@rule("quorum_lost")
+def detect_quorum_loss(history: LogHistory) -> Iterator[Finding]:
     """Detect that a node lost quorum, except during a shutdown or a corosync restart."""
     for host in history.hosts:
         corosync_losses = host.select(*catalog.NOT_QUORATE)
@@ -70,7 +70,7 @@ def quorum_lost(history: LogHistory) -> Iterator[Finding]:
                 )
 
 
-@also("quorum_lost")
+@rule("quorum_lost")
 def _detect_no_quorum_in_status(history: LogHistory) -> Iterator[Finding]:
     """Detect nodes whose status shows no quorum while no other node is known to have it."""
     outputs = history.get_outputs(QuorumStatus)
@@ -178,8 +178,8 @@ def _make_no_quorum_finding(history: LogHistory, output: QuorumStatus) -> Findin
     )
 
 
-@rule
-def node_missing(history: LogHistory) -> Iterator[Finding]:
+@rule("node_missing")
+def detect_missing_node(history: LogHistory) -> Iterator[Finding]:
     """Detect that a node is missing while the other nodes have quorum."""
     outputs = history.get_outputs(QuorumStatus)
     inquorate = {output.local_id for output in outputs if output.quorate is False}
@@ -204,7 +204,7 @@ def _are_disjoint(outputs: Sequence[QuorumStatus]) -> bool:
     return len(sides) > 1 and sum(map(len, sides)) == len(set().union(*sides))
 
 
-@also("split")
+@rule("split")
 def _detect_partition_in_status(history: LogHistory) -> Iterator[Finding]:
     """Detect running nodes that don't see each other, whether none, one, or several sides have quorum."""
     outputs = [output for output in history.get_outputs(QuorumStatus) if output.local_id]
@@ -233,8 +233,8 @@ def _detect_partition_in_status(history: LogHistory) -> Iterator[Finding]:
         )
 
 
-@rule
-def all_there(history: LogHistory) -> Iterator[Finding]:
+@rule("all_there")
+def detect_healthy_quorum(history: LogHistory) -> Iterator[Finding]:
     """Detect that the cluster is quorate, and whether all nodes are members."""
     for output in history.get_outputs(QuorumStatus):
         count, lines = _count_expected_nodes(history, output), output.to_entries("Quorate", "Nodes", "Total votes")
@@ -250,8 +250,8 @@ def all_there(history: LogHistory) -> Iterator[Finding]:
             yield make_finding(sorted(output.members), output.to_entries(*output.lines), "ring")
 
 
-@rule
-def votes_to_spare(history: LogHistory) -> Iterator[Finding]:
+@rule("votes_to_spare")
+def report_spare_votes(history: LogHistory) -> Iterator[Finding]:
     """Report how many more votes the cluster can lose without losing quorum."""
     for output in history.get_outputs(QuorumStatus):
         spare = output.total_votes - (output.quorum_votes or output.expected // 2 + 1)
@@ -274,8 +274,8 @@ def votes_to_spare(history: LogHistory) -> Iterator[Finding]:
 # Waiting for quorum
 
 
-@rule
-def waiting_for_all(history: LogHistory) -> Iterator[Finding]:
+@rule("waiting_for_all")
+def detect_wait_for_all(history: LogHistory) -> Iterator[Finding]:
     """Detect that `wait_for_all` withholds quorum until all nodes have been online together."""
     for host in history.hosts:
         if lines := list(host.iter_entries(*catalog.WAITING_FOR_ALL)):
@@ -285,8 +285,8 @@ def waiting_for_all(history: LogHistory) -> Iterator[Finding]:
             yield make_finding([output.local_id or output.host], output.to_entries("Quorate", "Flags"))
 
 
-@rule
-def quorum_awaited(history: LogHistory) -> Iterator[Finding]:
+@rule("quorum_awaited")
+def detect_delayed_quorum(history: LogHistory) -> Iterator[Finding]:
     """Detect a node that started while too few nodes were online, which delays the start of its guests."""
     for host in history.hosts:
         for entry in host.iter_entries(*catalog.QUORATE):
@@ -322,8 +322,8 @@ def _find_start_without_majority(history: LogHistory, host: HostLog) -> Sequence
 # QDevice
 
 
-@rule
-def qdevice_unreachable(history: LogHistory) -> Iterator[Finding]:
+@rule("qdevice_unreachable")
+def detect_unreachable_qdevice(history: LogHistory) -> Iterator[Finding]:
     """Detect that a node and the QNetd host can't reach each other, according to either side."""
     for host in history.hosts:
         lost = (entry for entry in host.iter_entries(*QDEVICE_LOST_MESSAGES) if not host.is_stopping(entry.time_ns))
@@ -370,8 +370,8 @@ def _make_qdevice_lost_finding(host: HostLog, lines: list[LogEntry]) -> Finding:
     return make_finding([host.name], lines, "timeout" if lines[0].text == "Connect timeout" else "")
 
 
-@rule
-def qdevice_late(history: LogHistory) -> Iterator[Finding]:
+@rule("qdevice_late")
+def detect_late_qdevice_vote(history: LogHistory) -> Iterator[Finding]:
     """Detect that a new membership was blocked for several seconds while it waited for the QDevice's vote."""
     for host in history.hosts:
         for entry in host.iter_entries(*catalog.WAITING_FOR_QDEVICE):

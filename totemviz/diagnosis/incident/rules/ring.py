@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
-from totemviz.diagnosis.incident.finding import Finding, FindingValue, also, make_finding, rule
+from totemviz.diagnosis.incident.finding import Finding, FindingValue, make_finding, rule
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.history import HostLog, LogHistory, TimeBeforeEntry, parse_number
@@ -23,8 +23,11 @@ TOKEN_WARNING_FRACTION = 0.75
 WARNING_TO_RING_FACTOR = 2.2 / TOKEN_WARNING_FRACTION
 """The time from the last token to a new ring (2.2 token timeouts), as a multiple of the warning time."""
 MIN_REPEATS, MAX_REPEAT_GAP_NS = 3, 60 * SECOND
-STUCK_RETRANSMIT_NS, STUCK_RETRANSMIT_COUNT, MAX_RETRANSMIT_GAP_NS = 5 * SECOND, 20, 2 * SECOND
-"""A message asked for so long, so often, and without a pause is one that never arrives."""
+STUCK_RETRANSMIT_NS = 5 * SECOND
+"""A message is stuck if it is requested for longer than this, and more than `STUCK_RETRANSMIT_COUNT` times."""
+STUCK_RETRANSMIT_COUNT = 20
+MAX_RETRANSMIT_GAP_NS = 2 * SECOND
+"""A longer gap between retransmit requests starts a new series."""
 RETRANSMIT_WINDOW_S = 600.0
 """Retransmissions within this time before a ring failure might have the same cause."""
 
@@ -35,8 +38,8 @@ def find_next_ring(host: HostLog, entry: LogEntry, within_s: float) -> RingChang
     return next((ring for ring in following if ring.ring_id is not None or ring.left or ring.joined), None)
 
 
-@rule
-def token_late(history: LogHistory) -> Iterator[Finding]:
+@rule("token_late")
+def detect_late_token(history: LogHistory) -> Iterator[Finding]:
     """Detect a warning about a late token that wasn't followed by a token timeout or a new membership."""
     for host in history.hosts:
         lost, no_ring = host.select(*TOKEN_LOSS_MESSAGES), host.select(*catalog.CANNOT_FORM_CLUSTER)
@@ -58,8 +61,8 @@ def token_late(history: LogHistory) -> Iterator[Finding]:
             )
 
 
-@rule
-def token_lost(history: LogHistory) -> Iterator[Finding]:
+@rule("token_lost")
+def detect_token_loss(history: LogHistory) -> Iterator[Finding]:
     """Detect that the token timed out, so corosync started to form a new membership."""
     for host in history.hosts:
         lost = sorted(
@@ -100,8 +103,8 @@ def summarize_retransmits(host: HostLog, entry: LogEntry) -> dict[str, FindingVa
     return {"resent": len(numbers)} if numbers else {}
 
 
-@rule
-def process_not_scheduled(history: LogHistory) -> Iterator[Finding]:
+@rule("process_not_scheduled")
+def detect_scheduling_pause(history: LogHistory) -> Iterator[Finding]:
     """Detect that corosync wasn't scheduled for a while, so it couldn't pass on the token."""
     for host in history.hosts:
         for entry in host.iter_entries(*catalog.NOT_SCHEDULED):
@@ -128,7 +131,7 @@ def process_not_scheduled(history: LogHistory) -> Iterator[Finding]:
                 yield make_finding([host.name], ring.entries, "others_in_one_moment", others=ring.returned)
 
 
-@also("process_not_scheduled")
+@rule("process_not_scheduled")
 def _detect_pause_in_capture(history: LogHistory) -> Iterator[Finding]:
     """Detect in a capture that a node held the token and answered its queued packets late."""
     for entry in history.iter_entries(TOKEN_DELAYED):
@@ -138,7 +141,7 @@ def _detect_pause_in_capture(history: LogHistory) -> Iterator[Finding]:
             yield make_finding([entry.node], [entry], "had_token", stood=float(lasted_ms), began=entry, back=back)
 
 
-@also("token_late")
+@rule("token_late")
 def _detect_late_token_in_capture(history: LogHistory) -> Iterator[Finding]:
     """Detect in a capture that the token was late although no node went silent."""
     for entry in history.iter_entries(TOKEN_DELAYED):
@@ -157,8 +160,8 @@ def _formed_ring_during_pause(host: HostLog, pause: LogEntry) -> bool:
     return any(since_ns < ring.time_ns < pause.time_ns - RESUME_MARGIN_NS for ring in host.rings)
 
 
-@rule
-def pause_claimed(history: LogHistory) -> Iterator[Finding]:
+@rule("pause_claimed")
+def detect_unverified_pause(history: LogHistory) -> Iterator[Finding]:
     """Detect a pause message that can't be verified, because the log shows no membership changes."""
     for host in history.hosts:
         if not host.rings:
@@ -181,8 +184,8 @@ def find_ring_failures(host: HostLog) -> list[LogEntry]:
     return [*host.iter_entries(*TOKEN_LOSS_MESSAGES, *catalog.FAILED_TO_RECEIVE), *ends]
 
 
-@rule
-def retransmits_harmless(history: LogHistory) -> Iterator[Finding]:
+@rule("retransmits_harmless")
+def detect_harmless_retransmits(history: LogHistory) -> Iterator[Finding]:
     """Detect retransmissions that didn't lead to a ring failure."""
     failures = TimeIndex(entry for host in history.hosts for entry in find_ring_failures(host))
     if any(find_stuck_retransmit(host) for host in history.hosts):
@@ -217,8 +220,8 @@ def find_stuck_retransmit(host: HostLog) -> list[LogEntry]:
     return []
 
 
-@rule
-def message_never_arrived(history: LogHistory) -> Iterator[Finding]:
+@rule("message_never_arrived")
+def detect_stuck_retransmit(history: LogHistory) -> Iterator[Finding]:
     """Detect that the same message is requested in every token rotation while the ring stays up."""
     for host in history.hosts:
         if lines := find_stuck_retransmit(host):
@@ -226,16 +229,16 @@ def message_never_arrived(history: LogHistory) -> Iterator[Finding]:
             yield make_finding([], lines, message=lines[0].values[0].split()[0], lasted=lasted_ms)
 
 
-@rule
-def failed_to_receive(history: LogHistory) -> Iterator[Finding]:
+@rule("failed_to_receive")
+def detect_failed_to_receive(history: LogHistory) -> Iterator[Finding]:
     """Detect that a node receives the token but never receives a certain message."""
     for host in history.hosts:
         if entries := list(host.iter_entries(*catalog.FAILED_TO_RECEIVE)):
             yield make_finding([host.name], entries, "", summarize_retransmits(host, entries[0]))
 
 
-@rule
-def no_stable_ring(history: LogHistory) -> Iterator[Finding]:
+@rule("no_stable_ring")
+def detect_unstable_membership(history: LogHistory) -> Iterator[Finding]:
     """Detect repeated attempts to form a ring, or repeated new rings with the same members."""
     for host in history.hosts:
         tries = [entry for entry in host.iter_entries(*catalog.NO_COMMIT) if entry.time_ns != NO_TIME]

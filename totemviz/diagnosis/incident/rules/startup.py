@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Sequence
 from itertools import chain
 
-from totemviz.diagnosis.incident.finding import Finding, also, make_finding, rule
+from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.replay.logs import BOOT_TEMPLATES, LogEntry
 from totemviz.replay.logs.command_output import QuorumStatus, SystemdUnitStatus
@@ -31,8 +31,8 @@ _SIGNAL = re.compile(r"code=(?:killed|dumped), (?:signal|status)=(?:\d+/)?(\w+)"
 _SENDER = re.compile(r"\b(?:from|source:?) ([\d.]{7,15}):\d")
 
 
-@rule
-def crypto_mismatch(history: LogHistory) -> Iterator[Finding]:
+@rule("crypto_mismatch")
+def detect_crypto_mismatch(history: LogHistory) -> Iterator[Finding]:
     """Detect packets that use a different key or cipher, possibly from a host outside the cluster."""
     for host in history.hosts:
         if lines := sorted(
@@ -46,8 +46,8 @@ def crypto_mismatch(history: LogHistory) -> Iterator[Finding]:
             yield make_finding([host.name], lines, case, is_explained=is_known, senders=", ".join(senders))
 
 
-@rule
-def nodeid_missing(history: LogHistory) -> Iterator[Finding]:
+@rule("nodeid_missing")
+def detect_missing_nodeid(history: LogHistory) -> Iterator[Finding]:
     """Detect a node that has no ID in the nodelist."""
     for host in history.hosts:
         if ring := next((ring for ring in host.rings if ring.representative == "0"), None):
@@ -68,8 +68,8 @@ _CONF_ERROR_CASES = {
 """The case of `corosync_refuses` for each phrase in corosync's error message."""
 
 
-@rule
-def corosync_refuses(history: LogHistory) -> Iterator[Finding]:
+@rule("corosync_refuses")
+def detect_corosync_config_error(history: LogHistory) -> Iterator[Finding]:
     """Detect that corosync exited at startup with an error message, usually about corosync.conf."""
     for host in history.hosts:
         if lines := list(host.iter_entries(*catalog.COROSYNC_CONFIG_ERROR)):
@@ -78,8 +78,8 @@ def corosync_refuses(history: LogHistory) -> Iterator[Finding]:
             yield make_finding([host.name], lines, case, words=message)
 
 
-@rule
-def corosync_gave_up(history: LogHistory) -> Iterator[Finding]:
+@rule("corosync_gave_up")
+def detect_corosync_exit(history: LogHistory) -> Iterator[Finding]:
     """Detect that corosync exited or crashed for a reason that no known message explains."""
     for host in history.hosts:
         lines = _find_corosync_exits(host)
@@ -177,8 +177,8 @@ def _extract_exit_code(lines: Sequence[LogEntry]) -> str:
     return "" if match is None else match[1]
 
 
-@rule
-def daemon_refuses(history: LogHistory) -> Iterator[Finding]:
+@rule("daemon_refuses")
+def detect_daemon_start_failure(history: LogHistory) -> Iterator[Finding]:
     """Detect that corosync or pmxcfs failed to start for a reason that has no finding kind of its own."""
     for host in history.hosts:
         if (lines := _find_corosync_exits(host)) and (case := EXIT_CODE_CASES.get(_extract_exit_code(lines))):
@@ -203,7 +203,7 @@ def daemon_refuses(history: LogHistory) -> Iterator[Finding]:
 _DAEMONS = {"corosync", "pve-cluster", "pve-ha-lrm", "pve-ha-crm", "watchdog-mux", "corosync-qdevice"}
 
 
-@also("daemon_refuses")
+@rule("daemon_refuses")
 def _detect_failed_unit(history: LogHistory) -> Iterator[Finding]:
     """Detect a cluster daemon that `systemctl status` shows as failed or restarting."""
     for unit in history.get_outputs(SystemdUnitStatus):
@@ -217,8 +217,8 @@ def _detect_failed_unit(history: LogHistory) -> Iterator[Finding]:
         yield make_finding([unit.host], lines, case, daemon=unit.name, signal=signal[1] if signal is not None else None)
 
 
-@rule
-def service_stopped(history: LogHistory) -> Iterator[Finding]:
+@rule("service_stopped")
+def detect_stopped_service(history: LogHistory) -> Iterator[Finding]:
     """Detect a cluster daemon that was stopped or disabled."""
     for unit in history.get_outputs(SystemdUnitStatus):
         conditions = " ".join(unit.lines.values())
@@ -228,8 +228,8 @@ def service_stopped(history: LogHistory) -> Iterator[Finding]:
             yield make_finding([unit.host], unit.to_entries("name", "Loaded", "Active"), case, daemon=unit.name)
 
 
-@rule
-def pve_not_mounted(history: LogHistory) -> Iterator[Finding]:
+@rule("pve_not_mounted")
+def detect_mount_failure(history: LogHistory) -> Iterator[Finding]:
     """Detect that pmxcfs couldn't mount /etc/pve, or that systemd didn't start it."""
     for host in history.hosts:
         if lines := list(host.iter_entries(*catalog.PVE_NOT_MOUNTED)):

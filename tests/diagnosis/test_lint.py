@@ -61,7 +61,7 @@ def test_report_matches_golden_file(name: str, monkeypatch: pytest.MonkeyPatch) 
 
 
 @pytest.mark.parametrize(
-    ("totem", "name", "value", "how"),
+    ("totem", "name", "value", "formula"),
     [
         ("", "token", 3650, "3000 + (3 - 2) x 650"),
         ("token: 10000", "token", 10650, "10000 + (3 - 2) x 650"),
@@ -78,9 +78,9 @@ def test_report_matches_golden_file(name: str, monkeypatch: pytest.MonkeyPatch) 
         ("interface {;knet_ping_interval: 200;knet_ping_timeout: 999;}", "link 0 is down after", 999, "as set"),
     ],
 )
-def test_timeout_value_and_formula(totem: str, name: str, value: int, how: str) -> None:
+def test_timeout_value_and_formula(totem: str, name: str, value: int, formula: str) -> None:
     (actual,) = [timeout[1:] for timeout in list_timeouts(make_conf([1, 1, 1], totem)) if timeout[0] == name]
-    assert (actual[0], actual[1].partition(" (line")[0]) == (value, how)
+    assert (actual[0], actual[1].partition(" (line")[0]) == (value, formula)
 
 
 @pytest.mark.parametrize(
@@ -108,19 +108,19 @@ def test_quorum_and_tolerated_failures(votes: list[int], quorum: str, needed: in
 
 NEW_COEFFICIENT = "token_coefficient: 125"
 WARNING_CASES = [
-    ([*map(int, votes.split())], totem, quorum, wanted)
-    for line in (Path(__file__).with_name("advice.txt")).read_text(encoding="utf-8").splitlines()[2:]
-    for votes, totem, quorum, *wanted in [map(str.strip, line.split("|"))]
+    ([*map(int, votes.split())], totem, quorum, expected)
+    for line in (Path(__file__).with_name("lint_cases.txt")).read_text(encoding="utf-8").splitlines()[2:]
+    for votes, totem, quorum, *expected in [map(str.strip, line.split("|"))]
 ]
 
 
-@pytest.mark.parametrize(("votes", "totem", "quorum", "wanted"), WARNING_CASES)
-def test_lint_warning(votes: list[int], totem: str, quorum: str, wanted: list[str]) -> None:
+@pytest.mark.parametrize(("votes", "totem", "quorum", "expected"), WARNING_CASES)
+def test_lint_warning(votes: list[int], totem: str, quorum: str, expected: list[str]) -> None:
     warnings = list(lint_conf(make_conf(votes, totem, quorum)))
-    if wanted == [""]:
+    if expected == [""]:
         assert {warning.topic for warning in warnings} <= {"token"}
         return
-    topic, severity, phrase = wanted
+    topic, severity, phrase = expected
     (actual,) = [warning for warning in warnings if warning.topic == topic]
     assert actual.severity == severity
     assert phrase in actual.text
@@ -160,7 +160,7 @@ def test_error_on_several_lines_keeps_its_full_hint() -> None:
 
 
 @pytest.mark.parametrize(
-    ("votes", "quorum", "said"),
+    ("votes", "quorum", "expected"),
     [
         ([1], "", ""),
         ([1, 1], "", "No node may fail: without it the other loses quorum."),
@@ -184,9 +184,9 @@ def test_error_on_several_lines_keeps_its_full_hint() -> None:
         ([1], "device {;model: net;votes: 1;}", "If the quorum device is away, nobody has quorum"),
     ],
 )
-def test_simulation_shows_tolerated_failures(votes: list[int], quorum: str, said: str) -> None:
+def test_simulation_shows_tolerated_failures(votes: list[int], quorum: str, expected: str) -> None:
     conf = make_conf(votes, quorum=quorum)
-    assert said in " ".join(describe_fault_tolerance(conf))
+    assert expected in " ".join(describe_fault_tolerance(conf))
 
 
 OPTIONS = (
@@ -227,7 +227,7 @@ NODE = "node {{\nname: {}\nnodeid: {}\nring0_addr: {}\nring1_addr: {}\n}}\n"
 
 
 @pytest.mark.parametrize(
-    ("totem", "nodes", "topic", "said"),
+    ("totem", "nodes", "topic", "expected"),
     [
         ("interface {\nlinknumber: 1\nknet_link_priority: 9\n}", {}, "link_priority", "The traffic is on link 1"),
         ("interface {\nringnumber: 1\nmcastport: 5500\n}", {}, "ringnumber", "link 0 uses port 5500 and link 1 uses"),
@@ -252,14 +252,14 @@ NODE = "node {{\nname: {}\nnodeid: {}\nring0_addr: {}\nring1_addr: {}\n}}\n"
         ("", {"name": "pve"}, "same_name", "Give every node its own host name"),
     ],
 )
-def test_misleading_link_settings_are_reported(totem: str, nodes: dict[str, str], topic: str, said: str) -> None:
+def test_misleading_link_settings_are_reported(totem: str, nodes: dict[str, str], topic: str, expected: str) -> None:
     usual = {"name": "pve{}", "first": "10.0.0.{}", "second": "10.0.7.{}"} | nodes
     listed = "".join(
         NODE.format(usual["name"].format(n), n, usual["first"].format(n), usual["second"].format(n)) for n in (1, 2)
     )
     head, tail = f"totem {{\nversion: 2\n{totem}\n}}\n", "quorum {\nprovider: corosync_votequorum\n}\n"
     texts = {warning.topic: warning.text for warning in lint_conf(parse(f"{head}nodelist {{\n{listed}}}\n{tail}", "c"))}
-    assert said in texts.get(topic, "")
+    assert expected in texts.get(topic, "")
     plain = parse(f"totem {{\nversion: 2\n}}\nnodelist {{\n{VALID_NODES}}}\n{tail}", "c")
     assert topic not in {warning.topic for warning in lint_conf(plain)}
 

@@ -7,18 +7,18 @@ from pathlib import Path
 
 import pytest
 
-from totemviz.diagnosis.runbooks import expand_runbooks, list_runbooks, load_runbook, render_runbook
+from totemviz.diagnosis.runbooks import list_runbooks, load_runbook, render_advice, render_runbook
 
 ROOT = Path(__file__).parents[3]
 
 
 def test_references_are_expanded() -> None:
-    assert expand_runbooks('Before that disarm HA: {{ runbook("disarm-ha") }}').startswith(
+    assert render_advice('Before that disarm HA: {{ runbook("disarm-ha") }}').startswith(
         "Before that disarm HA: `ha-manager crm-"
     )
-    assert expand_runbooks("{{ node }} is offline", {"node": "pve2"}) == "pve2 is offline"
+    assert render_advice("{{ node }} is offline", {"node": "pve2"}) == "pve2 is offline"
     with pytest.raises(KeyError, match="no-such-recipe"):
-        expand_runbooks('{{ runbook("no-such-recipe") }}')
+        render_advice('{{ runbook("no-such-recipe") }}')
 
 
 def test_placeholders_can_be_filled_in() -> None:

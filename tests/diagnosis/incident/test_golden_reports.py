@@ -14,8 +14,8 @@ from tests.diagnosis import diagnose_logs
 from totemviz.diagnosis.incident.report import build_incident_report
 from totemviz.diagnosis.report import render_text
 
-LOGS = sorted(Path(__file__).with_name("stories").glob("*.log"))
-FORUM_REPORT = Path(__file__).with_name("stories") / "card-hangs.md"
+LOGS = sorted(Path(__file__).with_name("golden").glob("*.log"))
+FORUM_REPORT = Path(__file__).with_name("golden") / "card-hangs.md"
 """The expected Markdown report for one log, anonymized and with the cluster's corosync.conf."""
 
 

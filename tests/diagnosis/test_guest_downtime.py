@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.diagnosis import diagnose_logs
-from tests.diagnosis.nights import check_incident, generate_incident
+from tests.diagnosis.random_incidents import check_incident, generate_incident
 from tests.ha.recorded import RECORDINGS_DIRECTORY, load_recording
 from totemviz.diagnosis.incident.report import build_incident_report
 from totemviz.replay.logs.guest_outages import find_guest_outages

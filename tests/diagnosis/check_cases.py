@@ -1,6 +1,6 @@
 """Checks the reports for real-world cases against their expected results.
 
-    python -m tests.diagnosis.judge [DIRECTORY]
+    python -m tests.diagnosis.check_cases [DIRECTORY]
 
 A case is a directory with a `case.toml` and either a `corosync.conf` or a `journal.txt`, which can hold a log, command
 output, or a whole forum post. `case.toml` has these keys:
@@ -75,10 +75,8 @@ def main(arguments: list[str]) -> int:
             find_mismatches(tomllib.loads(path.read_text(encoding="utf-8")), build_case_report(path.parent))
         )
         wrong += bool(mismatches)
-        print(
-            f"{'wrong' if mismatches else 'right'}  {path.parent.name}{': ' if mismatches else ''}{'; '.join(mismatches)}"
-        )
-    print(f"{len(cases) - wrong} of {len(cases)} cases are told rightly")
+        print(f"wrong  {path.parent.name}: {'; '.join(mismatches)}" if mismatches else f"right  {path.parent.name}")
+    print(f"{len(cases) - wrong} of {len(cases)} cases are diagnosed correctly")
     return int(wrong > 0)
 
 

@@ -17,7 +17,7 @@ def test_every_situation_has_a_current_passing_result() -> None:
     problems = {name: f"play it again: UPDATE_GOLDEN=1 pytest tests/interop -k {name}" for name in load_situations()}
     for name, situation in load_situations().items():
         if name in results and results[name].typed == situation.checksum():
-            problems[name] = "" if results[name].verdict == "holds" else f"it {results[name].verdict}: mend it"
+            problems[name] = "" if results[name].verdict == "holds" else f"it {results[name].verdict}: fix it"
     assert {name: problem for name, problem in problems.items() if problem} == {}
 
 

@@ -1,7 +1,7 @@
 """Checks `explain` on the logs of random simulated incidents.
 
-    python -m tests.diagnosis.nights [COUNT]
-    python -m tests.diagnosis.nights -- SEED...
+    python -m tests.diagnosis.random_incidents [COUNT]
+    python -m tests.diagnosis.random_incidents -- SEED...
 
 Each seed determines a cluster, its guests, a fault, and which logs are available in which format. The diagnosis must
 name the failure and its node, must not claim that nothing failed, and must match the simulated downtime of each guest.
@@ -316,12 +316,13 @@ def main(arguments: list[str]) -> int:
         incident, mismatches, diagnosis = check_incident(seed)
         if mismatches or has_seeds:
             print(
-                f"{seed}: {incident.cause}, pve{incident.node}, at {incident.at_s:.0f} s: {'; '.join(mismatches) or 'right'}"
+                f"{seed}: {incident.cause}, pve{incident.node}, at {incident.at_s:.0f} s:",
+                "; ".join(mismatches) or "right",
             )
         if has_seeds:
             print(*render_text(build_incident_report(diagnosis)), "", sep="\n")
         wrong[incident.cause] += bool(mismatches)
-    print(f"{len(seeds) - wrong.total()} of {len(seeds)} nights told rightly", *(+wrong).items())
+    print(f"{len(seeds) - wrong.total()} of {len(seeds)} incidents are diagnosed correctly", *(+wrong).items())
     return int(wrong.total() > 0)
 
 
