@@ -143,7 +143,7 @@ class CorosyncBus:
             work = [self.visit(node) for node in order]
             if not any(work) and not any(self.daemons[node].sync.has_pending_work for node in order):
                 return rotations
-        raise AssertionError("the ring never comes to rest")
+        raise AssertionError("the ring never became idle")
 
     def form_and_sync(self, *members: int) -> RingId:
         """Install a new ring with `members`, complete its sync, and return its ID."""

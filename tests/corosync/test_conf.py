@@ -247,7 +247,7 @@ def test_auto_tie_breaker_disables_two_node() -> None:
 
 
 @pytest.mark.parametrize(
-    ("value", "decides", "warnings"),
+    ("value", "tie_breaker", "warnings"),
     [
         ("lowest", "lowest", 0),
         ("highest", "highest", 0),
@@ -259,10 +259,10 @@ def test_auto_tie_breaker_disables_two_node() -> None:
         ("0 1", "", 1),
     ],
 )
-def test_auto_tie_breaker_node(value: str, decides: str, warnings: int) -> None:
+def test_auto_tie_breaker_node(value: str, tie_breaker: str, warnings: int) -> None:
     conf = parse(conf_with_quorum("auto_tie_breaker: 1", f"auto_tie_breaker_node: {value}"), "c")
-    assert conf.quorum.auto_tie_breaker is bool(decides)
-    assert conf.quorum.auto_tie_breaker_node == (decides or "lowest")
+    assert conf.quorum.auto_tie_breaker is bool(tie_breaker)
+    assert conf.quorum.auto_tie_breaker_node == (tie_breaker or "lowest")
     assert len(conf.warnings) == warnings
 
 

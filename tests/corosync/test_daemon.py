@@ -274,7 +274,7 @@ def test_critical_queue_blocks_senders_until_recheck_finds_space() -> None:
     daemon = bus.daemons[1]
     bus.rings[1].new_queue.extend([b""] * 45)
     _, outputs = daemon.cpg_mcast(0, 1, b"x")
-    assert daemon.flow.blocks_senders, "the slot reserved for it makes it 75 percent"
+    assert daemon.flow.blocks_senders, "the reserved slot fills the queue to 75%"
     assert [output.level for output in outputs if isinstance(output, QueueLevelChanged)] == ["CRITICAL"]
     assert SetTimer(RECHECK_TIMER, 1_000_000) in outputs
     assert SetTimer(RECHECK_TIMER, 1_000_000) in daemon.expire(0, RECHECK_TIMER)

@@ -43,13 +43,13 @@ def run_until_first_joinlist(bus: CorosyncBus, first: int, *others: int) -> None
         at_cpg = {sync._service_ids[sync._index] for sync in syncs if sync._index < len(sync._service_ids)} == {CPG}
         if at_cpg and [sync.state for sync in syncs] == [SyncState.BARRIER, *[SyncState.PROCESS] * len(others)]:
             return
-    raise AssertionError("CPG's turn never comes")
+    raise AssertionError("the sync never reached CPG")
 
 
-@pytest.mark.parametrize("faithful", [True, False])
-def test_joinlists_survive_ring_failure_at_cpg_barrier(faithful: bool) -> None:
+@pytest.mark.parametrize("quirk_enabled", [True, False])
+def test_joinlists_survive_ring_failure_at_cpg_barrier(quirk_enabled: bool) -> None:
     """The ring fails after node 3's joinlist, but before node 2's barrier, so node 3 never joined."""
-    bus = bus_with(Quirks(barrier_abort_keeps_joinlists=faithful))
+    bus = bus_with(Quirks(barrier_abort_keeps_joinlists=quirk_enabled))
     bus.form_and_sync(1, 2)
     join(bus, 1)
     bus.rotate(1, 2)
@@ -63,16 +63,18 @@ def test_joinlists_survive_ring_failure_at_cpg_barrier(faithful: bool) -> None:
     assert bus.daemons[1].sync.state is SyncState.BARRIER
     bus.clear_outputs()
     bus.form_and_sync(1, 2)
-    assert group_members(bus, 1) == ([(1, 100), (3, 300)] if faithful else [(1, 100)])
+    assert group_members(bus, 1) == ([(1, 100), (3, 300)] if quirk_enabled else [(1, 100)])
     confchgs = [event for event in bus.outputs_of(1, CpgConfchg) if isinstance(event, CpgConfchg)]
-    assert [event.joined for event in confchgs] == ([(CpgMember(3, 300, ConfchgReason.NODEUP),)] if faithful else [])
+    assert [event.joined for event in confchgs] == (
+        [(CpgMember(3, 300, ConfchgReason.NODEUP),)] if quirk_enabled else []
+    )
     bus.form_and_sync(1, 2)  # The next sync removes the process, because it isn't in any joinlist.
     assert group_members(bus, 1) == [(1, 100)]
 
 
-@pytest.mark.parametrize("faithful", [True, False])
-def test_joinlist_restores_process_that_left_during_sync(faithful: bool) -> None:
-    bus = bus_with(Quirks(join_list_outlives_leave=faithful))
+@pytest.mark.parametrize("quirk_enabled", [True, False])
+def test_joinlist_restores_process_that_left_during_sync(quirk_enabled: bool) -> None:
+    bus = bus_with(Quirks(join_list_outlives_leave=quirk_enabled))
     bus.form_and_sync(1, 2)
     join(bus, 1)
     join(bus, 2)
@@ -86,7 +88,7 @@ def test_joinlist_restores_process_that_left_during_sync(faithful: bool) -> None
     assert group_members(bus, 1) == group_members(bus, 2) == [(1, 100)]
     bus.visit(1)
     bus.rotate(1, 2)
-    assert group_members(bus, 1) == ([(1, 100), (2, 200)] if faithful else [(1, 100)])
+    assert group_members(bus, 1) == ([(1, 100), (2, 200)] if quirk_enabled else [(1, 100)])
     assert group_members(bus, 2) == [(1, 100)]
     bus.form_and_sync(1, 2)
     assert group_members(bus, 1) == [(1, 100)]

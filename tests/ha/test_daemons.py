@@ -9,7 +9,7 @@ from itertools import count
 
 import pytest
 
-from tests.ha.coarse import CALL_HANDLERS, HaHarness, HarnessProcess
+from tests.ha.harness import CALL_HANDLERS, HaHarness, HarnessProcess
 from totemviz.ha import syscalls
 from totemviz.ha.crm import ClusterResourceManager
 from totemviz.ha.lrm import LocalResourceManager
@@ -75,7 +75,7 @@ class ConcurrentHarness(HaHarness):
                 case syscalls.ReapProcess(pid):
                     result = self.returned.get(pid)
                 case syscalls.WatchdogCall(action):
-                    kind = {"open": "connect", "feed": "alive", "close": "goodbye"}[action]
+                    kind = {"open": "connect", "feed": "alive", "close": "close"}[action]
                     result = self.notify_mux(host.name, syscalls.WatchdogClientEvent(host.pid, kind))
                 case syscalls.PingWatchdogDevice():
                     result = None

@@ -30,4 +30,4 @@ def test_skipping_futile_lock_attempts_does_not_change_failover():
         for world in (without_attempts, with_attempts)
     ]
     assert [node for node, _ in masters[0]] == [node for node, _ in masters[1]]
-    assert masters[0][-1][1] == pytest.approx(masters[1][-1][1], abs=1), "they try every second"
+    assert masters[0][-1][1] == pytest.approx(masters[1][-1][1], abs=1), "standby CRMs try the lock every second"

@@ -206,7 +206,7 @@ class PmxcfsBus:
         for _ in range(100_000):
             if not self.step():
                 return
-        raise AssertionError("the bus does not come to rest")
+        raise AssertionError("the bus never became idle")
 
     def run(self, seconds: float) -> None:
         """Advance the clock by `seconds`, firing timers and delivering messages without delay."""

@@ -318,7 +318,7 @@ def test_all_trees_converge_after_any_faults(script):
         bus.run(20)
         for nodeid, host in bus.hosts.items():
             assert bus.daemon(nodeid).dcdb.mode is DfsmMode.SYNCED
-            assert not bus.daemon(nodeid).dcdb._waiting, "nobody waits any more"
+            assert not bus.daemon(nodeid).dcdb._waiting, "no call is still blocked"
             check_tree(bus.daemon(nodeid).memdb)
             check_history(bus, host)
         assert len(bus.indices()) == 1

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.pmxcfs.bus import open_database, output_positions, start_cluster
-from tests.pmxcfs.test_trouble import fail_writes
+from tests.pmxcfs.test_failures import fail_writes
 from totemviz.pmxcfs.context import PmxcfsQuirks
 from totemviz.pmxcfs.effects import PmxcfsExited
 from totemviz.pmxcfs.index import encode_index
@@ -24,18 +24,18 @@ def reload_tree(bus, nodeid: int) -> Memdb:
     return Memdb(entries)
 
 
-@pytest.mark.parametrize("faithful", [True, False])
-def test_extending_empty_file_sets_size_without_data(tmp_path, faithful):
-    bus = start_cluster(tmp_path, 1, quirks=PmxcfsQuirks(truncate_makes_size_without_data=faithful))
+@pytest.mark.parametrize("quirk_enabled", [True, False])
+def test_extending_empty_file_sets_size_without_data(tmp_path, quirk_enabled):
+    bus = start_cluster(tmp_path, 1, quirks=PmxcfsQuirks(truncate_makes_size_without_data=quirk_enabled))
     bus.call_and_wait(1, "create", "f")
     assert bus.call_and_wait(1, "write", "f", offset=4, truncate=True) == 0
     memdb = bus.daemon(1).memdb
     assert memdb.lookup("f").size == 4
-    assert memdb.read("f") == (b"" if faithful else bytes(4))
+    assert memdb.read("f") == (b"" if quirk_enabled else bytes(4))
     before = memdb.index()
     restarted = reload_tree(bus, 1)
-    assert restarted.lookup("f").size == (0 if faithful else 4)
-    assert (encode_index(restarted.entries) == before) is not faithful
+    assert restarted.lookup("f").size == (0 if quirk_enabled else 4)
+    assert (encode_index(restarted.entries) == before) is not quirk_enabled
 
 
 def test_next_write_ignores_size_without_data():
@@ -67,20 +67,20 @@ def test_each_leader_crashes_when_sending_file_without_data(tmp_path):
     assert bus.daemon(1).memdb.lookup("f").size == 0
 
 
-@pytest.mark.parametrize("faithful", [True, False])
-def test_failed_rename_removes_target_from_memory(tmp_path, faithful):
-    bus = start_cluster(tmp_path, 1, quirks=PmxcfsQuirks(rename_forgets_target_early=faithful))
+@pytest.mark.parametrize("quirk_enabled", [True, False])
+def test_failed_rename_removes_target_from_memory(tmp_path, quirk_enabled):
+    bus = start_cluster(tmp_path, 1, quirks=PmxcfsQuirks(rename_forgets_target_early=quirk_enabled))
     for path in ("d", "d/x", "empty"):
         bus.call_and_wait(1, "mkdir", path)
     version = bus.daemon(1).version
     assert bus.call_and_wait(1, "rename", "d", "empty") == -39
     memdb = bus.daemon(1).memdb
     assert memdb.version == version
-    assert (memdb.lookup("empty") is None) is faithful
+    assert (memdb.lookup("empty") is None) is quirk_enabled
     before = memdb.index()
     restarted = reload_tree(bus, 1)
-    assert restarted.lookup("empty") is not None, "the database never heard of it"
-    assert (encode_index(restarted.entries) == before) is not faithful
+    assert restarted.lookup("empty") is not None, "the directory was never removed from the database"
+    assert (encode_index(restarted.entries) == before) is not quirk_enabled
 
 
 def test_reusing_lost_name_prevents_startup(tmp_path):
@@ -99,9 +99,9 @@ def test_reusing_lost_name_prevents_startup(tmp_path):
     assert bus.hosts[2].outputs[-1] == PmxcfsExited()
 
 
-@pytest.mark.parametrize("faithful", [True, False])
-def test_first_rejoin_fails_on_old_handle(tmp_path, faithful):
-    bus = start_cluster(tmp_path, 3, quirks=PmxcfsQuirks(rejoin_on_kept_handle=faithful))
+@pytest.mark.parametrize("quirk_enabled", [True, False])
+def test_first_rejoin_fails_on_old_handle(tmp_path, quirk_enabled):
+    bus = start_cluster(tmp_path, 3, quirks=PmxcfsQuirks(rejoin_on_kept_handle=quirk_enabled))
     bus.run(10)
     since = output_positions(bus)
     bus.set_quorum(3, False)
@@ -109,20 +109,20 @@ def test_first_rejoin_fails_on_old_handle(tmp_path, faithful):
     bus.set_quorum(3, True)
     bus.run(2)
     lines = bus.hosts[3].log("dcdb", since[3])
-    assert ("cpg_join failed: CS_ERR_EXIST" in lines) is faithful
-    assert (bus.daemon(3).dcdb.mode is DfsmMode.SYNCED) is not faithful
+    assert ("cpg_join failed: CS_ERR_EXIST" in lines) is quirk_enabled
+    assert (bus.daemon(3).dcdb.mode is DfsmMode.SYNCED) is not quirk_enabled
     bus.run(7)
     assert bus.daemon(3).dcdb.mode is DfsmMode.SYNCED
     assert len(bus.indices()) == 1
 
 
-@pytest.mark.parametrize("faithful", [True, False])
-def test_writers_hang_in_error_mode(tmp_path, faithful):
-    bus = start_cluster(tmp_path, 3, quirks=PmxcfsQuirks(writers_hang_in_error_mode=faithful))
+@pytest.mark.parametrize("quirk_enabled", [True, False])
+def test_writers_hang_in_error_mode(tmp_path, quirk_enabled):
+    bus = start_cluster(tmp_path, 3, quirks=PmxcfsQuirks(writers_hang_in_error_mode=quirk_enabled))
     bus.run(10)
     fail_writes(bus, 2)
-    assert bus.call_and_wait(2, "create", "f") == -5, "the result of the message that failed is known"
+    assert bus.call_and_wait(2, "create", "f") == -5, "the failed write returns EIO"
     assert bus.daemon(2).dcdb.mode is DfsmMode.ERROR
-    assert bus.call_and_wait(2, "create", "h") == (None if faithful else -5)
+    assert bus.call_and_wait(2, "create", "h") == (None if quirk_enabled else -5)
     bus.run(7200)
     assert bus.call_and_wait(1, "create", "g") == 0

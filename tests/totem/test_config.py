@@ -63,7 +63,7 @@ def test_zero_disables_coefficient_and_warning() -> None:
 
 
 @pytest.mark.parametrize(
-    ("given", "says"),
+    ("settings", "message"),
     [
         ({"token": 29}, "totem.token: 29 is too small; use 30 or more"),
         ({"token_retransmit": 29}, "totem.token_retransmit: 29 is too small"),
@@ -76,9 +76,9 @@ def test_zero_disables_coefficient_and_warning() -> None:
         ({"token_retransmits_before_loss_const": -1}, "totem.token_retransmits_before_loss_const: -1 is too small"),
     ],
 )
-def test_invalid_values_are_rejected(given: dict[str, int], says: str) -> None:
-    with pytest.raises(ValueError, match="^" + says):
-        TotemConfig.derive(2, given)
+def test_invalid_values_are_rejected(settings: dict[str, int], message: str) -> None:
+    with pytest.raises(ValueError, match="^" + message):
+        TotemConfig.derive(2, settings)
 
 
 def test_packet_sizes() -> None:

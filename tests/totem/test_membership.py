@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.totem.cluster import MS, RingCluster, make_config
-from tests.totem.stories import operational_token_seqs
+from tests.totem.scenarios import operational_token_seqs
 from totemviz.totem.config import Quirks
 from totemviz.totem.effects import RingId, SendPacket, TokenReceived
 from totemviz.totem.recovery import _unwrap_recovered
@@ -44,7 +44,7 @@ def test_first_regular_message_is_sent_at_fifth_visit() -> None:
 def test_new_ring_seq_is_four_above_highest_seen() -> None:
     cluster = RingCluster(2)
     cluster.stored[2] = 1000
-    assert cluster.form() == RingId(1, 1001 + 4 + 4), "node 2 was a ring of its own before, 2.3ed"
+    assert cluster.form() == RingId(1, 1001 + 4 + 4), "node 2 first formed its own ring, 2.3ed"
     assert cluster.check() == []
 
 
@@ -102,9 +102,9 @@ def test_order_of_deliveries_and_configuration_changes() -> None:
     kinds = [type(event.body).__name__ for event in cluster.timeline if event.node == 3]
     last = len(kinds) - 1 - kinds[::-1].index("ConfigurationChange")
     first = last - 1 - kinds[:last][::-1].index("ConfigurationChange")
-    assert kinds[first - 1] == "PacketDelivered", "up to the gap, before the transitional configuration"
+    assert kinds[first - 1] == "PacketDelivered", "messages before the gap precede the transitional configuration"
     assert kinds[first + 1] in ("Log", "PacketDelivered")
-    assert "PacketDelivered" in kinds[first:last], "behind the gap, before the regular one"
+    assert "PacketDelivered" in kinds[first:last], "messages after the gap precede the regular configuration"
 
 
 @pytest.mark.parametrize("own", [True, False])
@@ -119,10 +119,10 @@ def test_node_recovers_only_messages_of_its_own_old_ring(own: bool) -> None:
     assert (inner.seq in node.regular) is own
 
 
-@pytest.mark.parametrize("faithful", [True, False])
-def test_counters_survive_failed_recovery(faithful: bool) -> None:
+@pytest.mark.parametrize("quirk_enabled", [True, False])
+def test_counters_survive_failed_recovery(quirk_enabled: bool) -> None:
     """With the quirk, the leftover counters make the node OPERATIONAL too early in the next recovery."""
-    cluster = RingCluster(3, make_config(3, quirks=Quirks(recovery_counters_survive=faithful)))
+    cluster = RingCluster(3, make_config(3, quirks=Quirks(recovery_counters_survive=quirk_enabled)))
     cluster.form(idle=True)
     cluster.kill(3)
     node = cluster.rings[2]
@@ -132,5 +132,5 @@ def test_counters_survive_failed_recovery(faithful: bool) -> None:
     cluster.run_until(cluster.is_converged)
     hops = operational_token_seqs(cluster, cluster.rings[1].ring_id)
     ordinary = {2: 6, 1: 7}
-    assert (hops == ordinary) is not faithful
-    assert hops[2] < ordinary[2] if faithful else hops[2] == ordinary[2]
+    assert (hops == ordinary) is not quirk_enabled
+    assert hops[2] < ordinary[2] if quirk_enabled else hops[2] == ordinary[2]

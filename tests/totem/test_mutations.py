@@ -7,12 +7,12 @@ from collections.abc import Callable
 import pytest
 
 from tests.totem.mutants import MUTANTS, Mutant, apply_mutant
-from tests.totem.stories import SCENARIOS
+from tests.totem.scenarios import SCENARIOS
 
 
-@pytest.mark.parametrize("story", SCENARIOS, ids=lambda story: story.__name__)
-def test_scenario_passes_without_mutation(story: Callable[[], None]) -> None:
-    story()
+@pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda scenario: scenario.__name__)
+def test_scenario_passes_without_mutation(scenario: Callable[[], None]) -> None:
+    scenario()
 
 
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name.replace(" ", "-"))

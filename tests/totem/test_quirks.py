@@ -14,10 +14,10 @@ from totemviz.totem.states import MembershipState
 from totemviz.totem.wire import Mcast, TotemMessage
 
 
-@pytest.mark.parametrize("faithful", [True, False])
-def test_node_that_fails_to_receive_is_removed_and_rejoins(faithful: bool) -> None:
+@pytest.mark.parametrize("quirk_enabled", [True, False])
+def test_node_that_fails_to_receive_is_removed_and_rejoins(quirk_enabled: bool) -> None:
     """In corosync, the node marks itself as failed. In the Totem paper, the other nodes do."""
-    cluster = RingCluster(3, make_config(3, quirks=Quirks(failing_node_expels_itself=faithful), fail_recv_const=8))
+    cluster = RingCluster(3, make_config(3, quirks=Quirks(failing_node_expels_itself=quirk_enabled), fail_recv_const=8))
     ring_id = cluster.form()
 
     def drop_to_node_3(_: int, target: int, message: TotemMessage) -> list[int] | None:
@@ -28,7 +28,7 @@ def test_node_that_fails_to_receive_is_removed_and_rejoins(faithful: bool) -> No
     start = len(cluster.timeline)
     cluster.run_until(lambda: any(ring.state is MembershipState.GATHER for ring in cluster.rings.values()))
     first = next(event for event in cluster.timeline[start:] if isinstance(event.body, StateEntered))
-    assert (first.node == 3) is faithful
+    assert (first.node == 3) is quirk_enabled
     assert (first.body.reason, first.body.failed) == (6, (3,))
     cluster.run_until(
         lambda: cluster.rings[1].state is MembershipState.OPERATIONAL and 3 not in cluster.rings[1].members

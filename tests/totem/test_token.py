@@ -120,7 +120,7 @@ def test_missing_message_is_requested_at_fifth_visit_and_resent_by_next_node() -
         for event in cluster.timeline
         if isinstance(event.body, totem.RetransmitChecked) and event.body.resent
     ]
-    assert resent == [(1, (hole,))], "node 1 comes first on the token's way, though node 2 is the originator"
+    assert resent == [(1, (hole,))], "node 1 gets the token before the sender, node 2"
     lists = [body.text for body in cluster.bodies(totem.Log) if body.text.startswith("Retransmit List: ")]
     assert lists == [f"Retransmit List: {hole:x} "]
     assert cluster.delivered[3][-1].endswith(b"lost on its way to 3")
@@ -150,7 +150,7 @@ def test_requests_for_another_ring_stay_in_rtr_list() -> None:
 
 
 @pytest.mark.parametrize(
-    ("mine", "aru", "addr", "expected"),
+    ("my_aru", "aru", "addr", "expected"),
     [
         (10, 10, 0, (10, 0)),
         (8, 10, 0, (8, 2)),  # This node is missing messages, so it lowers the aru and sets aru_addr.
@@ -161,10 +161,10 @@ def test_requests_for_another_ring_stay_in_rtr_list() -> None:
         (10, 5, 2, (10, 0)),  # This node has caught up, so it clears aru_addr.
     ],
 )
-def test_aru(mine: int, aru: int, addr: int, expected: tuple[int, int]) -> None:
+def test_aru(my_aru: int, aru: int, addr: int, expected: tuple[int, int]) -> None:
     cluster = make_cluster()
     node = cluster.rings[2]
-    node.aru = node.high_seq_received = node.high_delivered = mine
+    node.aru = node.high_seq_received = node.high_delivered = my_aru
     passed = only_output(send_token(cluster, 2, seq=10, aru=aru, aru_addr=addr), totem.TokenPassed)
     assert (passed.aru, passed.aru_addr) == expected
 
@@ -220,10 +220,10 @@ def test_duplicate_and_foreign_tokens_are_ignored() -> None:
     assert only_output(cluster.inject(2, foreign), totem.TokenIgnored).reason == "other ring"
 
 
-@pytest.mark.parametrize("faithful", [True, False])
-def test_duplicate_token_frees_messages_early(faithful: bool) -> None:
+@pytest.mark.parametrize("quirk_enabled", [True, False])
+def test_duplicate_token_frees_messages_early(quirk_enabled: bool) -> None:
     """With the quirk, a duplicate token counts as the second visit that allows messages to be freed."""
-    conf = make_config(3, quirks=Quirks(token_copy_frees_messages=faithful))
+    conf = make_config(3, quirks=Quirks(token_copy_frees_messages=quirk_enabled))
     cluster = RingCluster(3, conf)
     cluster.form(idle=True)
     lost = [1]
@@ -239,7 +239,7 @@ def test_duplicate_token_frees_messages_early(faithful: bool) -> None:
     cluster.submit(1, b"node 3 lacks this")
     cluster.run(2 * MS // 4)
     early = [violation for violation in cluster.check() if violation.invariant == 18]
-    assert bool(early) is faithful
+    assert bool(early) is quirk_enabled
     if early:
         assert "a token arrived that it otherwise ignores (duplicate)" in early[0].reason
 

@@ -4,6 +4,7 @@ The ring (`totemviz.totem`) provides packets and configuration changes in the sa
 each time the token is sent. This package builds on these:
 
 - `daemon`: one corosync process, which connects the ring to the services.
+- `service`, `core_api`: the interfaces between the daemon and the services.
 - `cmap`, `cfg`, `cpg`, `quorum`, `votequorum`: the service engines with the IDs 0, 1, 2, 3, and 5.
 - `sync`: the synchronization of the services after a membership change.
 - `flow_control`: when clients can send.

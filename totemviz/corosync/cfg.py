@@ -12,46 +12,54 @@ and ignored.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
 from totemviz.corosync import log_messages
-from totemviz.corosync.cmap import REASON_NEW_VERSION
+from totemviz.corosync.cmap import REASON_NEW_VERSION, CmapService
 from totemviz.corosync.conf import ConfError, CorosyncConf
 from totemviz.corosync.conf_parser import ConfSection
 from totemviz.corosync.conf_schema import FIXED_KEYS
+from totemviz.corosync.core_api import CoreApi
 from totemviz.corosync.effects import ConfigReloaded
 from totemviz.corosync.service import ServiceEngine
+from totemviz.corosync.votequorum import Votequorum
 from totemviz.corosync.wire import CFG, ReloadConfig, ServiceMessage, Shutdown
 from totemviz.totem.effects import LogLevel
-
-if TYPE_CHECKING:
-    from totemviz.corosync.daemon import CorosyncDaemon
 
 
 class CfgService(ServiceEngine):
     """The cfg service, which holds the active configuration of a daemon.
 
     `conf` is the initial configuration. On a reload, `read_conf` is called to read the host's file. It raises
-    `ConfError` if the file is invalid.
+    `ConfError` if the file is invalid. The new settings are passed on to `cmap` and `votequorum`.
     """
 
     service_id = CFG
     subsystem = "CFG"
 
-    def __init__(self, core: CorosyncDaemon, conf: CorosyncConf, read_conf: Callable[[], CorosyncConf]) -> None:
+    def __init__(
+        self,
+        core: CoreApi,
+        conf: CorosyncConf,
+        read_conf: Callable[[], CorosyncConf],
+        cmap: CmapService,
+        votequorum: Votequorum,
+    ) -> None:
         super().__init__(core)
         self.conf = conf
         self.interfaces = conf.format_interfaces()
         self._read_conf = read_conf
+        self._cmap = cmap
+        self._votequorum = votequorum
 
     def apply_conf(self, conf: CorosyncConf) -> None:
         """Make `conf` the active configuration without changing votes or quorum."""
         self.conf = conf
         self.interfaces = conf.format_interfaces()
         self._core.ring.reconfigure(conf.totem)
-        self._core.cmap.config_version = conf.config_version
+        self._cmap.config_version = conf.config_version
 
     def request_reload(self) -> None:
         """Ask all daemons to reload corosync.conf, as `corosync-cfgtool -R` does."""
@@ -79,15 +87,15 @@ class CfgService(ServiceEngine):
             self._core.log(line.level, line.subsystem, line.text)
         self.apply_conf(conf_after_reload(old, new))
         if new.config_version != old.config_version:
-            self._core.cmap.send_config_version(REASON_NEW_VERSION)  # See cmap.c: cmap_config_version_track_cb.
+            self._cmap.send_config_version(REASON_NEW_VERSION)  # See cmap.c: cmap_config_version_track_cb.
         self._core.emit(ConfigReloaded(source, new.config_version))
         if not old.has_quorum:
             return
         votes = next((node.votes for node in new.nodes if node.nodeid == self._core.nodeid), None)
         if votes is None:
-            self._core.votequorum.log_missing_from_nodelist()
+            self._votequorum.log_missing_from_nodelist()
         else:
-            self._core.votequorum.refresh_config(votes, new.expected_votes, new.quorum)
+            self._votequorum.refresh_config(votes, new.expected_votes, new.quorum)
 
 
 def changed_fixed_keys(old: CorosyncConf, new: CorosyncConf) -> Iterator[str]:

@@ -5,15 +5,11 @@ A node that joins with an older corosync.conf than the other members exits.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from totemviz.corosync.core_api import CoreApi
 from totemviz.corosync.effects import DaemonExited
 from totemviz.corosync.service import ServiceEngine
 from totemviz.corosync.wire import CMAP, CmapItem, CmapMcast, ServiceMessage
 from totemviz.totem.effects import LogLevel, RingId
-
-if TYPE_CHECKING:
-    from totemviz.corosync.daemon import CorosyncDaemon
 
 CONFIG_VERSION = b"totem.config_version"
 KIND_U64 = 8
@@ -26,7 +22,7 @@ class CmapService(ServiceEngine):
     service_id = CMAP
     subsystem = "CMAP"
 
-    def __init__(self, core: CorosyncDaemon, config_version: int) -> None:
+    def __init__(self, core: CoreApi, config_version: int) -> None:
         super().__init__(core)
         self.config_version = config_version
         self._highest_version = config_version

@@ -112,8 +112,9 @@ class CorosyncConf(msgspec.Struct, frozen=True, kw_only=True):
     def qdevice_fixes(self) -> dict[str, str]:
         """The changes that corosync-qdevice needs in order to start, as a map from cmap key to new value.
 
-        An empty value means that the key must be removed. Corosync itself accepts the file without these changes. See
-        `qdevice-net-instance.c`, and `check_cmap_validity` and `check_vqinfo_validity` in `qdevice-net-algo-ffsplit.c`.
+        An empty value means that the key must be removed. Corosync itself accepts the file without these changes.
+
+        Source: `qdevice-net-instance.c` and `qdevice-net-algo-ffsplit.c: check_cmap_validity, check_vqinfo_validity`.
         """
         options, fixes = self.quorum, dict[str, str]()
         if options.device is None:
@@ -275,7 +276,7 @@ class _ConfValidator:
             transport=transport,
             links=links,
             nodes=nodes,
-            # Only the addresses on link 0 increase the token timeout (totem_volatile_config_read).
+            # Only the addresses on link 0 increase the token timeout (`totem_volatile_config_read`).
             totem=self._read_totem_config(
                 transport, len(nodes) + count_address_only_nodes(self.tree) if links[0] == 0 else 0
             ),
@@ -389,7 +390,7 @@ class _ConfValidator:
     def _check_interfaces(self, transport: Transport, links: tuple[int, ...]) -> None:
         """Check the `interface` sections, which can only configure links that the nodelist defines.
 
-        Source: `totem_config_validate`.
+        Source: `totemconfig.c: totem_config_validate`.
         """
         add_error, totem, multicast = self.errors.add_error, self.totem, transport is Transport.UDP
         interfaces: dict[int, ConfSection] = {}

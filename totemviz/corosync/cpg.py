@@ -13,18 +13,15 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from enum import IntEnum
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from totemviz.corosync import wire
+from totemviz.corosync.core_api import CoreApi
 from totemviz.corosync.effects import ConfchgReason, CpgConfchg, CpgDelivered, CpgError, CpgMember
 from totemviz.corosync.service import ServiceEngine
 from totemviz.totem.config import Quirks
 from totemviz.totem.effects import LogLevel, RingId
-
-if TYPE_CHECKING:
-    from totemviz.corosync.daemon import CorosyncDaemon
 
 
 class ConnectionState(IntEnum):
@@ -80,7 +77,7 @@ class CpgService(ServiceEngine):
     service_id = wire.CPG
     subsystem = "CPG"
 
-    def __init__(self, core: CorosyncDaemon, quirks: Quirks) -> None:
+    def __init__(self, core: CoreApi, quirks: Quirks) -> None:
         super().__init__(core)
         self._quirks = quirks
         self.connections: dict[int, ClientConnection] = {}

@@ -78,7 +78,7 @@ class CorosyncDaemon:
         self.quorum = QuorumService(self)
         votes = conf.node(nodeid).votes
         self.votequorum = Votequorum(self, self.quorum, votes, conf.expected_votes, conf.quorum)
-        self.cfg = CfgService(self, conf, read_conf or (lambda: conf))
+        self.cfg = CfgService(self, conf, read_conf or (lambda: conf), self.cmap, self.votequorum)
         services: list[ServiceEngine] = [self.cmap, self.cpg, self.quorum]
         services += [self.votequorum] if conf.has_quorum else []
         self.sync = SyncService(self, services, self._handle_sync_completed, conf.totem.quirks)
@@ -329,7 +329,7 @@ class CorosyncDaemon:
     def _load_services(self, outputs: list[totem.Output]) -> None:
         """Load the services directly after the ring logs that it has loaded its ID.
 
-        `outputs` are the ring's startup outputs. See `main_service_ready`.
+        `outputs` are the ring's startup outputs. See `main.c: main_service_ready`.
         """
         matches = (isinstance(output, totem.Log) and output.text.startswith(RING_ID_LOADED) for output in outputs)
         index = next((index for index, is_match in enumerate(matches, 1) if is_match), 0)

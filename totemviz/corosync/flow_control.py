@@ -9,12 +9,9 @@ Source: `ipc_glue.c: cs_ipcs_check_for_flow_control` and `totempg.c: check_q_lev
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import TYPE_CHECKING
 
+from totemviz.corosync.core_api import CoreApi
 from totemviz.corosync.effects import QueueLevelChanged
-
-if TYPE_CHECKING:
-    from totemviz.corosync.daemon import CorosyncDaemon
 
 RESERVED_SLOTS = 1
 SLOT_OVERHEAD = 8 + 16
@@ -48,7 +45,7 @@ class FlowControl:
     There are gaps between the ranges of the levels, so that the level doesn't flap.
     """
 
-    def __init__(self, core: CorosyncDaemon, net_mtu: int) -> None:
+    def __init__(self, core: CoreApi, net_mtu: int) -> None:
         self.level = QueueLevel.GOOD
         self.in_sync = True
         self._core = core

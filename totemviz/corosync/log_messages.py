@@ -81,8 +81,9 @@ def service_loaded_messages(name: str) -> Iterator[Log]:
 def conf_reloaded_messages(old: CorosyncConf, new: CorosyncConf, nodeid: int) -> Iterator[Log]:
     """Yield the log messages for a reload: the Totem parameters, and the member changes on each link.
 
-    The parameters are those of `old`, because corosync logs them before it reads the new values. See
-    `totemconfig_configure_new_params` and `totemconfig_commit_new_params` in `totemconfig.c`.
+    The parameters are those of `old`, because corosync logs them before it reads the new values.
+
+    Source: `totemconfig.c: totemconfig_configure_new_params, totemconfig_commit_new_params`.
     """
     yield Log(LogLevel.DEBUG, "TOTEM", "Configuration reloaded. Dumping actual totem config.")
     yield from (

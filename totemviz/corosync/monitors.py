@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
+from totemviz.corosync.core_api import CoreApi
 from totemviz.totem.effects import LogLevel, StateEntered
 from totemviz.totem.states import GATHER, GatherReason
 from totemviz.units import MS
-
-if TYPE_CHECKING:
-    from totemviz.corosync.daemon import CorosyncDaemon
 
 SCHEDULER_MONITOR_TIMER = "scheduler_watch"
 """The timer that detects scheduling delays (`timer_function_scheduler_timeout`)."""
@@ -43,7 +40,7 @@ class SchedulerMonitor:
     clock.
     """
 
-    def __init__(self, core: CorosyncDaemon, token_ms: Callable[[], int], wall_ms: Callable[[int], int]) -> None:
+    def __init__(self, core: CoreApi, token_ms: Callable[[], int], wall_ms: Callable[[int], int]) -> None:
         self._core = core
         self._token_ms = token_ms
         self._wall_ms = wall_ms
@@ -70,7 +67,7 @@ class GatherMonitor:
     token. In corosync, the timer always runs. Here, it is set only when a warning is due.
     """
 
-    def __init__(self, core: CorosyncDaemon) -> None:
+    def __init__(self, core: CoreApi) -> None:
         self._core = core
         self._start_ns = 0
         self._failed_gathers = 0

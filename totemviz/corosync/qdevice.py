@@ -9,16 +9,13 @@ Source: `votequorum.c: message_handler_req_lib_votequorum_qdevice_*`.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from totemviz.corosync.conf import QuorumOptions
+from totemviz.corosync.core_api import CoreApi
 from totemviz.corosync.effects import CpgError
 from totemviz.corosync.vote_table import NodeFlag, VoteNode, VoteTable
 from totemviz.corosync.wire import QdeviceRegister
 from totemviz.totem.effects import LogLevel
-
-if TYPE_CHECKING:
-    from totemviz.corosync.daemon import CorosyncDaemon
 
 QDEVICE_TIMER = "qdevice"
 NAME_SIZE = 255
@@ -28,7 +25,7 @@ class QdeviceState:
     """The state of the QDevice on one node. `send_nodeinfo` multicasts a row of the vote table."""
 
     def __init__(
-        self, core: CorosyncDaemon, table: VoteTable, options: QuorumOptions, send_nodeinfo: Callable[[VoteNode], None]
+        self, core: CoreApi, table: VoteTable, options: QuorumOptions, send_nodeinfo: Callable[[VoteNode], None]
     ) -> None:
         self._core = core
         self._table = table

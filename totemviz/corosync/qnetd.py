@@ -129,7 +129,7 @@ class Qnetd:
     def _is_better_partition(self, client: QnetdClient, best: QnetdClient | None) -> bool:
         """Return whether the partition of `client` takes precedence over the partition of `best`.
 
-        Source: `qnetd_algo_ffsplit_partition_cmp`.
+        Source: `qnetd-algo-ffsplit.c: qnetd_algo_ffsplit_partition_cmp`.
         """
         if 2 * len(client.members) != len(client.nodelist):
             return 2 * len(client.members) > len(client.nodelist)

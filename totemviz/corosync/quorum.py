@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
+from totemviz.corosync.core_api import CoreApi
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.corosync.service import ServiceEngine
 from totemviz.corosync.wire import QUORUM
 from totemviz.totem.effects import LogLevel, RingId
-
-if TYPE_CHECKING:
-    from totemviz.corosync.daemon import CorosyncDaemon
 
 VIEW_BUFFER_SIZE = 64
 NODELIST_EVENT_SIZE = 64
@@ -24,7 +21,7 @@ class QuorumService(ServiceEngine):
     service_id = QUORUM
     subsystem = "QUORUM"
 
-    def __init__(self, core: CorosyncDaemon) -> None:
+    def __init__(self, core: CoreApi) -> None:
         super().__init__(core)
         self._activated: tuple[int, ...] = ()
         self._members: tuple[int, ...] = ()

@@ -2,13 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from totemviz.corosync.core_api import CoreApi
 from totemviz.corosync.wire import ServiceMessage
 from totemviz.totem.effects import LogLevel, RingId
-
-if TYPE_CHECKING:
-    from totemviz.corosync.daemon import CorosyncDaemon
 
 
 class ServiceEngine:
@@ -21,7 +17,7 @@ class ServiceEngine:
     subsystem: str
     """The tag of the service's log messages, such as `CPG`."""
 
-    def __init__(self, core: CorosyncDaemon) -> None:
+    def __init__(self, core: CoreApi) -> None:
         self._core = core
 
     def deliver(self, source: int, message: ServiceMessage, seq: int) -> None:

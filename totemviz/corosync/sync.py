@@ -14,16 +14,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from enum import StrEnum
-from typing import TYPE_CHECKING
 
+from totemviz.corosync.core_api import CoreApi
 from totemviz.corosync.log_messages import SERVICE_DESCRIPTIONS
 from totemviz.corosync.service import ServiceEngine
 from totemviz.corosync.wire import Barrier, ServiceBuild, ServiceMessage
 from totemviz.totem.config import Quirks
 from totemviz.totem.effects import LogLevel, RingId
-
-if TYPE_CHECKING:
-    from totemviz.corosync.daemon import CorosyncDaemon
 
 NO_RING = RingId(0, 0)
 
@@ -40,7 +37,7 @@ class SyncService:
     """The driver of the services' sync callbacks. It calls `completed` after the last activation."""
 
     def __init__(
-        self, core: CorosyncDaemon, services: Sequence[ServiceEngine], completed: Callable[[], None], quirks: Quirks
+        self, core: CoreApi, services: Sequence[ServiceEngine], completed: Callable[[], None], quirks: Quirks
     ) -> None:
         self._core = core
         self._quirks = quirks

@@ -95,7 +95,7 @@ class VoteTable:
     def count_present_votes(self) -> tuple[int, int]:
         """Return (votes, voters) for the members and the QDevice, even if it isn't casting its vote.
 
-        Source: `get_total_votes`.
+        Source: `votequorum.c: get_total_votes`.
         """
         members, device = self.members(), self.qdevice.votes
         return sum(node.votes for node in members) + device, len(members) + bool(device)

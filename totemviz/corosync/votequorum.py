@@ -18,12 +18,12 @@ The QDevice is node 0 in the table. Its votes count on each node that it votes f
 from __future__ import annotations
 
 from enum import IntEnum
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from totemviz.corosync import wire
 from totemviz.corosync.conf import QuorumOptions
+from totemviz.corosync.core_api import CoreApi
 from totemviz.corosync.effects import CpgError, QdeviceVoteRequested, QuorumChanged
 from totemviz.corosync.log_messages import FLAG_NAMES
 from totemviz.corosync.qdevice import QdeviceState
@@ -31,9 +31,6 @@ from totemviz.corosync.quorum import QuorumService
 from totemviz.corosync.service import ServiceEngine
 from totemviz.corosync.vote_table import QDEVICE_NODEID, NodeFlag, VoteNode, VoteNodeState, VoteTable, majority
 from totemviz.totem.effects import LogLevel, RingId
-
-if TYPE_CHECKING:
-    from totemviz.corosync.daemon import CorosyncDaemon
 
 NOT_IN_NODELIST_MESSAGES = (
     "configuration error: nodelist or quorum.expected_votes must be configured!",
@@ -59,7 +56,7 @@ class Votequorum(ServiceEngine):
     subsystem = "VOTEQ"
 
     def __init__(
-        self, core: CorosyncDaemon, quorum: QuorumService, votes: int, expected_votes: int, options: QuorumOptions
+        self, core: CoreApi, quorum: QuorumService, votes: int, expected_votes: int, options: QuorumOptions
     ) -> None:
         super().__init__(core)
         self._quorum_service = quorum
@@ -94,7 +91,9 @@ class Votequorum(ServiceEngine):
         """Apply the settings of a reloaded corosync.conf that can change at run time.
 
         These are the node's votes, the expected votes, the QDevice's votes, and `two_node` with the `wait_for_all` that
-        it implies. A reload can disable `auto_tie_breaker`, but can't enable it. See `votequorum_refresh_config`.
+        it implies. A reload can disable `auto_tie_breaker`, but can't enable it.
+
+        Source: `votequorum.c: votequorum_refresh_config`.
         """
         self._log_config_read(options, at_run_time=True)
         implied = self.options.wait_for_all_implied

@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from totemviz.ha.formats import DisarmStatus, HaResource, NodeRequest
+from totemviz.ha.manager_api import ManagerApi
 from totemviz.ha.states import HaNodeState
 
-if TYPE_CHECKING:
-    from totemviz.ha.manager import HaManager
 
-
-def execute_crm_command(manager: HaManager, command: str, resources: dict[str, HaResource]) -> None:
+def execute_crm_command(manager: ManagerApi, command: str, resources: dict[str, HaResource]) -> None:
     """Execute one line of `ha/crm_commands`. A service command is stored for the service's next step."""
     match command.split():
         case ["migrate" | "relocate" as task, sid, node]:
@@ -37,7 +33,7 @@ def execute_crm_command(manager: HaManager, command: str, resources: dict[str, H
             manager.host.log("err", f"unable to parse crm command: {command}")
 
 
-def _request_move(manager: HaManager, command: str, task: str, sid: str, node: str) -> None:
+def _request_move(manager: ManagerApi, command: str, task: str, sid: str, node: str) -> None:
     log, service = manager.host.log, manager.services.get(sid)
     if service is None:
         log("err", f"crm command error - no such service: {command}")
@@ -50,7 +46,7 @@ def _request_move(manager: HaManager, command: str, task: str, sid: str, node: s
         service.cmd = [task, node]
 
 
-def _enable_maintenance(manager: HaManager, command: str, node: str) -> None:
+def _enable_maintenance(manager: ManagerApi, command: str, node: str) -> None:
     log, state = manager.host.log, manager.nodes[node]
     if manager.status.disarm is not None:
         log("warning", f"ignoring maintenance command for node {node} - HA stack is disarmed")
@@ -62,7 +58,7 @@ def _enable_maintenance(manager: HaManager, command: str, node: str) -> None:
         log("err", f"crm command error - node not online: {command}")
 
 
-def _disarm(manager: HaManager, mode: str) -> None:
+def _disarm(manager: ManagerApi, mode: str) -> None:
     log, disarm = manager.host.log, manager.status.disarm
     if disarm is not None:
         log("notice", f"ignoring disarm-ha command - already in disarm state ({disarm.state})")
@@ -70,11 +66,11 @@ def _disarm(manager: HaManager, mode: str) -> None:
     log("info", f"got crm command: disarm-ha {mode}")
     for sid in sorted(manager.services) if mode == "ignore" else ():
         log("info", f"disarm: suspending HA tracking for service '{sid}'")
-        manager.host.changed("service", sid, manager.services[sid].state, "ignored")
+        manager.host.report_state_change("service", sid, manager.services[sid].state, "ignored")
     manager.status.disarm = DisarmStatus(mode, "disarming")
 
 
-def _arm(manager: HaManager, resources: dict[str, HaResource]) -> None:
+def _arm(manager: ManagerApi, resources: dict[str, HaResource]) -> None:
     log, disarm = manager.host.log, manager.status.disarm
     if disarm is None:
         log("notice", "ignoring arm-ha command - HA stack is not disarmed")
@@ -85,5 +81,5 @@ def _arm(manager: HaManager, resources: dict[str, HaResource]) -> None:
             moved = f"'{service.node}' => '{resources[sid].node}' (changed while disarmed)"
             log("info", f"service '{sid}': updating node {moved}")
             service.node = resources[sid].node
-        manager.host.changed("service", sid, "ignored", service.state)
+        manager.host.report_state_change("service", sid, "ignored", service.state)
     manager.status.disarm = None

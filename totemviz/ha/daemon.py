@@ -98,7 +98,7 @@ class HaDaemon:
             self.entered_s = self.host.now_s
             assert old == STARTUP or state in self.STATES[old].to, f"{old} does not lead to {state}"
             self.host.log("info", f"status change {old} => {state}")
-            self.host.changed("daemon", "", old, state)
+            self.host.report_state_change("daemon", "", old, state)
 
     def acquire_lock(self) -> HaCoroutine[bool]:
         """Acquire or renew the daemon's lock in up to six attempts, and return whether that succeeded.

@@ -61,7 +61,7 @@ class NodeStatusTracker:
         if state is not old:
             self.states[node] = state
             self._host.log("info", f"node '{node}': state changed from '{old}' => '{state}'")
-            self._host.changed("node", node, old, state)
+            self._host.report_state_change("node", node, old, state)
 
     def is_offline_delayed(self, node: str, delay_s: int = FENCE_DELAY_S) -> bool:
         """Return whether `node` has been offline for at least `delay_s` seconds.

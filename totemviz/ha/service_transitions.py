@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from totemviz.ha.formats import CommandResult, HaResource, ServiceStatus, guest_config_path
+from totemviz.ha.manager_api import ManagerApi
 from totemviz.ha.placement import NodePreference
 from totemviz.ha.states import AgentExitCode, HaNodeState, ServiceState
 from totemviz.ha.syscalls import FileOperation, HaCoroutine, ReadFileCall, WriteFileCall
-
-if TYPE_CHECKING:
-    from totemviz.ha.manager import HaManager
 
 REMOVABLE_LOCKS = frozenset(
     ("backup", "mounted", "migrate", "clone", "rollback", "snapshot", "snapshot-delete", "suspending", "suspended")
@@ -35,7 +33,7 @@ class ServiceContext(NamedTuple):
     result: CommandResult | None
 
 
-ServiceStateHandler = Callable[["HaManager", ServiceContext], HaCoroutine[None] | None]
+ServiceStateHandler = Callable[[ManagerApi, ServiceContext], HaCoroutine[None] | None]
 
 
 class ServiceStateSpec(NamedTuple):
@@ -64,16 +62,16 @@ class ServiceStateSpec(NamedTuple):
         return service.node if self.loads_node else "", service.target if self.loads_target else ""
 
 
-def _next_state_request_start(manager: HaManager, context: ServiceContext) -> None:
+def _next_state_request_start(manager: ManagerApi, context: ServiceContext) -> None:
     manager.change_service_state(context.sid, ServiceState.STARTED, node=context.service.node)
 
 
-def _fence_if_overdue(manager: HaManager, context: ServiceContext) -> None:
+def _fence_if_overdue(manager: ManagerApi, context: ServiceContext) -> None:
     if manager.nodes.is_offline_delayed(context.service.node):
         manager.change_service_state(context.sid, ServiceState.FENCE)
 
 
-def _next_state_request_stop(manager: HaManager, context: ServiceContext) -> None:
+def _next_state_request_stop(manager: ManagerApi, context: ServiceContext) -> None:
     if context.result is None:
         _fence_if_overdue(manager, context)
     elif context.result.exit_code == AgentExitCode.SUCCESS:
@@ -83,7 +81,7 @@ def _next_state_request_stop(manager: HaManager, context: ServiceContext) -> Non
         manager.change_service_state(context.sid, ServiceState.ERROR)
 
 
-def _next_state_migrate_relocate(manager: HaManager, context: ServiceContext) -> None:
+def _next_state_migrate_relocate(manager: ManagerApi, context: ServiceContext) -> None:
     """Finish a migration or relocation on the target node or, if it failed, on the source node."""
     sid, service, resource, result = context
     requested_state = _requested_state(resource)
@@ -104,7 +102,7 @@ def _requested_state(resource: HaResource) -> ServiceState:
     return ServiceState.STARTED if resource.state == "started" else ServiceState.REQUEST_STOP
 
 
-def _next_state_stopped(manager: HaManager, context: ServiceContext) -> None:
+def _next_state_stopped(manager: ManagerApi, context: ServiceContext) -> None:
     sid, service, resource, _ = context
     log = manager.host.log
     if service.node != resource.node:  # The node failed during a migration.
@@ -126,7 +124,7 @@ def _next_state_stopped(manager: HaManager, context: ServiceContext) -> None:
         manager.change_service_state(sid, ServiceState.REQUEST_START, node=service.node)
 
 
-def _can_move(manager: HaManager, context: ServiceContext, target: str) -> bool:
+def _can_move(manager: ManagerApi, context: ServiceContext, target: str) -> bool:
     """Return whether `target` is online and isn't the service's current node. If not, log the reason."""
     sid, service = context.sid, context.service
     if manager.nodes[target] is not HaNodeState.ONLINE:
@@ -139,7 +137,7 @@ def _can_move(manager: HaManager, context: ServiceContext, target: str) -> bool:
     return True
 
 
-def _next_state_started(manager: HaManager, context: ServiceContext) -> HaCoroutine[None] | None:
+def _next_state_started(manager: ManagerApi, context: ServiceContext) -> HaCoroutine[None] | None:
     sid, service, resource, _ = context
     if manager.nodes[service.node] is not HaNodeState.ONLINE:
         _fence_if_overdue(manager, context)
@@ -158,7 +156,7 @@ def _next_state_started(manager: HaManager, context: ServiceContext) -> HaCorout
     return None
 
 
-def _execute_pending_command(manager: HaManager, context: ServiceContext) -> HaCoroutine[None]:
+def _execute_pending_command(manager: ManagerApi, context: ServiceContext) -> HaCoroutine[None]:
     """Execute the stop, migrate, or relocate command that is pending for a started service."""
     sid, service = context.sid, context.service
     task, value = service.cmd
@@ -173,7 +171,7 @@ def _execute_pending_command(manager: HaManager, context: ServiceContext) -> HaC
     service.cmd = []
 
 
-def _evaluate_start_result(manager: HaManager, context: ServiceContext) -> NodePreference | None:
+def _evaluate_start_result(manager: ManagerApi, context: ServiceContext) -> NodePreference | None:
     """Return the node preference that follows from the result of a start.
 
     If the service can't be relocated any more, move it to the error state and return None.
@@ -203,7 +201,7 @@ def _evaluate_start_result(manager: HaManager, context: ServiceContext) -> NodeP
     return None
 
 
-def _place_service(manager: HaManager, context: ServiceContext, preference: NodePreference) -> None:
+def _place_service(manager: ManagerApi, context: ServiceContext, preference: NodePreference) -> None:
     """Select a node for a started service, and begin to move the service if it is on another node."""
     sid, service, resource, result = context
     log = manager.host.log
@@ -232,18 +230,18 @@ def _place_service(manager: HaManager, context: ServiceContext, preference: Node
         service.uid = manager.new_uid(service.state)
 
 
-def _next_state_freeze(manager: HaManager, context: ServiceContext) -> None:
+def _next_state_freeze(manager: ManagerApi, context: ServiceContext) -> None:
     if manager.lrm_modes.get(context.service.node) == "active":
         manager.change_service_state(context.sid, _requested_state(context.resource))
 
 
-def _next_state_error(manager: HaManager, context: ServiceContext) -> None:
+def _next_state_error(manager: ManagerApi, context: ServiceContext) -> None:
     if context.resource.state == "disabled":
         context.service.failed_nodes = []
         manager.change_service_state(context.sid, ServiceState.STOPPED)
 
 
-def _next_state_recovery(manager: HaManager, context: ServiceContext) -> HaCoroutine[None]:
+def _next_state_recovery(manager: ManagerApi, context: ServiceContext) -> HaCoroutine[None]:
     """Recover a guest from a fenced node by moving its configuration to the selected node."""
     sid, service, resource, _ = context
     log, fenced_node = manager.host.log, service.node
@@ -263,7 +261,7 @@ def _next_state_recovery(manager: HaManager, context: ServiceContext) -> HaCorou
     manager.change_service_state(sid, _requested_state(resource), node=node)
 
 
-def _remove_config_lock(manager: HaManager, sid: str, node: str) -> HaCoroutine[None]:
+def _remove_config_lock(manager: ManagerApi, sid: str, node: str) -> HaCoroutine[None]:
     """Remove a lock that the fenced node left in the guest's configuration."""
     path = guest_config_path(sid, node)
     content: bytes = (yield ReadFileCall(path)) or b""

@@ -27,11 +27,13 @@ class HaHost(Protocol):
     def log(self, level: Literal["err", "warning", "notice", "info", ""], text: str) -> None:
         """Write a message to syslog. A message with an empty level is dropped."""
 
-    def changed(self, what: Literal["daemon", "node", "service", "client"], name: str, old: str, new: str) -> None:
+    def report_state_change(
+        self, kind: Literal["daemon", "node", "service", "client"], name: str, old: str, new: str
+    ) -> None:
         """Report a state change.
 
         Args:
-            what: Whose state changed: this daemon, a node or service that the master tracks, or a watchdog-mux client.
+            kind: Whose state changed: this daemon, a node or service that the master tracks, or a watchdog-mux client.
             name: The node name, service ID, or client PID. It is empty for the daemon itself.
             old: The previous state.
             new: The new state. The states of a client are "heard", "silent", "expired", and "gone".
@@ -150,7 +152,7 @@ class WatchdogClientEvent(NamedTuple):
     """
 
     pid: int
-    kind: Literal["connect", "alive", "goodbye", "hangup"]
+    kind: Literal["connect", "alive", "close", "hangup"]
 
 
 class PollWatchdogClients(NamedTuple):

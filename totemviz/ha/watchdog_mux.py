@@ -63,11 +63,11 @@ class WatchdogMux:
             self._host.log("info", f"client (PID {pid}) watchdog was updated before expiring")
         if not client.warned and silent_s > CLIENT_WARNING_S:
             client.warned = True
-            self._host.changed("client", str(pid), "heard", "silent")
+            self._host.report_state_change("client", str(pid), "heard", "silent")
             self._host.log("info", f"client (PID {pid}) watchdog is about to expire")
         if silent_s > CLIENT_TIMEOUT_S:
             self.feeding = False
-            self._host.changed("client", str(pid), "silent", "expired")
+            self._host.report_state_change("client", str(pid), "silent", "expired")
             self._host.log("info", f"client (PID {pid}) watchdog expired - disable watchdog updates")
 
     def _handle_client_event(self, event: WatchdogClientEvent) -> None:
@@ -78,7 +78,7 @@ class WatchdogMux:
             self._clients.setdefault(pid, _WatchdogClient(0)).last_keepalive_s = self._host.now_s
         elif kind == "hangup":
             self.feeding = False
-            self._host.changed("client", str(pid), "heard", "gone")
+            self._host.report_state_change("client", str(pid), "heard", "gone")
             self._host.log("info", f"client (PID {pid}) did not stop watchdog - disable watchdog updates")
         else:
             del self._clients[pid]

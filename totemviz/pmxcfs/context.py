@@ -21,32 +21,39 @@ def default_wall_clock(now_ns: int) -> int:
 
 
 class PmxcfsQuirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """Switches for known bugs in pmxcfs. With all switches on, the simulation matches the real program.
-
-    Attributes:
-        synced_applies_unsynced_messages: Between "received all states" and the end of the updates, synced members apply
-            messages from outdated members immediately, but outdated members apply them only after the updates.
-            Concurrent writes can then be applied in different orders, and the trees differ until the hourly
-            verification. If this is off, synced members also queue these messages.
-        truncate_makes_size_without_data: Extending an empty file sets its size without storing data. After a restart,
-            the file is empty again and the index differs. A leader that must send such a file crashes with SIGSEGV, and
-            so does the next leader. Reading the file also crashes the real daemon, but that isn't simulated. If this is
-            off, the file is filled with zeros.
-        rename_forgets_target_early: Renaming a non-empty directory onto an empty one fails, but removes the empty
-            directory from memory until the next restart. If its name is reused before then, the database contains the
-            name twice and pmxcfs can't start. If this is off, a failed rename changes nothing.
-        rejoin_on_kept_handle: After leaving the group, pmxcfs first tries to rejoin with the old handle. Corosync
-            rejects that with CS_ERR_EXIST, which delays the rejoin by 6 seconds. If this is off, pmxcfs uses a new
-            handle.
-        writers_hang_in_error_mode: If the state machine has stopped permanently, writers block forever. If this is off,
-            they get EIO.
-    """
+    """Switches for known bugs in pmxcfs. With all switches on, the simulation matches the real program."""
 
     synced_applies_unsynced_messages: bool = True
+    """During an update, synced and outdated members can apply concurrent writes in different orders.
+
+    Between "received all states" and the end of the updates, synced members apply messages from outdated members
+    immediately, but outdated members apply them only after the updates. The trees can then differ until the hourly
+    verification. If this is off, synced members also queue these messages.
+    """
     truncate_makes_size_without_data: bool = True
+    """Extending an empty file sets its size without storing data.
+
+    After a restart, the file is empty again and the index differs. A leader that must send such a file crashes with
+    SIGSEGV, and so does the next leader. Reading the file also crashes the real daemon, but that isn't simulated. If
+    this is off, the file is filled with zeros.
+    """
     rename_forgets_target_early: bool = True
+    """Renaming a non-empty directory onto an empty one fails, but removes the target from memory.
+
+    The target is missing until the next restart. If its name is reused before then, the database contains the name
+    twice and pmxcfs can't start. If this is off, a failed rename changes nothing.
+    """
     rejoin_on_kept_handle: bool = True
+    """After leaving the group, pmxcfs first tries to rejoin with the old handle.
+
+    Corosync rejects that with CS_ERR_EXIST, which delays the rejoin by 6 seconds. If this is off, pmxcfs uses a new
+    handle.
+    """
     writers_hang_in_error_mode: bool = True
+    """If the state machine has stopped permanently, writers block forever.
+
+    If this is off, they get EIO.
+    """
 
 
 class ProcessId(msgspec.Struct, frozen=True, order=True, gc=False):

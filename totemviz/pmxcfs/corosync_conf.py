@@ -40,7 +40,7 @@ def parse_config_version(content: bytes) -> int:
 def copy_to_host(process: ProcessContext, memdb: Memdb, host: HostConf) -> bool:
     """Copy corosync.conf from the tree to the host if it differs and isn't older.
 
-    Source: `dcdb_sync_corosync_conf`.
+    Source: `dcdb.c: dcdb_sync_corosync_conf`.
 
     Returns:
         True if an existing configuration was replaced, so that corosync needs a reload.

@@ -244,7 +244,7 @@ class Dfsm:
     def _resend_queue(self) -> Blocking[None]:
         """Clear the message queue, and resend this node's messages from it so that new members get them.
 
-        Source: `dfsm_resend_queue`.
+        Source: `dfsm.c: dfsm_resend_queue`.
         """
         queued, self._message_queue = self._message_queue, []
         self._notice(f"queue not emtpy - resening {len(queued)} messages")  # The typos are in pmxcfs.

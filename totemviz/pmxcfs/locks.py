@@ -60,7 +60,7 @@ class LockTimers:
         return timer is not None and timer.checksum == checksum and now_s - timer.since_s <= LOCK_TIMEOUT_S
 
     def check_expired(self, path: str, checksum: bytes, now_s: int) -> tuple[bool, bool]:
-        """Check whether a lock has had `checksum` for more than 120 seconds (`memdb_lock_expired`).
+        """Check whether a lock has had `checksum` for more than 120 seconds (`memdb.c: memdb_lock_expired`).
 
         If the lock has no timer for this checksum, a new timer is started.
 

@@ -268,7 +268,7 @@ class TotemConfig(msgspec.Struct, frozen=True, kw_only=True):
         cancel_token_hold_on_retransmit: bool = False,
         netmtu: int = 0,
     ) -> TotemConfig:
-        """Compute the effective configuration, as `totem_volatile_config_read` does.
+        """Compute the effective configuration, as `totemconfig.c: totem_volatile_config_read` does.
 
         `node_count` is the number of nodelist entries on link 0. `settings` maps the keys that are set in the `totem`
         section to their values.

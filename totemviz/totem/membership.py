@@ -70,7 +70,9 @@ def handle_join_timeout(node: TotemInstance) -> None:
 def handle_consensus_timeout(node: TotemInstance) -> None:
     """Mark the nodes that haven't agreed in time as failed, and gather again.
 
-    If all candidates have agreed, wait for the commit token instead. See `memb_state_consensus_timeout_expired`.
+    If all candidates have agreed, wait for the commit token instead.
+
+    Source: `totemsrp.c: memb_state_consensus_timeout_expired`.
     """
     if has_consensus(node):
         node.consensus = {node.nodeid}
@@ -130,7 +132,7 @@ def handle_token_loss_in_recovery(node: TotemInstance) -> None:
 def restore_old_ring(node: TotemInstance) -> None:
     """Restore the aru and highest sequence number of the last operational ring.
 
-    Source: `old_ring_state_restore`.
+    Source: `totemsrp.c: old_ring_state_restore`.
     """
     node.aru = node.old_ring_aru
     node.high_seq_received = node.old_ring_high_seq_received
@@ -215,7 +217,9 @@ def _is_new_join_from_member(node: TotemInstance, join: Join) -> bool:
 def process_join(node: TotemInstance, join: Join) -> None:
     """Compare the lists in `join` with this node's lists, and merge any differences.
 
-    Identical lists count toward consensus. New information restarts GATHER. See `memb_join_process`.
+    Identical lists count toward consensus. New information restarts GATHER.
+
+    Source: `totemsrp.c: memb_join_process`.
     """
     if join.is_leave and join.failed:
         leaver = join.failed[-1]
@@ -280,7 +284,7 @@ def handle_commit_token_in_gather(node: TotemInstance, token: CommitToken) -> No
 def enter_commit(node: TotemInstance) -> None:
     """Fill in this node's entry in the commit token, forward the token, and enter COMMIT.
 
-    Source: `memb_state_commit_enter`.
+    Source: `totemsrp.c: memb_state_commit_enter`.
     """
     token = node.commit_token
     assert token is not None

@@ -18,7 +18,7 @@ from totemviz.totem.wire import ENCAPSULATED, Mcast
 def store_message(node: TotemInstance, mcast: Mcast, datagram: bytes) -> None:
     """Store a message of the current ring, advance the aru, and deliver any messages that are ready.
 
-    Source: `message_handler_mcast`.
+    Source: `totemsrp.c: message_handler_mcast`.
     """
     queue = node.recovery if mcast.encapsulated == ENCAPSULATED else node.regular
     seq = mcast.seq
@@ -66,7 +66,9 @@ def deliver_messages(node: TotemInstance, end: int, *, skip_holes: bool = False)
     """Deliver the stored messages in order, up to and including sequence number `end`.
 
     Delivery stops at the first missing message. `skip_holes`, which is used while a new ring is installed, skips
-    missing messages and messages from senders that aren't in `deliver_members`. See `messages_deliver_to_app`.
+    missing messages and messages from senders that aren't in `deliver_members`.
+
+    Source: `totemsrp.c: messages_deliver_to_app`.
     """
     slots = node.regular.slots
     seq = node.high_delivered

@@ -27,7 +27,7 @@ def handle_commit_token_in_commit(node: TotemInstance, token: CommitToken) -> No
 def enter_recovery(node: TotemInstance, token: CommitToken) -> None:
     """Forward the complete commit token, queue old messages that others might lack, and enter RECOVERY.
 
-    Source: `memb_state_recovery_enter`.
+    Source: `totemsrp.c: memb_state_recovery_enter`.
     """
     node.log(LogLevel.DEBUG, "entering RECOVERY state.")
     node.orf_token_discard = False
@@ -139,7 +139,7 @@ def advance_recovery(node: TotemInstance, token: Token) -> None:
 def enter_operational(node: TotemInstance) -> None:
     """Deliver the remaining old messages and both configuration changes, and enter OPERATIONAL.
 
-    Source: `memb_state_operational_enter`.
+    Source: `totemsrp.c: memb_state_operational_enter`.
     """
     node.originated_orf_token = False
     node.consensus = set()
@@ -189,7 +189,7 @@ def _format_node_list(label: str, nodeids: tuple[int, ...]) -> str:
 def _unwrap_recovered(node: TotemInstance) -> None:
     """Move the encapsulated old-ring messages from the recovery queue to the regular queue.
 
-    Source: `deliver_messages_from_recovery_to_regular`.
+    Source: `totemsrp.c: deliver_messages_from_recovery_to_regular`.
     """
     start = node.config.seqno_start_msg
     node.log(LogLevel.DEBUG, f"recovery to regular {(start + 1) & U32_MASK:x}-{node.aru:x}")

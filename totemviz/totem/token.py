@@ -129,7 +129,7 @@ def cancel_hold(node: TotemInstance) -> None:
 def handle_hold_cancel(node: TotemInstance, message: HoldCancel) -> None:
     """Mark the ring as active, and release the held token if this node is the representative.
 
-    Source: `message_handler_token_hold_cancel`.
+    Source: `totemsrp.c: message_handler_token_hold_cancel`.
     """
     if message.ring_id != node.ring_id:
         return
@@ -143,7 +143,7 @@ def handle_hold_cancel(node: TotemInstance, message: HoldCancel) -> None:
 def retransmit_token(node: TotemInstance, reason: str = "retransmit timeout") -> None:
     """Resend the saved token and restart the retransmit timer, unless the node is in GATHER.
 
-    Source: `timer_function_token_retransmit_timeout`.
+    Source: `totemsrp.c: timer_function_token_retransmit_timeout`.
     """
     if node.state is GATHER:
         return
@@ -215,7 +215,7 @@ def _calculate_allowance(node: TotemInstance, token: Token) -> int:
 def _check_retransmits(node: TotemInstance, token: Token, allowance: int) -> tuple[int, int]:
     """Resend the messages in the rtr list, and request the ones that this node is missing.
 
-    Source: `orf_token_rtr`.
+    Source: `totemsrp.c: orf_token_rtr`.
 
     Returns:
         A tuple (number of messages resent, remaining allowance).
@@ -270,7 +270,7 @@ def _check_retransmits(node: TotemInstance, token: Token, allowance: int) -> tup
 def _multicast(node: TotemInstance, token: Token, allowance: int) -> int:
     """Send up to `allowance` queued packets with new sequence numbers, and return how many were sent.
 
-    Source: `orf_token_mcast`.
+    Source: `totemsrp.c: orf_token_mcast`.
     """
     queue = node.active_send_queue()
     if node.state is RECOVERY:

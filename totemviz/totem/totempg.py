@@ -106,7 +106,7 @@ class Packer:
         return len(self._pieces)
 
     def slots_needed(self, size: int) -> int:
-        """Return how many send queue slots a message of `size` bytes needs (`byte_count_send_ok`)."""
+        """Return how many send queue slots a message of `size` bytes needs (`totempg.c: byte_count_send_ok`)."""
         return size // (self._packet_size - 16) + 1
 
     def add(self, number: int, parts: Sequence[bytes]) -> list[QueuedPacket]:

@@ -198,11 +198,12 @@ def _pack_node_ids(nodeids: tuple[int, ...]) -> bytes:
 
 
 def decode(data: bytes, sender: str = "?") -> TotemMessage:
-    """Decode a Totem packet. `sender` is used only in error messages.
+    """Decode and validate a Totem packet (`totemsrp.c: check_message_header_validity`).
+
+    `sender` is used only in error messages.
 
     Raises:
-        WireError: The packet fails one of corosync's checks, such as `check_message_header_validity` or
-            `check_orf_token_sanity`.
+        WireError: The packet fails one of corosync's checks, such as `check_orf_token_sanity`.
     """
     if len(data) < _HEADER_SIZE:
         raise WireError(f"Message received from {sender} is too short...  Ignoring {len(data)}.")

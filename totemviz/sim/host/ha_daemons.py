@@ -69,8 +69,10 @@ class HaProcess:
         if level:
             self._daemons.processes.record(self.last_event, Log(_LOG_LEVELS[level], self.daemon, text))
 
-    def changed(self, what: Literal["daemon", "node", "service", "client"], name: str, old: str, new: str) -> None:
-        self._daemons.record_state_change(self, what, name, old, new)
+    def report_state_change(
+        self, kind: Literal["daemon", "node", "service", "client"], name: str, old: str, new: str
+    ) -> None:
+        self._daemons.record_state_change(self, kind, name, old, new)
 
     def notify(self, subject: str) -> None:
         """Ignore a notification, because email isn't simulated."""
@@ -324,7 +326,7 @@ class HaDaemons:
             process.fed_at_ns, process.fed_at_s = self.processes.now_ns, process.now_s
             if process.daemon == PVE_HA_LRM:
                 process.last_event = self.processes.record(process.last_event, ev.WatchdogFed())
-        self._notify_mux(process, {"open": "connect", "feed": "alive", "close": "goodbye"}[action])
+        self._notify_mux(process, {"open": "connect", "feed": "alive", "close": "close"}[action])
         return None
 
     def _notify_mux(self, process: HaProcess, message: Any) -> None:

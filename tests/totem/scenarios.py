@@ -32,7 +32,7 @@ class ScenarioCluster(RingCluster):
 
     def record(self, node: int, cause: int, body: object) -> int:
         if len(self.timeline) > EVENTS_MAX:
-            raise ScenarioCheckError("it runs away")
+            raise ScenarioCheckError("the scenario exceeded the event limit")
         return super().record(node, cause, body)
 
     def write(self, nodeid: int, text: bytes, size: int = 0) -> None:
@@ -63,7 +63,7 @@ class ScenarioCluster(RingCluster):
         If `everywhere` is true, also check that every node has delivered every message.
         """
         if not self.is_converged():
-            raise ScenarioCheckError("not all are in one ring")
+            raise ScenarioCheckError("the nodes haven't formed one ring")
         if everywhere:
             for nodeid in self.nodeids:
                 delivered = [message[9:] for message in self.delivered[nodeid]]
@@ -328,7 +328,7 @@ def recovery_skips_lost_message() -> None:
     cluster.verify(everywhere=False)
     for nodeid in (1, 2, 3):
         if not any(b"node 1 does not" in message for message in cluster.delivered[nodeid]):
-            raise ScenarioCheckError(f"node {nodeid} does not deliver what the others have")
+            raise ScenarioCheckError(f"node {nodeid} didn't deliver a message that the other survivors have")
 
 
 def invalid_commit_token() -> None:
@@ -341,7 +341,7 @@ def invalid_commit_token() -> None:
     for ring_id, addr in ((RingId(1, 1000), (1, 2, 9)), (old, (1, 2))):
         cluster.inject(2, CommitToken(1, 2, 1, ring_id, 1, addr, (EMPTY_ENTRY,) * len(addr)))
         if cluster.rings[2].state is not MembershipState.GATHER:
-            raise ScenarioCheckError("commits to a ring with a node it does not know, or to one that was")
+            raise ScenarioCheckError("the node accepted a commit token with an unknown member or an old ring ID")
 
 
 def ignored_joins() -> None:
@@ -350,14 +350,14 @@ def ignored_joins() -> None:
     ring_id = cluster.form()
     cluster.inject(1, Join(2, 0, 2, ring_id.seq - 4, (1, 2, 3, 9), ()))
     if cluster.rings[1].state is not MembershipState.OPERATIONAL:
-        raise ScenarioCheckError("an old join breaks the ring")
+        raise ScenarioCheckError("a stale join broke the ring")
     cluster.kill(3)
     cluster.run_until(lambda: cluster.rings[1].state is MembershipState.GATHER)
     node = cluster.rings[1]
     node.failed = [3]
     cluster.inject(1, Join(3, 0, 3, ring_id.seq, (1, 2, 3, 9), (2,)))
     if 9 in node.proc:
-        raise ScenarioCheckError("listens to one it has given up on")
+        raise ScenarioCheckError("the node processed a join from a failed node")
 
 
 def restart_increments_ring_id() -> None:
@@ -370,7 +370,7 @@ def restart_increments_ring_id() -> None:
     cluster.run(200 * MS)
     joins = [message for _, message in cluster.sent_messages(restarted) if isinstance(message, Join)]
     if joins[0].ring_seq <= stored:
-        raise ScenarioCheckError("begins with the number of its last ring")
+        raise ScenarioCheckError("the node reused its last ring sequence number")
 
 
 def sequence_numbers_wrap() -> None:

@@ -56,7 +56,7 @@ def test_connects_when_corosync_starts_later(tmp_path):
     since = len(host.outputs)
     bus._handle(host, bus.daemon(1).corosync_available(bus.now_ns))
     bus.update_quorum()
-    assert not bus.daemon(1).quorate, "nobody is connected yet"
+    assert not bus.daemon(1).quorate, "no service is connected yet"
     bus.run(6)
     assert host.log(since=since) == [
         "[status] notice: update cluster info (cluster name  t, version = 3)",
@@ -189,7 +189,7 @@ def test_congestion_delays_and_then_fails(tmp_path):
     first = bus.call(1, "create", "a")
     second = bus.call(1, "create", "b")
     bus.run(3.65)
-    assert host.results == {}, "the second waits behind the first"
+    assert host.results == {}, "the first call blocks the second"
     bus.run(0.1)
     assert host.results == {first: 0, second: 0}
     assert host.log("dcdb", since) == [
@@ -217,7 +217,7 @@ def test_blocked_event_loop_delays_all_other_events(tmp_path):
     bus.run(1)
     assert bus.daemon(1).dcdb.mode is DfsmMode.START_SYNC
     since = len(host.outputs)
-    assert deliver(bus, 1, state_message(1, version=0)) == [], "the loop sleeps and reads nothing"
+    assert deliver(bus, 1, state_message(1, version=0)) == [], "the event loop is blocked"
     bus.set_quorum(1, False)
     bus.set_quorum(1, True)
     assert host.log("status", since) == []
@@ -256,7 +256,7 @@ def test_queued_messages_are_resent_when_a_node_joins(tmp_path):
     for nodeid in (1, 2, 3):
         assert "queue not emtpy - resening 1 messages" in bus.hosts[nodeid].log("dcdb", since[nodeid])
         applied = [output for output in bus.hosts[nodeid].outputs if isinstance(output, ChangeApplied)]
-        assert len(applied) == 1, "and applied once"
+        assert len(applied) == 1, "the message is applied only once"
     assert bus.hosts[2].results[call_id] == 0
     assert len(bus.indices()) == 1
 
@@ -269,7 +269,7 @@ def test_blocked_writers_get_ebusy_when_node_rejoins(tmp_path):
     call_id = bus.call(1, "create", "f")
     bus.deliver_all()
     assert "received unknown message type (msg_type == 99)" in bus.hosts[1].log("dcdb")
-    assert call_id not in bus.hosts[1].results, "it waits"
+    assert call_id not in bus.hosts[1].results, "the call is still blocked"
     bus.run(1)
     assert bus.hosts[1].results[call_id] == -16
     bus.run(8)

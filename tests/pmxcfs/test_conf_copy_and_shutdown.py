@@ -29,7 +29,7 @@ def test_changed_corosync_conf_reaches_all_nodes_and_writer_reloads(tmp_path):
             "dcdb", since[host.nodeid]
         )
         assert CorosyncConfWritten(2) in host.outputs[since[host.nodeid] :]
-    assert call_id not in bus.hosts[1].results, "its caller waits as well while the event loop sleeps"
+    assert call_id not in bus.hosts[1].results, "the client is blocked while the event loop sleeps"
     bus.run(1)
     assert bus.hosts[1].results[call_id] == 0
     assert [CorosyncReload() in host.outputs[since[n] :] for n, host in bus.hosts.items()] == [True, False, False]
@@ -68,7 +68,7 @@ def test_missing_corosync_conf_is_copied_at_startup(tmp_path):
     since = output_positions(bus)
     bus.start(1)
     bus.run(0.5)
-    assert CorosyncReload() not in bus.hosts[1].outputs[since[1] :], "version 0 is no version"
+    assert CorosyncReload() not in bus.hosts[1].outputs[since[1] :], "version 0 counts as unset"
     assert "members: 1/1003" in bus.hosts[1].log("dcdb", since[1])
 
 
@@ -86,7 +86,7 @@ def test_clean_shutdown(tmp_path):
     assert names == ["FuseReply", "leave", "finalize", "leave", "finalize", "PmxcfsExited"]
     assert host.log("main", since) == ["teardown filesystem", "exit proxmox configuration filesystem (0)"]
     assert host.results[waiting] == -16
-    assert host.log("status", since) == [], "quorum is dropped without a word"
+    assert host.log("status", since) == [], "the loss of quorum isn't logged"
     assert bus.daemon(2)._database._connection is None
     host.daemon = None
     bus.deliver_all()

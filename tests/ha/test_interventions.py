@@ -32,7 +32,7 @@ def test_broken_watchdog_lets_guest_run_on_two_nodes():
         describe_event(event, cursor.state) for event, _ in find_events(world.timeline, ev.GuestStarted, after_s=90)
     ]
     assert descriptions == ["VM 130 runs on A: it runs twice, and both write to one disk"], (
-        "as it is told once it has come"
+        "a future event is described as it will be when it happens"
     )
     cursor.seek_time(seconds(175))
     assert cursor.state.guests["vm:130"].runs_on == (3, 1)
@@ -40,10 +40,10 @@ def test_broken_watchdog_lets_guest_run_on_two_nodes():
         "VM 130 runs on C and A at once: both write to one disk."
     )
     texts = [text for _, text in causal_chain_at(cursor)]
-    assert texts[0] == "you: break the watchdog of C", "what should have prevented it"
+    assert texts[0] == "you: break the watchdog of C", "the chain starts with the broken safeguard"
     assert "C's watchdog has expired and should reset C now, but it is broken" in texts[1]
     downtime_row = compare_runs(cursor, cursor, seconds(175)).rows[0]
-    assert downtime_row.first == "never, but it runs twice", "never off is no good news here"
+    assert downtime_row.first == "never, but it runs twice", "zero downtime must not look like a success"
 
 
 def test_guest_downtime_is_predicted_and_recovery_is_reported():
@@ -54,11 +54,13 @@ def test_guest_downtime_is_predicted_and_recovery_is_reported():
     for at_s in (6, 100, 130, 190):
         cursor.seek_time(seconds(at_s))
         waiting = explain_guest_wait(cursor.state, cursor.state.guests["vm:110"], seconds(at_s))
-        assert 0 <= seconds(at_s) + waiting.left_ns - restart.time_ns < seconds(20), "at the latest, and not much later"
+        assert 0 <= seconds(at_s) + waiting.left_ns - restart.time_ns < seconds(20), (
+            "the prediction is a close upper bound"
+        )
     cursor.seek_time(seconds(260))
     assert render_headline(cursor.state).startswith("VM 110 was off for 198 s and runs again, on B.")
     cursor.seek_time(seconds(520))
-    assert causal_chain_at(cursor)[-1][0] is restart, "when all is quiet again why tells what mattered last"
+    assert causal_chain_at(cursor)[-1][0] is restart, "in a healthy cluster, the chain explains the last notable event"
     cursor.move_to(
         next(event.id for event, log in find_events(world.timeline, Log) if "starting service vm:110" in log.text)
     )
@@ -84,11 +86,11 @@ def test_maintenance_moves_guests_and_daemon_failures_fence_nodes():
     moves = [
         (body.guest, body.source, event.node) for event, body in find_events(world.timeline, ev.GuestStarted, after_s=9)
     ]
-    assert moves == [("vm:130", 3, 1), ("vm:130", 1, 3)], "away without a stop, and back"
+    assert moves == [("vm:130", 3, 1), ("vm:130", 1, 3)], "the guest is migrated away and back"
     stops = [(body.guest, body.reason) for _, body in find_events(world.timeline, ev.GuestStopped, after_s=199)]
     assert stops == [("vm:120", "stopped"), ("vm:110", "host"), ("vm:130", "host")]
     resets = [(event.node, round(event.time_ns / 1e9)) for event, _ in find_events(world.timeline, ev.NodeFenced)]
-    assert resets == [(1, 271), (3, 271)], "the killed daemon's node, and ten seconds after the last ping"
+    assert resets == [(1, 271), (3, 271)], "both nodes are reset ten seconds after the last watchdog ping"
 
 
 def test_guest_added_to_ha_later_is_migrated_by_ha():
@@ -103,14 +105,14 @@ def test_guest_added_to_ha_later_is_migrated_by_ha():
 
 
 @pytest.mark.parametrize(
-    ("text", "why"),
+    ("text", "message"),
     [
         ("[ha.guests]\n100 = 9\n", "there is no node 9"),
         ('[ha.guests]\n"lxc:100" = 1\n', "100 or ct:100"),
         ('[[interventions]]\naction = "ha_manager"\nnode = 1\ncommand = "migrate vm:100"\n', "unknown command"),
     ],
 )
-def test_invalid_ha_scenario_is_rejected(text, why):
+def test_invalid_ha_scenario_is_rejected(text, message):
     scenario = parse_scenario(text, "x.toml")
-    with pytest.raises(ScenarioError, match=why):
+    with pytest.raises(ScenarioError, match=message):
         validate_scenario(scenario, build_cluster_conf(scenario), "x.toml", text)

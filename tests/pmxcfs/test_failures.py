@@ -121,7 +121,7 @@ def test_messages_in_mode_start_sync(tmp_path):
     bus = start_cluster(tmp_path, 3)
     bus.crash(3)
     assert bus.daemon(1).dcdb.mode is DfsmMode.START_SYNC
-    assert deliver(bus, 1, state_message(3)) == [], "an epoch of nobody"
+    assert deliver(bus, 1, state_message(3)) == [], "the epoch is unknown"
     assert deliver(bus, 1, state_message(1)) == [
         "ignore sync request from wrong member 2/2001",  # Despite this message, pmxcfs processes the request.
         "received sync request (epoch 3/4/00000001)",
@@ -180,10 +180,10 @@ def test_failed_write_stops_node_permanently(tmp_path):
         "can't initialize service",
     ]
     assert bus.daemon(2).dcdb.mode is DfsmMode.ERROR
-    assert bus.daemon(2).status.mode is DfsmMode.SYNCED, "it still looks online"
+    assert bus.daemon(2).status.mode is DfsmMode.SYNCED, "the node still appears online"
     assert bus.daemon(1).memdb.read("f") == b""
     assert bus.call_and_wait(1, "create", "g") == 0
-    assert bus.call_and_wait(2, "create", "h") is None, "a quirk: this writer waits for ever"
+    assert bus.call_and_wait(2, "create", "h") is None, "this writer blocks forever, as in pmxcfs"
 
 
 def test_node_rejoins_after_failed_commit_and_stops_at_first_message(tmp_path):

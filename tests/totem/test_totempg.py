@@ -147,15 +147,15 @@ def test_sync_traffic_does_not_mix_with_an_interrupted_message() -> None:
 
 
 @pytest.mark.parametrize(
-    ("payload", "says"),
+    ("payload", "message"),
     [
         (b"\0" * 7, "is too short"),
         (b"\0\0\0\0\0\0\x02\0\x01\0", "datasize"),
         (b"\0\0\0\0\0\0\x01\0\x05\0abc", "doesn't have expected length of 15"),
     ],
 )
-def test_packets_with_inconsistent_lengths_are_rejected(payload: bytes, says: str) -> None:
-    with pytest.raises(PacketError, match=says):
+def test_packets_with_inconsistent_lengths_are_rejected(payload: bytes, message: str) -> None:
+    with pytest.raises(PacketError, match=message):
         Reassembler().receive(4, payload)
 
 

@@ -159,8 +159,10 @@ def test_commit_token_with_wrong_members_or_old_ring_is_ignored(ring_seq: int, a
 def test_commit_token_in_commit() -> None:
     cluster = cluster_in_state(C)
     seq = cluster.rings[2].ring_id.seq
-    assert states_entered(cluster.inject(2, commit_token(cluster, seq, index=1))) == [], "it has not been everywhere"
-    assert states_entered(cluster.inject(2, commit_token(cluster, seq + 4, index=2))) == [], "it is for another ring"
+    assert states_entered(cluster.inject(2, commit_token(cluster, seq, index=1))) == [], "the token is incomplete"
+    assert states_entered(cluster.inject(2, commit_token(cluster, seq + 4, index=2))) == [], (
+        "the token is for another ring"
+    )
     assert states_entered(cluster.inject(2, commit_token(cluster, seq, index=2))) == [("RECOVERY", -1)]
 
 
@@ -225,7 +227,7 @@ def test_message_from_other_ring_starts_gather(
     assert states_entered(cluster.inject(2, message(9))) == [("GATHER", operational)]
     assert 9 in cluster.rings[2].proc
     cluster = cluster_in_state(G)
-    assert states_entered(cluster.inject(2, message(1))) == [], "known already"
+    assert states_entered(cluster.inject(2, message(1))) == [], "the sender is already known"
     assert states_entered(cluster.inject(2, message(9))) == [("GATHER", gather)]
     for state in (C, R):
         cluster = cluster_in_state(state)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
+from tests.ha.case_runner import main
 from tests.ha.states import render_document
-from tests.ha.stories import main
 
 CASES = sorted(path.parent for path in Path(__file__).parent.glob("cases/*/cmdlist"))
 

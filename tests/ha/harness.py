@@ -54,8 +54,8 @@ class HarnessProcess:
             self._dropped.add(text)
         self._world.log(level, self.now_s, f"{self.name}/{self.kind}", text)
 
-    def changed(self, what: str, name: str, old: str, new: str) -> None:
-        if what == "daemon":
+    def report_state_change(self, kind: str, name: str, old: str, new: str) -> None:
+        if kind == "daemon":
             self._dropped.clear()
 
     def notify(self, subject: str) -> None:

@@ -1,6 +1,6 @@
 """A runner for test cases in the format of Proxmox VE's HA manager tests.
 
-Usage: `python -m tests.ha.stories DIRECTORY...`
+Usage: `python -m tests.ha.case_runner DIRECTORY...`
 
 Each directory holds an initial state, a list of commands, and `log.expect`, which is the log of the real HA manager.
 The runner prints the simulated log and any differences in each daemon's messages or their order. It ignores times,
@@ -15,7 +15,7 @@ from collections.abc import Iterable
 from difflib import SequenceMatcher
 from pathlib import Path
 
-from tests.ha.coarse import HaHarness
+from tests.ha.harness import HaHarness
 
 _LINE = re.compile(r"(\S*)\s+\d+\s+(\S+): (.*)")
 """A log line with its level, time, source, and text."""
@@ -52,11 +52,11 @@ def diff_logs(actual: list[str], expected: list[str]) -> list[str]:
 def main(directories: list[Path]) -> int:
     """Run the test cases, and return 0 if all match, 1 if any differ, or 2 for invalid input."""
     if not directories:
-        print("usage: python -m tests.ha.stories DIRECTORY...", file=sys.stderr)
+        print("usage: python -m tests.ha.case_runner DIRECTORY...", file=sys.stderr)
         return 2
     for directory in directories:
         if missing := [name for name in ("cmdlist", "log.expect") if not (directory / name).is_file()]:
-            print(f"{directory}: no story, it has no {missing[0]}", file=sys.stderr)
+            print(f"{directory}: not a test case, because it has no {missing[0]}", file=sys.stderr)
             return 2
     equal = 0
     for directory in directories:

@@ -1,0 +1,40 @@
+"""The interface through which services and monitors call the corosync daemon."""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+from totemviz.corosync.effects import DaemonExited
+from totemviz.totem.effects import LogLevel, Observation
+from totemviz.totem.ring import Ring
+
+
+class CoreApi(Protocol):
+    """The functions that the daemon provides to its services (`coroapi.h: corosync_api_v1`)."""
+
+    nodeid: int
+    ring: Ring
+
+    def multicast(self, *parts: bytes) -> None:
+        """Queue a service message, given as the buffers that it consists of."""
+
+    def multicast_sync(self, body: bytes) -> None:
+        """Queue a message of the sync service."""
+
+    def emit(self, output: Observation) -> None:
+        """Append an observation to the daemon's outputs."""
+
+    def log(self, level: LogLevel, subsystem: str, text: str) -> None:
+        """Write a message to corosync's log."""
+
+    def set_timer(self, timer: str, delay_ms: int) -> None:
+        """Start or restart a timer."""
+
+    def cancel_timer(self, timer: str) -> None:
+        """Stop a timer if it is running."""
+
+    def format_interfaces(self, nodeid: int) -> str:
+        """Return a node's addresses in corosync's log format, or "" if it isn't in the nodelist."""
+
+    def exit(self, event: DaemonExited) -> None:
+        """Make the daemon exit after it has handled the current input."""

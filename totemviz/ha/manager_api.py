@@ -1,0 +1,35 @@
+"""The interface through which CRM commands and service state handlers use the HA master."""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+from totemviz.ha.cluster_fs import ClusterFs
+from totemviz.ha.formats import ManagerStatus, ServiceStatus
+from totemviz.ha.node_status import NodeStatusTracker
+from totemviz.ha.placement import PlacementScheduler
+from totemviz.ha.states import ServiceState
+from totemviz.ha.syscalls import HaHost
+
+
+class ManagerApi(Protocol):
+    """The state and operations of the HA master. `manager.HaManager` implements this interface.
+
+    Attributes:
+        services: The status of each service, by service ID.
+        lrm_modes: The mode of each node's LRM, by node name.
+    """
+
+    host: HaHost
+    fs: ClusterFs
+    status: ManagerStatus
+    services: dict[str, ServiceStatus]
+    nodes: NodeStatusTracker
+    placement: PlacementScheduler
+    lrm_modes: dict[str, str]
+
+    def change_service_state(self, sid: str, new_state: ServiceState, **fields: str | int) -> None:
+        """Move service `sid` to `new_state`, give it a new UID, and set `fields` on its status."""
+
+    def new_uid(self, state: str) -> str:
+        """Return a unique ID for a command to an LRM."""
