@@ -28,7 +28,7 @@ from totemviz.corosync.wire import (
     CryptoReconfig,
     DownList,
     JoinList,
-    NodeInfo,
+    NodeInfoMessage,
     OpaqueMessage,
     ProcJoin,
     ProcLeave,
@@ -201,7 +201,7 @@ class ServicesShadow:
         if isinstance(body, QdeviceRegister):
             if not self._daemon.device.registered and not self._daemon.is_synchronizing:
                 self._daemon.device.register(body.name.partition(b"\0")[0].decode("latin-1"))
-        elif isinstance(body, NodeInfo) and body.nodeid == self._nodeid:
+        elif isinstance(body, NodeInfoMessage) and body.nodeid == self._nodeid:
             self._poll(body.flags)
         elif isinstance(body, Barrier) and self._daemon.is_synchronizing and self._daemon.device.waiting_for_poll:
             self._daemon.device.poll(bool(self._daemon.flags & NodeFlag.QDEVICE_CAST_VOTE))
@@ -317,10 +317,10 @@ def _decode(message: bytes) -> ServiceMessage:
 
 
 def _rewrite_sender(source: int, nodeid: int, message: bytes) -> bytes:
-    """Return this node's message as `source` would have sent it. Only `NodeInfo` names its sender."""
+    """Return this node's message as `source` would have sent it. Only `NodeInfoMessage` names its sender."""
     header_size = len(message) - len(_decode(message).encode())
     body = _decode(message)
-    if isinstance(body, NodeInfo) and body.nodeid == nodeid:
+    if isinstance(body, NodeInfoMessage) and body.nodeid == nodeid:
         body = msgspec.structs.replace(body, nodeid=source)
     return message[:header_size] + body.encode()
 
@@ -344,7 +344,7 @@ def _derive_conf(history: DaemonHistory, nodeid: int, nodeids: list[int]) -> Cor
     for ring_id in history.mcasts:
         for source in nodeids:
             for body in iter_sent_messages(history, ring_id, source):
-                if isinstance(body, NodeInfo) and body.nodeid == source:
+                if isinstance(body, NodeInfoMessage) and body.nodeid == source:
                     votes.setdefault(source, body.votes)
                 elif isinstance(body, CmapMcast) and source == nodeid:
                     version = next(

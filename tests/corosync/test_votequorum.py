@@ -14,7 +14,7 @@ from totemviz.corosync.qdevice import QDEVICE_TIMER as QDEVICE
 from totemviz.corosync.quorum import format_member_list
 from totemviz.corosync.vote_table import majority
 from totemviz.corosync.votequorum import LAST_MAN_STANDING_TIMER, Votequorum
-from totemviz.corosync.wire import NodeInfo, QdeviceRegister, decode_message
+from totemviz.corosync.wire import NodeInfoMessage, QdeviceRegister, decode_message
 from totemviz.totem.effects import SetTimer
 
 DATA = Path(__file__).parent / "data"
@@ -219,7 +219,7 @@ def test_nodeinfo_is_sent_once_before_waiting_for_qdevice() -> None:
     for _ in range(20):
         bus.visit(1)
     sent = [decode_message(message)[1] for message in bus.rings[1].submitted]
-    rows = [message.nodeid for message in sent if isinstance(message, NodeInfo)]
+    rows = [message.nodeid for message in sent if isinstance(message, NodeInfoMessage)]
     assert rows == [1, 0]
     assert [message.operation for message in sent if isinstance(message, QdeviceRegister)] == [1]
 

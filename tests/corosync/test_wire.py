@@ -18,7 +18,7 @@ from totemviz.corosync.wire import (
     JoinEntry,
     JoinList,
     KnownMessage,
-    NodeInfo,
+    NodeInfoMessage,
     OpaqueMessage,
     PartialMcast,
     ProcJoin,
@@ -47,7 +47,7 @@ SIZES: list[tuple[KnownMessage, int]] = [
     (PartialMcast(b"g", 1, (2, 3), 2_000_000, 1, b"piece"), 200 + 5),
     (Barrier(RING), 32),
     (ServiceBuild(RING, (0, 2, 3, 5)), 552),
-    (NodeInfo(1, 1, 3, 9), 32),
+    (NodeInfoMessage(1, 1, 3, 9), 32),
     (Reconfigure(2, 5, 1), 32),
     (QdeviceRegister(1, bytes(255)), 280),
     (Shutdown(), 16),
@@ -108,7 +108,7 @@ def test_recorded_messages_round_trip(name: str, message: bytes) -> None:
 def test_recorded_fields() -> None:
     decoded = [decode_message(message)[1] for _, message in load_recorded_messages()]
     assert ServiceBuild(RingId(1, 5), (0, 2, 3, 5)) in decoded
-    assert NodeInfo(1, 1, 3, 8) in decoded
+    assert NodeInfoMessage(1, 1, 3, 8) in decoded
     assert DownList(3, 1, (1,)) in decoded
     assert DownList(0, 0, ()) in decoded
     assert CmapMcast(0, (CmapItem(b"totem.config_version", 0, b""),)) in decoded

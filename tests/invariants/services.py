@@ -9,7 +9,7 @@ from tests.invariants.facts import Facts
 from totemviz.corosync.effects import ConfchgReason, CpgConfchg, DaemonExited, QuorumChanged
 from totemviz.corosync.vote_table import NodeFlag, majority
 from totemviz.corosync.votequorum import LAST_MAN_STANDING_TIMER
-from totemviz.corosync.wire import VOTEQUORUM, NodeInfo, Reconfigure, ServiceMessage
+from totemviz.corosync.wire import VOTEQUORUM, NodeInfoMessage, Reconfigure, ServiceMessage
 from totemviz.pmxcfs.effects import PmxcfsExited
 from totemviz.totem.effects import PacketDelivered
 from totemviz.trace.events import Event, ProcessKilled, ProcessStarted, TimerExpired
@@ -144,7 +144,7 @@ class QuorumStays(Invariant):
     def _can_lower_quorum(self, node: int, message: ServiceMessage) -> bool:
         if isinstance(message, Reconfigure):
             return True
-        if not isinstance(message, NodeInfo) or not message.nodeid:
+        if not isinstance(message, NodeInfoMessage) or not message.nodeid:
             return False
         reported = self._last_reported.get(node)
         adopts = (

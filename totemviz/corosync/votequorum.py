@@ -208,7 +208,7 @@ class Votequorum(ServiceEngine):
 
     def deliver(self, source: int, message: wire.ServiceMessage, seq: int) -> None:
         """Handle an ordered votequorum message from any node, including this one."""
-        if isinstance(message, wire.NodeInfo):
+        if isinstance(message, wire.NodeInfoMessage):
             self._deliver_nodeinfo(source, message)
         elif isinstance(message, wire.Reconfigure):
             self._deliver_reconfigure(source, message)
@@ -218,7 +218,7 @@ class Votequorum(ServiceEngine):
             if not is_known:
                 self._request_qdevice_vote()
 
-    def _deliver_nodeinfo(self, source: int, info: wire.NodeInfo) -> None:
+    def _deliver_nodeinfo(self, source: int, info: wire.NodeInfoMessage) -> None:
         self._log(f"got nodeinfo message from cluster node {source}")
         text = f"votes: {info.votes}, expected: {info.expected_votes} flags: {info.flags}"
         self._log(f"nodeinfo message[{info.nodeid}]: {text}")
@@ -253,7 +253,7 @@ class Votequorum(ServiceEngine):
         self._last_man_standing = False
         self._core.cancel_timer(LAST_MAN_STANDING_TIMER)
 
-    def _deliver_qdevice_info(self, source: int, info: wire.NodeInfo) -> None:
+    def _deliver_qdevice_info(self, source: int, info: wire.NodeInfoMessage) -> None:
         device = self.table.qdevice
         before = device.snapshot()
         sender = self.table.find(source)
@@ -278,7 +278,7 @@ class Votequorum(ServiceEngine):
     def _send_nodeinfo(self, node: VoteNode) -> None:
         if node.nodeid != QDEVICE_NODEID:
             self._log_flags(node.flags)
-        self._core.multicast(wire.NodeInfo(node.nodeid, node.votes, node.expected_votes, node.flags).encode())
+        self._core.multicast(wire.NodeInfoMessage(node.nodeid, node.votes, node.expected_votes, node.flags).encode())
 
     # Quorum calculation
 

@@ -280,7 +280,7 @@ class ServiceBuild(KnownMessage, frozen=True, tag="service_build"):
 # Votequorum
 
 
-class NodeInfo(KnownMessage, frozen=True, gc=False, tag="nodeinfo"):
+class NodeInfoMessage(KnownMessage, frozen=True, gc=False, tag="nodeinfo"):
     """A votequorum message with the votes and flags of a node. Node ID 0 is the QDevice."""
 
     nodeid: int
@@ -402,7 +402,7 @@ _SERVICE_MESSAGE_TYPES: Mapping[int, type[KnownMessage]] = {
     kind.message_id: kind
     for kind in (
         *(ProcJoin, ProcLeave, JoinList, CpgMcast, DownList, PartialMcast),
-        *(NodeInfo, Reconfigure, QdeviceRegister),
+        *(NodeInfoMessage, Reconfigure, QdeviceRegister),
         *(CmapMcast, Shutdown, ReloadConfig, CryptoReconfig),
     )
 }
