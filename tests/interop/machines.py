@@ -19,7 +19,11 @@ from pathlib import Path
 
 NODE_FILES = Path(__file__).parent / "node"
 PVE_DIR = Path(os.environ.get("TOTEMVIZ_PVE", "/nowhere"))
-"""The directory with the Proxmox VE programs, from `TOTEMVIZ_PVE`."""
+"""The directory with the Proxmox VE programs, from `TOTEMVIZ_PVE`.
+
+The tests expect `pmxcfs`, `watchdog-mux`, and `machine.so` (see `node/machine.c`) in `bin/`, and the files of
+additional Debian packages in `programs/`. `node/disk/etc/node.env` lists the directories of the Perl modules.
+"""
 PATH = "PATH=/usr/sbin:/usr/bin:/sbin:/bin"
 WATCHDOG_TIMEOUT_S, REBOOT_TIME_S = 10, 15
 """The time from the last watchdog update to the reset, and from the reset until services start."""

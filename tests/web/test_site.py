@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import gzip
 import importlib
 import re
@@ -21,7 +22,7 @@ from totemviz.lessons.catalog import find_lesson, load_all_lessons
 from totemviz.session.session import Simulation
 from totemviz.sim.interventions import WriteFile
 from totemviz.sim.scenario import Scenario, build_cluster_conf
-from totemviz.tui.terminal.frame_throttle import EXIT_TIMEOUT_S, FrameThrottle
+from totemviz.tui.terminal.frame_throttle import FrameThrottle
 from totemviz.units import SECOND, Duration
 from totemviz.web import bundler
 from totemviz.web.__main__ import main
@@ -119,9 +120,10 @@ async def test_narrow_screen_gets_a_headline_and_a_ring() -> None:
 async def test_app_exits_while_it_waits_for_the_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
     """The app waits like this after a resize. The worker calls the driver outside of the app's context."""
     app = cockpit_at("late")
-    async with app.run_test() as pilot:
+    async with app.run_test():
         monkeypatch.setattr(BrowserDriver, "active", BrowserDriver(app))
         monkeypatch.setattr(FrameThrottle, "_is_awaiting_reply", True)
         Context().run(dispatch_input, "exit_app")
-        await pilot.pause(2 * EXIT_TIMEOUT_S)
-        assert not app.is_running
+        async with asyncio.timeout(30):
+            while app.is_running:
+                await asyncio.sleep(0.01)
