@@ -89,7 +89,7 @@ async def test_a_challenge_that_is_being_prepared_says_so(monkeypatch):
     async def keep(app):
         opened.append(app)
 
-    monkeypatch.setattr("totemviz.tui.terminal.shutdown.run", keep)
+    monkeypatch.setattr("totemviz.tui.terminal.shutdown.run_with_shutdown_guard", keep)
     await run_challenge(find_lesson("challenge-1"))
     (app,) = opened
     app.startup_action = None
