@@ -71,7 +71,7 @@ def test_concurrent_instances_keep_each_others_progress(tmp_path: Path) -> None:
     run = play_until(1)
     ProgressStore(tmp_path).save(run)
     stale_store.save(LessonRun.open(find_lesson("four-things")))
-    assert {name: record.done for name, record in ProgressStore(tmp_path).records.items()} == {
+    assert {name: record.completed_steps for name, record in ProgressStore(tmp_path).records.items()} == {
         "domino": 1,
         "four-things": 0,
     }
@@ -79,7 +79,7 @@ def test_concurrent_instances_keep_each_others_progress(tmp_path: Path) -> None:
     assert unchanged_run.step_counter == run.step_counter
     ProgressStore(tmp_path).save(play_until(2))
     stale_store.save(unchanged_run)
-    assert ProgressStore(tmp_path).records["domino"].done == 2, "who only looked takes nothing back"
+    assert ProgressStore(tmp_path).records["domino"].completed_steps == 2, "who only looked takes nothing back"
 
 
 def test_outdated_record_restarts_the_lesson(tmp_path: Path) -> None:

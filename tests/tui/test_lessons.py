@@ -244,4 +244,4 @@ async def test_every_lesson_to_its_end(name: str, tmp_path: Path) -> None:
                     f"stuck at {before}"
                 )
             assert learner.wanted == learner.seen, learner.wanted - learner.seen
-            assert progress.records[name].rounds == rounds
+            assert progress.records[name].times_finished == rounds

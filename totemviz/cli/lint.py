@@ -27,8 +27,8 @@ def lint(file: str, output_format: str | None, anonymous: bool) -> int:
 
     If corosync would reject the file, the exit code is 2.
     """
+    from totemviz.diagnosis.inputs import build_conf_report
     from totemviz.fileio.streams import InputSource
-    from totemviz.session.inputs import build_conf_report
 
     inputs = open_inputs([file])
     sources = inputs.sources[FileType.CONF] or [InputSource(file)]

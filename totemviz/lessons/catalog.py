@@ -17,7 +17,7 @@ def load_all_lessons() -> dict[str, Lesson]:
 
 
 def find_lesson(name: str) -> Lesson:
-    """Load the bundled lesson called `name`, or the file `name` if it ends with `.toml`.
+    """Load the bundled lesson or challenge called `name`, or the file `name` if it ends with `.toml`.
 
     Raises:
         LessonError: The lesson doesn't exist or is invalid.

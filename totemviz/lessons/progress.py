@@ -31,36 +31,49 @@ T = TypeVar("T")
 GLYPH_FINISHED, GLYPH_STARTED, GLYPH_NOT_STARTED = "✓", "▸", "·"
 
 
-class ProgressRecord(msgspec.Struct, frozen=True, omit_defaults=True):
+_JSON_KEYS = {
+    "completed_steps": "done",
+    "total_steps": "steps",
+    "ever_finished": "once",
+    "predictions": "predicted",
+    "completed_at": "met",
+    "named_events": "found",
+    "start_event_id": "begin",
+    "times_finished": "rounds",
+}
+"""The key in a progress file for each field of `ProgressRecord` that is stored under another name."""
+
+
+class ProgressRecord(msgspec.Struct, frozen=True, omit_defaults=True, rename=_JSON_KEYS):
     """The saved progress of one lesson.
 
     Attributes:
-        done: The number of completed steps.
-        steps: The total number of steps.
-        once: Whether the lesson was ever finished. This stays true when the lesson is restarted.
-        predicted: The learner's predictions, by step index.
-        met: The ID of the event that completed each task, by step index.
-        found: The event that met each named check, by check name.
-        begin: The ID of the event at which the lesson began.
+        completed_steps: The number of completed steps.
+        total_steps: The total number of steps.
+        ever_finished: Whether the lesson was ever finished. This stays true when the lesson is restarted.
+        predictions: The learner's predictions, by step index.
+        completed_at: The ID of the event that completed each task, by step index.
+        named_events: The event that met each named check, by check name.
+        start_event_id: The ID of the event at which the lesson began.
         scenario: The run, as scenario TOML.
         position: The cursor position in the run.
-        rounds: How many times the lesson was finished. This selects the next variant.
+        times_finished: How many times the lesson was finished. This selects the next variant.
     """
 
-    done: int
-    steps: int
-    once: bool = False
-    predicted: dict[int, QuizAnswer] = {}
-    met: dict[int, int] = {}
-    found: dict[str, Event] = {}
-    begin: int = -1
+    completed_steps: int
+    total_steps: int
+    ever_finished: bool = False
+    predictions: dict[int, QuizAnswer] = {}
+    completed_at: dict[int, int] = {}
+    named_events: dict[str, Event] = {}
+    start_event_id: int = -1
     scenario: str = ""
     position: int = -1
-    rounds: int = 0
+    times_finished: int = 0
 
     @property
     def finished(self) -> bool:
-        return self.done >= self.steps
+        return self.completed_steps >= self.total_steps
 
 
 class ProgressStore:
@@ -118,12 +131,14 @@ class ProgressStore:
         record = self.records.get(lesson.name)
         if record is None:
             return GLYPH_NOT_STARTED
-        return GLYPH_FINISHED if record.once else GLYPH_STARTED
+        return GLYPH_FINISHED if record.ever_finished else GLYPH_STARTED
 
     def restart(self, lesson: Lesson) -> None:
         """Make the next `resume` start the lesson from the beginning. A finished lesson keeps its `✓`."""
         if (record := self.records.get(lesson.name)) is not None:
-            self._unsaved[lesson.name] = ProgressRecord(0, 0, once=record.once, rounds=record.rounds)
+            self._unsaved[lesson.name] = ProgressRecord(
+                0, 0, ever_finished=record.ever_finished, times_finished=record.times_finished
+            )
 
     def resume(self, lesson: Lesson) -> LessonRun:
         """Open a lesson where the learner left off.
@@ -133,9 +148,9 @@ class ProgressStore:
         """
         self.reload()
         record = self.records.get(lesson.name)
-        lesson = lesson.for_attempt(record.rounds if record is not None else 0)
+        lesson = lesson.for_attempt(record.times_finished if record is not None else 0)
         run = None
-        if record is not None and not record.finished and record.steps == len(lesson.steps):
+        if record is not None and not record.finished and record.total_steps == len(lesson.steps):
             run = _restore_run(lesson, record)
         return run if run is not None else LessonRun.open(lesson)
 
@@ -172,23 +187,23 @@ def _make_record(run: LessonRun, previous: ProgressRecord | None) -> ProgressRec
     return ProgressRecord(
         run.index,
         len(run.lesson.steps),
-        run.finished or (previous is not None and previous.once),
+        run.finished or (previous is not None and previous.ever_finished),
         dict(run.predictions),
         dict(run.completed_at),
         dict(run.named_events),
         run.start_event_id,
         dump_scenario(scenario) if scenario is not None else "",
         position,
-        rounds=(previous.rounds if previous is not None else 0)
+        times_finished=(previous.times_finished if previous is not None else 0)
         + (run.finished and not (previous and previous.finished)),
     )
 
 
 def _restore_run(lesson: Lesson, record: ProgressRecord) -> LessonRun | None:
     """Rebuild a run from its record, or return None if the record doesn't fit the lesson."""
-    for index, step in enumerate(lesson.steps[: record.done + 1]):
-        answer = record.predicted.get(index)
-        if step.predict is None or (answer is None and index == record.done):
+    for index, step in enumerate(lesson.steps[: record.completed_steps + 1]):
+        answer = record.predictions.get(index)
+        if step.predict is None or (answer is None and index == record.completed_steps):
             continue
         if answer is None or not step.predict.is_valid_answer(answer):
             return None
@@ -197,5 +212,11 @@ def _restore_run(lesson: Lesson, record: ProgressRecord) -> LessonRun | None:
         validate_scenario(scenario, lesson.conf, lesson.name)
     except (ScenarioError, ConfError):
         return None
-    saved_state = (record.done, record.predicted, record.met, record.found, record.begin)
+    saved_state = (
+        record.completed_steps,
+        record.predictions,
+        record.completed_at,
+        record.named_events,
+        record.start_event_id,
+    )
     return LessonRun.restore(lesson, scenario, record.position, *saved_state)

@@ -135,9 +135,11 @@ def _build_step(action: AnyIntervention, event: Event, description: str, outcome
     hint = next(hint for kind, hint in DEFAULT_HINTS.items() if isinstance(action, kind))
     # The text identifies the affected nodes.
     where = {"action": solution["action"]} if event.node else {"text": action.text}
-    checks: list[dict[str, Any]] = [{"event": "intervened", **_make_node_filter(event), "where": where, "name": "deed"}]
+    checks: list[dict[str, Any]] = [
+        {"event": "intervened", **_make_node_filter(event), "where": where, "name": "intervention"}
+    ]
     if outcome is not None:
-        checks.append({"event": get_event_kind(outcome.body), **_make_node_filter(outcome), "after": "deed"})
+        checks.append({"event": get_event_kind(outcome.body), **_make_node_filter(outcome), "after": "intervention"})
         if hasattr(outcome.body, "write"):
             checks[-1]["where"] = {"write": {"at_least": 1}}
     return {

@@ -24,7 +24,7 @@ from totemviz.trace.events import Event, Intervened
 from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND, Duration
 
-AnswerTopic: TypeAlias = Literal["", "cause", "mend"]
+AnswerTopic: TypeAlias = Literal["", "cause", "fix"]
 
 STARTUP_NS = 10 * SECOND
 """The time that the nodes take to start. Earlier log lines are irrelevant to the incident."""
@@ -49,6 +49,7 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
         beside: The names of the variants that supply the wrong choices.
         call: The problem report that the learner receives.
         cause: The answer to the question about the cause.
+        fix: The answer to the question about the fix.
         because: The reason why the fix works.
         end: Patterns for the outcomes, in order. Their causal chains explain the incident.
         start: The virtual time of the problem report, or 0 for the lesson's start time.
@@ -59,7 +60,7 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
     beside: tuple[str, ...]
     call: str
     cause: VariantAnswer
-    mend: VariantAnswer
+    fix: VariantAnswer
     because: str
     why: str
     end: tuple[EventPattern, ...]
@@ -69,7 +70,7 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
     staged: int = 0
 
     def get_answer(self, topic: AnswerTopic) -> VariantAnswer:
-        return self.mend if topic == "mend" else self.cause
+        return self.fix if topic == "fix" else self.cause
 
     def find_intervention_events(self, timeline: Timeline) -> list[Event]:
         """Return the intervention events in a timeline, except those that only set up the incident."""
@@ -77,7 +78,7 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
 
     def render_text(self, text: str, timeline: Timeline) -> str:
         """Replace the `{variant:NAME}` placeholders in lesson text with the text of this variant."""
-        texts = {"call": self.call, "why": self.why, "mend": self.mend.text, "because": self.because}
+        texts = {"call": self.call, "why": self.why, "fix": self.fix.text, "because": self.because}
         for name, replacement in texts.items():
             text = text.replace(f"{{variant:{name}}}", replacement)
         return (

@@ -8,87 +8,22 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, Any, Literal, TypeAlias
+from typing import Any, Literal
 
 from totemviz.ha import syscalls
 from totemviz.ha.watchdog_mux import CLIENT_WARNING_S, WatchdogMux
 from totemviz.sim.guests import GuestManager
 from totemviz.sim.host.fuse_clients import FuseClients
 from totemviz.sim.host.ha_file_access import PENDING, HaFileAccess
+from totemviz.sim.host.ha_process import ExitCallback, HaProcess, HaTask
 from totemviz.sim.host.processes import HostProcesses
 from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, PMXCFS, PVE_HA_CRM, PVE_HA_LRM, WATCHDOG_MUX, ThreadTask
 from totemviz.sim.host.watchdog import WatchdogDevice
-from totemviz.totem.effects import Log, LogLevel
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
-if TYPE_CHECKING:
-    from totemviz.ha.daemon import HaDaemon
-
 START_DELAY_S: Mapping[str, int] = {WATCHDOG_MUX: 2, PVE_HA_CRM: 2, PVE_HA_LRM: 3}
 """The delay after the start of pmxcfs. Each of the Perl daemons takes about a second to load."""
-
-_LOG_LEVELS = {"err": LogLevel.ERROR, "warning": LogLevel.WARNING, "notice": LogLevel.NOTICE, "info": LogLevel.INFO}
-
-ExitCallback: TypeAlias = Callable[[int], None]
-"""Called with the ID of the event at which a process exited."""
-
-
-class HaProcess:
-    """An HA daemon or one of its workers. Implements the `syscalls.Host` protocol.
-
-    Attributes:
-        last_event: The ID of the event that caused the process's current activity.
-        in_call: Whether the process is waiting for an operation on /etc/pve.
-        is_watched: Whether the process has an open connection to watchdog-mux.
-    """
-
-    def __init__(self, daemons: HaDaemons, name: str, cause: int, parent: HaProcess | None = None) -> None:
-        self.daemon, self.last_event, self.parent = name, cause, parent
-        self.pid: int = daemons.processes.next_pid()
-        self.name = daemons.processes.info.name
-        self.manager: HaDaemon | None = None
-        """The CRM or LRM object, which handles SIGTERM. None for watchdog-mux and for workers."""
-        self.alive = self.in_call = self.is_watched = False
-        self.fed_at_ns = self.fed_at_s = 0
-        """When the process last fed the watchdog, in virtual time and by the host's wall clock."""
-        self.first_round_s = 0
-        """The maximum duration of the daemon's first round, or 0 for the normal duration."""
-        self.tasks: list[HaTask] = []
-        """The main program, followed by any active signal handler. Only the last task runs."""
-        self.deferred_resume: Callable[[], None] | None = None
-        self.result: Any = None
-        self.on_exit: ExitCallback | None = None
-        self._daemons = daemons
-
-    @property
-    def now_s(self) -> int:
-        return self._daemons.processes.wall_s
-
-    def log(self, level: Literal["err", "warning", "notice", "info", ""], text: str) -> None:
-        if level:
-            self._daemons.processes.record(self.last_event, Log(_LOG_LEVELS[level], self.daemon, text))
-
-    def report_state_change(
-        self, kind: Literal["daemon", "node", "service", "client"], name: str, old: str, new: str
-    ) -> None:
-        self._daemons.record_state_change(self, kind, name, old, new)
-
-    def notify(self, subject: str) -> None:
-        """Ignore a notification, because email isn't simulated."""
-
-
-class HaTask:
-    """A coroutine in an HA process: either its main program or a signal handler.
-
-    Attributes:
-        alarm_id: The number of the latest sleep, which is used to ignore stale wake-ups.
-    """
-
-    def __init__(self, process: HaProcess, program: syscalls.HaCoroutine[Any]) -> None:
-        self.process, self.program = process, program
-        self.alarm_id = self.until_s = 0
-        self.is_sleeping = False
 
 
 class HaDaemons:
@@ -131,7 +66,7 @@ class HaDaemons:
         """Start one daemon, unless it is already running or the host is off."""
         if name in self._daemons or not self.processes.powered:
             return
-        process = self._daemons[name] = HaProcess(self, name, cause)
+        process = self._daemons[name] = HaProcess(self.processes, self.record_state_change, name, cause)
         process.first_round_s = first_round_s
         process.last_event = self.processes.record(cause, ev.ProcessStarted(name, process.pid))
         self.processes.add(name)
@@ -271,7 +206,8 @@ class HaDaemons:
 
     def _fork(self, parent: HaProcess, program: Callable[[syscalls.HaHost], syscalls.HaCoroutine[Any]]) -> int:
         """Create a worker process and return its PID. The worker starts when its parent next waits."""
-        child, boot = HaProcess(self, parent.daemon, parent.last_event, parent), self.processes.reset_count
+        child = HaProcess(self.processes, self.record_state_change, parent.daemon, parent.last_event, parent)
+        boot = self.processes.reset_count
         self._workers[child.pid] = child
 
         def begin() -> None:

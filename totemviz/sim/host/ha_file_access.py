@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from totemviz.ha import syscalls
 from totemviz.ha.cluster_fs import LOCK_DIRECTORY
@@ -13,12 +13,10 @@ from totemviz.pmxcfs.linux_errno import Errno, strerror
 from totemviz.sim.guests import GuestManager
 from totemviz.sim.host import pve_commands
 from totemviz.sim.host.fuse_clients import FuseClients
+from totemviz.sim.host.ha_process import HaTask
 from totemviz.sim.host.processes import HostProcesses
 from totemviz.sim.host.threads import PMXCFS, ThreadTask
 from totemviz.trace import events as ev
-
-if TYPE_CHECKING:
-    from totemviz.sim.host.ha_daemons import HaTask
 
 MASTER_LOCK = "priv/lock/ha_manager_lock"
 

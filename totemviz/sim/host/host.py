@@ -1,19 +1,20 @@
 """A simulated host, which starts and stops its daemons and connects them to the network.
 
 The host assembles its components and delegates the work to them: `processes` (threads, timers, and effects),
-`on_disk_io`, `ipc`, `qdevice`, and `ha_daemons`.
+`disk_io`, `ipc`, `qdevice`, and `ha_daemons`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING
+from typing import NamedTuple, Protocol
 
 from totemviz.corosync import effects as corosync
 from totemviz.corosync.conf import ConfError, CorosyncConf, parse
 from totemviz.corosync.daemon import CorosyncDaemon
+from totemviz.pmxcfs.context import PmxcfsQuirks
 from totemviz.pmxcfs.corosync_conf import HOST_PATH, HostConf
 from totemviz.pmxcfs.daemon import Pmxcfs
 from totemviz.pmxcfs.database import Database
@@ -22,11 +23,12 @@ from totemviz.pmxcfs.locks import LOCK_TIMEOUT_S
 from totemviz.pmxcfs.modes import DfsmMode
 from totemviz.pmxcfs.status import ClusterInfo, ClusterNode
 from totemviz.sim.conf_edits import apply_if_valid, copy_quirks
+from totemviz.sim.guests import GuestManager
 from totemviz.sim.host.disk_io import HostStorage, get_ring_id_filename
 from totemviz.sim.host.ha_daemons import HaDaemons
 from totemviz.sim.host.ipc import LocalIpc
 from totemviz.sim.host.processes import HostProcesses
-from totemviz.sim.host.qdevice import QdeviceDaemon
+from totemviz.sim.host.qdevice import QdeviceDaemon, QnetdServer
 from totemviz.sim.host.threads import (
     COROSYNC,
     HA_DAEMONS,
@@ -38,6 +40,8 @@ from totemviz.sim.host.threads import (
     ThreadTask,
 )
 from totemviz.sim.host.wallclock import WallClock
+from totemviz.sim.net.knet import KnetEnvironment, KnetLinkMonitor
+from totemviz.sim.stall_causes import StallCauses
 from totemviz.sim.storage.disk import Disk
 from totemviz.sim.storage.initial_database import CONFIG_DB
 from totemviz.totem import effects as totem
@@ -47,10 +51,6 @@ from totemviz.totem.wire import ORF_TOKEN, TYPE_NAMES
 from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
 
-if TYPE_CHECKING:
-    from totemviz.sim.world import World
-
-
 BOOT_NS = 60 * SECOND
 """The duration of a planned reboot, if the scenario doesn't specify one."""
 
@@ -58,12 +58,57 @@ EXIT_CONFIG_UNREADABLE = 8
 """Corosync's exit status if it can't read its configuration (`COROSYNC_DONE_MAINCONFIGREAD`)."""
 
 
+class HostSettings(NamedTuple):
+    """The scenario settings that apply to every host.
+
+    Attributes:
+        pmxcfs_delay_ns: The delay between the starts of corosync and pmxcfs.
+        boot_ns: The duration of a reboot. If it is 0, a fenced host stays off, and a planned reboot takes `BOOT_NS`.
+    """
+
+    model: HostModel
+    pmxcfs_quirks: PmxcfsQuirks
+    pmxcfs_delay_ns: int
+    boot_ns: int
+
+
+class HostEnvironment(KnetEnvironment, Protocol):
+    """The parts of the simulated world that a host uses. `World` implements this protocol."""
+
+    conf_at_start: CorosyncConf
+    conf_text: bytes
+    conf_overrides: list[Callable[[CorosyncConf], CorosyncConf]]
+    epoch_s: int
+    has_ha: bool
+    guests: GuestManager
+    stall_causes: StallCauses
+    knet: KnetLinkMonitor | None
+    qnetd: QnetdServer | None
+
+    @property
+    def now_ns(self) -> int:
+        """The current virtual time."""
+
+    def send(self, source: int, target: int, data: bytes, cause: int) -> None:
+        """Record and send a packet from `source` to `target`, or to all nodes if `target` is 0."""
+
+    def record_packet_drop(self, source: int, target: int, sent: int, data: bytes, reason: str, cause: int) -> None:
+        """Record that the packet that was sent by the event `sent` was dropped."""
+
+    def record_timeouts(self, hosts: Sequence[Host], cause: int) -> None:
+        """Record the timeouts that are now in effect on the given hosts."""
+
+    def update_reachability(self, cause: int) -> None:
+        """Recheck the knet links after a link has changed, or corosync has exited or paused."""
+
+
 class Host:
     """One simulated cluster node."""
 
-    def __init__(self, world: World, info: ev.NodeInfo, model: HostModel, disk: Disk) -> None:
+    def __init__(self, world: HostEnvironment, info: ev.NodeInfo, settings: HostSettings, disk: Disk) -> None:
         self.world = world
         self.info = info
+        self.settings = settings
         self.nodeid = info.nodeid
         self.record = partial(world.record, info.nodeid)
         """Function that records an event of this node, given its cause and body, and returns the event ID."""
@@ -74,7 +119,7 @@ class Host:
         self.recorded_totem_config = world.conf.totem
         """The Totem settings that were last recorded in the timeline for this node."""
         self.processes = processes = HostProcesses(
-            info, model, world.scheduler, self.record, world.stall_causes, WallClock(world.epoch_s)
+            info, settings.model, world.scheduler, self.record, world.stall_causes, WallClock(world.epoch_s)
         )
         self.execute_effects = processes.execute_effects
         self.storage = HostStorage(processes, disk, sync_ring_id=not world.conf.totem.quirks.ring_id_not_synced)
@@ -209,7 +254,7 @@ class Host:
             database,
             self._get_cluster_info,
             wall_clock=self.processes.clock.read_s,
-            quirks=self.world.scenario.pmxcfs_quirks,
+            quirks=self.settings.pmxcfs_quirks,
             address=self.world.conf.node(self.nodeid).addresses[0],
             host_conf=self.host_conf,
         )
@@ -222,7 +267,7 @@ class Host:
         """Power on the host if necessary, and start any daemons that aren't running."""
         self.processes.powered = True
         self.start_corosync(cause)
-        after_ns = int(self.world.scenario.start.pmxcfs_delay)
+        after_ns = self.settings.pmxcfs_delay_ns
         self.world.scheduler.after(after_ns, self.start_pmxcfs, cause)
         if self.world.has_ha:
             self.world.scheduler.after(after_ns, self.ha.start_all, cause)
@@ -260,7 +305,7 @@ class Host:
             self.disk.sync_all()
             self.power_cut(event)
             if job == "reboot":
-                self.world.scheduler.after(int(self.world.scenario.ha.boot_time) or BOOT_NS, self.boot, event)
+                self.world.scheduler.after(self.settings.boot_ns or BOOT_NS, self.boot, event)
 
         def stop_crm(event: int) -> None:
             self.ha.stop(PVE_HA_CRM, event, job, partial(self.stop_cluster_services, on_exit=power_off))
@@ -296,7 +341,7 @@ class Host:
     def _reset(self, event: int) -> None:
         """Reset the host for the watchdog. The page cache is lost, but no writes are torn."""
         self.power_cut(event)
-        if boot_ns := int(self.world.scenario.ha.boot_time):
+        if boot_ns := self.settings.boot_ns:
             self.world.scheduler.after(boot_ns, self.boot, event)
 
     def _get_cluster_info(self) -> ClusterInfo:

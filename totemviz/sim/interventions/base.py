@@ -15,7 +15,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.units import Duration
 
 if TYPE_CHECKING:
-    from totemviz.sim.world import World
+    from totemviz.sim.interventions.target import InterventionTarget
 
 _DESCRIPTIONS = tomllib.loads(Path(__file__).with_name("texts.toml").read_text(encoding="utf-8"))
 
@@ -67,7 +67,7 @@ class Intervention(
         """A description of the intervention for the user."""
         return render_template(_DESCRIPTIONS[str(self.__struct_config__.tag)], self, ClusterState())
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         """Apply the intervention. `event` is the ID of its `Intervened` event, the cause of its effects."""
         raise NotImplementedError
 
@@ -75,7 +75,7 @@ class Intervention(
         """Return an error that is specific to this type of intervention, or None. Called by `validate`."""
         return None
 
-    def explain_no_effect(self, world: World) -> str:
+    def explain_no_effect(self, world: InterventionTarget) -> str:
         """Return why the intervention would have no effect right now, or "" if it would have one."""
         return ""
 

@@ -14,7 +14,7 @@ from totemviz.totem.config import TOTEM_KEYS
 from totemviz.trace.events import ToolAnswered
 
 if TYPE_CHECKING:
-    from totemviz.sim.world import World
+    from totemviz.sim.interventions.target import InterventionTarget
 
 RELOADABLE_KEYS = tuple(key for key in TOTEM_KEYS if key not in ("heartbeat_failures_allowed", "max_network_delay"))
 """The `totem` keys that take effect on a reload (`totemconfig.c: totem_volatile_config_read`).
@@ -54,7 +54,7 @@ class SetTimeout(Intervention, frozen=True, kw_only=True, tag="set_timeout"):
     def get_resulting_conf(self, conf: CorosyncConf) -> CorosyncConf:
         return with_totem_key(conf, self.bare_key, self.value)
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         world.override_conf(partial(with_totem_key, key=self.bare_key, value=self.value), event)
 
 
@@ -79,7 +79,7 @@ class EditConf(Intervention, frozen=True, kw_only=True, tag="edit_conf"):
             return "value", f"{self.value!r} does not fit into a line of corosync.conf"
         return None
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         host, clients, is_local = world.hosts[self.node], world.clients, self.file == HOST_PATH
         cluster_content = None if host.pmxcfs is None else host.pmxcfs.memdb.read(COROSYNC_CONF)
         text = ((host.host_conf.content if is_local else cluster_content) or b"").decode(errors="replace")
@@ -101,7 +101,7 @@ class ReloadConf(Intervention, frozen=True, kw_only=True, tag="reload_conf"):
 
     node: int
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         world.hosts[self.node].reload_conf(event)
 
 
@@ -119,11 +119,11 @@ class SetQdevicePower(Intervention, frozen=True, kw_only=True, tag="qdevice_powe
             return "action", f"the cluster's corosync.conf has no quorum device; {hint}"
         return None
 
-    def explain_no_effect(self, world: World) -> str:
+    def explain_no_effect(self, world: InterventionTarget) -> str:
         is_unchanged = world.qnetd is not None and world.qnetd.powered == (self.power == "on")
         return f"the quorum device is {self.power} already" if is_unchanged else ""
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         if world.qnetd is not None:
             world.qnetd.set_power(self.power == "on", event)
 
@@ -139,7 +139,7 @@ class SetExpectedVotes(Intervention, frozen=True, kw_only=True, tag="expected_vo
             return "votes", f"{self.votes} votes cannot be expected; use 1 to {MAX_EXPECTED_VOTES}"
         return None
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         host = world.hosts[self.node]
         host.processes.call_corosync(
             event,

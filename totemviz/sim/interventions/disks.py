@@ -10,7 +10,7 @@ from totemviz.sim.storage.disk_profiles import DISK_PROFILES, find_profile_error
 from totemviz.units import SECOND, Duration
 
 if TYPE_CHECKING:
-    from totemviz.sim.world import World
+    from totemviz.sim.interventions.target import InterventionTarget
 
 
 class StallDisk(Intervention, frozen=True, kw_only=True, tag="stall_disk"):
@@ -19,7 +19,7 @@ class StallDisk(Intervention, frozen=True, kw_only=True, tag="stall_disk"):
     node: int
     duration: Duration
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         world.hosts[self.node].storage.stall(int(self.duration), event)
 
 
@@ -32,7 +32,7 @@ class SetDiskProfile(Intervention, frozen=True, kw_only=True, tag="set_disk"):
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         return ("profile", unknown) if (unknown := find_profile_error(self.profile)) else None
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         world.hosts[self.node].storage.set_profile(DISK_PROFILES[self.profile], event)
 
 
@@ -46,7 +46,7 @@ class AddDiskLoad(Intervention, frozen=True, kw_only=True, tag="disk_load"):
     duration: Duration = Duration(60 * SECOND)
     kind: Literal["backup", "vm-io"] = "backup"
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         world.hosts[self.node].storage.add_load(self.kind, int(self.duration), event)
 
 
@@ -61,7 +61,7 @@ class InjectDiskFault(Intervention, frozen=True, kw_only=True, tag="disk_fault")
     fault: Literal["full", "io_error", "stuck", "slow", "lies"]
     factor: int = 10
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         world.hosts[self.node].storage.inject_fault(self.fault, self.factor, event)
 
 
@@ -70,5 +70,5 @@ class RepairDisk(Intervention, frozen=True, kw_only=True, tag="repair_disk"):
 
     node: int
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         world.hosts[self.node].storage.repair(event)

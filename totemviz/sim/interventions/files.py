@@ -8,7 +8,7 @@ from totemviz.sim.interventions.base import Intervention
 from totemviz.units import Duration
 
 if TYPE_CHECKING:
-    from totemviz.sim.world import World
+    from totemviz.sim.interventions.target import InterventionTarget
 
 
 class WriteFile(Intervention, frozen=True, kw_only=True, tag="write"):
@@ -25,10 +25,10 @@ class WriteFile(Intervention, frozen=True, kw_only=True, tag="write"):
     count: int = 1
     interval: Duration = Duration(1_000_000_000)
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         world.scheduler.after(0, self._write, world, event, 1)
 
-    def _write(self, world: World, event: int, number: int) -> None:
+    def _write(self, world: InterventionTarget, event: int, number: int) -> None:
         path, content = (text.replace("{n}", str(number)) for text in (self.path, self.content))
         world.clients.write(self.node, path, content.encode(), event, replace=self.replace)
         if number < self.count:
@@ -41,7 +41,7 @@ class MakeDirectory(Intervention, frozen=True, kw_only=True, tag="mkdir"):
     node: int
     path: str
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         world.clients.run_syscall(self.node, "mkdir", self.path, "", event)
 
 
@@ -55,7 +55,7 @@ class RenameFile(Intervention, frozen=True, kw_only=True, tag="rename"):
     path: str
     to: str
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         world.clients.run_syscall(self.node, "rename", self.path, self.to, event)
 
 
@@ -65,5 +65,5 @@ class DeleteFile(Intervention, frozen=True, kw_only=True, tag="delete"):
     node: int
     path: str
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         world.clients.run_syscall(self.node, "delete", self.path, "", event)

@@ -11,7 +11,7 @@ from totemviz.sim.interventions.ha import RunHaManager
 from totemviz.units import MS, Duration
 
 if TYPE_CHECKING:
-    from totemviz.sim.world import World
+    from totemviz.sim.interventions.target import InterventionTarget
 
 VMID_MIN, VMID_MAX = 100, 999_999_999
 
@@ -29,7 +29,7 @@ class GuestIntervention(Intervention, frozen=True, kw_only=True):
             return "vmid", f"{self.vmid} is no VMID; use {VMID_MIN} to {VMID_MAX}"
         return None
 
-    def resolve_guest(self, world: World) -> pve_commands.GuestRef:
+    def resolve_guest(self, world: InterventionTarget) -> pve_commands.GuestRef:
         """Return a reference to the guest on this node. An unknown guest is assumed to be a VM."""
         host = world.hosts[self.node]
         entry = None if host.pmxcfs is None else host.pmxcfs.memdb.guests.guests.get(self.vmid)
@@ -48,7 +48,7 @@ class CreateGuest(GuestIntervention, frozen=True, kw_only=True, tag="create_gues
     storage: str = ""
     duration: Duration = _DISK_CREATION_TIME
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         clients, config = world.clients, self.config.encode()
         process = clients.hosts[self.node].make_client_process()
         guest = pve_commands.GuestRef(self.vmid, self.kind, world.hosts[self.node].info.name)
@@ -67,7 +67,7 @@ class MigrateGuest(GuestIntervention, frozen=True, kw_only=True, tag="migrate_gu
             return "target", "a guest migrates to another node; name one"
         return super().validate_fields(conf)
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         name, target_name = world.guests.get_service_id(self.resolve_guest(world)), world.hosts[self.target].info.name
         # Proxmox VE passes the request for an HA-managed guest to the HA manager.
         if world.guests.is_ha_managed(name, self.node):

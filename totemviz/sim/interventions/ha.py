@@ -14,7 +14,7 @@ from totemviz.sim.interventions.base import FieldError, Intervention
 from totemviz.units import MS, Duration
 
 if TYPE_CHECKING:
-    from totemviz.sim.world import World
+    from totemviz.sim.interventions.target import InterventionTarget
 
 _SID = r"(?P<sid>(?:(?:vm|ct):)?\d+)"
 _STATES = "started|stopped|disabled|ignored"
@@ -49,7 +49,7 @@ class RunHaManager(Intervention, frozen=True, kw_only=True, tag="ha_manager"):
         command = " ".join(self.command.split())
         return next((match for pattern in _COMMAND_PATTERNS if (match := re.fullmatch(pattern, command))), None)
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         assert self._command_match is not None
         arguments = self._command_match.groupdict()
         path, transform = formats.CRM_COMMANDS_PATH, _make_line_appender(arguments.get("queued") or "")
@@ -90,7 +90,7 @@ class CrashGuest(Intervention, frozen=True, kw_only=True, tag="crash_guest"):
     vmid: int = 0
     can_start: Literal["anywhere", "elsewhere", "nowhere"] = "anywhere"
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         for guest in world.guests.list_running(self.node, self.vmid):
             world.guests.mark_stopped(guest, self.node, "crashed", event)
             if self.can_start != "anywhere":
@@ -102,7 +102,7 @@ class RepairGuest(Intervention, frozen=True, kw_only=True, tag="repair_guest"):
 
     vmid: int = 0
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         broken = world.guests.broken
         world.guests.broken = {entry for entry in broken if self.vmid and not entry[0].endswith(f":{self.vmid}")}
 
@@ -119,7 +119,7 @@ class ShutDownNode(Intervention, frozen=True, kw_only=True, tag="shutdown"):
     reboot: bool = False
     policy: Literal["", "freeze", "failover", "migrate", "conditional"] = ""
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         host, clients = world.hosts[self.node], world.clients
 
         def shut_down(_result: int, cause: int) -> None:
@@ -144,7 +144,7 @@ class RestartService(Intervention, frozen=True, kw_only=True, tag="restart_servi
     process: str = PMXCFS
     downtime: Duration = Duration(500 * MS)
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         host = world.hosts[self.node]
 
         def start(cause: int) -> None:
@@ -159,7 +159,7 @@ class BreakWatchdog(Intervention, frozen=True, kw_only=True, tag="break_watchdog
     zero_means_all_nodes = True
     node: int = 0
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         for host in world.hosts.values():
             if self.node in (0, host.nodeid):
                 host.ha.watchdog.is_working = False

@@ -12,10 +12,10 @@ from totemviz.sim.limits import MAX_NODES
 from totemviz.units import Duration, SignedDuration
 
 if TYPE_CHECKING:
-    from totemviz.sim.world import World
+    from totemviz.sim.interventions.target import InterventionTarget
 
 
-def _explain_not_running(world: World, nodeid: int, *processes: str) -> str:
+def _explain_not_running(world: InterventionTarget, nodeid: int, *processes: str) -> str:
     """Return an error message if none of the processes is running on the node, otherwise ""."""
     if any(world.hosts[nodeid].processes.is_alive(process) for process in processes):
         return ""
@@ -32,10 +32,10 @@ class KillProcess(Intervention, frozen=True, kw_only=True, tag="kill"):
     node: int
     process: str = ""
 
-    def explain_no_effect(self, world: World) -> str:
+    def explain_no_effect(self, world: InterventionTarget) -> str:
         return _explain_not_running(world, self.node, *((self.process,) if self.process else (COROSYNC, PMXCFS)))
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         for process in (self.process,) if self.process else (COROSYNC, PMXCFS):
             world.hosts[self.node].kill(process, event)
 
@@ -50,7 +50,7 @@ class CutPower(Intervention, frozen=True, kw_only=True, tag="power_loss"):
     node: int
     torn_writes: bool = False
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         world.hosts[self.node].power_cut(
             event, world.make_rng(f"power/{self.node}/{event}") if self.torn_writes else None
         )
@@ -61,14 +61,14 @@ class StartNode(Intervention, frozen=True, kw_only=True, tag="restart"):
 
     node: int
 
-    def explain_no_effect(self, world: World) -> str:
+    def explain_no_effect(self, world: InterventionTarget) -> str:
         processes = world.hosts[self.node].processes
         if not all(map(processes.is_alive, (COROSYNC, PMXCFS))):
             return ""
         is_stuck = any(processes.threads[name].blocked for name in (COROSYNC, PMXCFS))
         return f"node {self.node} runs already" + ("; what is stuck must be killed first" if is_stuck else "")
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         world.hosts[self.node].boot(event)
 
 
@@ -91,7 +91,7 @@ class AddNode(Intervention, frozen=True, kw_only=True, tag="add_node"):
     def get_resulting_conf(self, conf: CorosyncConf) -> CorosyncConf:
         return with_node(conf, max(node.nodeid for node in conf.nodes) + 1)
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         world.add_node(event)
 
 
@@ -105,7 +105,7 @@ class SkewClock(Intervention, frozen=True, kw_only=True, tag="skew_clock"):
     node: int
     offset: SignedDuration = SignedDuration(0)
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         world.hosts[self.node].set_clock(int(self.offset), event)
 
 
@@ -114,10 +114,10 @@ class StopClusterServices(Intervention, frozen=True, kw_only=True, tag="stop_ser
 
     node: int
 
-    def explain_no_effect(self, world: World) -> str:
+    def explain_no_effect(self, world: InterventionTarget) -> str:
         return _explain_not_running(world, self.node, COROSYNC, PMXCFS)
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         world.hosts[self.node].stop_cluster_services(event)
 
 
@@ -133,7 +133,7 @@ class PauseProcess(Intervention, frozen=True, kw_only=True, tag="pause"):
     duration: Duration
     process: str = COROSYNC
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         processes = world.hosts[self.node].processes
         if self.process == HOST:
             processes.freeze(int(self.duration), event)

@@ -15,10 +15,12 @@ from totemviz.trace import events as ev
 from totemviz.units import SECOND, US, Duration
 
 if TYPE_CHECKING:
-    from totemviz.sim.world import World
+    from totemviz.sim.interventions.target import InterventionTarget
 
 
-def change_links(world: World, event: int, is_selected: Callable[[int, int], bool], **state: object) -> None:
+def change_links(
+    world: InterventionTarget, event: int, is_selected: Callable[[int, int], bool], **state: object
+) -> None:
     """Set the `Link` fields in `state` on each link for which `is_selected(source, target)` is true.
 
     A link that already has these values is skipped, so that it keeps its original cause.
@@ -62,7 +64,7 @@ class CutLinks(Intervention, frozen=True, kw_only=True, tag="partition"):
     zero_means_qdevice = True
     nodes: tuple[int, ...]
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         change_links(world, event, lambda source, target: (source in self.nodes) != (target in self.nodes), cut=True)
 
 
@@ -73,14 +75,14 @@ class CutLinkOneWay(Intervention, frozen=True, kw_only=True, tag="partition_one_
     source: int
     target: int
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         change_links(world, event, lambda *link: link == (self.source, self.target), cut=True)
 
 
 class RestoreLinks(LinkIntervention, frozen=True, kw_only=True, tag="heal"):
     """Restore the links that were cut."""
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         change_links(world, event, lambda *link: self.selects(*link) and world.network.links[link].cut, cut=False)
         if world.knet is not None and not (self.source or self.target):
             world.knet.repair_switches(event)
@@ -91,7 +93,7 @@ class SetPacketLoss(LinkIntervention, frozen=True, kw_only=True, tag="loss"):
 
     percent: float
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         change_links(world, event, self.selects, loss_percent=self.percent)
 
 
@@ -100,7 +102,7 @@ class SetPacketDuplication(LinkIntervention, frozen=True, kw_only=True, tag="dup
 
     percent: float
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         change_links(world, event, self.selects, duplicate_percent=self.percent)
 
 
@@ -110,11 +112,13 @@ class SetLinkDelay(LinkIntervention, frozen=True, kw_only=True, tag="delay"):
     delay: Duration
     jitter: Duration = Duration(0)
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         change_links(world, event, self.selects, delay_ns=int(self.delay), jitter_ns=int(self.jitter))
 
 
-def _cut_temporarily(world: World, event: int, duration_ns: int, is_selected: Callable[[int, int], bool]) -> None:
+def _cut_temporarily(
+    world: InterventionTarget, event: int, duration_ns: int, is_selected: Callable[[int, int], bool]
+) -> None:
     """Cut the selected links for `duration_ns`. Links that were already cut stay cut afterward."""
     affected = {pair for pair, link in world.network.links.items() if is_selected(*pair) and not link.cut}
     change_links(world, event, lambda *pair: pair in affected, cut=True)
@@ -131,7 +135,7 @@ class FailSwitch(Intervention, frozen=True, kw_only=True, tag="fail_switch"):
 
     duration: Duration
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         knet = world.knet if len(world.conf.links) > 1 else None
         _cut_temporarily(world, event, int(self.duration), lambda *pair: QNETD_ID in pair or knet is None)
         if knet is not None:
@@ -153,7 +157,7 @@ class FlapLink(Intervention, frozen=True, kw_only=True, tag="flap_link"):
             return "downtime", f"{self.downtime} must be more than 0 and less than the interval of {self.interval}"
         return None
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         end_ns = world.now_ns + int(self.duration)
 
         def flap() -> None:
@@ -190,7 +194,7 @@ class PacketIntervention(Intervention, frozen=True, kw_only=True):
 class DropPacket(PacketIntervention, frozen=True, kw_only=True, tag="drop_packet"):
     """Drop the packet."""
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):
             world.scheduler.cancel(packet)
             source, target, sent, data = packet.args
@@ -202,7 +206,7 @@ class DelayPacket(PacketIntervention, frozen=True, kw_only=True, tag="delay_pack
 
     duration: Duration
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):
             world.scheduler.cancel(packet)
             world.scheduler.at(packet.time_ns + int(self.duration), packet.action, *packet.args)
@@ -214,7 +218,7 @@ class DuplicatePacket(PacketIntervention, frozen=True, kw_only=True, tag="duplic
 
     duration: Duration = Duration(50 * US)
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):
             world.scheduler.at(packet.time_ns + int(self.duration), packet.action, *packet.args)
 
@@ -222,7 +226,7 @@ class DuplicatePacket(PacketIntervention, frozen=True, kw_only=True, tag="duplic
 class ReorderPacket(PacketIntervention, frozen=True, kw_only=True, tag="reorder_packet"):
     """Hold the packet until the next packet on the same link has overtaken it."""
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):
             world.scheduler.cancel(packet)
             world.network.held.setdefault(packet.args[:2], []).append(packet.args)
@@ -234,7 +238,7 @@ class DropToken(Intervention, frozen=True, kw_only=True, tag="drop_token"):
 
     count: int = 1
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         world.network.drops[ORF_TOKEN] = DropRule(self.count, 0, event)
 
 
@@ -244,5 +248,5 @@ class DropMessage(Intervention, frozen=True, kw_only=True, tag="drop_message"):
     zero_means_all_nodes = True
     target: int = 0
 
-    def apply(self, world: World, event: int) -> None:
+    def apply(self, world: InterventionTarget, event: int) -> None:
         world.network.drops[MCAST] = DropRule(1, self.target, event)

@@ -9,16 +9,17 @@ Individual pings aren't simulated, only the times at which they would fail. A li
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from random import Random
+from typing import Protocol
 
+from totemviz.corosync.conf import CorosyncConf
+from totemviz.sim.host.fuse_clients import FuseClients
 from totemviz.sim.host.threads import COROSYNC
-from totemviz.sim.net.links import QNETD_ID
+from totemviz.sim.net.links import QNETD_ID, Network
+from totemviz.sim.scheduler import Scheduler
 from totemviz.totem.effects import Log, LogLevel
-from totemviz.trace.events import UNKNOWN, HostLinkChanged
+from totemviz.trace.events import UNKNOWN, Body, HostLinkChanged
 from totemviz.units import MS
-
-if TYPE_CHECKING:
-    from totemviz.sim.world import World
 
 TIMER_RESOLUTION_NS = 200 * MS
 """The interval at which knet checks its links (`KNET_THREADS_TIMER_RES`)."""
@@ -30,10 +31,25 @@ KnetPath = tuple[int, int, int]
 """The ID of a node, the ID of the host that it pings, and the link number."""
 
 
+class KnetEnvironment(Protocol):
+    """The parts of the simulated world that knet's link monitoring uses. `World` implements this protocol."""
+
+    conf: CorosyncConf
+    scheduler: Scheduler
+    network: Network
+    clients: FuseClients
+
+    def make_rng(self, name: str) -> Random:
+        """Return a new random generator that is seeded from the scenario's seed and `name`."""
+
+    def record(self, node: int, cause: int, body: Body) -> int:
+        """Append an event at the current time, and return its ID."""
+
+
 class KnetLinkMonitor:
     """Monitor that detects when knet links go down or come up, logs it, and selects the active link."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: KnetEnvironment) -> None:
         self._world = world
         self._timing_out: set[KnetPath] = set()
         self._down: set[KnetPath] = set()
@@ -111,7 +127,7 @@ class KnetLinkMonitor:
         return conf.best_link([link for link in conf.links if (*path[:2], link) not in self._down] or path[2:])
 
     def _is_corosync_running(self, node: int) -> bool:
-        processes = self._world.hosts[node].processes
+        processes = self._world.clients.hosts[node]
         return processes.daemon is not None and not processes.threads[COROSYNC].paused
 
     def _is_cut(self, path: KnetPath) -> bool:
@@ -127,14 +143,16 @@ class KnetLinkMonitor:
 
     def _since_ping_ns(self, node: int) -> int:
         interval_ns = self._ping_interval_ns
-        return (self._world.now_ns + self._world.make_rng(f"knet/{node}").randrange(interval_ns)) % interval_ns
+        return (
+            self._world.scheduler.now_ns + self._world.make_rng(f"knet/{node}").randrange(interval_ns)
+        ) % interval_ns
 
     def _get_detection_delay_ns(self, path: KnetPath) -> int:
         """Return the time until a path is marked as down.
 
         A host that is up but isn't running corosync rejects the next ping, which is faster than a timeout.
         """
-        processes, since_ping_ns = self._world.hosts[path[1]].processes, self._since_ping_ns(path[0])
+        processes, since_ping_ns = self._world.clients.hosts[path[1]], self._since_ping_ns(path[0])
         if processes.powered and processes.daemon is None and not self._is_cut(path):
             return self._ping_interval_ns - since_ping_ns
         return (

@@ -223,7 +223,7 @@ class MainMenuController:
     def _choose_challenge(self, _key: str) -> None:
         """Open the list of challenges, with the cursor on the first unsolved one."""
         challenges = list_challenges(self.lessons[CHALLENGE_LESSON])
-        solved = {name for name, record in self.app.lesson.progress.records.items() if record.once}
+        solved = {name for name, record in self.app.lesson.progress.records.items() if record.ever_finished}
         options = [
             (
                 challenge,

@@ -1,0 +1,173 @@
+"""Building of a diagnosis and a report from inputs that are already opened and classified."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from functools import cached_property
+from typing import NoReturn
+
+from totemviz.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently
+from totemviz.diagnosis.incident import Diagnosis, diagnose
+from totemviz.diagnosis.incident.report import build_incident_report
+from totemviz.diagnosis.report import Report, render_text
+from totemviz.errors import UserError
+from totemviz.fileio.filetypes import SUPPORTED_TYPES, FileType, check_conf_file_type
+from totemviz.fileio.streams import MAX_SMALL_FILE_BYTES, InputSource
+from totemviz.replay.capture.crypto import Keyring
+from totemviz.replay.loader import Recording, load_recording
+from totemviz.replay.logs import LogError, MergedLogs, read_logs
+from totemviz.replay.logs.combine import combine_evidence
+from totemviz.replay.logs.command_output import parse_command_outputs
+from totemviz.replay.logs.from_capture import convert_capture_to_logs, iter_token_delay_entries
+from totemviz.replay.logs.mixed_text import FILLER_MARKER, FILLER_NODE_PREFIX
+
+MIN_POST_WORDS = 8
+"""The number of words of prose from which the accompanying log lines count as a selected excerpt."""
+
+
+def build_conf_report(source: InputSource) -> Report:
+    """Return the lint report for a corosync.conf. Raise `UserError` if the source is something else."""
+    from totemviz.diagnosis.lint.report import build_lint_report  # noqa: PLC0415 - imports the simulator, which most inputs don't need
+
+    return build_lint_report(*parse_leniently(_read_conf_text(source), source.name))
+
+
+def _read_conf_text(source: InputSource) -> str:
+    check_conf_file_type(source.first_block, source.name)
+    return _read_text(source, "surrogateescape")
+
+
+def _read_text(source: InputSource, errors: str = "replace") -> str:
+    with source:
+        return source.file.read(MAX_SMALL_FILE_BYTES).decode("utf-8", errors)
+
+
+class DiagnosisInputs:
+    """The inputs for one cluster, grouped by file type, and the report that is built from them on demand.
+
+    Properties and methods that parse an input can raise `UserError` or `OSError`.
+
+    Attributes:
+        sources: The inputs, by file type.
+        conf_errors: The errors in a corosync.conf that accompanies logs or is part of a post.
+    """
+
+    def __init__(self) -> None:
+        self.sources: defaultdict[FileType, list[InputSource]] = defaultdict(list)
+        self.conf_errors: list[str] = []
+
+    @property
+    def primary_type(self) -> FileType:
+        """The file type that determines what is shown. The other inputs add detail."""
+        return next(kind for kind in SUPPORTED_TYPES if self.sources[kind])
+
+    def _raise_unsupported(self) -> NoReturn:
+        raise UserError(self.primary_type.format_mismatch(self.sources[self.primary_type][0].name))
+
+    @cached_property
+    def conf(self) -> CorosyncConf | None:
+        """The corosync.conf with the highest `config_version`, or None if there is none."""
+        confs = []
+        for source in self.sources[FileType.CONF]:
+            if source.content is None:
+                try:
+                    confs.append(parse(_read_conf_text(source), source.name))
+                except ConfError as error:
+                    if not (self.sources[FileType.LOG] or self.sources[FileType.STATUS]):
+                        raise
+                    # An invalid file might be the cause of the incident in the logs.
+                    self.conf_errors.append(str(error))
+                continue
+            text = _read_text(source)
+            if FILLER_NODE_PREFIX in text:
+                continue  # The node list is incomplete, so votes can't be calculated.
+            try:  # A pasted file might be only a fragment, or might be the cause of the incident.
+                cluster, faults = parse_leniently(text + "\n}" * (text.count("{") - text.count("}")), source.name)
+            except ConfError as error:
+                self.conf_errors += [str(error)] if FILLER_MARKER not in text else []
+            else:
+                confs.append(cluster)
+                self.conf_errors += map(str, faults)
+        return max(confs, key=lambda conf: conf.config_version, default=None)
+
+    @cached_property
+    def keys(self) -> Keyring | None:
+        """The keys for decrypting captures, or None if no key file was given."""
+        return (
+            Keyring.load([source.path for source in self.sources[FileType.KEY]]) if self.sources[FileType.KEY] else None
+        )
+
+    @cached_property
+    def diagnosis(self) -> Diagnosis:
+        """The diagnosis of the incident, based on the logs, captures, and command output."""
+        if not (self.sources[FileType.LOG] or self.sources[FileType.STATUS] or self._is_capture_only):
+            self._raise_unsupported()
+        statuses = [
+            status
+            for source in self.sources[FileType.STATUS]
+            for status in parse_command_outputs(_read_text(source).split("\n"))
+        ]
+        # Date log lines that have no year by the time of the command output.
+        if status_time_s := max((status.time_s for status in statuses), default=0):
+            soon_after_s = status_time_s + 30 * 86_400
+            for source in self.sources[FileType.LOG]:
+                source.mtime_s = min(source.mtime_s, soon_after_s)
+        logs = (
+            convert_capture_to_logs(self.recording.notable_events, self.recording.summary.frames)
+            if self._is_capture_only
+            else MergedLogs([], [], {})
+        )
+        log_error = None
+        try:
+            logs = logs if self._is_capture_only else read_logs(self.sources[FileType.LOG])
+        except LogError as error:
+            log_error = error
+        if log_error is not None and not statuses:
+            raise log_error
+        sources = [*self.sources[FileType.LOG], *self.sources[FileType.STATUS], *self.sources[FileType.CAPTURE]]
+        written_s = max(source.mtime_s for source in sources)
+        history = combine_evidence(logs, statuses, self.conf, written_s)
+        if (
+            self.sources[FileType.CAPTURE]
+            and not self._is_capture_only
+            and (capture_entries := [*iter_token_delay_entries(history, self.recording.notable_events)])
+        ):
+            logs.entries = sorted((*logs.entries, *capture_entries), key=lambda entry: entry.time_ns)
+            history = combine_evidence(logs, statuses, self.conf, written_s)
+        history.is_excerpt = self.prose.count(" ") >= MIN_POST_WORDS
+        diagnosis = diagnose(history)
+        diagnosis.conf_errors = tuple(
+            f"corosync does not start with this corosync.conf: {fault}." for fault in self.conf_errors
+        )
+        return diagnosis
+
+    @property
+    def _is_capture_only(self) -> bool:
+        """Whether the inputs include a capture but no log."""
+        return bool(self.sources[FileType.CAPTURE]) and not self.sources[FileType.LOG]
+
+    @property
+    def prose(self) -> str:
+        """The text that surrounds the logs and configuration in a post."""
+        return "\n".join(map(_read_text, self.sources[FileType.TEXT]))
+
+    @cached_property
+    def recording(self) -> Recording:
+        """The decoded packet captures."""
+        return load_recording(self.sources[FileType.CAPTURE], self.keys, self.conf)
+
+    def build_report(self) -> Report:
+        """Return the lint report for a corosync.conf, or the incident report for other inputs."""
+        if self.primary_type is FileType.CONF:
+            return build_conf_report(self.sources[FileType.CONF][0])
+        try:
+            return build_incident_report(self.diagnosis)
+        except LogError:
+            if self.sources[FileType.CONF]:  # The other file isn't a log, so report on the configuration.
+                return build_conf_report(self.sources[FileType.CONF][0])
+            raise
+
+    def format_report(self, width: int) -> Iterator[str]:
+        """Return the report as lines of text that are wrapped to `width` columns."""
+        return render_text(self.build_report(), width)

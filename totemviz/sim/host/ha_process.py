@@ -1,0 +1,86 @@
+"""The state of a simulated HA process and of the coroutines that run in it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Literal, TypeAlias
+
+from totemviz.ha import syscalls
+from totemviz.sim.host.processes import HostProcesses
+from totemviz.totem.effects import Log, LogLevel
+
+if TYPE_CHECKING:
+    from totemviz.ha.daemon import HaDaemon
+
+_LOG_LEVELS = {"err": LogLevel.ERROR, "warning": LogLevel.WARNING, "notice": LogLevel.NOTICE, "info": LogLevel.INFO}
+
+ExitCallback: TypeAlias = Callable[[int], None]
+"""Called with the ID of the event at which a process exited."""
+
+StateChangeCallback: TypeAlias = Callable[["HaProcess", str, str, str, str], None]
+"""Called with a process, the kind and the name of the object whose state changed, and the old and new states."""
+
+
+class HaProcess:
+    """An HA daemon or one of its workers. Implements the `syscalls.Host` protocol.
+
+    Attributes:
+        last_event: The ID of the event that caused the process's current activity.
+        in_call: Whether the process is waiting for an operation on /etc/pve.
+        is_watched: Whether the process has an open connection to watchdog-mux.
+    """
+
+    def __init__(
+        self,
+        processes: HostProcesses,
+        on_state_change: StateChangeCallback,
+        name: str,
+        cause: int,
+        parent: HaProcess | None = None,
+    ) -> None:
+        self.daemon, self.last_event, self.parent = name, cause, parent
+        self.pid: int = processes.next_pid()
+        self.name = processes.info.name
+        self.manager: HaDaemon | None = None
+        """The CRM or LRM object, which handles SIGTERM. None for watchdog-mux and for workers."""
+        self.alive = self.in_call = self.is_watched = False
+        self.fed_at_ns = self.fed_at_s = 0
+        """When the process last fed the watchdog, in virtual time and by the host's wall clock."""
+        self.first_round_s = 0
+        """The maximum duration of the daemon's first round, or 0 for the normal duration."""
+        self.tasks: list[HaTask] = []
+        """The main program, followed by any active signal handler. Only the last task runs."""
+        self.deferred_resume: Callable[[], None] | None = None
+        self.result: Any = None
+        self.on_exit: ExitCallback | None = None
+        self._processes = processes
+        self._on_state_change = on_state_change
+
+    @property
+    def now_s(self) -> int:
+        return self._processes.wall_s
+
+    def log(self, level: Literal["err", "warning", "notice", "info", ""], text: str) -> None:
+        if level:
+            self._processes.record(self.last_event, Log(_LOG_LEVELS[level], self.daemon, text))
+
+    def report_state_change(
+        self, kind: Literal["daemon", "node", "service", "client"], name: str, old: str, new: str
+    ) -> None:
+        self._on_state_change(self, kind, name, old, new)
+
+    def notify(self, subject: str) -> None:
+        """Ignore a notification, because email isn't simulated."""
+
+
+class HaTask:
+    """A coroutine in an HA process: either its main program or a signal handler.
+
+    Attributes:
+        alarm_id: The number of the latest sleep, which is used to ignore stale wake-ups.
+    """
+
+    def __init__(self, process: HaProcess, program: syscalls.HaCoroutine[Any]) -> None:
+        self.process, self.program = process, program
+        self.alarm_id = self.until_s = 0
+        self.is_sleeping = False
