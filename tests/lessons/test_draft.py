@@ -43,7 +43,7 @@ def test_interventions_become_solvable_tasks():
     ]
     assert checks[0][1][0] == "membership_installed"
     problems = list(validate_lesson(lesson))
-    assert len(problems) == text.count('"…') == 10, "every text that is to be written, and nothing else"
+    assert len(problems) == text.count('"…') == 10, "the only problems are the unwritten texts"
 
 
 def test_dropped_packet_is_identified_by_kind():

@@ -26,16 +26,16 @@ def test_valid_lesson_is_parsed() -> None:
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "line", "words"), [*INVALID_EDITS, (CHOICES, 'span = "loss,ring"', 31, "no check named 'loss'")]
+    ("old", "new", "line", "fragment"), [*INVALID_EDITS, (CHOICES, 'span = "loss,ring"', 31, "no check named 'loss'")]
 )
-def test_error_names_file_line_and_fix(old: str, new: str, line: int, words: str) -> None:
+def test_error_names_file_line_and_fix(old: str, new: str, line: int, fragment: str) -> None:
     assert VALID_LESSON.count(old) == 1
     with pytest.raises(LessonError) as caught:
         parse_lesson(VALID_LESSON.replace(old, new), Path("two.toml"))
     message = str(caught.value)
     assert "\n" not in message
     assert message.startswith(f"two.toml:{line}: "), message
-    assert words in message
+    assert fragment in message
 
 
 def test_step_needs_a_task_and_a_completion_check() -> None:

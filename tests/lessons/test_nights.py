@@ -29,7 +29,7 @@ from totemviz.units import SECOND
 THREE_AM = find_lesson("three-am")
 
 _TABLES = tomllib.loads(Path(__file__).with_name("nights.toml").read_text(encoding="utf-8"))
-EXPECTED_FINDINGS, EXPECTED_CHAINS = _TABLES["explained"], _TABLES["told"]
+EXPECTED_FINDINGS, EXPECTED_CHAINS = _TABLES["findings"], _TABLES["chains"]
 """The finding that `explain` must report for each challenge, and how some causal chains start and end."""
 
 QUICK_SUBSET = {"disk-full", "one-way", "stranded", "stale-conf", "forced"}
@@ -60,7 +60,7 @@ ROOT_CAUSE_FINDINGS = {
 def test_challenge_chain_is_complete_and_explain_agrees(name: str, tmp_path: Path) -> None:
     number = list(EXPECTED_FINDINGS).index(name)
     if name not in QUICK_SUBSET and os.environ.get("TOTEMVIZ_SEARCH") != "deep":
-        pytest.skip("some of each sort; all of them: TOTEMVIZ_SEARCH=deep")
+        pytest.skip("set TOTEMVIZ_SEARCH=deep to run all challenges")
     variant = next(variant for variant in THREE_AM.variants if variant.name == name)
     orders = [order for order in permutations(range(1, variant.node_count + 1)) if order[1] != HA_MASTER]
     order = orders[number % len(orders)]

@@ -22,9 +22,9 @@ def play_until(index: int, phase: Phase = Phase.TASK) -> LessonRun:
     return run
 
 
-@pytest.mark.parametrize(("index", "part"), [(0, Phase.TASK), (1, Phase.PREDICT), (1, Phase.TASK), (2, Phase.EXPLAIN)])
-def test_resume_restores_the_same_cluster(tmp_path: Path, index: int, part: Phase) -> None:
-    old = play_until(index, part)
+@pytest.mark.parametrize(("index", "phase"), [(0, Phase.TASK), (1, Phase.PREDICT), (1, Phase.TASK), (2, Phase.EXPLAIN)])
+def test_resume_restores_the_same_cluster(tmp_path: Path, index: int, phase: Phase) -> None:
+    old = play_until(index, phase)
     ProgressStore(tmp_path).save(old)
     new = ProgressStore(tmp_path).resume(old.lesson)
     assert (new.step_counter, new.predictions, new.completed_at) == (
@@ -79,7 +79,9 @@ def test_concurrent_instances_keep_each_others_progress(tmp_path: Path) -> None:
     assert unchanged_run.step_counter == run.step_counter
     ProgressStore(tmp_path).save(play_until(2))
     stale_store.save(unchanged_run)
-    assert ProgressStore(tmp_path).records["domino"].completed_steps == 2, "who only looked takes nothing back"
+    assert ProgressStore(tmp_path).records["domino"].completed_steps == 2, (
+        "an unchanged run must not overwrite newer progress"
+    )
 
 
 def test_outdated_record_restarts_the_lesson(tmp_path: Path) -> None:

@@ -36,7 +36,7 @@ def test_bundled_lesson_is_valid(name: str) -> None:
     lesson = find_lesson(name)
     validate_ui_references(lesson)
     if name in SLOW_LESSONS and os.environ.get("TOTEMVIZ_SEARCH") != "deep":
-        pytest.skip("its words are right; every way through it: TOTEMVIZ_SEARCH=deep")
+        pytest.skip("set TOTEMVIZ_SEARCH=deep to play every path through this lesson")
     assert list(validate_lesson(lesson)) == []
 
 
@@ -131,7 +131,7 @@ def test_simulation_does_not_advance_during_a_question() -> None:
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "words"),
+    ("old", "new", "fragment"),
     [
         (
             '{ action = "stall_disk", node = 3, duration = "20s" }]',
@@ -143,11 +143,11 @@ def test_simulation_does_not_advance_during_a_question() -> None:
         ("node(1).members == 2 and node(2).members == 2", "every(corosync)", "before the learner does anything"),
     ],
 )
-def test_validation_reports_broken_steps(old: str, new: str, words: str) -> None:
+def test_validation_reports_broken_steps(old: str, new: str, fragment: str) -> None:
     text = SOURCE.read_text()
     assert text.count(old) == 1
     lesson = parse_lesson(text.replace(old, new), Path("mine.toml"))
-    assert any(words in problem for problem in validate_lesson(lesson))
+    assert any(fragment in problem for problem in validate_lesson(lesson))
 
 
 def test_validation_finds_an_order_dependent_dead_end() -> None:
@@ -161,7 +161,7 @@ def test_validation_finds_an_order_dependent_dead_end() -> None:
 
 
 @pytest.mark.parametrize(
-    ("new", "words"),
+    ("new", "fragment"),
     [
         ("{key:jump}", "there is no such key"),
         ("{fault:melt}", "there is no such fault"),
@@ -170,9 +170,9 @@ def test_validation_finds_an_order_dependent_dead_end() -> None:
         ("why (tab 4)", "tabs can move"),
     ],
 )
-def test_text_cannot_refer_to_unknown_ui_elements(new: str, words: str, tmp_path: Path) -> None:
+def test_text_cannot_refer_to_unknown_ui_elements(new: str, fragment: str, tmp_path: Path) -> None:
     path = tmp_path / "mine.toml"
     path.write_text(SOURCE.read_text().replace("You have read it", new))
     line = path.read_text().partition(new)[0].count("\n") + 1
-    with pytest.raises(ValueError, match=f"mine.toml:{line}: .*{words}"):
+    with pytest.raises(ValueError, match=f"mine.toml:{line}: .*{fragment}"):
         validate_ui_references(parse_lesson(path.read_text(), path))

@@ -56,8 +56,8 @@ def test_resuming_preserves_the_original_autosave():
     autosaver = Autosaver(resumed)
     resumed.advance(SECOND)
     autosaver.save(at_exit=True)
-    assert list_autosave_paths() == [before], "only looked at"
-    assert restore_session(*load_scenario(before)).now_ns == resumed.now_ns, "and left further on"
+    assert list_autosave_paths() == [before], "moving the cursor creates no new file"
+    assert restore_session(*load_scenario(before)).now_ns == resumed.now_ns, "the original file has the new position"
     write_file(resumed, "new.cfg")
     autosaver.save(at_exit=True)
     assert list_autosave_paths() == [autosaver.path, before]

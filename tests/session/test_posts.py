@@ -42,7 +42,9 @@ def test_reports_match_golden_file_and_can_be_anonymized():
     assert explain_all_posts() == EXPECTED_REPORTS.read_text(encoding="utf-8")
     for post in sorted(POSTS.glob("*.txt")):
         report = run_totemviz("explain", "--markdown", "--anonymous", post).stdout
-        assert not re.search(r"pve[0-9]|pve-[abc]\b|prox1|alpha|gamma|\b10\.\d", report), "no name, no address"
+        assert not re.search(r"pve[0-9]|pve-[abc]\b|prox1|alpha|gamma|\b10\.\d", report), (
+            "names and addresses must be replaced"
+        )
 
 
 def test_options_can_come_first_and_text_can_be_an_argument(tmp_path):
@@ -67,12 +69,12 @@ def test_options_can_come_first_and_text_can_be_an_argument(tmp_path):
         assert "harmless" not in output
 
 
-@pytest.mark.parametrize(("before", "behind"), [("> ", "\n"), ("    ", "\r\n"), ("│ ", "\r"), (">> > ", "  \n")])
-def test_quoting_a_post_does_not_change_the_report(before, behind):
+@pytest.mark.parametrize(("before", "after"), [("> ", "\n"), ("    ", "\r\n"), ("│ ", "\r"), (">> > ", "  \n")])
+def test_quoting_a_post_does_not_change_the_report(before, after):
     post = (POSTS / "all-in-one.txt").read_text(encoding="utf-8")
     plain, quoted = (
         json.loads(run_totemviz(text, "--json").stdout)
-        for text in (post, "".join(f"{before}{line}{behind}" for line in post.split("\n")))
+        for text in (post, "".join(f"{before}{line}{after}" for line in post.split("\n")))
     )
     assert quoted["headline"] == plain["headline"]
     assert quoted["findings"] == plain["findings"]
@@ -102,9 +104,11 @@ def test_single_log_lines_are_explained():
     line = "Sep 11 17:40:03 pve3 pvestatd[1438]: ipcc_send_rec[1] failed: Connection refused"
     assert run_totemviz(line).stdout.startswith("At 17:40:03 pmxcfs did not run on pve3.")
     down, up = (f"Jun 30 13:07:{second} rook2 corosync[14]: [KNET  ] {message}" for second, message in LINK_MESSAGES)
-    assert "one link to node 4 was down" in " ".join(run_totemviz(f"{down}\n{up}").stdout.split()), "of whom it speaks"
+    assert "one link to node 4 was down" in " ".join(run_totemviz(f"{down}\n{up}").stdout.split()), (
+        "the report names the remote node"
+    )
     fragment_report = run_totemviz("client watchdog expired").stdout
-    assert fragment_report.startswith("This node was reset by its watchdog."), "the beginning of a line is enough"
+    assert fragment_report.startswith("This node was reset by its watchdog."), "a partial line is recognized"
 
 
 def test_simulated_command_output_is_explained():
@@ -124,7 +128,9 @@ def test_simulated_command_output_is_explained():
         )
     session.cursor.move_to(session.timeline.position_at(7 * SECOND))
     earlier_lines = draw_status_commands(RenderContext(session, session.cursor_time_ns), 3, trees)
-    assert any("Quorate:          Yes" in part for line in earlier_lines for part, _ in line), "as it was at that time"
+    assert any("Quorate:          Yes" in part for line in earlier_lines for part, _ in line), (
+        "the output matches the cursor time"
+    )
     assert [report["findings"][-1]["kind"] for report in reports] == ["nothing_broke", "cause_outside_the_log"]
     assert reports[0]["headline"].startswith("The cluster itself is well: all 3 nodes are there")
     assert reports[1]["headline"].startswith(
@@ -164,7 +170,7 @@ def test_prose_around_status_output_does_not_affect_advice():
         run_totemviz(f"{prose}\n\n{isolated_status}").stdout
         for prose in (question, "The other two went to the scrap heap.")
     ]
-    assert reports[0] == reports[1], "whatever they say"
+    assert reports[0] == reports[1], "the prose must not matter"
     assert "delnode" not in run_totemviz(f"{question}\n\n{healthy_status}").stdout
 
 
@@ -196,7 +202,7 @@ def test_command_output_in_a_post_is_explained():
     ):
         report = " ".join(run_totemviz(post).stdout.split())
         assert expected in report
-        assert not report.startswith("Not yet."), "nobody asks for leave while something is broken"
+        assert not report.startswith("Not yet."), "a failure is not reported as a maintenance question"
 
 
 def test_node_without_qdevice_registration_is_reported():

@@ -117,7 +117,10 @@ def _format_rows() -> Iterator[str]:
                 + f" {min(results).after_s:g}–{max(results).after_s:g}" * (max(results).after_s > 0)
                 for node, results in enumerate(zip(*simulated, strict=True), 1)
             )
-            yield f"| {cluster} | {action.replace('0', 'device').replace('|', '╳')} | {real_text} | {' · '.join(ranges)} |"
+            yield (
+                f"| {cluster} | {action.replace('0', 'device').replace('|', '╳')} "
+                f"| {real_text} | {' · '.join(ranges)} |"
+            )
             cluster = ""
 
 

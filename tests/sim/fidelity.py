@@ -327,12 +327,31 @@ MEASUREMENTS = (
     ),
     Measurement("kill", "kill to ring of two", "s", 7.79, lambda: _rings("kill", 6)[0][0] - _kill_s()),
     Measurement("kill", "step of the ring sequence", "", 4, _ring_step),
-    Measurement("kill, restart, leave", "log lines in their order, three nodes", "", _count_recorded_lines("kill"),
-           lambda: _count_matching_lines("kill"), 1e-9),
-    Measurement("partition, heal", "log lines in their order, three nodes", "", _count_recorded_lines("partition"),
-           lambda: _count_matching_lines("partition"), 1e-9),
-    Measurement("restart", "start to ring of three", "ms", 170, lambda: (_rings("kill", 30)[-1][0] - 30) * 1e3, 0,
-           "mostly the time a real daemon needs to load"),
+    Measurement(
+        "kill, restart, leave",
+        "log lines in their order, three nodes",
+        "",
+        _count_recorded_lines("kill"),
+        lambda: _count_matching_lines("kill"),
+        1e-9,
+    ),
+    Measurement(
+        "partition, heal",
+        "log lines in their order, three nodes",
+        "",
+        _count_recorded_lines("partition"),
+        lambda: _count_matching_lines("partition"),
+        1e-9,
+    ),
+    Measurement(
+        "restart",
+        "start to ring of three",
+        "ms",
+        170,
+        lambda: (_rings("kill", 30)[-1][0] - 30) * 1e3,
+        0,
+        "mostly the time a real daemon needs to load",
+    ),
     Measurement(
         "partition",
         "cut to the minority's own ring",
@@ -340,37 +359,104 @@ MEASUREMENTS = (
         8.03,
         lambda: _rings("partition", 6, 3)[0][0] - _last_token_s("partition", 3, 5),
     ),
-    Measurement("partition", "heal to ring of three, at most", "s", 0.7, lambda: _rings("partition", 25)[-1][0] - 25, 0,
-           "until the next merge detect, once per hold: anything from 0 to 0.7"),
+    Measurement(
+        "partition",
+        "heal to ring of three, at most",
+        "s",
+        0.7,
+        lambda: _rings("partition", 25)[-1][0] - 25,
+        0,
+        "until the next merge detect, once per hold: anything from 0 to 0.7",
+    ),
     Measurement("50 ms delay", "rotation", "ms", 150, lambda: _gap_ms(_visits("50 ms delay", 1, 8)[:20])),
     Measurement("50 ms delay", "file written and renamed", "ms", 454, _write_ms, STATISTICAL),
     Measurement("stop 3.5 s", "new rings", "", 0, lambda: len(_rings("stop 3.5 s", 5))),
-    Measurement("stop 4 s", "SIGCONT to the same ring again", "ms", 1.3, lambda: _rejoin_after_sigcont_ms("stop 4 s", 4, 3), 0,
-           "the speed of the machine; no timer is waited for"),
-    Measurement("stop 5 s", "SIGCONT to the same ring again", "ms", 1.3, lambda: _rejoin_after_sigcont_ms("stop 5 s", 5, 3), 0,
-           "the speed of the machine; no timer is waited for"),
-    Measurement("stop 10 s", "stop to the ring without the node", "s", 8.0,
-           lambda: _rings("stop 10 s", 5)[0][0] - _stop_s()),
-    Measurement("stop 10 s", "SIGCONT to ring of three", "ms", 50, lambda: _rejoin_after_sigcont_ms("stop 10 s", 10, 3), 0.05),
-    Measurement("disk hangs, B restarts after 3 s", "hang to the ring of A and B", "s", 11.43,
-           lambda: _rings("disk hangs, B restarts after 3 s", 9, 2)[-1][0] - 5, 0.05),
-    Measurement("disk hangs, B restarts after 30 s", "hang to the ring of A and B", "s", 38.34,
-           lambda: _rings("disk hangs, B restarts after 30 s", 36, 2)[-1][0] - 5, 0.02),
-    Measurement("disk hangs where nobody wrote, B restarts",
-           "C's wait to the ring of A and B (in 13 of 28 real runs 8.0 s: two timers end together)", "s", 16.8,
-           _idle_disk_s, 0.02),
-    Measurement("disk hangs, HA", "hang to the first change that waits, median of 10", "s", 4.4,
-           lambda: _hung_median_s(ev.ProcessBlocked), 0, "chance: 0.9 to 7.7 s in ten real runs"),
+    Measurement(
+        "stop 4 s",
+        "SIGCONT to the same ring again",
+        "ms",
+        1.3,
+        lambda: _rejoin_after_sigcont_ms("stop 4 s", 4, 3),
+        0,
+        "the speed of the machine; no timer is waited for",
+    ),
+    Measurement(
+        "stop 5 s",
+        "SIGCONT to the same ring again",
+        "ms",
+        1.3,
+        lambda: _rejoin_after_sigcont_ms("stop 5 s", 5, 3),
+        0,
+        "the speed of the machine; no timer is waited for",
+    ),
+    Measurement(
+        "stop 10 s", "stop to the ring without the node", "s", 8.0, lambda: _rings("stop 10 s", 5)[0][0] - _stop_s()
+    ),
+    Measurement(
+        "stop 10 s", "SIGCONT to ring of three", "ms", 50, lambda: _rejoin_after_sigcont_ms("stop 10 s", 10, 3), 0.05
+    ),
+    Measurement(
+        "disk hangs, B restarts after 3 s",
+        "hang to the ring of A and B",
+        "s",
+        11.43,
+        lambda: _rings("disk hangs, B restarts after 3 s", 9, 2)[-1][0] - 5,
+        0.05,
+    ),
+    Measurement(
+        "disk hangs, B restarts after 30 s",
+        "hang to the ring of A and B",
+        "s",
+        38.34,
+        lambda: _rings("disk hangs, B restarts after 30 s", 36, 2)[-1][0] - 5,
+        0.02,
+    ),
+    Measurement(
+        "disk hangs where nobody wrote, B restarts",
+        "C's wait to the ring of A and B (in 13 of 28 real runs 8.0 s: two timers end together)",
+        "s",
+        16.8,
+        _idle_disk_s,
+        0.02,
+    ),
+    Measurement(
+        "disk hangs, HA",
+        "hang to the first change that waits, median of 10",
+        "s",
+        4.4,
+        lambda: _hung_median_s(ev.ProcessBlocked),
+        0,
+        "chance: 0.9 to 7.7 s in ten real runs",
+    ),
     Measurement("disk hangs, HA", "hang to reset, median of 10", "s", 69, lambda: _hung_median_s(ev.NodeFenced), 0.05),
-    Measurement("disk hangs, HA", "hang to the ring of two, median of 10", "s", 76,
-           lambda: _hung_median_s(MembershipInstalled, 1), 0.05),
-    Measurement("stop 5 s, then a backup", "SIGCONT to ring of three, median of 10", "s", 2.4, _back_after_backup_s, 0,
-           "chance: 2.0 to 2.9 s in four real runs, 11.5 s in one"),
+    Measurement(
+        "disk hangs, HA",
+        "hang to the ring of two, median of 10",
+        "s",
+        76,
+        lambda: _hung_median_s(MembershipInstalled, 1),
+        0.05,
+    ),
+    Measurement(
+        "stop 5 s, then a backup",
+        "SIGCONT to ring of three, median of 10",
+        "s",
+        2.4,
+        _back_after_backup_s,
+        0,
+        "chance: 2.0 to 2.9 s in four real runs, 11.5 s in one",
+    ),
     Measurement("stop 2 s, 5 nodes", "new rings", "", 0, lambda: len(_rings("stop 2 s, 5 nodes", 5))),
-    Measurement("stop 6 s, 5 nodes", "SIGCONT to the same five again", "ms", 0,
-           lambda: _rejoin_after_sigcont_ms("stop 6 s, 5 nodes", 6, 5), 0,
-           "below the resolution of the recording"),
-)  # fmt: skip
+    Measurement(
+        "stop 6 s, 5 nodes",
+        "SIGCONT to the same five again",
+        "ms",
+        0,
+        lambda: _rejoin_after_sigcont_ms("stop 6 s, 5 nodes", 6, 5),
+        0,
+        "below the resolution of the recording",
+    ),
+)
 
 
 def is_within_tolerance(measurement: Measurement, simulated: float) -> bool:
@@ -396,7 +482,8 @@ def format_table() -> str:
         tolerance = f"{measurement.tolerance:.0%}" if measurement.tolerance else f"not compared: {measurement.reason}"
         unit = f" {measurement.unit}" if measurement.unit else ""
         lines.append(
-            f"| {measurement.scenario} | {measurement.quantity} | {measurement.real:g}{unit} | {simulated:.4g}{unit} | {tolerance} |"
+            f"| {measurement.scenario} | {measurement.quantity} | {measurement.real:g}{unit} "
+            f"| {simulated:.4g}{unit} | {tolerance} |"
         )
     return "\n".join(lines) + "\n"
 

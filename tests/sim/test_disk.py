@@ -334,11 +334,11 @@ def test_writes_are_fast_until_they_wait_for_a_stalled_device():
     truncate, sync = DiskIo("truncate", "f", 0, 0), DiskIo("sync", "f", 0, 0)
     assert [disk.cost_ns(io, 0) for io in (frame, header, blob)] == [write_ns, write_ns, 3 * write_ns]
     disk.device.hang(0, until_ns=8_000_000_000)
-    assert disk.cost_ns(frame, 4_900_000_000) == write_ns, "until the journal commits"
+    assert disk.cost_ns(frame, 4_900_000_000) == write_ns, "writes are fast until the next journal commit"
     assert disk.cost_ns(frame, 5_000_000_000) == 3_000_000_000 + write_ns
     disk.device.hang(10_000_000_000, until_ns=14_000_000_000)
     assert disk.cost_ns(truncate, 11_000_000_000) == write_ns
-    assert disk.cost_ns(truncate, 11_000_000_000) == 3_000_000_000 + write_ns, "the second one always waits"
+    assert disk.cost_ns(truncate, 11_000_000_000) == 3_000_000_000 + write_ns, "a second file creation always blocks"
     assert disk.cost_ns(truncate, 15_000_000_000) == write_ns
     reference = make_disk()
     assert disk.cost_ns(sync, 16_000_000_000) == reference.cost_ns(sync, 0)

@@ -101,7 +101,7 @@ def test_stuck_sync_completes_only_after_repair() -> None:
     assert finished[0][0].time_ns > seconds(50)
     assert finished[0][1].took_ns == finished[0][0].time_ns - began.time_ns
     assert (1, 2) in {body.members for _, body in find_events(world.timeline, MembershipInstalled, 1, after_s=2)}
-    assert get_tree_rows(world, 1) == get_tree_rows(world, 3), "it came back and caught up"
+    assert get_tree_rows(world, 1) == get_tree_rows(world, 3), "node 3 has rejoined and synchronized"
 
 
 def test_hung_disk_blocks_pmxcfs_but_not_the_token() -> None:
@@ -158,8 +158,8 @@ def test_sigkill_does_not_end_a_disk_wait(model: HostModel) -> None:
     ]
     assert len(died) == 1
     assert died[0] >= seconds(8)
-    assert get_tree_rows(world, 1) == get_tree_rows(world, 3), "and its successor catches up"
-    assert world.hosts[3].daemon is not None, "corosync goes on, whichever thread it is on"
+    assert get_tree_rows(world, 1) == get_tree_rows(world, 3), "the new pmxcfs synchronizes"
+    assert world.hosts[3].daemon is not None, "corosync survives in both host models"
 
 
 def test_slow_disk_scales_latency_and_can_remove_the_node() -> None:

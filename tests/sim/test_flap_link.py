@@ -22,7 +22,7 @@ def test_node_with_flapping_nic_leaves_and_rejoins() -> None:
     timeline = run_cluster(40, cut, flap, network=NetworkSpec(log_link_changes=True)).timeline
     changes = [(event.time_ns // 10**9, link.cut) for event, link in find_events(timeline, LinkChanged, after_s=5)]
     assert sorted(set(changes)) == [(5, True), (9, False), (15, True), (19, False)]
-    assert len(changes) == 4 * 3, "the link that was cut by hand stays cut"
+    assert len(changes) == 4 * 3, "the link that was already cut stays cut"
     reduced_memberships = [
         ring for _, ring in find_events(timeline, MembershipInstalled, node=1, after_s=5) if ring.members == (1, 2)
     ]
@@ -53,7 +53,7 @@ def test_redundant_link_survives_a_switch_failure() -> None:
     lost = [
         event.time_ns / 1e9 for event, body in find_events(world.timeline, DatagramDropped) if body.kind == "orf_token"
     ]
-    assert 5 < max(lost) < 8, "then the tokens take the other link"
+    assert 5 < max(lost) < 8, "after failover, no more tokens are lost"
     knet = [
         (event.time_ns / 1e9, log) for event, log in find_events(world.timeline, Log, node=2) if "host: 3" in log.text
     ]

@@ -54,7 +54,7 @@ def find_crash_time_s() -> float:
         at_s = find_merge_time_s() - earlier_us * MICROSECOND
         if any("4/" in str(member) for member in run_with_crash_at(at_s).hosts[1].pmxcfs.dcdb.members):
             return at_s
-    raise AssertionError("no moment makes a ghost")
+    raise AssertionError("no crash time produces a ghost member")
 
 
 @pytest.mark.parametrize("faithful", [True, False])
@@ -66,5 +66,5 @@ def test_survivors_wait_for_a_ghost_member(faithful: bool) -> None:
         assert pmxcfs.quorate
         assert (GHOST in [member.nodeid for member in pmxcfs.dcdb.members]) is faithful
         assert pmxcfs.dcdb.mode.name == ("START_SYNC" if faithful else "SYNCED")
-    assert len(find_events(world.timeline, WriteFinished)) == (0 if faithful else 1), "the writer waits for ever"
+    assert len(find_events(world.timeline, WriteFinished)) == (0 if faithful else 1), "the write blocks forever"
     assert filter_unexpected(check(world.timeline, numbers=[103, 113, 114, 118, 119, 123, 126])) == []

@@ -34,4 +34,4 @@ def test_transcript_matches_golden_file(name: str) -> None:
     golden = GOLDEN / f"{name}.txt"
     if os.environ.get("UPDATE_GOLDEN"):
         golden.write_text(text, encoding="utf-8")
-    assert text == golden.read_text(encoding="utf-8"), f"{name} runs differently now; look at the difference"
+    assert text == golden.read_text(encoding="utf-8"), f"{name} no longer matches its golden transcript"

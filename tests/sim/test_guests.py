@@ -113,7 +113,9 @@ def test_power_loss_terminates_running_commands():
         do.StartNode(at=at(7), node=3),
         seconds=20,
     )
-    assert [result for result, _ in list_results(run)] == [None, None], "one slept, one waited"
+    assert [result for result, _ in list_results(run)] == [None, None], (
+        "one command was sleeping, and one was in a system call"
+    )
     cursor = Cursor(run.timeline)
     cursor.move_to(len(run.timeline))
     state = cursor.state
@@ -151,7 +153,7 @@ def test_lock_of_a_dead_node_blocks_until_it_expires():
         seconds=140,
     )
     assert [result for result, _ in list_results(run)] == [0, -110, 0]
-    assert round(list_results(run)[1][1]) == 10, "ten seconds of patience"
+    assert round(list_results(run)[1][1]) == 10, "the lock request times out after 10 s"
     assert run.hosts[1].pmxcfs.memdb.lookup("priv/lock/storage-ceph") is None
 
 
@@ -162,7 +164,7 @@ def test_guest_creation_fails_without_quorum():
 
 
 @pytest.mark.parametrize(
-    ("table", "words"),
+    ("table", "fragment"),
     [
         ('action = "create_guest"\nnode = 1\nvmid = 7', "7 is no VMID; use 100 to 999999999"),
         ('action = "create_guest"\nnode = 1\nkind = "xen"', "Invalid enum value 'xen'; totemviz run --actions"),
@@ -170,10 +172,10 @@ def test_guest_creation_fails_without_quorum():
         ('action = "migrate_guest"\nnode = 1\ntarget = 9', "there is no node 9"),
     ],
 )
-def test_invalid_guest_intervention_gives_one_line_error(tmp_path, table, words):
+def test_invalid_guest_intervention_gives_one_line_error(tmp_path, table, fragment):
     file = tmp_path / "s.toml"
     file.write_text(f"[[interventions]]\nat = '5s'\n{table}\n")
-    with pytest.raises(ScenarioError, match=words) as caught:
+    with pytest.raises(ScenarioError, match=fragment) as caught:
         load_scenario(file)
     assert "\n" not in str(caught.value)
     assert str(caught.value).startswith(str(file))

@@ -49,11 +49,11 @@ def list_quorum_changes(world: World, node: int, after_s: float = 0) -> list[tup
 HEARTBEAT_S = 8
 
 
-@pytest.mark.parametrize("story", load_recording())
-def test_qdevice_decisions_match_recordings(story: str) -> None:
+@pytest.mark.parametrize("case", load_recording())
+def test_qdevice_decisions_match_recordings(case: str) -> None:
     """Compare which nodes keep quorum, and when, with a tolerance of one heartbeat interval."""
-    simulations = [simulate_case(story, phase_s) for phase_s in PHASES_S[::2]]
-    for real, *simulated in zip(load_recording()[story], *simulations, strict=True):
+    simulations = [simulate_case(case, phase_s) for phase_s in PHASES_S[::2]]
+    for real, *simulated in zip(load_recording()[case], *simulations, strict=True):
         assert [verdict.quorate for verdict in real] == [verdict.quorate for verdict in simulated[0]]
         for verdict, *others in zip(real, *simulated, strict=True):
             assert min(others).after_s - HEARTBEAT_S < verdict.after_s < max(others).after_s + HEARTBEAT_S

@@ -116,7 +116,7 @@ def get_comparable_lines(case: str, node: str) -> tuple[list[str], list[str]]:
 
 
 @pytest.mark.parametrize(
-    ("story", "node"),
+    ("case", "node"),
     [
         ("kill", "pve1"),
         ("kill", "pve2"),
@@ -126,8 +126,8 @@ def get_comparable_lines(case: str, node: str) -> tuple[list[str], list[str]]:
         ("partition", "pve3"),
     ],
 )
-def test_simulated_log_matches_recording(story: str, node: str) -> None:
-    expected, actual = get_comparable_lines(story, node)
+def test_simulated_log_matches_recording(case: str, node: str) -> None:
+    expected, actual = get_comparable_lines(case, node)
     assert len(expected) >= 29
     if any("shut down" in line for line in expected):
         assert actual == expected

@@ -55,7 +55,7 @@ def test_paused_node_logs_how_long_it_was_not_scheduled(for_s: float, late_ms: f
     (match,) = matches
     assert float(match[2]) == pytest.approx(late_ms, abs=1)
     assert int(match[1]) == EPOCH_S * 1000 + round((STOP_S + for_s) * 1000)
-    assert get_log_lines(for_s, "pve2")[0] == match[0], "the first thing it does"
+    assert get_log_lines(for_s, "pve2")[0] == match[0], "this is the first message after SIGCONT"
     assert not any(NOT_SCHEDULED.fullmatch(line) for line in get_log_lines(for_s, "pve1"))
 
 
@@ -73,7 +73,7 @@ def test_five_second_pause_forms_a_membership_with_the_same_nodes() -> None:
     failed = [
         line for node in ("pve1", "pve3") for line in get_log_lines(5.0, node) if line.startswith("A processor failed")
     ]
-    assert failed, "the token was lost for those who run"
+    assert failed, "the running nodes report the token loss"
     installed = find_events(run_with_pause(5.0).timeline, MembershipInstalled, after_s=STOP_S)
     assert {body.members for _, body in installed} == {(1, 2, 3)}
     (formed,) = [line for line in get_log_lines(5.0, "pve1") if line.startswith("A new membership")]
@@ -103,7 +103,7 @@ def get_log_after_token_pause(offset_s: float, for_s: float) -> list[str]:
 def test_token_warning_is_logged_if_another_packet_is_queued_first(for_s: float, age_ms: int) -> None:
     """Match the lab, where a 3.5 s pause logged 3572 ms and a merge detect preceded the token."""
     order = get_log_after_token_pause(0.072, for_s)
-    assert NOT_SCHEDULED.fullmatch(order[0]), "the first thing it says"
+    assert NOT_SCHEDULED.fullmatch(order[0]), "this is the first message after SIGCONT"
     assert order[1] == f"Token has not been received in {age_ms} ms"
     assert (len(order) > 2 and order[2].startswith("A processor failed")) == (for_s > 3.65)
 
@@ -119,18 +119,18 @@ def test_queued_token_is_read_before_timers_expire(for_s: float) -> None:
 # Thresholds
 
 
-@pytest.mark.parametrize(("passed_ms", "said"), [(2919, False), (2920, False), (2921, True)])
-def test_threshold_of_the_scheduler_watch(passed_ms: int, said: bool) -> None:
+@pytest.mark.parametrize(("passed_ms", "is_logged"), [(2919, False), (2920, False), (2921, True)])
+def test_threshold_of_the_scheduler_watch(passed_ms: int, is_logged: bool) -> None:
     """Check the threshold of 80% of the token timeout since the timer last ran."""
     ran_s = LOADED_S + 5 * TICK_S
     stop = PauseProcess(at=seconds(ran_s + 0.5), node=2, duration=seconds(passed_ms / 1000 - 0.5))
     world = run_lab_cluster(ran_s + 4, stop)
     lines = [line.log.text for line in iter_log_lines(world.timeline) if "was not scheduled" in line.log.text]
-    assert [f"for {passed_ms}.0000 ms" in line for line in lines] == [True] * said
+    assert [f"for {passed_ms}.0000 ms" in line for line in lines] == [True] * is_logged
 
 
-@pytest.mark.parametrize(("age_ms", "said"), [(2736, False), (2738, True)])
-def test_threshold_of_the_token_age_warning(age_ms: int, said: bool) -> None:
+@pytest.mark.parametrize(("age_ms", "is_logged"), [(2736, False), (2738, True)])
+def test_threshold_of_the_token_age_warning(age_ms: int, is_logged: bool) -> None:
     """Check the threshold of 75% of the token timeout (2737 of 3650 ms) since the last token."""
     probe = run_lab_cluster(9)
     visit = next(event.time_ns for event, _ in find_events(probe.timeline, TokenReceived, node=1, after_s=6))
@@ -139,7 +139,7 @@ def test_threshold_of_the_token_age_warning(age_ms: int, said: bool) -> None:
     stop = PauseProcess(at=seconds(visit / 1e9 + 0.01), node=2, duration=seconds(wake_s - visit / 1e9 - 0.01))
     world = run_lab_cluster(12, stop)
     lines = [line.log.text for line in iter_log_lines(world.timeline) if line.node == "pve1" and line.time_ns >= visit]
-    assert ["Token has not been received in 2737 ms" in line for line in lines] == [True] * said
+    assert ["Token has not been received in 2737 ms" in line for line in lines] == [True] * is_logged
 
 
 def get_pause_messages_in_gather(stopped_ms: int) -> list[str]:
@@ -163,12 +163,12 @@ def get_pause_messages_in_gather(stopped_ms: int) -> list[str]:
     ]
 
 
-@pytest.mark.parametrize(("stopped_ms", "said"), [(1825, False), (1827, True)])
-def test_threshold_of_the_pause_detector(stopped_ms: int, said: bool) -> None:
+@pytest.mark.parametrize(("stopped_ms", "is_logged"), [(1825, False), (1827, True)])
+def test_threshold_of_the_pause_detector(stopped_ms: int, is_logged: bool) -> None:
     """Check the threshold of half the token timeout, which applies only if a join is read first."""
     assert [line.split(" for ")[1].split(",")[0] for line in get_pause_messages_in_gather(stopped_ms)] == [
         f"{stopped_ms} ms"
-    ] * said
+    ] * is_logged
 
 
 def test_queued_joins_are_flushed_after_a_pause() -> None:

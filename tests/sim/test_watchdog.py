@@ -68,10 +68,12 @@ def test_quorum_loss_loses_the_lock_and_fences_the_node(partitioned: World) -> N
     messages = get_log_lines(partitioned, "pve-ha-lrm")
     lost = "lost lock 'ha_agent_pve3_lock - cfs lock update failed - "
     reasons = ("Permission denied", "Device or resource busy", "Operation not permitted")
-    assert any(lost + reason in messages for reason in reasons), "all three are in recordings: it was on its way"
+    assert any(lost + reason in messages for reason in reasons), "real nodes log each of these for a renewal in flight"
     assert round(warned[0] - last, 3) == 51
     assert round(expired[0] - last, 3) == 61
-    assert fenced[0] - expired[0] == pytest.approx(11, abs=1e-6), "one more second until the process ends, then ten"
+    assert fenced[0] - expired[0] == pytest.approx(11, abs=1e-6), (
+        "watchdog-mux exits after 1 s, and the device fires 10 s later"
+    )
     assert len(fenced) == 1
 
 
@@ -111,7 +113,7 @@ def test_fenced_node_reboots_and_its_guest_is_recovered(partitioned: World) -> N
     assert after == ["wait_for_agent_lock"]
     moved = [event for event, _ in find_events(partitioned.timeline, ev.GuestStarted, after_s=fenced)]
     assert [event.node for event in moved] == [1]
-    assert 120 < moved[0].time_ns / 1e9 - 14 < 150, "from the last renewal of its lock"
+    assert 120 < moved[0].time_ns / 1e9 - 14 < 150, "measured from the last lock renewal"
 
 
 def test_55_second_hang_causes_a_warning_but_no_fencing() -> None:

@@ -82,7 +82,7 @@ def test_mkdir_rename_and_delete_reach_every_node() -> None:
         do.DeleteFile(at=seconds(8), node=1, path="nodes/pve3"),
     )
     results = [body.result for _, body in find_events(world.timeline, ev.WriteFinished)]
-    assert results == [22, 0, 0, 22, 0, -39], "a folder that is not empty stays"
+    assert results == [22, 0, 0, 22, 0, -39], "a nonempty directory can't be deleted"
     for host in world.hosts.values():
         assert host.pmxcfs is not None
         paths = {path for path, _ in host.pmxcfs.memdb.walk()}
@@ -99,8 +99,8 @@ def test_every_scenario_survives_a_toml_round_trip() -> None:
         assert parse_scenario(dump_scenario(scenario), "again") == scenario
 
 
-@pytest.mark.parametrize(("text", "line", "words"), INVALID_SCENARIOS)
-def test_invalid_scenario_gives_one_line_error(tmp_path: Path, text: str, line: int, words: str) -> None:
+@pytest.mark.parametrize(("text", "line", "fragment"), INVALID_SCENARIOS)
+def test_invalid_scenario_gives_one_line_error(tmp_path: Path, text: str, line: int, fragment: str) -> None:
     path = tmp_path / "bad.toml"
     path.write_text(text)
     with pytest.raises(ScenarioError) as caught:
@@ -108,7 +108,7 @@ def test_invalid_scenario_gives_one_line_error(tmp_path: Path, text: str, line: 
     message = str(caught.value)
     assert "\n" not in message
     assert message.startswith(f"{path}:{line}: "), message
-    assert words in message
+    assert fragment in message
 
 
 def test_default_cluster_has_proxmox_timeouts() -> None:

@@ -41,11 +41,17 @@ def find_placeholder_error(text: str, event_kinds: Mapping[str, str]) -> str:
         for name in names:
             if name not in event_kinds:
                 available = ", ".join(event_kinds) or "none"
-                return f"{{{kind}:{argument}}}: no check named {name!r} is met by then (there: {available}); give one that name"
+                return (
+                    f"{{{kind}:{argument}}}: no check named {name!r} is met by then "
+                    f"(there: {available}); give one that name"
+                )
         if kind == "value":
             fields = get_event_fields(BODY_BY_KIND[event_kinds[names[0]]])
             if argument.partition(".")[2] not in fields:
-                return f"{{{kind}:{argument}}}: {event_kinds[names[0]]} has {', '.join(fields)}; write {{value:{names[0]}.FIELD}}"
+                return (
+                    f"{{{kind}:{argument}}}: {event_kinds[names[0]]} has {', '.join(fields)}; "
+                    f"write {{value:{names[0]}.FIELD}}"
+                )
     return ""
 
 

@@ -63,7 +63,10 @@ def validate_lesson(lesson: Lesson) -> Iterator[str]:
                 wrong_run = restore_before_delay()
         complete_phase(wrong_run, correct=False)
         if wrong_run.progress_key == before:
-            yield f"{_format_step_label(wrong_run)}: cannot be done after wrong predictions, {IDLE_ACTION.duration} late, with another seed"
+            yield (
+                f"{_format_step_label(wrong_run)}: cannot be done after wrong predictions, "
+                f"{IDLE_ACTION.duration} late, with another seed"
+            )
             return
 
 
@@ -87,7 +90,10 @@ def _validate_phase(run: LessonRun) -> Iterator[str]:
         return
     if run.update():
         if step.saw is None:  # A step with an observation question doesn't need anything to happen.
-            yield f"{_format_step_label(run)}: is done before the learner does anything; ask for something that is not so already"
+            yield (
+                f"{_format_step_label(run)}: is done before the learner does anything; "
+                "ask for something that is not so already"
+            )
         return
     label, begin_ns, copy = _format_step_label(run), run.session.cursor_time_ns, run.snapshot()
     for number, near_miss in enumerate(step.near, start=1):

@@ -157,7 +157,10 @@ class LiveSession(Session):
         if not self.is_live:
             return "The pipe has ended: this is all there is."
         if behind_ns > BACKLOG_WARNING_NS:
-            return f"The ring is faster than this machine reads: what you see is {format_duration(behind_ns)} older than it could be."
+            return (
+                f"The ring is faster than this machine reads: "
+                f"what you see is {format_duration(behind_ns)} older than it could be."
+            )
         if silent_s > PIPE_SILENCE_S:
             return f"Nothing has come through the pipe for {silent_s:.0f} s: does tcpdump still run?"
         return self._format_overdue_warning()
@@ -177,7 +180,10 @@ class LiveSession(Session):
         message = f"No token for {(now_ns - token_ns) / SECOND:.1f} s"
         if not silent:
             return f"{message}."
-        return f"{message}, and nothing from {format_nodes(self.cursor.state, silent)} for {min(silent.values()) / SECOND:.1f} s."
+        return (
+            f"{message}, and nothing from {format_nodes(self.cursor.state, silent)} "
+            f"for {min(silent.values()) / SECOND:.1f} s."
+        )
 
     def save_job(self, path: Path) -> Job[None]:
         """Return a job that writes the timeline to a new gzip file, which `totemviz FILE` can open.
