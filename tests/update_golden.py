@@ -14,7 +14,7 @@ ROOT = Path(__file__).parents[1]
 PYTEST = ["-m", "pytest", "-q", "-n", "auto"]
 GENERATORS = {
     "golden": ([*PYTEST, "-k", "golden or sentences or report", "tests"], None),
-    "posts": (["-m", "tests.session.test_posts"], None),
+    "posts": (["-m", "tests.session.test_forum_posts"], None),
     "stories": (["-m", "tests.diagnosis.incident.test_golden_reports"], None),
     "screens": ([*PYTEST, "--snapshot-update", "tests/tui"], None),
     "pictures": (["-m", "tests.tui.pictures", "assets"], None),

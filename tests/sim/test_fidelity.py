@@ -7,10 +7,14 @@ import pytest
 from tests.sim.fidelity import MEASUREMENTS, TABLE_PATH, Measurement, format_table, is_within_tolerance
 
 
-@pytest.mark.parametrize("measurement", MEASUREMENTS, ids=lambda measurement: f"{measurement.scenario}: {measurement.quantity}")
+@pytest.mark.parametrize(
+    "measurement", MEASUREMENTS, ids=lambda measurement: f"{measurement.scenario}: {measurement.quantity}"
+)
 def test_measurement_is_within_tolerance(measurement: Measurement) -> None:
     simulated = measurement.measure()
-    assert is_within_tolerance(measurement, simulated), f"real {measurement.real:g} {measurement.unit}, simulated {simulated:g}"
+    assert is_within_tolerance(measurement, simulated), (
+        f"real {measurement.real:g} {measurement.unit}, simulated {simulated:g}"
+    )
 
 
 def test_published_table_is_up_to_date() -> None:

@@ -15,7 +15,7 @@ from totemviz.export.transcript import TranscriptFilter, format_transcript
 from totemviz.logcatalog.matcher import find_template
 from totemviz.totem.effects import Log, LogLevel
 
-EVENT_FILTERS = tomllib.loads((GOLDEN / "kinds.toml").read_text(encoding="utf-8"))
+EVENT_FILTERS = tomllib.loads((GOLDEN / "event_filters.toml").read_text(encoding="utf-8"))
 
 
 @pytest.mark.parametrize("name", sorted(path.stem for path in SCENARIOS.glob("*.toml")))

@@ -32,7 +32,7 @@ from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
 
 DATA = Path(__file__).parent / "data"
-INVALID_SCENARIOS = tomllib.loads((DATA / "scenarios-refused.toml").read_text(encoding="utf-8"))["refused"]
+INVALID_SCENARIOS = tomllib.loads((DATA / "invalid-scenarios.toml").read_text(encoding="utf-8"))["refused"]
 
 
 def run_in_subprocess(name: str, cwd: Path, hash_seed: str) -> str:

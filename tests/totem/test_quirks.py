@@ -1,6 +1,6 @@
 """Tests for the `failing_node_expels_itself` quirk.
 
-`tests/sim/test_paper.py` has a run for every quirk.
+`tests/sim/test_paper_differences.py` has a run for every quirk.
 """
 
 from __future__ import annotations

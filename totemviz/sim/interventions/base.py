@@ -17,7 +17,7 @@ from totemviz.units import Duration
 if TYPE_CHECKING:
     from totemviz.sim.interventions.target import InterventionTarget
 
-_DESCRIPTIONS = tomllib.loads(Path(__file__).with_name("texts.toml").read_text(encoding="utf-8"))
+_DESCRIPTIONS = tomllib.loads(Path(__file__).with_name("descriptions.toml").read_text(encoding="utf-8"))
 
 FieldError: TypeAlias = tuple[str, str] | None
 """The name of an invalid field and an error message, or None if there is no error."""

@@ -1,6 +1,6 @@
 """Tests for `explain` on forum posts that mix prose, logs, configuration, and command output.
 
-Run `python -m tests.session.test_posts` to update the expected reports.
+Run `python -m tests.session.test_forum_posts` to update the expected reports.
 """
 
 from __future__ import annotations

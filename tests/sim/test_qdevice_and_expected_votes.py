@@ -14,7 +14,7 @@ from totemviz.sim.world import World
 from totemviz.trace.events import NodeFenced, ToolAnswered
 
 from tests.interop.qdevice_recorder import build_conf, load_recording  # isort: skip
-from tests.sim.device import PHASES_S, simulate_case
+from tests.sim.qdevice_cases import PHASES_S, simulate_case
 from tests.sim.runs import find_events, seconds
 
 

@@ -1,6 +1,6 @@
 """Simulated versions of the QDevice failure cases in `tests.interop.qdevice_recorder`.
 
-Run `python -m tests.sim.device` to print the real and simulated results as a table. A real failure occurs at a random
+Run `python -m tests.sim.qdevice_cases` to print the real and simulated results as a table. A real failure occurs at a random
 point in the heartbeat interval, so each case is simulated at several points.
 """
 
@@ -91,10 +91,12 @@ def simulate_case(case: str, phase_s: int) -> list[list[QuorumOutcome]]:
 INTRODUCTION = """
 ## The quorum device
 
-Who has quorum after something failed, and how many seconds later the node was told, at the default timeouts. Real:
-corosync 3.1.7, corosync-qdevice and corosync-qnetd 3.0.3 (`python -m tests.interop.qdevice_recorder`). `1 device ╳ 2`: all lines
-between these two sides are cut; `expect 1`: `pvecm expected 1` on node 1, which gives it nothing beside a device.
-Where in its heartbeat a node was is chance, so the simulated ones are given from … to (`python -m tests.sim.device`).
+This table shows which nodes have quorum after a failure, and how many seconds later each node learned the result, with
+the default timeouts. The real values are from corosync 3.1.7 with corosync-qdevice and corosync-qnetd 3.0.3
+(`python -m tests.interop.qdevice_recorder`). `1 device ╳ 2` means that all links between the two sides are cut.
+`expect 1` means `pvecm expected 1` on node 1, which has no effect in a cluster with a QDevice. The delay depends on
+when in the heartbeat interval the failure occurs, so the simulated values are ranges
+(`python -m tests.sim.qdevice_cases`).
 
 | nodes, algorithm | what fails | real | simulated |
 |---|---|---|---|

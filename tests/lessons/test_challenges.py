@@ -28,7 +28,7 @@ from totemviz.units import SECOND
 
 THREE_AM = find_lesson("three-am")
 
-_TABLES = tomllib.loads(Path(__file__).with_name("nights.toml").read_text(encoding="utf-8"))
+_TABLES = tomllib.loads((Path(__file__).parent / "data" / "challenge_expectations.toml").read_text(encoding="utf-8"))
 EXPECTED_FINDINGS, EXPECTED_CHAINS = _TABLES["findings"], _TABLES["chains"]
 """The finding that `explain` must report for each challenge, and how some causal chains start and end."""
 

@@ -25,7 +25,7 @@ from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
 from totemviz.units import SECOND, Duration
 
-from .test_format import VALID_LESSON
+from .test_schema import VALID_LESSON
 
 NODES = (ev.NodeInfo(1, "pve1"), ev.NodeInfo(2, "pve2"))
 

@@ -12,8 +12,9 @@ from totemviz.lessons.placeholders import PLACEHOLDER_PATTERN
 from totemviz.lessons.resources import find_lessons_dir
 from totemviz.lessons.schema import LessonError, parse_lesson
 
-VALID_LESSON = Path(__file__).with_name("two.toml").read_text(encoding="utf-8")
-INVALID_EDITS = tomllib.loads(Path(__file__).with_name("refused.toml").read_text(encoding="utf-8"))["refused"]
+DATA = Path(__file__).parent / "data"
+VALID_LESSON = (DATA / "valid_lesson.toml").read_text(encoding="utf-8")
+INVALID_EDITS = tomllib.loads((DATA / "invalid_lesson_edits.toml").read_text(encoding="utf-8"))["refused"]
 CHOICES = VALID_LESSON[VALID_LESSON.index("[[steps.predict.choices]]") :]
 
 
