@@ -1,7 +1,7 @@
 """Simulated versions of the QDevice failure cases in `tests.interop.qdevice_recorder`.
 
-Run `python -m tests.sim.qdevice_cases` to print the real and simulated results as a table. A real failure occurs at a random
-point in the heartbeat interval, so each case is simulated at several points.
+Run `python -m tests.sim.qdevice_cases` to print the real and simulated results as a table. A real failure occurs at a
+random point in the heartbeat interval, so each case is simulated at several points.
 """
 
 from __future__ import annotations
