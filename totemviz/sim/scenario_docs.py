@@ -70,7 +70,7 @@ def _render_struct(name: str, struct_type: type[msgspec.Struct], skip: tuple[str
         if field.name not in skip and _is_simple_field(field)
     ]
     yield from _wrap_paragraph(", ".join(field.replace(" ", _NONBREAKING_SPACE) for field in fields), "    ")
-    for base in reversed(struct_type.__mro__):
+    for base in struct_type.__mro__:
         if issubclass(base, msgspec.Struct) and base not in (msgspec.Struct, Intervention):
             for paragraph in (inspect.getdoc(base) or "").split("\n\n"):
                 yield from _wrap_paragraph(paragraph, "      ")

@@ -19,7 +19,7 @@ _DISK_CREATION_TIME = Duration(200 * MS)
 
 
 class GuestIntervention(Intervention, frozen=True, kw_only=True):
-    """A command that runs on `node` and applies to the guest `vmid`."""
+    """The command runs on `node`, and `vmid` selects the guest."""
 
     node: int
     vmid: int = 100

@@ -35,7 +35,7 @@ def change_links(
 
 
 class LinkIntervention(Intervention, frozen=True, kw_only=True):
-    """A change to the links from `source` to `target`, where 0 selects all nodes."""
+    """`source` and `target` select the links to change. 0 selects all nodes."""
 
     zero_means_all_nodes = True
     source: int = 0
@@ -169,7 +169,7 @@ class FlapLink(Intervention, frozen=True, kw_only=True, tag="flap_link"):
 
 
 class PacketIntervention(Intervention, frozen=True, kw_only=True):
-    """A change to one packet that is in flight to `target`, where 0 selects all nodes.
+    """`target` selects the destination of the packet, which must be in flight. 0 selects all nodes.
 
     The packet is the last one of its `kind`, such as `mcast` or `orf_token`, or the one that was sent by the event with
     the ID `sent_event`. Copies that have already arrived aren't affected.
@@ -192,7 +192,7 @@ class PacketIntervention(Intervention, frozen=True, kw_only=True):
 
 
 class DropPacket(PacketIntervention, frozen=True, kw_only=True, tag="drop_packet"):
-    """Drop the packet."""
+    """Drop a packet."""
 
     def apply(self, world: InterventionTarget, event: int) -> None:
         for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):
@@ -202,7 +202,7 @@ class DropPacket(PacketIntervention, frozen=True, kw_only=True, tag="drop_packet
 
 
 class DelayPacket(PacketIntervention, frozen=True, kw_only=True, tag="delay_packet"):
-    """Delay the packet by `duration`. Later packets can overtake it."""
+    """Delay a packet by `duration`. Later packets can overtake it."""
 
     duration: Duration
 
@@ -214,7 +214,7 @@ class DelayPacket(PacketIntervention, frozen=True, kw_only=True, tag="delay_pack
 
 
 class DuplicatePacket(PacketIntervention, frozen=True, kw_only=True, tag="duplicate_packet"):
-    """Deliver the packet twice, with the second copy arriving `duration` after the first."""
+    """Deliver a packet twice, with the second copy arriving `duration` after the first."""
 
     duration: Duration = Duration(50 * US)
 
@@ -224,7 +224,7 @@ class DuplicatePacket(PacketIntervention, frozen=True, kw_only=True, tag="duplic
 
 
 class ReorderPacket(PacketIntervention, frozen=True, kw_only=True, tag="reorder_packet"):
-    """Hold the packet until the next packet on the same link has overtaken it."""
+    """Hold a packet until the next packet on the same link has overtaken it."""
 
     def apply(self, world: InterventionTarget, event: int) -> None:
         for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):
