@@ -5,10 +5,10 @@ import gc
 from functools import cache
 
 import pytest
-from hypothesis import settings
+from hypothesis import HealthCheck, settings
 
-# Disable deadlines, because they depend on machine load. Benchmarks cover speed.
-settings.register_profile("patient", deadline=None, max_examples=50)
+# Disable the deadline and the speed check, because they depend on machine load. Benchmarks cover speed.
+settings.register_profile("patient", deadline=None, suppress_health_check=[HealthCheck.too_slow], max_examples=50)
 settings.load_profile("patient")
 
 # Use the app's thresholds. With the defaults, garbage collection takes 10% of the time.
@@ -16,7 +16,7 @@ gc.set_threshold(200_000, 20, 100)
 
 
 @pytest.fixture(scope="session", autouse=True)
-def styles_read_once():
+def cache_stylesheets():
     """Cache parsed stylesheets, because Textual would parse the same CSS for hundreds of apps."""
     from textual.css.stylesheet import Stylesheet
 
@@ -52,7 +52,7 @@ async def wait_for_idle_loop(min_sleep=0.0, max_sleep=1.0):
 
 
 @pytest.fixture(scope="session", autouse=True)
-def no_waiting():
+def skip_fixed_delays():
     """Replace Textual's fixed delays (40 ms per key, 60 frames per second) with a wait for idleness."""
     from textual import app, pilot, screen
 

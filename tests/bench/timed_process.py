@@ -50,5 +50,5 @@ class TimedPtyProcess(pty_process.PtyProcess):
         """Quit the app with `q` and close the terminal."""
         if self.status is None:
             os.write(self._file, b"q")
-            self.wait_for_exit(TIMEOUT_S)
+            self.wait_for_exit()
         super().close()

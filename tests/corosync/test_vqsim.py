@@ -30,8 +30,13 @@ from totemviz.corosync.votequorum import LAST_MAN_STANDING_TIMER
 from totemviz.totem.effects import CancelTimer, SetTimer
 
 STATUS_LINE = re.compile(r"[0-9]+:([0-9]+): q=([01]) ring=\[\S+\] nodes=\[([0-9 ]+)\]")
+END_OF_REPORT = "#autofence:"
+THREAD_STATE = re.compile(r"(?:State|ctxt_switches):\s+(\w+)")
 UNSHARE_COMMAND = ["unshare", "--mount", "--map-root-user"]
-TIMEOUT_S = 4.0
+HANG_TIMEOUT_S = 120.0
+"""The time after which a wait fails. It only ends a test that would otherwise hang."""
+
+POLL_INTERVAL_S = 0.02
 
 
 def _skip_reason() -> str:
@@ -72,7 +77,6 @@ class Vqsim:
             stderr=subprocess.STDOUT,
             start_new_session=True,
         )
-        self.verdicts: QuorumByNode = {}
 
     def send_command(self, command: str) -> None:
         assert self.process.stdin is not None
@@ -81,24 +85,47 @@ class Vqsim:
 
     def wait_for(self, expected: QuorumByNode) -> QuorumByNode:
         """Poll until the nodes report `expected` or the timeout expires, and return the last report."""
-        end = time.monotonic() + TIMEOUT_S
-        while time.monotonic() < end:
-            self._read(0.1)
-            seen = {node: verdict for node, verdict in self.verdicts.items() if node in expected}
-            if seen == expected:
-                break
+        deadline_s = time.monotonic() + HANG_TIMEOUT_S
+        while True:
+            self.wait_until_idle()
             self.send_command("show")
-        return seen
+            self.wait_until_idle()
+            report = self._read_report()
+            if report == expected or time.monotonic() > deadline_s:
+                return report
 
-    def _read(self, wait_s: float) -> None:
+    def wait_until_idle(self) -> None:
+        """Wait until all vqsim processes are asleep, so that no message between the nodes is still pending."""
+        deadline_s = time.monotonic() + HANG_TIMEOUT_S
+        previous, current = None, self._read_thread_states()
+        while current != previous or any(not state.startswith("S") for state in current):
+            assert time.monotonic() < deadline_s, current
+            time.sleep(POLL_INTERVAL_S)
+            previous, current = current, self._read_thread_states()
+
+    def _read_thread_states(self) -> list[str]:
+        """Return the scheduler state and the context switch counts of each thread of vqsim and its nodes."""
+        states, pids = [], [str(self.process.pid)]
+        while pids:
+            try:
+                for thread in Path(f"/proc/{pids.pop()}/task").iterdir():
+                    pids += (thread / "children").read_text().split()
+                    states.append(" ".join(THREAD_STATE.findall((thread / "status").read_text())))
+            except OSError:
+                states.append("exiting")
+        return states
+
+    def _read_report(self) -> QuorumByNode:
+        """Read all pending output, and return the last complete status report in it, or {} if there is none."""
         assert self.process.stdout is not None
-        while select.select([self.process.stdout], [], [], wait_s)[0]:
-            chunk = self.process.stdout.read1(65536)  # type: ignore[attr-defined]
-            if not chunk:
-                return
-            for match in STATUS_LINE.finditer(chunk.decode(errors="replace")):
-                members = tuple(sorted(map(int, match[3].split())))
-                self.verdicts[int(match[1])] = (members, match[2] == "1")
+        output = b""
+        while select.select([self.process.stdout], [], [], 0)[0]:
+            chunk = os.read(self.process.stdout.fileno(), 65536)
+            assert chunk, f"vqsim exited: {output!r}"
+            output += chunk
+        reports = output.decode(errors="replace").split(END_OF_REPORT)[:-1]
+        lines = STATUS_LINE.findall(reports[-1] if reports else "")
+        return {int(node): (tuple(sorted(map(int, members.split()))), flag == "1") for node, flag, members in lines}
 
     def close(self) -> None:
         os.killpg(self.process.pid, signal.SIGKILL)  # vqsim starts a process for each node.
@@ -232,6 +259,7 @@ def test_quorum_matches_corosync_vqsim(case: dict[str, Any], tmp_path: Path) -> 
     try:
         for command, _ in case["steps"]:
             if command.startswith("wait"):
+                # vqsim is idle, so its real timers are already running. A longer sleep wouldn't change the result.
                 time.sleep(float(command.split()[1]))
             elif command != "start":
                 vqsim.send_command(command)

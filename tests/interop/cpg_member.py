@@ -15,10 +15,11 @@ BURST_INTERVAL_S, BURST_SIZE = 0.05, 10
 
 
 class CpgMember:
-    """A group member that prints one line for each new ring and each delivered message."""
+    """A group member that prints one line for each new ring, for each delivered message, and when it has joined."""
 
     def __init__(self) -> None:
         self._sent_count = 0
+        self._has_joined = False
         self._is_sending = False
         self._next_s = 0.0
 
@@ -26,6 +27,9 @@ class CpgMember:
         print("ring", ring_id, *sorted(members), flush=True)
 
     def on_group_change(self, size: int) -> None:
+        if not self._has_joined:
+            self._has_joined = True
+            print("joined", flush=True)
         self._is_sending = self._is_sending or size == MIN_GROUP_SIZE
 
     def on_message(self, nodeid: int, message: bytes) -> None:

@@ -98,8 +98,14 @@ class NodeProcess:
             self.process = subprocess.Popen(command, stdout=output, stderr=log)
 
     def read_last_ring(self) -> tuple[str, int]:
-        """Return the members of the node's latest ring, and the number of messages delivered in it."""
-        _, _, last = self.file.read_text().rpartition("ring ")
+        """Return the members of the node's latest ring, and the number of messages delivered in it.
+
+        The members are "" until the node's client has joined the CPG group.
+        """
+        text = self.file.read_text()
+        if "joined\n" not in text:
+            return "", 0
+        _, _, last = text.replace("joined\n", "").rpartition("ring ")
         line, _, messages = last.partition("\n")
         return line.partition(" ")[2], messages.count("\n")
 

@@ -11,6 +11,9 @@ import pytest
 
 QNETD_HOST_NUMBER = 99
 """The last octet of the QNetd host's address in a test network."""
+HANG_TIMEOUT_S = 900
+"""The time after which a command is killed. It only ends a test that would otherwise hang."""
+
 REQUIRED_TOOLS = "corosync", "corosync-qdevice", "corosync-qnetd", "ip", "setpriv", "unshare"
 UNSHARE_COMMAND = [
     *("setpriv", "--pdeathsig", "KILL", "unshare", "--map-root-user", "--net", "--mount", "--pid", "--mount-proc"),
@@ -18,7 +21,7 @@ UNSHARE_COMMAND = [
 ]
 
 
-def run_in_namespaces(module: str, directory: Path, timeout_s: float) -> str:
+def run_in_namespaces(module: str, directory: Path) -> str:
     """Run `python -m module directory` in new namespaces and return its output.
 
     The test is skipped if corosync or user namespaces aren't available.
@@ -30,4 +33,6 @@ def run_in_namespaces(module: str, directory: Path, timeout_s: float) -> str:
         pytest.skip(f"no namespaces here: {error.strip()}")
     command = [*UNSHARE_COMMAND, sys.executable, "-m", module, directory]
     root = Path(__file__).parents[2]
-    return subprocess.run(command, check=True, timeout=timeout_s, cwd=root, stdout=subprocess.PIPE, text=True).stdout
+    return subprocess.run(
+        command, check=True, timeout=HANG_TIMEOUT_S, cwd=root, stdout=subprocess.PIPE, text=True
+    ).stdout

@@ -51,7 +51,7 @@ SCENARIOS = """
 2 ffsplit: 1 0 | 2
 2 ffsplit: 1 | 2 0
 2 ffsplit: 1 | 2
-2 ffsplit: 1 | 0, 1 | 2, mend 1
+2 ffsplit: 1 | 0, 1 | 2, heal 1
 2 ffsplit: 1 | 0, off 2
 2 lms: off 2
 2 lms: 1 | 2
@@ -134,7 +134,7 @@ class QdeviceCluster:
                 check=False,
             )
             self.machines[0] = self._start(0)
-        elif action.startswith("mend"):
+        elif action.startswith("heal"):
             subprocess.run(["nft", f"delete table bridge {self.name}wall{action.split()[1]}"], check=True)
         elif action.startswith(("stop", "expect")):
             daemon = subprocess.check_output(

@@ -54,12 +54,15 @@ class DaemonHost:
             self.process = subprocess.Popen([*inside, TMPFS_SETUP + command, conf], stdout=log, stderr=log)
 
     def has_ring(self, members: int, device: bool) -> bool:
-        """Return whether the latest ring has `members` members and, if `device` is true, the QDevice votes."""
+        """Return whether a ring of `members` nodes has finished syncing and, if `device` is true, the QDevice votes.
+
+        The nodes exchange their votes during the sync, so their quorum is final when the sync has completed.
+        """
         log_text = self.log.read_text()
         assert self.process.poll() is None, f"corosync ended: {log_text[-300:]}"
-        return re.findall(r"Members\[(\d+)\]", log_text)[-1:] == [str(members)] and (
-            not device or "device votes" in log_text
-        )
+        latest_ring = log_text.rpartition("A new membership")[2]
+        is_synced = f"Members[{members}]" in latest_ring and "Completed service synchronization" in latest_ring
+        return is_synced and (not device or "device votes" in log_text)
 
     def has_quorum(self) -> bool:
         return re.findall(r"within the (primary|non-primary)", self.log.read_text())[-1:] == ["primary"]
@@ -67,11 +70,7 @@ class DaemonHost:
 
 def wait_and_check_quorum(nodes: list[DaemonHost], device: bool) -> bool:
     """Wait until the nodes have formed a ring and exchanged their votes, and return whether it is quorate."""
-    until = time.monotonic() + 90
-    stable_polls = 0
-    while stable_polls < 5:
-        assert time.monotonic() < until, f"{nodes[0].log}: no ring of {len(nodes)}"
-        stable_polls = stable_polls + 1 if all(node.has_ring(len(nodes), device) for node in nodes) else 0
+    while not all(node.has_ring(len(nodes), device) for node in nodes):
         time.sleep(0.1)
     return any(node.has_quorum() for node in nodes)
 

@@ -34,20 +34,20 @@ def format_results_table() -> str:
     """Return the results as a Markdown document."""
     results = load_results()
     lines = [
-        "# Recipes, played on real daemons",
+        "# Runbook test results",
         "",
-        "What totemviz tells an admin to type is typed here, on clusters of real corosync, pmxcfs, `pvecm`,",
-        "`ha-manager` and HA daemons, with guests that run. `pytest tests/interop -k NAME` plays one;",
-        "[tests/interop/situations](../tests/interop/situations) says what must be true afterwards, and",
-        "[totemviz/recipes](../totemviz/recipes) has the texts.",
+        "Every command that a runbook recommends is tested on clusters that run the real corosync, pmxcfs, `pvecm`,",
+        "`ha-manager`, and HA daemons, with running guests. To run one test, use `pytest tests/interop -k NAME`.",
+        "The expected outcomes are in [tests/interop/situations](../tests/interop/situations), and the runbooks are in",
+        "[totemviz/diagnosis/runbooks](../totemviz/diagnosis/runbooks).",
         "",
-        f"Played on {', and '.join(sorted({result.on for result in results.values()}))}.",
+        f"Tested with {', and '.join(sorted({result.on for result in results.values()}))}.",
     ]
     for file in sorted(SITUATIONS_DIR.glob("*.toml")):
-        lines += ["", "| recipe | situation | result |", "|---|---|---|"]
+        lines += ["", "| Runbook | Situation | Result |", "|---|---|---|"]
         for name in tomllib.loads(file.read_text(encoding="utf-8")):
             situation, result = load_situations()[name], results.get(name)
-            verdict = result.verdict if result else "not played yet"
+            verdict = result.verdict if result else "not tested yet"
             lines.append(f"| `{'`, `'.join(situation.recipe.split())}` | {situation.title} | {verdict} |")
     return "\n".join(lines) + "\n"
 

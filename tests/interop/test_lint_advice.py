@@ -106,7 +106,7 @@ def test_real_corosync_accepts_original_and_fixed_files(tmp_path: Path) -> None:
     names = [name for name, text in texts.items() if not parse_leniently(text, name)[1]]
     for number, name in enumerate(names):
         (tmp_path / f"{number}.conf").write_text(texts[name])
-    rejected = run_in_namespaces("tests.interop.validate_confs", tmp_path, 100).splitlines()
+    rejected = run_in_namespaces("tests.interop.validate_confs", tmp_path).splitlines()
     assert not {names[int(line.split()[0])]: line for line in rejected}
 
 
@@ -126,7 +126,7 @@ def test_real_corosync_rejects_same_files_as_parser(tmp_path: Path) -> None:
         except ConfError:
             ours.add(str(number))
     rejected = dict(
-        line.split(" ", 1) for line in run_in_namespaces("tests.interop.validate_confs", tmp_path, 100).splitlines()
+        line.split(" ", 1) for line in run_in_namespaces("tests.interop.validate_confs", tmp_path).splitlines()
     )
     assert len(ours) > 30
     assert rejected.keys() == ours, [rejected.get(name) for name in rejected.keys() ^ ours]
@@ -156,7 +156,7 @@ def test_real_daemons_have_predicted_quorum(tmp_path: Path) -> None:
     for number, (_, after) in enumerate(cases.values()):
         (tmp_path / f"{number}.conf").write_text(build_test_conf(after))
     answers = dict(
-        line.split(" ", 1) for line in run_in_namespaces("tests.interop.quorum_probe", tmp_path, 300).splitlines()
+        line.split(" ", 1) for line in run_in_namespaces("tests.interop.quorum_probe", tmp_path).splitlines()
     )
     for number, (name, after) in enumerate(cases.values()):
         trials = {trial.isolated: trial.others_quorate for trial in simulate_failures(after)}

@@ -18,21 +18,21 @@ class RingHistory(NamedTuple):
 
 
 def read_ring_histories(file: Path) -> dict[str, RingHistory]:
-    """Return a node's history by ring ID, except for the first ring, in which it joined the group late."""
+    """Return a node's history by ring ID, for the rings that began after the node joined the CPG group."""
     rings: list[tuple[str, str, list[str]]] = []
-    for line in file.read_text().splitlines():
+    for line in file.read_text().partition("joined\n")[2].splitlines():
         kind, identifier, rest = line.split(maxsplit=2)
         if kind == "ring":
             rings.append((identifier, rest, []))
-        else:
+        elif rings:
             rings[-1][2].append(f"{identifier} {rest}")
     rings.append(("", "", []))
-    return {ring: RingHistory(members, messages, after[0]) for (ring, members, messages), after in pairwise(rings[1:])}
+    return {ring: RingHistory(members, messages, after[0]) for (ring, members, messages), after in pairwise(rings)}
 
 
 def test_totemviz_node_agrees_with_real_nodes(tmp_path: Path) -> None:
     """Compare memberships and message order while nodes join, lose power, return, and leave."""
-    run_in_namespaces("tests.interop.mixed_ring", tmp_path, 100)
+    run_in_namespaces("tests.interop.mixed_ring", tmp_path)
     ours, *real = (
         read_ring_histories(tmp_path / f"{incarnation}.txt")
         for incarnation in ("node2-1", "node1-1", "node1-2", "node3-1")
@@ -43,10 +43,10 @@ def test_totemviz_node_agrees_with_real_nodes(tmp_path: Path) -> None:
             our_ring, their_ring = ours[ring], theirs[ring]
             assert our_ring.members == their_ring.members
             together = our_ring.next_ring == their_ring.next_ring
-            # One of the nodes stopped in this ring.
+            # If one of the nodes stopped in this ring, its messages are a prefix of the other node's messages.
             size = None if together else min(len(our_ring.messages), len(their_ring.messages))
             assert our_ring.messages[:size] == their_ring.messages[:size]
             compared[ring] = max(compared.get(ring, 0), len(our_ring.messages[:size]))
-    print(f"at our node and at real ones the same: {len(compared)} rings, {sum(compared.values())} messages in order")
+    print(f"The nodes agree on {len(compared)} rings and on the order of {sum(compared.values())} messages.")
     assert len(compared) >= 3
     assert sum(compared.values()) >= 600

@@ -29,105 +29,115 @@ class AdvisedCommand(NamedTuple):
 ADVISED_COMMANDS = (
     AdvisedCommand(
         "journalctl --since yesterday -o short-iso-precise",
-        "all that this machine logged, over every boot since then",
+        "Shows all messages since then, across boots",
         "journalctl(1)",
         "systemd 234",
     ),
     AdvisedCommand(
-        "journalctl --file FILE -o short-iso-precise", "a copied journal as text", "journalctl(1)", "systemd 234"
+        "journalctl --file FILE -o short-iso-precise",
+        "Converts a copied journal file to text",
+        "journalctl(1)",
+        "systemd 234",
     ),
-    AdvisedCommand("journalctl -t kernel", "the kernel's lines of all boots", "journalctl(1)"),
-    AdvisedCommand("journalctl --since TIME --until TIME", "what was logged then", "journalctl(1)"),
-    AdvisedCommand("journalctl -b -1 -n 50", "how the boot before this one ended", "journalctl(1)"),
-    AdvisedCommand("journalctl --no-pager -n 300", "the last lines, to be copied", "journalctl(1)"),
+    AdvisedCommand("journalctl -t kernel", "Shows the kernel messages of all boots", "journalctl(1)"),
+    AdvisedCommand("journalctl --since TIME --until TIME", "Shows the messages in a time range", "journalctl(1)"),
+    AdvisedCommand("journalctl -b -1 -n 50", "Shows how the previous boot ended", "journalctl(1)"),
+    AdvisedCommand("journalctl --no-pager -n 300", "Prints the latest messages for copying", "journalctl(1)"),
     AdvisedCommand(
-        "journalctl --no-pager -b -1 -n 300", "the last lines before a reboot, to be copied", "journalctl(1)"
+        "journalctl --no-pager -b -1 -n 300", "Prints the last messages before a reboot for copying", "journalctl(1)"
     ),
-    AdvisedCommand("journalctl -b -u corosync -u pve-cluster", "both daemons since this boot", "pve-docs: pvecm.adoc"),
-    AdvisedCommand("journalctl -b -u SERVICE", "one service since this boot", "journalctl(1)"),
-    AdvisedCommand("pvecm status", "votes, quorum and members, as this node sees them", "pve-docs: pvecm.adoc"),
-    AdvisedCommand("pvecm nodes", "the members by name, as this node sees them", "pve-docs: pvecm.adoc"),
+    AdvisedCommand(
+        "journalctl -b -u corosync -u pve-cluster",
+        "Shows the messages of both daemons since boot",
+        "pve-docs: pvecm.adoc",
+    ),
+    AdvisedCommand("journalctl -b -u SERVICE", "Shows the messages of one service since boot", "journalctl(1)"),
+    AdvisedCommand("pvecm status", "Shows this node's view of votes, quorum, and members", "pve-docs: pvecm.adoc"),
+    AdvisedCommand("pvecm nodes", "Lists the members by name", "pve-docs: pvecm.adoc"),
     AdvisedCommand(
         "ha-manager status",
-        "the master, the watchdogs, every guest under HA and where it is",
+        "Shows the HA master, the watchdogs, and the HA-managed guests",
         "pve-docs: ha-manager.adoc",
     ),
+    AdvisedCommand("systemctl restart ceph-osd@ID", "Restarts a Ceph OSD", "docs.ceph.com: Operating a Cluster"),
     AdvisedCommand(
-        "systemctl restart ceph-osd@ID", "starts one of ceph's disks anew", "docs.ceph.com: Operating a Cluster"
+        "systemctl restart pvedaemon pveproxy pvestatd",
+        "Restarts the web interface without affecting guests",
+        "systemctl(1)",
     ),
     AdvisedCommand(
-        "systemctl restart pvedaemon pveproxy pvestatd", "the web interface anew; guests run on", "systemctl(1)"
+        "systemctl status corosync pve-cluster",
+        "Shows the state and latest messages of both daemons",
+        "pve-docs: pvecm.adoc",
+    ),
+    AdvisedCommand("systemctl mask UNIT UNIT", "Prevents the units from starting", "systemctl(1)"),
+    AdvisedCommand("systemctl status SERVICE", "Shows the state and latest messages of a service", "systemctl(1)"),
+    AdvisedCommand("corosync-cfgtool -r", "Reenables faulty rings (corosync 2 only)", "corosync-cfgtool(8)"),
+    AdvisedCommand(
+        "systemctl disable --now systemd-networkd-wait-online",
+        "Stops the boot from waiting for the network",
+        "systemctl(1)",
+    ),
+    AdvisedCommand("corosync-cfgtool -s", "Shows the state of this node's links", "corosync-cfgtool(8)"),
+    AdvisedCommand(
+        "corosync-cfgtool -n",
+        "Shows the links to the other nodes and their MTUs",
+        "corosync-cfgtool(8)",
+        "corosync 3.1.1",
     ),
     AdvisedCommand(
-        "systemctl status corosync pve-cluster", "which of them runs, and its last lines", "pve-docs: pvecm.adoc"
+        "corosync-cmapctl -m stats", "Shows corosync's statistics, including those of each link", "corosync-cmapctl(8)"
     ),
-    AdvisedCommand("systemctl mask UNIT UNIT", "nothing can start them any more; unmask undoes it", "systemctl(1)"),
-    AdvisedCommand("systemctl status SERVICE", "does it run, and its last lines", "systemctl(1)"),
-    AdvisedCommand(
-        "corosync-cfgtool -r", "corosync 2 alone: uses rings again that were marked faulty", "corosync-cfgtool(8)"
-    ),
-    AdvisedCommand(
-        "systemctl disable --now systemd-networkd-wait-online", "nothing waits for it any more", "systemctl(1)"
-    ),
-    AdvisedCommand("corosync-cfgtool -s", "the state of this node's links", "corosync-cfgtool(8)"),
-    AdvisedCommand(
-        "corosync-cfgtool -n", "the links to each other node, with their MTU", "corosync-cfgtool(8)", "corosync 3.1.1"
-    ),
-    AdvisedCommand(
-        "corosync-cmapctl -m stats", "corosync's own figures, of each link among them", "corosync-cmapctl(8)"
-    ),
-    AdvisedCommand("ping -D ADDRESS", "with the time of each answer", "ping(8)"),
-    AdvisedCommand("ip -s link", "packets, errors and drops of each card", "ip-link(8)"),
-    AdvisedCommand("ip route get ADDRESS", "which card and which route lead there", "ip-route(8)"),
-    AdvisedCommand("ethtool -K CARD tso off gso off", "the processor cuts packets, not the card", "ethtool(8)"),
-    AdvisedCommand("ethtool -S CARD", "the card's own counters of errors", "ethtool(8)"),
-    AdvisedCommand("ping -M do -s BYTES ADDRESS", "does a packet of full size pass?", "ping(8)"),
-    AdvisedCommand("tcpdump -i CARD -s 0 -w FILE", "writes whole packets into a file", "tcpdump(1)"),
-    AdvisedCommand("tcpdump -i CARD -s 0 -w FILE udp port 5405", "the same of corosync's link 0 alone", "tcpdump(1)"),
-    AdvisedCommand(
-        "tcpdump -n -i CARD udp port 5405", "shows who sends on corosync's link 0, packet by packet", "tcpdump(1)"
-    ),
-    AdvisedCommand("tshark -G folders", "where Wireshark looks for plugins, and for all else", "tshark(1)"),
-    AdvisedCommand("tcpdump -U -w -", "sends each packet on at once", "tcpdump(1)"),
+    AdvisedCommand("ping -D ADDRESS", "Pings with a timestamp on each reply", "ping(8)"),
+    AdvisedCommand("ip -s link", "Shows the packet, error, and drop counters of each NIC", "ip-link(8)"),
+    AdvisedCommand("ip route get ADDRESS", "Shows the NIC and route for an address", "ip-route(8)"),
+    AdvisedCommand("ethtool -K CARD tso off gso off", "Disables segmentation offloading", "ethtool(8)"),
+    AdvisedCommand("ethtool -S CARD", "Shows the NIC's error counters", "ethtool(8)"),
+    AdvisedCommand("ping -M do -s BYTES ADDRESS", "Tests whether a full-size packet gets through", "ping(8)"),
+    AdvisedCommand("tcpdump -i CARD -s 0 -w FILE", "Captures complete packets to a file", "tcpdump(1)"),
+    AdvisedCommand("tcpdump -i CARD -s 0 -w FILE udp port 5405", "Captures corosync link 0 to a file", "tcpdump(1)"),
+    AdvisedCommand("tcpdump -n -i CARD udp port 5405", "Prints the packets on corosync link 0", "tcpdump(1)"),
+    AdvisedCommand("tshark -G folders", "Shows Wireshark's directories, including those for plugins", "tshark(1)"),
+    AdvisedCommand("tcpdump -U -w -", "Streams packets without buffering", "tcpdump(1)"),
     AdvisedCommand(
         "tcpdump -i CARD --immediate-mode -U -s 0 -w - udp portrange 5405-5412",
-        "the same of all of corosync's links",
+        "Streams all corosync links without buffering",
         "tcpdump(1)",
     ),
-    AdvisedCommand("ssh -C HOST", "compresses what goes over the link", "ssh(1)"),
-    AdvisedCommand("pveperf", "a short test of this machine, its disk's syncs among it", "pve-docs: pveperf.adoc"),
-    AdvisedCommand("qmrestore FILE VMID", "makes a virtual machine of its backup", "qmrestore(1)"),
-    AdvisedCommand("qm unlock VMID", "takes away the lock that a broken task left", "qm(1)"),
-    AdvisedCommand("qm disk rescan --vmid VMID", "finds disks that no configuration names", "qm(1)"),
-    AdvisedCommand("qm start VMID", "starts a virtual machine, or says why it cannot", "qm(1)"),
-    AdvisedCommand("qm start VMID --timeout 300", "the same, with so many seconds for it", "qm(1)"),
-    AdvisedCommand("qm stop VMID", "switches a virtual machine off, like pulling its plug", "qm(1)"),
-    AdvisedCommand("qm migrate VMID NODE --online", "moves a virtual machine while it runs", "qm(1)"),
-    AdvisedCommand("qm migrate VMID NODE --online --with-local-disks", "copies its disks, too", "qm(1)"),
-    AdvisedCommand("pvesr delete JOB --force", "forgets a replication; its copy stays", "pvesr(1)"),
-    AdvisedCommand("pct restore VMID FILE", "makes a container of its backup", "pct(1)"),
+    AdvisedCommand("ssh -C HOST", "Connects with compression", "ssh(1)"),
+    AdvisedCommand("pveperf", "Runs a short benchmark that includes the fsync rate", "pve-docs: pveperf.adoc"),
+    AdvisedCommand("qmrestore FILE VMID", "Restores a VM from a backup", "qmrestore(1)"),
+    AdvisedCommand("qm unlock VMID", "Removes a stale lock from a VM", "qm(1)"),
+    AdvisedCommand("qm disk rescan --vmid VMID", "Finds the unreferenced disks of a VM", "qm(1)"),
+    AdvisedCommand("qm start VMID", "Starts a VM", "qm(1)"),
+    AdvisedCommand("qm start VMID --timeout 300", "Starts a VM with a longer timeout", "qm(1)"),
+    AdvisedCommand("qm stop VMID", "Powers off a VM", "qm(1)"),
+    AdvisedCommand("qm migrate VMID NODE --online", "Live-migrates a VM", "qm(1)"),
     AdvisedCommand(
-        "sqlite3 COPY 'DELETE FROM tree WHERE inode = INODE'", "takes a row out of a config.db", "database.c"
+        "qm migrate VMID NODE --online --with-local-disks", "Live-migrates a VM with its local disks", "qm(1)"
     ),
-    AdvisedCommand("dpkg -l PACKAGE", "the installed version", "dpkg(1)"),
-    AdvisedCommand("dpkg --configure -a", "ends an update that was broken off", "dpkg(1)"),
+    AdvisedCommand("pvesr delete JOB --force", "Deletes a replication job but keeps the replica", "pvesr(1)"),
+    AdvisedCommand("pct restore VMID FILE", "Restores a container from a backup", "pct(1)"),
     AdvisedCommand(
-        "proxmox-boot-tool kernel pin VERSION", "starts this kernel from now on", "pve-docs: system-booting.adoc"
+        "sqlite3 COPY 'DELETE FROM tree WHERE inode = INODE'", "Deletes a row from a copy of config.db", "database.c"
     ),
-    AdvisedCommand("mount -o remount,rw /", "makes the root file system writable", "mount(8)"),
-    AdvisedCommand("reboot -f", "restarts at once, without services", "reboot(8)"),
-    AdvisedCommand("qm disk rescan", "finds disks of guests that no configuration names", "qm(1)"),
-    AdvisedCommand("pvesm status", "which storages answer on this node", "pvesm(1)"),
-    AdvisedCommand("chronyc tracking", "whom the clock of this machine follows, and how far off it is", "chronyc(1)"),
-    AdvisedCommand("smartctl -a DISK", "what the disk says of its own health", "smartctl(8)"),
-    AdvisedCommand("df -h", "free space", "df(1)"),
-    AdvisedCommand("du -xsh /*", "how much lies in each folder of the root's own file system", "du(1)"),
+    AdvisedCommand("dpkg -l PACKAGE", "Shows the installed version", "dpkg(1)"),
+    AdvisedCommand("dpkg --configure -a", "Completes an interrupted upgrade", "dpkg(1)"),
     AdvisedCommand(
-        "pvesm set STORAGE --is_mountpoint yes", "it counts as away while nothing is mounted there", "pvesm(1)"
+        "proxmox-boot-tool kernel pin VERSION", "Pins the kernel for future boots", "pve-docs: system-booting.adoc"
     ),
-    AdvisedCommand("pvesm set STORAGE --disable 1", "no node uses that storage any more; 0 undoes it", "pvesm(1)"),
+    AdvisedCommand("mount -o remount,rw /", "Makes the root file system writable", "mount(8)"),
+    AdvisedCommand("reboot -f", "Reboots immediately without stopping services", "reboot(8)"),
+    AdvisedCommand("qm disk rescan", "Finds the unreferenced disks of all VMs", "qm(1)"),
+    AdvisedCommand("pvesm status", "Shows the status of the storages on this node", "pvesm(1)"),
+    AdvisedCommand("chronyc tracking", "Shows the time source and the clock offset", "chronyc(1)"),
+    AdvisedCommand("smartctl -a DISK", "Shows the SMART data of a disk", "smartctl(8)"),
+    AdvisedCommand("df -h", "Shows the free space", "df(1)"),
+    AdvisedCommand("du -xsh /*", "Shows the size of each top-level directory", "du(1)"),
     AdvisedCommand(
-        "pvesm set STORAGE --preallocation off", "new disks take their room only when it is needed", "pvesm(1)"
+        "pvesm set STORAGE --is_mountpoint yes", "Treats a storage as offline unless it is mounted", "pvesm(1)"
     ),
-    AdvisedCommand("umount -f -l FOLDER", "takes away a mount whose server is silent", "umount(8)"),
+    AdvisedCommand("pvesm set STORAGE --disable 1", "Disables a storage on all nodes", "pvesm(1)"),
+    AdvisedCommand("pvesm set STORAGE --preallocation off", "Disables preallocation for new disks", "pvesm(1)"),
+    AdvisedCommand("umount -f -l FOLDER", "Force-unmounts an unresponsive file system", "umount(8)"),
 )

@@ -40,6 +40,7 @@ def test_each_changed_session_gets_its_own_file():
     empty.advance(SECOND)
     for autosaver in autosavers:
         autosaver.save(at_exit=True)
+    os.utime(autosavers[0].path, (0, 0))  # Both files might have been written within one tick of the clock.
     assert [autosave.interventions for autosave in list_autosaves()] == [
         ("write /etc/pve/second.cfg on node 1",),
         ("write /etc/pve/first.cfg on node 1",),
@@ -58,6 +59,7 @@ def test_resuming_preserves_the_original_autosave():
     autosaver.save(at_exit=True)
     assert list_autosave_paths() == [before], "moving the cursor creates no new file"
     assert restore_session(*load_scenario(before)).now_ns == resumed.now_ns, "the original file has the new position"
+    os.utime(before, (0, 0))
     write_file(resumed, "new.cfg")
     autosaver.save(at_exit=True)
     assert list_autosave_paths() == [autosaver.path, before]

@@ -50,7 +50,7 @@ def apply_action(world: World, text: str, cuts: list[list[tuple[int, int]]]) -> 
         interventions = [PauseProcess(node=int(numbers[0]), duration=seconds(10 * SETTLE_TIME_S))]
     elif verb == "expect":
         interventions = [SetExpectedVotes(node=int(numbers[0]), votes=1)]
-    elif verb == "mend":
+    elif verb == "heal":
         change_links(world, -1, lambda *pair: pair in cuts[int(numbers[0]) - 1], cut=False)
     else:
         sides = [(left, right) for a, b in combinations(parse_node_groups(text), 2) for left in a for right in b]

@@ -1,4 +1,4 @@
-"""A pseudoterminal that runs a command, sends keys, and records the escape sequences it receives."""
+"""A pseudoterminal that runs a command, sends keys, and records the output."""
 
 from __future__ import annotations
 
@@ -12,7 +12,11 @@ import struct
 import sys
 import termios
 import time
+from collections import defaultdict
 from collections.abc import Callable, Mapping
+from typing import Self
+
+from rich.cells import cell_len
 
 TEXTUAL_SEQUENCES = re.compile(
     r"\x1b\[[0-9;]*[mH]"  # Colors and cursor movement
@@ -23,61 +27,74 @@ TEXTUAL_SEQUENCES = re.compile(
 )
 """The escape sequences that Textual and totemviz send on purpose."""
 
+CURSOR_MOVEMENT = re.compile(r"\x1b\[(\d+);(\d+)H")
+LEAVE_ALTERNATE_SCREEN = "\x1b[?1049l"
 
-ESCAPE = "\x1b"
+ESCAPE = "\x1b[27u"
+"""The Escape key in the kitty keyboard protocol. Only timing distinguishes a bare ESC from the start of a sequence."""
+
+CTRL_Q = "\x11"
+
+HANG_TIMEOUT_S = 120.0
+"""The time after which a wait fails. It only ends a test that would otherwise hang."""
+
+POLL_INTERVAL_S = 0.05
 
 
 class PtyProcess:
-    """A totemviz process on a pseudoterminal. Use it in a `with` statement, which kills the process."""
+    """A totemviz process on a pseudoterminal. Use it in a `with` statement, which kills the process.
 
-    PROGRAM = (sys.executable, "-m", "totemviz")
+    Attributes:
+        output: Everything that the process has written so far.
+        status: The exit status (negative for a signal), or None if the process hasn't been seen to exit.
+    """
+
+    PROGRAM: tuple[str, ...] = (sys.executable, "-m", "totemviz")
 
     def __init__(self, *arguments: str, columns: int = 100, rows: int = 30, env: Mapping[str, str] | None = None):
         self.output = b""
         self.started_s = self.painted_s = time.perf_counter()
-        self._pressed_at = 0
         self.status: int | None = None
+        self._pressed_at = 0
+        # Pass os.environ explicitly, because readline adds COLUMNS and LINES to the C environment.
+        environment = {**os.environ, "TERM": "xterm-256color", "TOTEMVIZ_TOUR": "false", **(env or {})}
         self.pid, self._file = pty.fork()
         if not self.pid:
-            overrides = {"TERM": "xterm-256color", "TOTEMVIZ_TOUR": "false", **(env or {})}
-            # Pass os.environ explicitly, because readline adds COLUMNS and LINES to the C environment.
-            os.execvpe(self.PROGRAM[0], [*self.PROGRAM, *arguments], os.environ | overrides)
-        self.resize(columns, rows)
+            # Set the size in the child, so that the program can't start before the terminal has one.
+            fcntl.ioctl(0, termios.TIOCSWINSZ, struct.pack("HHHH", rows, columns, 0, 0))
+            os.execvpe(self.PROGRAM[0], [*self.PROGRAM, *arguments], environment)
 
-    def __enter__(self) -> PtyProcess:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
         if self.status is None:
             os.kill(self.pid, signal.SIGKILL)
-            self.wait_for_exit(10)
+            self.wait_for_exit()
         self.close()
 
-    def resize(self, columns: int, rows: int) -> None:
-        fcntl.ioctl(self._file, termios.TIOCSWINSZ, struct.pack("HHHH", rows, columns, 0, 0))
+    @property
+    def screen(self) -> str:
+        """The text that a Textual app currently shows, rebuilt from the cursor movements in its output."""
+        cells: defaultdict[int, dict[int, str]] = defaultdict(dict)
+        _, *parts = CURSOR_MOVEMENT.split(self.output.decode("utf-8", "replace"))
+        for row, column, text in zip(parts[::3], parts[1::3], parts[2::3], strict=True):
+            for y, line in enumerate(TEXTUAL_SEQUENCES.sub("", text).replace("\r", "").split("\n"), int(row)):
+                x = int(column) if y == int(row) else 1
+                for character in line:
+                    cells[y][x] = character
+                    x += 1 if character.isascii() else cell_len(character)
+        return "\n".join("".join(line[x] for x in sorted(line)) for _, line in sorted(cells.items()))
 
-    def press(self, *keys: str) -> None:
-        """Send each key as raw terminal input, and collect the output in the meantime."""
+    def press(self, keys: str) -> None:
+        """Send raw terminal input. This doesn't wait for the process to react."""
         self._pressed_at = len(self.output)
-        for key in keys:
-            data = key.encode()
-            while data:
-                self.read(0.0)
-                _, writable, _ = select.select([], [self._file], [], 1)
-                if writable:
-                    data = data[os.write(self._file, data[:512]) :]
-            self.read(0.25 if key == ESCAPE else 0.1)
-
-    def read(self, seconds: float) -> bool:
-        """Collect output for `seconds`. Return False if the process has closed the terminal."""
-        until_s = time.monotonic() + seconds
-        while (left_s := max(0.0, until_s - time.monotonic())) or select.select([self._file], [], [], 0)[0]:
-            if self.read_once(left_s) == b"":
-                return False
-        return True
+        os.write(self._file, keys.encode())
 
     def read_once(self, seconds: float) -> bytes | None:
-        """Return the next output, None if there is none within `seconds`, or b"" at the end of the output."""
+        """Return the next output, None if there is none within `seconds`, or b"" if the terminal is closed."""
+        if self._file < 0:
+            return b""
         if not select.select([self._file], [], [], seconds)[0]:
             return None
         try:
@@ -88,36 +105,46 @@ class PtyProcess:
         self.output += data
         return data
 
-    def wait_for(self, condition: Callable[[], bool] | str, seconds: float = 60) -> bool:
-        """Read until a predicate is true or a text appears after the last key, or return False on timeout."""
-        until_s = time.monotonic() + seconds
-        while time.monotonic() < until_s:
-            if condition.encode() in self.output[self._pressed_at :] if isinstance(condition, str) else condition():
-                return True
-            if not self.read(0.05):
-                time.sleep(0.05)
-        return False
+    def wait_for(self, condition: Callable[[], object], *, read: bool = True) -> None:
+        """Wait until `condition` returns a true value. If `read` is false, the terminal accepts no output."""
+        deadline_s = time.monotonic() + HANG_TIMEOUT_S
+        while not condition():
+            assert time.monotonic() < deadline_s, f"Timed out. Screen:\n{self.screen}\nOutput: {self.output[-500:]!r}"
+            if not read or self.read_once(POLL_INTERVAL_S) == b"":
+                time.sleep(POLL_INTERVAL_S)
+            while read and self.read_once(0):
+                pass
 
-    def wait_for_exit(self, seconds: float = 30) -> int | None:
-        """Return the exit status (negative for a signal), or None if the process is still running."""
+    def wait_for_output(self, text: str) -> None:
+        """Wait until the process has written `text` since the last call of `press`."""
+        self.wait_for(lambda: text.encode() in self.output[self._pressed_at :])
 
-        def has_exited() -> bool:
+    def wait_until_shown(self, text: str) -> None:
+        """Wait until `text` is on the screen."""
+        self.wait_for(lambda: text in self.screen)
+
+    def wait_until_hidden(self, text: str) -> None:
+        """Wait until `text` is no longer on the screen."""
+        self.wait_for(lambda: text not in self.screen)
+
+    def wait_for_exit(self, *, read: bool = True) -> int | None:
+        """Wait until the process exits, collect its remaining output, and return its exit status."""
+        self.wait_for(self._has_exited, read=read)
+        while self.read_once(0):
+            pass
+        return self.status
+
+    def _has_exited(self) -> bool:
+        if self.status is None:
             pid, status = os.waitpid(self.pid, os.WNOHANG)
             if pid:
                 self.status = os.waitstatus_to_exitcode(status)
-            return bool(pid)
-
-        if self.status is None:
-            self.wait_for(has_exited, seconds)
-        return self.status
+        return self.status is not None
 
     def quit(self) -> int | None:
-        """Close any dialogs, quit the app, and return its exit status."""
-        for _ in range(10):
-            self.press(ESCAPE, ESCAPE, "\x11")
-            if self.wait_for_exit(3) is not None:
-                break
-        return self.status
+        """Quit the app, which must have no open dialog, and return its exit status."""
+        self.press(CTRL_Q)
+        return self.wait_for_exit()
 
     def close(self) -> None:
         """Close the terminal, which makes the kernel send SIGHUP to the process."""

@@ -18,6 +18,23 @@ from totemviz.units import SECOND
 INJECTION = "\x1b[2J\x1b]0;owned\x07\x9b5m\u202e\x7f[@click=app.quit]x[/][link=http://x]\r"
 TEXT_FIELDS = {"title", "name", "text", "letter", "host_model", "disk", "transport", "machine", "process", "subsystem"}
 
+END, CTRL_P = "\x1b[F", "\x10"
+
+TAB_TEXTS = {
+    "1": "rotations like this",
+    "2": "the token reaches",
+    "4": "target_nodeid",
+    "5": "totemviz/",
+    "6": "ordinary steps",
+    "7": "to_syslog: yes",
+    "8": "send queue",
+    "3": "printed it",
+}
+"""The key of each tab, and a text that shows that the tab has been drawn."""
+
+DIALOG_TEXTS = {"?": "esc leave", "v": "enter compare", "/": "enter keeps it"}
+"""The keys that open the help, the comparison menu, and the filter, and a text that shows that each is open."""
+
 
 def inject_escapes(value: Any, key: str = "") -> Any:
     """Return a decoded event with escape sequences added to each of its free-text fields."""
@@ -47,9 +64,26 @@ def hostile_run(tmp_path_factory):
 def test_no_tab_or_dialog_emits_injected_escapes(hostile_run, tmp_path):
     env = {"TOTEMVIZ_STATE_DIR": str(tmp_path), "TOTEMVIZ_CONFIG": str(tmp_path / "c.toml")}
     with PtyProcess("replay", str(hostile_run), env=env) as terminal:
-        assert terminal.wait_for("owned")
-        terminal.press("\x1b[F", "n", *"123456783c?", ESCAPE, "v", ESCAPE, "/", "x", ESCAPE)
-        terminal.press("\x10", "owned")
+        terminal.wait_for_output("owned")
+        terminal.press(END)
+        terminal.wait_for(lambda: re.search(r"event (\d\D\d{3}) of \1", terminal.screen))
+        terminal.press("n")
+        for key, expected in TAB_TEXTS.items():
+            terminal.press(key)
+            terminal.wait_until_shown(expected)
+        terminal.press("c")
+        terminal.wait_until_shown("Copied")
+        for keys, expected in DIALOG_TEXTS.items():
+            terminal.press(keys)
+            terminal.wait_until_shown(expected)
+            terminal.press(ESCAPE)
+            terminal.wait_until_hidden(expected)
+        terminal.press(CTRL_P)
+        terminal.wait_until_shown("Search for commands")
+        terminal.press("owned")
+        terminal.wait_until_shown("No matches found")
+        terminal.press(ESCAPE)
+        terminal.wait_until_hidden("No matches found")
         assert terminal.quit() == 0
     assert terminal.find_unexpected_controls() == set()
     assert b"]0;owned\x07" not in terminal.output

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Callable
 from pathlib import Path
 from random import Random
 
@@ -13,7 +14,7 @@ from tests.untrusted_input.fuzz_targets import FUZZ_TARGETS, FuzzTarget
 
 
 @pytest.fixture(autouse=True)
-def elsewhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def private_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("TOTEMVIZ_STATE_DIR", str(tmp_path / "state"))
     monkeypatch.setenv("TOTEMVIZ_CONFIG", str(tmp_path / "config.toml"))
@@ -43,9 +44,12 @@ def print_escape_sequence(_: Path, data: bytes) -> list[str]:
 
 
 @pytest.mark.parametrize(
-    ("arguments", "why"),
-    [(raise_key_error, "KeyError"), (loop_forever, "too long"), (print_escape_sequence, "raw control character")],
+    ("arguments", "reason"), [(raise_key_error, "KeyError"), (print_escape_sequence, "raw control character")]
 )
-def test_fuzzer_detects_failures(arguments: object, why: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_fuzzer_detects_failures(arguments: Callable[[Path, bytes], list[str]], reason: str, tmp_path: Path) -> None:
+    assert fuzz.run_input(FuzzTarget(lambda: [b"x"], arguments), b"x", tmp_path)[0].startswith(reason)
+
+
+def test_fuzzer_interrupts_endless_loop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(fuzz, "CPU_LIMIT_S", 0.2)
-    assert fuzz.run_input(FuzzTarget(lambda: [b"x"], arguments), b"x", tmp_path)[0].startswith(why)  # type: ignore[arg-type]
+    assert fuzz.run_input(FuzzTarget(lambda: [b"x"], loop_forever), b"x", tmp_path)[0].startswith("too long")

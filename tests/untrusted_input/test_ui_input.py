@@ -2,15 +2,26 @@
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import Callable
+
 import pytest
 from textual import events
 from textual.widgets import Input, Label
 
+from tests.untrusted_input.pty_process import HANG_TIMEOUT_S
 from totemviz.session.session import Simulation
 from totemviz.sim.scenario import Scenario, build_cluster_conf
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.base_app import MAX_PASTE_CHARS
 from totemviz.tui.settings import Settings
+
+
+async def wait_until(condition: Callable[[], object]) -> None:
+    """Let the app run until `condition` returns a true value."""
+    async with asyncio.timeout(HANG_TIMEOUT_S):
+        while not condition():
+            await asyncio.sleep(0.001)
 
 
 @pytest.fixture
@@ -30,14 +41,16 @@ async def test_save_prompt_rejects_invalid_names_and_stays_open(app, tmp_path):
     (tmp_path / "mine.txt").write_text("mine")
     async with app.run_test() as pilot:
         await pilot.press("s")
+        await wait_until(lambda: isinstance(app.focused, Input))
+        error = app.screen.query_one("#mistake", Label)
         for name in ("n" * 5000, "missing/x.toml", "/proc/x.toml", "a\0b", "mine.txt", str(tmp_path), " "):
             app.screen.query_one(Input).value = name
+            error.update("")
             await pilot.press("enter")
-            assert str(app.screen.query_one("#mistake", Label).render()), name[:20]
+            await wait_until(lambda: str(error.render()))
         app.screen.query_one(Input).value = "n" * 250
         await pilot.press("enter")
-        await pilot.pause()
-        assert app.notice.startswith("Saved")
+        await wait_until(lambda: app.notice.startswith("Saved"))
     assert {path.name for path in tmp_path.glob("*") if path.is_file()} == {"mine.txt", "n" * 250}
 
 
@@ -45,8 +58,9 @@ async def test_save_prompt_rejects_invalid_names_and_stays_open(app, tmp_path):
 async def test_huge_paste_is_truncated_and_sanitized(app, key):
     async with app.run_test() as pilot:
         await pilot.press(key)
+        await wait_until(lambda: isinstance(app.focused, Input))
         app.post_message(events.Paste("a\x1b[2Jb\nc" * 131_072))
-        await pilot.pause()
+        await wait_until(lambda: app.screen.query_one(Input).value)
         value = app.screen.query_one(Input).value
         assert (value[:8], value.isprintable()) == ("a[2Jb ca", True)
         assert MAX_PASTE_CHARS / 2 < len(value) <= MAX_PASTE_CHARS

@@ -1,5 +1,6 @@
-/* For LD_PRELOAD: a clock that can be wrong, by the seconds in /etc/clock, and a /dev/watchdog that is a file, whose
-   first byte and time of change tell the machine around the node what a real one would be told. */
+/* An LD_PRELOAD library that emulates a node's clock and watchdog.
+   The clock is ahead by the number of seconds in /etc/clock. /dev/watchdog is a regular file, whose first byte and
+   modification time tell the test harness whether the watchdog is armed and when it was last updated. */
 #define _GNU_SOURCE
 #include <linux/watchdog.h>
 #include <stdarg.h>
@@ -9,7 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
-time_t time(time_t *told) {
+time_t time(time_t *result) {
     struct timespec now;
     long ahead = 0;
     FILE *file = fopen("/etc/clock", "r");
@@ -18,15 +19,15 @@ time_t time(time_t *told) {
         if (fscanf(file, "%ld", &ahead) != 1) ahead = 0;
         fclose(file);
     }
-    if (told) *told = now.tv_sec + ahead;
+    if (result) *result = now.tv_sec + ahead;
     return now.tv_sec + ahead;
 }
 
 int ioctl(int file, unsigned long request, ...) {
-    va_list more;
-    va_start(more, request);
-    void *argument = va_arg(more, void *);
-    va_end(more);
+    va_list arguments;
+    va_start(arguments, request);
+    void *argument = va_arg(arguments, void *);
+    va_end(arguments);
     if (request == WDIOC_GETSUPPORT) {
         struct watchdog_info *info = argument;
         memset(info, 0, sizeof *info);

@@ -1,5 +1,6 @@
 package Guest;
-# What the HA manager loads of the rest of Proxmox VE: here virtual machines are processes (bin/guest), and nobody is notified.
+# Stubs for the parts of Proxmox VE that the HA manager loads. VMs are processes (see bin/guest), and notifications
+# are discarded.
 use strict;
 use warnings;
 use POSIX ();
@@ -12,7 +13,7 @@ BEGIN {
     );
 }
 
-sub task { # as the API does: a process of its own, which the caller waits for
+sub task { # Like the API, run the steps in a child process that the caller waits for.
     my ($kind, $vmid, @steps) = @_;
     require PVE::INotify;
     require PVE::ProcFSTools;
