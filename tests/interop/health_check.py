@@ -53,7 +53,10 @@ class HealthChecker:
 
     def __init__(self, situation: Situation, cluster: PveCluster) -> None:
         self._situation, self._cluster = situation, cluster
-        self._expected_members, self._vmids = situation.together or cluster.members, [*situation.guests, *situation.ha]
+        self._expected_members, self._vmids = (
+            situation.final_members or cluster.members,
+            [*situation.guests, *situation.ha],
+        )
 
     def is_healthy(self) -> bool:
         """Return whether all members are in one quorate ring and can write to /etc/pve."""
@@ -82,7 +85,7 @@ class HealthChecker:
         """Yield each way in which the cluster currently differs from the expected outcome."""
         for number, machine in self._cluster.machines.items():
             for when in machine.resets:
-                if when > baseline.time_s and number not in self._situation.reset:
+                if when > baseline.time_s and number not in self._situation.allowed_resets:
                     yield f"harms: pve{number} was reset after {when - baseline.time_s:.0f} s"
         yield from self._check_nodes(baseline)
         if join_error := self._read_join_error():
@@ -147,7 +150,7 @@ class HealthChecker:
             moved = {(Path(path).name, digest) for path, digest in tree.items()}
             lost = [path for path, digest in baseline.tree.items() if (Path(path).name, digest) not in moved]
             if lost := [
-                path for path in lost if not any(re.match(pattern, path) for pattern in self._situation.changed)
+                path for path in lost if not any(re.match(pattern, path) for pattern in self._situation.allowed_changes)
             ]:
                 yield f"harms: lost or changed in /etc/pve of pve{number}: {', '.join(lost[:6])}"
         if len({tuple(sorted(tree.items())) for tree in trees.values()}) > 1:
@@ -157,7 +160,11 @@ class HealthChecker:
 
     def _check_guest(self, vmid: str, baseline: ClusterBaseline) -> Iterator[str]:
         """Check that a guest runs exactly once, on the expected node, and had no unexpected downtime."""
-        runs, ran, current = self._situation.runs, baseline.runs[vmid], self._cluster.find_guest_nodes(vmid)
+        runs, ran, current = (
+            self._situation.final_guest_nodes,
+            baseline.runs[vmid],
+            self._cluster.find_guest_nodes(vmid),
+        )
         expected = [runs[vmid]] if runs.get(vmid) else [] if vmid in runs else ran
         if current != (current[:1] if runs.get(vmid) == ANY_NODE else expected):
             kind = "harms" if (ran and not current) or len(current) > 1 else "fails"
@@ -166,7 +173,7 @@ class HealthChecker:
         for when, node, incarnation in self._cluster.read_guest_writes(vmid):
             if when >= baseline.time_s - 1:
                 incarnations[incarnation, node].append(when)
-        if (twice_s := _measure_overlap_s(incarnations)) > 1 and not self._situation.twice:
+        if (twice_s := _measure_overlap_s(incarnations)) > 1 and not self._situation.allow_duplicate_guests:
             yield f"harms: guest {vmid} ran twice at once, for {twice_s:.0f} s"
         pauses_s = (
             min(later) - max(earlier)
@@ -176,7 +183,7 @@ class HealthChecker:
             ran
             and current
             and (pause_s := max(pauses_s, default=0)) > MAX_GUEST_DOWNTIME_S
-            and vmid not in self._situation.off
+            and vmid not in self._situation.allowed_downtime
         ):
             yield f"harms: guest {vmid} was off for {pause_s:.0f} s"
 

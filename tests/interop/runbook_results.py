@@ -41,14 +41,14 @@ def format_results_table() -> str:
         "The expected outcomes are in [tests/interop/situations](../tests/interop/situations), and the runbooks are in",
         "[totemviz/diagnosis/runbooks](../totemviz/diagnosis/runbooks).",
         "",
-        f"Tested with {', and '.join(sorted({result.on for result in results.values()}))}.",
+        f"Tested with {', and '.join(sorted({result.versions for result in results.values()}))}.",
     ]
     for file in sorted(SITUATIONS_DIR.glob("*.toml")):
         lines += ["", "| Runbook | Situation | Result |", "|---|---|---|"]
         for name in tomllib.loads(file.read_text(encoding="utf-8")):
             situation, result = load_situations()[name], results.get(name)
             verdict = result.verdict if result else "not tested yet"
-            lines.append(f"| `{'`, `'.join(situation.recipe.split())}` | {situation.title} | {verdict} |")
+            lines.append(f"| `{'`, `'.join(situation.runbook.split())}` | {situation.title} | {verdict} |")
     return "\n".join(lines) + "\n"
 
 

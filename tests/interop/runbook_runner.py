@@ -67,7 +67,7 @@ class RunbookRunner:
             query(1, f"printf 'cores: 1\\nmemory: 512\\n' > /etc/pve/nodes/pve{number}/qemu-server/{vmid}.conf")
         for vmid, number in situation.guests.items():
             query(number, f"qm start {vmid}")
-        self._run_script(situation.first, is_advice=False)
+        self._run_script(situation.setup, is_advice=False)
         for number in members if situation.ha or situation.with_ha else ():
             query(number, "systemctl enable pve-ha-crm pve-ha-lrm; setsid -f systemctl start pve-ha-lrm")
             time.sleep(3 if number == 1 else 0)  # Make pve1 the HA master.
@@ -87,7 +87,7 @@ class RunbookRunner:
             if isinstance(step, ExternalStep):
                 self._apply_external_action(step.verb, *step.arguments)
                 continue
-            values = {**self.situation.own, **step.values}
+            values = {**self.situation.values, **step.values}
             command = fill_placeholders(step.command, values) if step.advised else step.command
             if step.until:
                 command = f"{command} | grep -E {shlex.quote(step.until)}"
@@ -100,7 +100,7 @@ class RunbookRunner:
         return [1] if where == "one" else [int(number) for number in where[3:].split(",")]
 
     def _run_command(self, number: int, command: str, mode: str, *, is_advice: bool) -> None:
-        machine, timeout_s = self.cluster.machines[number], self.situation.patience_s
+        machine, timeout_s = self.cluster.machines[number], self.situation.command_timeout_s
         time.sleep(0.5)  # Type no faster than a person would.
         end = time.time() + timeout_s
         code, output = machine.run_command(command, timeout_s)

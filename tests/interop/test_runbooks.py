@@ -28,7 +28,7 @@ RESTRICTED_ROOT_COMMAND = [
 
 @pytest.mark.skipif(not PVE_DIR.exists(), reason="needs the Proxmox VE programs that TOTEMVIZ_PVE points to")
 @pytest.mark.parametrize(
-    "name", load_situations(), ids=[f"{name} {situation.recipe}" for name, situation in load_situations().items()]
+    "name", load_situations(), ids=[f"{name} {situation.runbook}" for name, situation in load_situations().items()]
 )
 def test_runbook(name: str, tmp_path: Path) -> None:
     with (tmp_path / "log").open("w") as log:
@@ -37,4 +37,4 @@ def test_runbook(name: str, tmp_path: Path) -> None:
     result = msgspec.json.decode((tmp_path / "result.json").read_bytes(), type=RunbookResult)
     if os.environ.get("UPDATE_GOLDEN"):
         save_result(name, result)
-    assert result.faults == [], f"{tmp_path}/log has all of it"
+    assert result.problems == [], f"{tmp_path}/log has all of it"

@@ -14,9 +14,9 @@ from totemviz.diagnosis.runbooks import list_runbooks, load_runbook
 
 def test_every_situation_has_a_current_passing_result() -> None:
     results = load_results()
-    problems = {name: f"play it again: UPDATE_GOLDEN=1 pytest tests/interop -k {name}" for name in load_situations()}
+    problems = {name: f"run it again: UPDATE_GOLDEN=1 pytest tests/interop -k {name}" for name in load_situations()}
     for name, situation in load_situations().items():
-        if name in results and results[name].typed == situation.checksum():
+        if name in results and results[name].checksum == situation.checksum():
             problems[name] = "" if results[name].verdict == "holds" else f"it {results[name].verdict}: fix it"
     assert {name: problem for name, problem in problems.items() if problem} == {}
 

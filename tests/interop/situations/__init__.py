@@ -5,7 +5,7 @@ Each TOML table in this package is one situation:
     [second-link]                          The name of the runbook.
     title = "Corosync gets a second link"
     ha = { 100 = 1, 102 = 3 }              The node of each HA-managed guest.
-    own = { NODE = "pve3" }                Values for the runbook's placeholders.
+    values = { NODE = "pve3" }             Values for the runbook's placeholders.
     do = '''
     type                                   Run the next command. "type 2" runs the next two.
     edit 's/secauth: off/secauth: on/'     Edit the copy of corosync.conf with sed.
@@ -41,16 +41,16 @@ from totemviz.diagnosis.runbooks import load_runbook
 
 SITUATIONS_DIR = Path(__file__).parent
 ANY_NODE = 9
-"""In `Situation.runs`, this means that the guest can run on any one node."""
+"""In `Situation.final_guest_nodes`, this means that the guest can run on any one node."""
 
 
 class Situation(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
     """A test case for a runbook. Nodes are identified by number, and guests by VMID."""
 
     title: str
-    recipe: str = ""
+    runbook: str = ""
     """The names of the runbooks to follow, separated by spaces. The default is the table's name."""
-    own: dict[str, str] = {}
+    values: dict[str, str] = {}
     machines: int = 3
     members: int = 0
     """The number of machines that are initially in the cluster, or 0 for all."""
@@ -60,7 +60,7 @@ class Situation(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
     ha: dict[str, int] = {}
     with_ha: bool = False
     """Whether to run the HA services even though there are no HA-managed guests."""
-    first: str = ""
+    setup: str = ""
     """A script to run before HA starts."""
     before: str = ""
     """The script that causes the problem."""
@@ -69,23 +69,23 @@ class Situation(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
     """A script that must succeed at the end."""
     wait_s: int = 0
     """The maximum time to wait for the expected outcome. 0 means 90 seconds."""
-    patience_s: int = 90
+    command_timeout_s: int = 90
     """The timeout for each command."""
-    together: list[int] = []
+    final_members: list[int] = []
     """The nodes that must be in the final ring, if they differ from the initial members."""
-    runs: dict[str, int] = {}
+    final_guest_nodes: dict[str, int] = {}
     """The final node of each guest that is expected to move. 0 means that the guest is stopped."""
-    off: list[str] = []
+    allowed_downtime: list[str] = []
     """The guests that can have downtime."""
-    changed: list[str] = []
+    allowed_changes: list[str] = []
     """Regular expressions for the files that can change."""
-    reset: list[int] = []
+    allowed_resets: list[int] = []
     """The nodes that the watchdog can reset."""
-    twice: bool = False
+    allow_duplicate_guests: bool = False
     """Whether guests are already running twice, which is allowed until the runbook has fixed it."""
 
     def list_commands(self) -> list[tuple[str, str]]:
-        return [command for name in self.recipe.split() for command in load_runbook(name).list_commands()]
+        return [command for name in self.runbook.split() for command in load_runbook(name).list_commands()]
 
     def checksum(self) -> str:
         """Return a digest of the runbook's commands and the situation, to detect outdated results."""
@@ -100,7 +100,7 @@ def load_situations() -> dict[str, Situation]:
     by_name = {}
     for file in sorted(SITUATIONS_DIR.glob("*.toml")):
         for name, fields in tomllib.loads(file.read_text(encoding="utf-8")).items():
-            by_name[name] = msgspec.convert({"recipe": name} | fields, Situation)
+            by_name[name] = msgspec.convert({"runbook": name} | fields, Situation)
     return by_name
 
 
@@ -109,17 +109,17 @@ class RunbookResult(msgspec.Struct):
 
     Attributes:
         verdict: "holds", "fails", or "harms".
-        typed: The checksum of the situation at the time of the test.
-        on: The versions of the programs that were used.
-        faults: The problems that were found.
+        checksum: The checksum of the situation at the time of the test.
+        versions: The versions of the programs that were used.
+        problems: The problems that were found.
     """
 
     verdict: str
-    typed: str
-    on: str
-    faults: list[str] = []
+    checksum: str
+    versions: str
+    problems: list[str] = []
 
 
-def determine_verdict(faults: Iterable[str]) -> str:
+def determine_verdict(problems: Iterable[str]) -> str:
     """Return the worst prefix among the problems ("harms", then "fails"), or "holds" if there are none."""
-    return min((fault.partition(":")[0] for fault in faults), key=["harms", "fails"].index, default="holds")
+    return min((problem.partition(":")[0] for problem in problems), key=["harms", "fails"].index, default="holds")

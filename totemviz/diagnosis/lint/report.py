@@ -78,7 +78,7 @@ def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> R
         for warning in warnings
     ]
     nothing = () if rejections else (ReportItem("Nothing risky found."),)
-    repair_steps = [render_runbook("mend-typo")] if rejections and is_proxmox(conf) else ()
+    repair_steps = [render_runbook("fix-typo")] if rejections and is_proxmox(conf) else ()
     error_sections = make_bullet_section("Why", rejections), make_bullet_section("How to mend it", repair_steps)
     return Report(
         headline=f"corosync 3 does not start with this file{version_note}." if rejections else " ".join(answers),
