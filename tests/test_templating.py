@@ -45,7 +45,10 @@ def test_narration_templates_compile_and_use_only_attributes_of_their_subject():
     templates = [
         *((BODY_BY_KIND[kind], table["template"]) for kind, table in read_toml("narration/event_text.toml").items()),
         *((statements[name], table["template"]) for name, table in read_toml("narration/statements.toml").items()),
-        *((INTERVENTION_TYPES[action], source) for action, source in read_toml("sim/interventions/descriptions.toml").items()),
+        *(
+            (INTERVENTION_TYPES[action], source)
+            for action, source in read_toml("sim/interventions/descriptions.toml").items()
+        ),
     ]
     for subject, source in templates:
         variables = narration_templates.ENGINE.find_variables(source) - {"cluster", "node"}

@@ -5,17 +5,22 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
+from typing import TYPE_CHECKING
 
 import click
 
 from totemviz.cli.dispatch import open_inputs, show_read_progress
 from totemviz.cli.errors import format_os_error
+from totemviz.cli.examples import example_option, select_input_files
 from totemviz.cli.lint import print_lint_report
 from totemviz.cli.options import authkey_option, conf_option, report_options
 from totemviz.cli.output import print_line, print_report
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
 from totemviz.replay.logs import JOURNALCTL_COMMAND
+
+if TYPE_CHECKING:
+    from totemviz.lessons.recordings import ExampleRecording
 
 CHECK_STATUS_NAMES = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
 """The statuses of a Nagios-style monitoring plugin, indexed by exit code."""
@@ -24,6 +29,7 @@ EXIT_UNKNOWN = 3
 
 @click.command()
 @click.argument("files", nargs=-1, metavar="[FILE...]")
+@example_option
 @conf_option
 @authkey_option
 @click.option(
@@ -34,6 +40,7 @@ EXIT_UNKNOWN = 3
 @report_options
 def explain(
     files: tuple[str, ...],
+    example: ExampleRecording | None,
     conf: str | None,
     authkeys: tuple[str, ...],
     check: bool,
@@ -65,6 +72,7 @@ def explain(
     """  # noqa: D301 - click needs a literal backspace character
     from totemviz.diagnosis.anonymize import Anonymizer
 
+    files = select_input_files(files, example)
     if not files and sys.stdin.isatty():
         raise UserError(f"No input was given. Pass a log file, or run: {JOURNALCTL_COMMAND} | totemviz explain")
     with _report_errors_as_unknown() if check else nullcontext():

@@ -1,0 +1,94 @@
+"""The example recordings of real clusters, which are bundled with the lessons."""
+
+from __future__ import annotations
+
+import tomllib
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import datetime
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from totemviz.errors import UserError
+from totemviz.lessons.resources import find_lessons_dir
+from totemviz.trace.events import RunStarted
+from totemviz.units import SECOND
+
+if TYPE_CHECKING:
+    from totemviz.corosync.conf import CorosyncConf
+    from totemviz.session.session import Session
+    from totemviz.sim.scenario import Scenario
+    from totemviz.trace.timeline import Timeline
+
+download_recording: Callable[[str], None] | None = None
+"""Fetches the directory of the named recording. The browser sets this, because it doesn't preload the recordings."""
+
+
+@dataclass(frozen=True)
+class ExampleRecording:
+    """A bundled recording, and the scenario that simulates the same events.
+
+    Attributes:
+        name: The name of the directory, and the value of `--example`.
+        title: A short title for menus.
+        look_for: One or two sentences about what the recording shows.
+        fault: A label for the first thing that was done to the cluster, such as "pve3 disk hangs".
+        fault_time: When that was done, with a time zone. The logs and captures don't contain this time.
+        limitations: Sentences about how the recording differs from one of a production cluster.
+    """
+
+    name: str
+    title: str
+    look_for: str
+    fault: str
+    fault_time: datetime
+    limitations: tuple[str, ...]
+
+    @property
+    def directory(self) -> Path:
+        """The directory that holds the files. In the browser, the first access downloads it."""
+        directory = find_lessons_dir() / "recordings" / self.name
+        if download_recording is not None and not directory.is_dir():
+            download_recording(self.name)
+        return directory
+
+    def list_input_paths(self) -> list[str]:
+        """Return the paths of the captures, the logs, the corosync.conf, and the authkey."""
+        paths = sorted(self.directory.iterdir())
+        return [str(path) for path in paths if path.suffix != ".toml" and path.stat().st_size]
+
+    def open_session(self) -> Session:
+        """Read the recording, and return a session with the cursor at its first anomaly."""
+        from totemviz.session.inputs import InputOpener  # noqa: PLC0415 - Listing the recordings must stay fast.
+
+        with InputOpener() as opener:
+            return opener.open_inputs(self.list_input_paths()).open_session(load_fully=True)
+
+    def load_scenario(self) -> tuple[Scenario, CorosyncConf]:
+        """Return the scenario that simulates the recording, and its corosync configuration."""
+        from totemviz.sim.scenario import load_scenario  # noqa: PLC0415 - Listing the recordings must stay fast.
+
+        return load_scenario(self.directory / "scenario.toml")
+
+    def get_fault_time_ns(self, timeline: Timeline) -> int:
+        """Return the time of the fault on the timeline of the recording, or on that of its simulation."""
+        started = timeline[0].body
+        assert isinstance(started, RunStarted)
+        return int(self.fault_time.timestamp()) * SECOND - started.effective_epoch_ns
+
+
+def list_recordings() -> list[ExampleRecording]:
+    """Return the example recordings in menu order, without reading their files."""
+    catalog = tomllib.loads((find_lessons_dir() / "recordings" / "catalog.toml").read_text(encoding="utf-8"))
+    return [
+        ExampleRecording(name, **entry | {"limitations": (*entry["limitations"], *catalog["limitations"])})
+        for name, entry in catalog["recordings"].items()
+    ]
+
+
+def find_recording(name: str) -> ExampleRecording:
+    """Return the example recording called `name`, or raise `UserError` if there is none."""
+    recordings = {recording.name: recording for recording in list_recordings()}
+    if name not in recordings:
+        raise UserError(f"There is no example recording named {name!r}. Use one of these: {', '.join(recordings)}.")
+    return recordings[name]
