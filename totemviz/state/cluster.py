@@ -23,7 +23,7 @@ from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.state.multicasts import MulticastTracker
 from totemviz.state.node import STATES_THAT_KEEP_STOPPED, STOPPED_STATES, GuestSnapshot, NodeSnapshot
 from totemviz.state.token import InFlightPacket, TokenPosition, TokenVisit
-from totemviz.state.writes import WriteProgress, WriteTracker
+from totemviz.state.writes import WriteProgress, WriteStep, WriteTracker
 from totemviz.totem import effects as totem
 from totemviz.totem import wire
 from totemviz.totem.seq import seq_lt
@@ -102,6 +102,12 @@ class ClusterState:
         return self.visit.passed or self.visit.received
 
     @property
+    def write_step(self) -> WriteStep | None:
+        """The stage that a write reached with the latest event, or None if that event didn't advance a write."""
+        step = self.write_tracker.last_step
+        return step if step is not None and step.event_id == self.event_id else None
+
+    @property
     def writes(self) -> dict[int, WriteProgress]:
         """All writes to /etc/pve so far, by write number."""
         return self.write_tracker.writes
@@ -156,6 +162,17 @@ class ClusterState:
             positions.append(own_ring_position)
         return any(position.node == nodeid and position.status in ("at", "held", "waiting") for position in positions)
 
+    def _find_token(self, nodeid: int) -> TokenPosition:
+        """Return the position of the token of a node's membership, or else of the token that moved last."""
+        node = self.nodes.get(nodeid)
+        if self.token.node == nodeid or node is None or node.ring_id is None or node.state != "OPERATIONAL":
+            return self.token
+        return self.tokens.get(node.ring_id, self.token)
+
+    def _is_token_in_flight(self, source: int, target: int) -> bool:
+        position = self._find_token(source)
+        return position.status == "flying" and position.target == target
+
     def _arm_token_timer(self, node: NodeSnapshot) -> None:
         node.token_deadline_ns = self.time_ns + node.token_ms * MS
 
@@ -204,6 +221,7 @@ class ClusterState:
         self.multicasts.record_token(event.node, body.ring_id, body.aru)
         node.seq = body.seq
         node.aru = body.my_aru
+        node.last_token, node.last_token_ns = body, event.time_ns
         self._arm_token_timer(node)
 
     def _get_current_visit(self, event: ev.Event) -> TokenVisit | None:
@@ -240,7 +258,10 @@ class ClusterState:
             node.seq = body.seq
 
     def _on_messages_multicast(self, event: ev.Event, body: totem.MessagesMulticast) -> None:
-        self._get_or_add_node(event).queue = body.queued
+        node = self._get_or_add_node(event)
+        node.queue = body.queued
+        if body.count:
+            self.write_tracker.multicast(event, body, node.ring_id)
         if visit := self._get_current_visit(event):
             visit.multicast = body
             visit.stage = 3
@@ -249,6 +270,7 @@ class ClusterState:
         node = self._get_or_add_node(event)
         node.aru = body.my_aru
         node.seq = body.seq
+        node.last_token, node.last_token_ns = body, event.time_ns
         self.multicasts.advance_aru(event.node, node.ring_id, body.my_aru)
         if visit := self._get_current_visit(event):
             visit.passed = body
@@ -266,7 +288,7 @@ class ClusterState:
             self.multicasts.record_sent(event, body, self._get_or_add_node(event).members)
         elif body.kind in ("memb_join", "memb_commit_token"):
             self._record_membership_packet(event, body)
-        elif body.kind == "orf_token" and self.token.node == event.node:
+        elif body.kind == "orf_token" and self._find_token(event.node).node == event.node:
             self._move_token(TokenPosition("flying", event.node, body.target, event.time_ns))
         elif body.kind == "token_hold_cancel" and self.token.status == "held":
             ring_members = [
@@ -289,7 +311,7 @@ class ClusterState:
         self.packets_in_flight.pop((body.sent, body.target), None)
         if body.kind == "mcast":
             self.multicasts.record_lost(body.target, body.sent)
-        if body.kind == "orf_token" and self.token.status == "flying" and self.token.target == body.target:
+        if body.kind == "orf_token" and self._is_token_in_flight(body.source, body.target):
             self._move_token(TokenPosition("lost", body.source, body.target, event.time_ns))
 
     def _on_node_silent(self, event: ev.Event, body: ev.NodeSilent) -> None:
@@ -308,7 +330,7 @@ class ClusterState:
         node.queued_packets += 1
         if body.kind == "mcast":
             self.multicasts.record_queued(event, body.sent)
-        if body.kind == "orf_token" and self.token.status == "flying" and self.token.target == event.node:
+        if body.kind == "orf_token" and self._is_token_in_flight(body.source, event.node):
             self._move_token(TokenPosition("waiting", event.node, 0, event.time_ns))
 
     # Membership
@@ -338,6 +360,8 @@ class ClusterState:
         node.state = body.state
         node.state_text = body.text
         node.state_since_ns = event.time_ns
+        if node.ring_id != body.ring_id:
+            node.last_token = None
         node.ring_id = body.ring_id
         node.corosync_alive, node.is_inferred = True, False
         if body.state == "OPERATIONAL":
@@ -413,6 +437,11 @@ class ClusterState:
         self._get_or_add_node(event).mark_corosync_down(event, reason)
         self.multicasts.remove_node(event.node)
 
+    def _fsync_started(self, event: ev.Event, body: ev.FsyncStarted) -> None:
+        self._get_or_add_node(event).on_fsync_started(event, body)
+        if body.process == "pmxcfs":
+            self.write_tracker.sync_started(event)
+
     def _on_fsync_finished(self, event: ev.Event, body: ev.FsyncFinished) -> None:
         node = self._get_or_add_node(event)
         node.fsync_since_ns = -1
@@ -421,7 +450,7 @@ class ClusterState:
             self._mark_durable(event, node)
 
     def _mark_durable(self, event: ev.Event, node: NodeSnapshot) -> None:
-        node.durable_version = node.version
+        node.durable_version, node.cached_changes = node.version, 0
         self.write_tracker.record_synced(event)
 
     def _on_disk_written_back(self, event: ev.Event, body: ev.DiskWrittenBack) -> None:
@@ -436,6 +465,7 @@ class ClusterState:
         elif body.action == "power_loss":
             node = self._get_or_add_node(event)
             node.lrm_state, node.watchdog_fed_ns = "", -1
+            node.is_powered_off, node.cached_changes = True, 0
 
     def _on_node_fenced(self, event: ev.Event, body: ev.NodeFenced) -> None:
         """Mark all processes and guests of a fenced node as stopped.
@@ -445,6 +475,7 @@ class ClusterState:
         node = self._get_or_add_node(event)
         node.lrm_state, node.watchdog_fed_ns, node.loaded_until_ns = "", -1, -1
         node.fenced_ns = event.time_ns
+        node.is_powered_off, node.cached_changes = True, 0
         self.milestone_event_id = event.id
         for process in ("corosync", "pmxcfs") if node.corosync_alive else ("pmxcfs",):
             self._on_process_killed(event, ev.ProcessKilled(process))
@@ -522,7 +553,11 @@ class ClusterState:
                 node.ha_lock_renewed_ns = -1
 
     def _on_change_committed(self, event: ev.Event, body: pmxcfs.ChangeCommitted | pmxcfs.TreeLoaded) -> None:
-        self._get_or_add_node(event).version = body.version
+        node = self._get_or_add_node(event)
+        node.version = body.version
+        if isinstance(body, pmxcfs.ChangeCommitted) and body.version != node.durable_version:
+            node.cached_changes += 1
+            self.write_tracker.committed(event, body)
         if body.rows:
             self._get_or_add_node(event).lock_ages_reset_ns = event.time_ns
             self.write_tracker.record_tree_replaced(event, body.rows)

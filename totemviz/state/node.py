@@ -25,6 +25,14 @@ STATES_THAT_KEEP_STOPPED = ("fence", "recovery", "freeze", "ignored")
 """HA states that don't start a guest that was stopped on purpose."""
 
 
+class ProcessWait(msgspec.Struct, frozen=True, gc=False):
+    """A blocked process. `thread` names all processes that are blocked with it because they share its thread."""
+
+    since_ns: int
+    is_for_disk: bool
+    thread: tuple[str, ...]
+
+
 class NodeSnapshot(msgspec.Struct):
     """The state of one node at a point in a timeline.
 
@@ -112,6 +120,16 @@ class NodeSnapshot(msgspec.Struct):
     """The number of votes that the node currently gets from the QDevice."""
     version: int = ev.UNKNOWN
     durable_version: int = ev.UNKNOWN
+    cached_changes: int = 0
+    """Number of changes to config.db that are only in the page cache."""
+    disk_hung_since_ns: int = -1
+    """When the disk last stopped responding, or -1 if it never has."""
+    waits: dict[str, ProcessWait] = {}
+    """The blocked processes, by name. Copies of the node share this dict, so it is replaced and never changed."""
+    is_powered_off: bool = False
+    last_token: totem.TokenReceived | totem.TokenPassed | None = None
+    """The token as this node last received or passed it in its current membership, at `last_token_ns`."""
+    last_token_ns: int = -1
 
     @property
     def ring_members(self) -> tuple[int, ...]:
@@ -135,6 +153,7 @@ class NodeSnapshot(msgspec.Struct):
         return self.disk_fault == "stuck" or self.stalled_until_ns > now_ns
 
     def on_process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:
+        self.is_powered_off = False
         if body.process == "pmxcfs":
             self.pmxcfs_alive = True
         elif body.process == "corosync":
@@ -159,8 +178,12 @@ class NodeSnapshot(msgspec.Struct):
         self.blocked_reason = body.reason
         self.waits_for_disk = bool(body.disk)
         self.blocked_processes = body.processes
+        wait = ProcessWait(event.time_ns, bool(body.disk), body.processes)
+        self.waits = self.waits | dict.fromkeys(body.processes, wait)
 
-    def on_process_resumed(self, event: ev.Event, body: object) -> None:
+    def on_process_resumed(self, event: ev.Event, body: ev.ProcessResumed | ev.ProcessKilled) -> None:
+        resumed = body.processes if isinstance(body, ev.ProcessResumed) else (body.process,)
+        self.waits = {process: wait for process, wait in self.waits.items() if process not in resumed}
         self.blocked_since_ns = -1
         self.blocked_reason, self.blocked_processes, self.queued_packets = "", (), 0
 
@@ -190,6 +213,10 @@ class NodeSnapshot(msgspec.Struct):
         self.only_wal_header_written = body.offset == 0 and body.file.endswith("-wal")
 
     def on_disk_changed(self, event: ev.Event, body: ev.DiskChanged) -> None:
+        if body.stall_ns and not self.is_disk_hung(event.time_ns):
+            self.disk_hung_since_ns = event.time_ns
+        if body.profile != self.disk:
+            self.last_fsync_ns = -1
         self.disk = body.profile
         self.stalled_until_ns = event.time_ns + body.stall_ns if body.stall_ns else -1
 
@@ -197,6 +224,8 @@ class NodeSnapshot(msgspec.Struct):
         self.loaded_until_ns, self.loaded_by = event.time_ns + body.duration_ns, body.kind
 
     def on_disk_faulted(self, event: ev.Event, body: ev.DiskFaulted) -> None:
+        if body.fault == "stuck" and not self.is_disk_hung(event.time_ns):
+            self.disk_hung_since_ns = event.time_ns
         self.disk_fault = body.fault
 
     def on_disk_repaired(self, event: ev.Event, body: ev.DiskRepaired) -> None:

@@ -10,6 +10,7 @@ A run can contain thousands of writes, and a cursor keeps many snapshots. The tr
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from enum import StrEnum
 
 import msgspec
 
@@ -70,6 +71,38 @@ class WriteProgress(msgspec.Struct):
         return next(sent, self.changes[0] if self.changes else None)
 
 
+class WriteStage(StrEnum):
+    """The stages of a change, in their usual order. From `DELIVERED` to `DURABLE`, every node goes through them."""
+
+    CALLED = "called"
+    QUEUED = "queued"
+    SENT = "sent"
+    DELIVERED = "delivered"
+    APPLIED = "applied"
+    CACHED = "cached"
+    SYNCING = "syncing"
+    DURABLE = "durable"
+    FINISHED = "finished"
+
+
+class WriteStep(msgspec.Struct, frozen=True, gc=False):
+    """The most recent stage that any write reached.
+
+    Attributes:
+        event_id: The event with which the stage was reached.
+        previous_id: The event of the stage before it, or -1. Stepping back stops there.
+        write: The number of the write.
+        change: The index of the change in the write, or -1 for the write as a whole.
+    """
+
+    event_id: int
+    previous_id: int
+    stage: WriteStage
+    node: int
+    write: int
+    change: int
+
+
 ChangeRef = tuple[int, int]
 """A reference to an operation, as (write number, index into `WriteProgress.changes`)."""
 
@@ -79,6 +112,7 @@ class WriteTracker:
 
     def __init__(self) -> None:
         self.writes: dict[int, WriteProgress] = {}
+        self.last_step: WriteStep | None = None
         self._unshared_writes: set[int] = set()
         self._refs: dict[tuple[object, ...], tuple[ChangeRef, ...]] = {}
         """The operations, by the key that identifies them at each stage.
@@ -91,6 +125,7 @@ class WriteTracker:
         """Return an independent copy. Both trackers share each write until one of them changes it."""
         clone = WriteTracker()
         clone.writes, clone._refs = dict(self.writes), dict(self._refs)
+        clone.last_step = self.last_step
         self._unshared_writes = set()
         return clone
 
@@ -119,6 +154,12 @@ class WriteTracker:
         for number, index in self._refs.get(key, ()):
             yield self._get_mutable_write(number).changes[index]
 
+    def _record_stage(self, event: ev.Event, stage: WriteStage, refs: Sequence[ChangeRef] | None) -> None:
+        """Record that the last of these changes reached a stage. Without changes, do nothing."""
+        if refs:
+            previous_id = self.last_step.event_id if self.last_step else -1
+            self.last_step = WriteStep(event.id, previous_id, stage, event.node, *refs[-1])
+
     def on_write_started(self, event: ev.Event, body: ev.WriteStarted) -> None:
         if body.write > 0:
             write = WriteProgress(body.write, event.node, body.path, body.size, event.time_ns, changes=[])
@@ -131,6 +172,12 @@ class WriteTracker:
             self._refs["call", event.node, body.call_id] = ((body.write, len(changes)),)
             changes.append(ChangeProgress(body.call_id, body.operation, delivered={}, applied={}, durable={}, lost={}))
 
+    def fuse_called(self, event: ev.Event, body: pmxcfs.FuseCalled) -> None:
+        for change in self._iter_mutable_changes("call", event.node, body.call_id):
+            if body.operation == "write" and not body.size:
+                change.operation = "truncate"  # pmxcfs replicates a truncation as a write without data.
+        self._record_stage(event, WriteStage.CALLED, self._refs.get(("call", event.node, body.call_id)))
+
     def on_change_queued(self, event: ev.Event, body: pmxcfs.ChangeQueued) -> None:
         for change in self._iter_mutable_changes("call", event.node, body.call_id):
             change.queued_ns = event.time_ns
@@ -141,6 +188,7 @@ class WriteTracker:
     def on_message_submitted(self, event: ev.Event, body: totem.MessageSubmitted) -> None:
         """Record that an operation's message is queued in Totem and waits for the token."""
         self._set_refs(self._refs.pop(("event", event.cause), ()), "number", event.node, body.number)
+        self._record_stage(event, WriteStage.QUEUED, self._refs.get(("number", event.node, body.number)))
 
     def record_ordered(self, event: ev.Event, body: totem.MessageOrdered, ring_id: totem.RingId | None) -> None:
         """Record the sequence number of the packet that carries the end of an operation's message."""
@@ -149,6 +197,11 @@ class WriteTracker:
         for change in self._iter_mutable_changes("seq", ring_id, body.seq):
             change.seq = body.seq
             change.ordered_ns = event.time_ns
+
+    def multicast(self, event: ev.Event, body: totem.MessagesMulticast, ring_id: totem.RingId | None) -> None:
+        """Record that the multicast stage of a token visit sent these messages."""
+        refs = [ref for seq in body.seqs for ref in self._refs.get(("seq", ring_id, seq), ())]
+        self._record_stage(event, WriteStage.SENT, refs)
 
     def find_changes_in_packet(
         self, ring_id: totem.RingId | None, seq: int
@@ -161,6 +214,7 @@ class WriteTracker:
         """Record that Totem delivered a packet on the event's node."""
         for change in self._iter_mutable_changes("seq", body.ring_id, body.seq):
             change.delivered[event.node] = event.time_ns
+        self._record_stage(event, WriteStage.DELIVERED, self._refs.get(("seq", body.ring_id, body.seq)))
 
     def record_applied(self, event: ev.Event, body: pmxcfs.ChangeApplied) -> None:
         """Record that the event's node applied an operation to its tree."""
@@ -170,6 +224,17 @@ class WriteTracker:
             change.result = body.result
         if body.result >= 0 and (refs := self._refs.get(("count", body.nodeid, body.count))):
             self._set_refs((*self._refs.get(("unsynced", event.node), ()), *refs), "unsynced", event.node)
+        self._record_stage(event, WriteStage.APPLIED, self._refs.get(("count", body.nodeid, body.count)))
+
+    def committed(self, event: ev.Event, body: pmxcfs.ChangeCommitted) -> None:
+        """Record that SQLite wrote a change to the page cache."""
+        for number, index in self._refs.get(("unsynced", event.node), ())[-1:]:
+            if self.writes[number].changes[index].version == body.version:
+                self._record_stage(event, WriteStage.CACHED, [(number, index)])
+
+    def sync_started(self, event: ev.Event) -> None:
+        """Record that pmxcfs called fsync."""
+        self._record_stage(event, WriteStage.SYNCING, self._refs.get(("unsynced", event.node)))
 
     def record_tree_replaced(self, event: ev.Event, rows: Sequence[TreeEntry]) -> None:
         """Update all writes after a node replaced its tree with the leader's tree or the one on its disk.
@@ -208,7 +273,7 @@ class WriteTracker:
         """Record that all operations that the event's node has applied are now durable on its disk."""
         for change in self._iter_mutable_changes("unsynced", event.node):
             change.durable[event.node] = event.time_ns
-        self._refs.pop(("unsynced", event.node), None)
+        self._record_stage(event, WriteStage.DURABLE, self._refs.pop(("unsynced", event.node), None))
 
     def on_fuse_reply(self, event: ev.Event, body: pmxcfs.FuseReply) -> None:
         for change in self._iter_mutable_changes("call", event.node, body.call_id):
@@ -219,6 +284,7 @@ class WriteTracker:
         if body.write > 0:
             write = self._get_mutable_write(body.write)
             write.finished_ns, write.result = event.time_ns, body.result
+            self._record_stage(event, WriteStage.FINISHED, [(body.write, -1)])
 
 
 def _find_entry(path: str, entries: Mapping[int, TreeEntry]) -> TreeEntry | None:

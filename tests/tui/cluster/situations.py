@@ -1,0 +1,120 @@
+"""The situations that the Cluster view is designed for. Each one is a session with the cursor at a telling point."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from tests.interop.device import build_conf
+from totemviz.corosync.conf import parse
+from totemviz.debugger.cursor import StepUnit
+from totemviz.session.inputs import InputOpener
+from totemviz.session.session import Session, Simulation
+from totemviz.sim import interventions as do
+from totemviz.sim.host.threads import HostModel
+from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, build_cluster_conf
+from totemviz.totem import effects as totem
+from totemviz.trace import events as ev
+from totemviz.units import SECOND, Duration
+
+TESTS = Path(__file__).parents[2]
+
+
+def at(seconds: float) -> Duration:
+    return Duration(round(seconds * SECOND))
+
+
+def simulate(
+    seconds: float, *actions: Any, nodes: int = 3, ha: bool = False, conf: str = "", **options: Any
+) -> Simulation:
+    """Return a simulation with its cursor at this time."""
+    scenario = Scenario(
+        seed=7,
+        host_model=options.pop("host_model", HostModel.MEASURED),
+        cluster=ClusterSpec(nodes=nodes, totem=options.pop("totem", {})),
+        ha=HaSpec(tuple(range(1, nodes + 1))) if ha else HaSpec(),
+        interventions=actions,
+        **options,
+    )
+    session = Simulation(scenario, parse(conf, "corosync.conf") if conf else build_cluster_conf(scenario))
+    session.advance(at(seconds))
+    return session
+
+
+def seek(session: Session, kind: type, matches: Callable[[Any], object] = bool, times: int = 1) -> Session:
+    """Step to the next event of a kind whose body matches, several times over."""
+    limit_ns = session.cursor_time_ns + 60 * SECOND
+    while times:
+        assert session.step_forward(StepUnit.EVENT) and session.cursor_time_ns < limit_ns
+        body = session.cursor.event.body
+        times -= isinstance(body, kind) and bool(matches(body))
+    return session
+
+
+def start_write(*actions: Any, node: int = 1, **options: Any) -> Simulation:
+    """Return a simulation in which a client has just started to overwrite a file."""
+    return simulate(4, do.WriteFile(at=at(3), node=node), *actions, do.WriteFile(at=at(4), node=node), **options)
+
+
+def reach_multicast(session: Session) -> Session:
+    return seek(session, totem.MessagesMulticast, lambda body: body.count, times=2)
+
+
+def open_files(*paths: Path) -> Session:
+    with InputOpener() as opener:
+        return opener.open_inputs([str(path) for path in paths]).open_session(load_fully=True)
+
+
+def open_capture(seconds: float) -> Session:
+    session = open_files(TESTS / "replay/data/kill-pve1.pcap.gz")
+    session.advance(at(seconds))
+    return session
+
+
+def open_logs() -> Session:
+    session = open_files(TESTS / "diagnosis/cases/log-one-late-then-one-cut-off/journal.txt")
+    session.cursor.move_to(len(session.timeline) - 1)
+    return session
+
+
+def with_second_link(conf: str) -> str:
+    return re.sub(r"ring0_addr: \S+\.(\d+)", r"\g<0>\n    ring1_addr: 10.0.1.\1", conf)
+
+
+DROP = do.DropMessage(at=at(4), target=3)
+HANG = do.InjectDiskFault(at=at(5), node=3, fault="stuck")
+CUT = do.CutLinks(at=at(5), nodes=(3,))
+QDEVICE = {"nodes": 2, "ha": True, "conf": build_conf(2, "ffsplit")}
+BURST = do.WriteFile(at=at(3), node=1, path="large.conf", content="x" * 8000)
+
+SITUATIONS: dict[str, Callable[[], Session]] = {
+    "idle": lambda: simulate(3),
+    "write": lambda: reach_multicast(start_write()),
+    "write-returned": lambda: seek(start_write(), ev.WriteFinished),
+    "write-durable": lambda: seek(start_write(), ev.DiskWrittenBack, times=3),
+    "request": lambda: seek(start_write(DROP), totem.TokenPassed, lambda body: body.rtr),
+    "retransmit": lambda: seek(start_write(DROP), totem.RetransmitChecked, lambda body: body.resent),
+    "window": lambda: seek(
+        simulate(3, BURST, totem={"window_size": 2}), totem.MessagesMulticast, lambda body: body.queued
+    ),
+    "hung-disk": lambda: simulate(45.2, HANG, ha=True),
+    "fenced": lambda: simulate(81.2, HANG, ha=True),
+    "article": lambda: simulate(8.2, HANG, ha=True, host_model=HostModel.ARTICLE),
+    "gather": lambda: simulate(10.4, CUT),
+    "join": lambda: seek(simulate(10.4, CUT), totem.StateEntered, lambda body: body.failed == (3,)),
+    "recovery": lambda: seek(simulate(10.4, CUT), totem.StateEntered, lambda body: body.state == "RECOVERY", times=2),
+    "partition": lambda: simulate(30.2, CUT, ha=True),
+    "one-way-cut": lambda: simulate(5.5, do.CutLinkOneWay(at=at(5), source=1, target=3)),
+    "qdevice": lambda: simulate(9, **QDEVICE),
+    "qdevice-node-offline": lambda: simulate(45, do.CutPower(at=at(10), node=2), **QDEVICE),
+    "redundant-links": lambda: simulate(
+        8, do.FailSwitch(at=at(3), duration=at(30)), nodes=2, conf=with_second_link(build_conf(2, "ffsplit"))
+    ),
+    "one-node": lambda: simulate(3, nodes=1),
+    "five-nodes": lambda: reach_multicast(start_write(node=2, nodes=5)),
+    "eight-nodes": lambda: reach_multicast(start_write(do.DropMessage(at=at(4), target=7), node=5, nodes=8)),
+    "capture": lambda: open_capture(2.2),
+    "logs": open_logs,
+}

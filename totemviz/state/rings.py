@@ -1,0 +1,83 @@
+"""Which nodes share a ring, and where the token of each ring is."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+import msgspec
+
+from totemviz.state.cluster import ClusterState
+from totemviz.state.node import NodeSnapshot
+from totemviz.state.token import TokenPosition
+from totemviz.state.waits import find_stall, measure_token_wait_ns
+from totemviz.totem import effects as totem
+
+FORMING_STATES = ("GATHER", "COMMIT", "RECOVERY")
+"""The states that a node goes through while a membership forms, in order."""
+
+
+class RingStatus(StrEnum):
+    """Whether a group of nodes has a membership. `NONE` is the group of nodes that no membership includes."""
+
+    OPERATIONAL = "operational"
+    FORMING = "forming"
+    NONE = "none"
+
+
+class RingGroup(msgspec.Struct, frozen=True):
+    """Nodes that share a ring.
+
+    Attributes:
+        witness: The node whose view of the membership defines the group.
+        position: Where the token is, or None if there is no token or it wasn't recorded.
+        token: The fields of the token, if `position` is known.
+        stalled_ns: How long the token has been overdue, or 0.
+    """
+
+    nodeids: tuple[int, ...]
+    status: RingStatus
+    witness: int
+    position: TokenPosition | None = None
+    token: totem.TokenReceived | totem.TokenPassed | None = None
+    stalled_ns: int = 0
+
+
+def group_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
+    """Return all nodes grouped by ring, ordered by the lowest node ID of each group.
+
+    Nodes learn of a membership change at different times, so their views can disagree. The most recent view wins, and
+    the view of a stalled corosync counts only if no other view includes the node or its members.
+    """
+    unassigned = set(state.nodes)
+    running = [node for node in state.nodes.values() if node.state in ("OPERATIONAL", *FORMING_STATES)]
+    stalled = {node.info.nodeid for node in running if find_stall(node, "corosync", now_ns)}
+    groups = []
+    for node in sorted(running, key=lambda node: (node.info.nodeid in stalled, -node.state_since_ns)):
+        nodeid = node.info.nodeid
+        members = set(node.proc) - set(node.failed) if node.state in FORMING_STATES else set(node.members)
+        members = (members or set(node.members) or set(state.nodes)) & state.nodes.keys()
+        if nodeid in unassigned and not (nodeid in stalled and members - unassigned):
+            nodeids = tuple(sorted(members & unassigned | {nodeid}))
+            unassigned -= set(nodeids)
+            groups.append(_describe_group(state, nodeids, node, now_ns))
+    if unassigned:
+        groups.append(RingGroup(tuple(sorted(unassigned)), RingStatus.NONE, min(unassigned)))
+    return sorted(groups, key=lambda group: group.nodeids[0])
+
+
+def _describe_group(state: ClusterState, nodeids: tuple[int, ...], witness: NodeSnapshot, now_ns: int) -> RingGroup:
+    nodes = [state.nodes[nodeid] for nodeid in nodeids]
+    is_forming = any(node.state in FORMING_STATES for node in nodes)
+    status = RingStatus.FORMING if is_forming else RingStatus.OPERATIONAL
+    if witness.state not in ("OPERATIONAL", "RECOVERY"):
+        return RingGroup(nodeids, status, witness.info.nodeid)
+    stalled_ns = min(filter(None, (measure_token_wait_ns(state, node, now_ns) for node in nodes)), default=0)
+    position = state.token if state.token.node in nodeids else None
+    if position is None and witness.ring_id is not None:
+        position = state.tokens.get(witness.ring_id)
+    # A node that passes the token increments its `token_seq`, so the highest one is the most recent.
+    tokens = [(node.last_token_ns, node.last_token) for node in nodes if node.last_token is not None]
+    if position is None or position.node not in nodeids or position.status == "none" or not tokens:
+        return RingGroup(nodeids, status, witness.info.nodeid, stalled_ns=stalled_ns)
+    _, token = max(tokens, key=lambda seen: (seen[0], seen[1].token_seq))
+    return RingGroup(nodeids, status, witness.info.nodeid, position, token, stalled_ns)

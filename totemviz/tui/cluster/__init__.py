@@ -1,0 +1,10 @@
+"""The Cluster view, which draws every node as a card with its layers, and the ring that runs through the cards.
+
+A picture is made in three steps:
+
+1. `builder` reads the cluster state and returns an immutable `Scene`, with the help of the `*_labels` modules.
+2. `layout` decides what fits into the available space.
+3. `picture` draws the scene on a `Canvas`, with the help of `card`, `ring`, `network`, `tables`, and `rows`.
+
+`view` has the Textual widget, and `narration` has the two lines of text above it.
+"""

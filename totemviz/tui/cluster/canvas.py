@@ -1,0 +1,129 @@
+"""A grid of colored characters to draw on, with the areas that react to the mouse."""
+
+from __future__ import annotations
+
+from itertools import groupby
+from typing import NamedTuple
+
+from rich.cells import cell_len
+from rich.segment import Segment
+from textual.geometry import Region
+
+from totemviz.sanitize import escape_controls
+from totemviz.tui.palette import Blend, Paint, Palette, Tone
+
+
+class Hotspot(NamedTuple):
+    """An area of the picture, and what it stands for.
+
+    Attributes:
+        term: The glossary entry that explains the area, or an empty string.
+        nodeid: The node that a click selects, or 0.
+        link: The source and target of a faulty link.
+        event_id: The event that sent a packet, or -1.
+    """
+
+    region: Region
+    term: str = ""
+    nodeid: int = 0
+    link: tuple[int, int] | None = None
+    event_id: int = -1
+
+
+class Canvas:
+    """A grid of cells. Whatever is drawn outside the grid is clipped.
+
+    Attributes:
+        flat: Whether backgrounds are invisible, so that cards need borders.
+        hotspots: The areas that react to the mouse. Later ones cover earlier ones.
+    """
+
+    def __init__(self, width: int, height: int, *, flat: bool = False) -> None:
+        self.width, self.height, self.flat = width, height, flat
+        self.hotspots: list[Hotspot] = []
+        self._characters = [[" "] * width for _ in range(height)]
+        self._foregrounds: list[list[Paint]] = [[Tone.TEXT] * width for _ in range(height)]
+        self._backgrounds: list[list[Paint]] = [[Tone.PAGE] * width for _ in range(height)]
+        self._bold = [[False] * width for _ in range(height)]
+
+    def put(
+        self, x: int, y: int, text: str, color: Paint = Tone.TEXT, background: Paint | None = None, bold: bool = False
+    ) -> int:
+        """Draw text and return the column after it. Without `background`, the cells keep their background."""
+        cells = _split_into_cells(text)
+        end = x + len(cells)
+        start, stop = max(0, x), min(self.width, end)
+        if 0 <= y < self.height and start < stop:
+            count = stop - start
+            self._characters[y][start:stop] = cells[start - x : stop - x]
+            self._foregrounds[y][start:stop] = [color] * count
+            self._bold[y][start:stop] = [bold] * count
+            if background is not None:
+                self._backgrounds[y][start:stop] = [background] * count
+        return end
+
+    def put_right(self, end: int, y: int, text: str, color: Paint = Tone.TEXT, bold: bool = False) -> None:
+        """Draw text so that it ends before the column `end`."""
+        self.put(end - cell_len(text), y, text, color, bold=bold)
+
+    def put_centered(self, middle: int, y: int, text: str, color: Paint = Tone.TEXT, bold: bool = False) -> None:
+        """Draw text around the column `middle`."""
+        self.put(middle - cell_len(text) // 2, y, text, color, bold=bold)
+
+    def put_chip(self, x: int, y: int, text: str, tone: Tone) -> int:
+        """Draw text on a solid field with one column of padding on each side, and return the column after it."""
+        return self.put(x, y, f" {text} ", Tone.INK, tone, bold=True)
+
+    def put_bar(self, x: int, y: int, width: int, share: float, tone: Tone, *, thin: bool = False) -> None:
+        """Draw a progress bar of which `share` (0 to 1) is filled."""
+        filled = round(width * min(1.0, max(0.0, share)))
+        end = self.put(x, y, ("━" if thin else "█") * filled, tone)
+        if thin:
+            self.put(end, y, ("┄" if self.flat else "─") * (width - filled), Tone.LINE)
+        else:
+            self.put(end, y, "░" * (width - filled), Blend(Tone.BLOCK, tone, 0.55))
+
+    def fill(self, region: Region, background: Paint) -> None:
+        """Clear a region and give it a background."""
+        for y in region.line_range:
+            self.put(region.x, y, " " * region.width, Tone.TEXT, background)
+
+    def explain(self, x: int, y: int, width: int, term: str) -> None:
+        """Attach a glossary entry to a part of a row."""
+        self.hotspots.append(Hotspot(Region(x, y, width, 1), term))
+
+    def find_hotspots(self, x: int, y: int) -> list[Hotspot]:
+        """Return the hotspots at a position, with the topmost one first."""
+        return [hotspot for hotspot in reversed(self.hotspots) if hotspot.region.contains(x, y)]
+
+    def get_text(self, y: int) -> str:
+        """Return a row as plain text."""
+        return "".join(self._characters[y])
+
+    def has_same_row(self, other: Canvas, y: int) -> bool:
+        """Return whether a row looks the same on another canvas of the same size."""
+        return (
+            self._characters[y] == other._characters[y]
+            and self._foregrounds[y] == other._foregrounds[y]
+            and self._backgrounds[y] == other._backgrounds[y]
+            and self._bold[y] == other._bold[y]
+        )
+
+    def render_row(self, y: int, palette: Palette) -> list[Segment]:
+        """Return a row as Rich segments."""
+        segments, start = [], 0
+        for (color, background, bold), run in groupby(
+            zip(self._foregrounds[y], self._backgrounds[y], self._bold[y], strict=True)
+        ):
+            end = start + len(list(run))
+            segments.append(Segment("".join(self._characters[y][start:end]), palette.style(color, background, bold)))
+            start = end
+        return segments
+
+
+def _split_into_cells(text: str) -> list[str]:
+    """Return one string for each cell. Names come from users' files, so they can have control and wide characters."""
+    text = escape_controls(text)
+    if text.isascii() or cell_len(text) == len(text):
+        return list(text)
+    return [cell for character in text for cell in (character, "")[: cell_len(character)]]

@@ -1,0 +1,57 @@
+"""The parts of the Cluster view that a lesson can reveal one at a time."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from enum import StrEnum
+
+
+class Layer(StrEnum):
+    """A part of the picture. Without any layer, the picture shows only the nodes, the ring, and the token."""
+
+    COROSYNC = "corosync"
+    MESSAGES = "messages"
+    TOKEN = "token"
+    STAGES = "stages"
+    ORDER = "order"
+    QUORUM = "quorum"
+    CLIENT = "client"
+    PMXCFS = "pmxcfs"
+    DISK = "disk"
+    CHECKLIST = "checklist"
+    GUESTS = "guests"
+    WATCHDOG = "watchdog"
+    LOCK = "lock"
+
+
+ALL_LAYERS = frozenset(Layer)
+HA_LAYERS = frozenset({Layer.GUESTS, Layer.WATCHDOG, Layer.LOCK})
+
+_IMPLIED: dict[str, Iterable[Layer]] = {
+    Layer.STAGES: (Layer.TOKEN, Layer.MESSAGES),
+    Layer.ORDER: (Layer.TOKEN, Layer.MESSAGES),
+    Layer.CLIENT: (Layer.PMXCFS,),
+    Layer.DISK: (Layer.PMXCFS,),
+    Layer.CHECKLIST: (Layer.PMXCFS, Layer.DISK),
+    "ring": (),
+    "visit": (Layer.STAGES, Layer.TOKEN, Layer.MESSAGES),
+    "writes": (Layer.MESSAGES, Layer.CLIENT, Layer.PMXCFS, Layer.DISK, Layer.CHECKLIST),
+    "ha": HA_LAYERS,
+    "states": (Layer.QUORUM, *HA_LAYERS),
+    "nodes": (Layer.QUORUM, Layer.PMXCFS, Layer.DISK, *HA_LAYERS),
+    "all": ALL_LAYERS,
+}
+"""The layers that a name reveals in addition to the layer of that name, if there is one."""
+
+SHOW_NAMES = tuple(dict.fromkeys(map(str, (*Layer, *_IMPLIED))))
+"""The names of all layers and groups of layers, for the `show` list of a lesson step."""
+
+
+def resolve_layers(names: Iterable[str]) -> frozenset[Layer]:
+    """Return the layers that a lesson's `show` list reveals. Names that aren't in `SHOW_NAMES` are ignored."""
+    layers: set[Layer] = set()
+    for name in names:
+        layers.update(_IMPLIED.get(name, ()))
+        if name in ALL_LAYERS:
+            layers.add(Layer(name))
+    return frozenset(layers | {Layer.COROSYNC}) if layers else frozenset()

@@ -1,0 +1,221 @@
+"""Decides which rows of the cards fit on the screen, and where the cards go.
+
+The layout depends on the size of the screen and on the layers, but not on the point in time. The picture therefore
+doesn't shift from one step to the next.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from enum import Enum, auto
+from typing import NamedTuple
+
+from totemviz.tui.cluster.layers import HA_LAYERS, Layer
+from totemviz.tui.cluster.scene import Scene
+
+FULL_CARD_WIDTH = 35
+"""From this width on, the disk is beside pmxcfs and all stages are named."""
+
+MIN_CARD_WIDTH, MAX_CARD_WIDTH = 17, 58
+MIN_SIMPLE_CARD_WIDTH, MAX_SIMPLE_CARD_WIDTH = 11, 26
+GAP = 3
+"""The columns between two cards. The sides of two rings fit into them, so a partition doesn't move the cards."""
+
+MARGIN = 2
+IMPORTANT_PRIORITY = 5
+"""Rows with a higher priority number only add explanations and white space."""
+
+
+class Row(Enum):
+    """A horizontal slice of the picture, from top to bottom. The rows from `TITLE` to `PADDING` are those of a card."""
+
+    QDEVICE = auto()
+    TITLE = auto()
+    BIG_LETTER = auto()
+    TURN = auto()
+    GUESTS = auto()
+    WATCHDOG = auto()
+    WATCHDOG_NOTE = auto()
+    COUNTDOWN = auto()
+    FEED = auto()
+    LOCK = auto()
+    LOCK_NOTE = auto()
+    LOCK_DETAIL = auto()
+    CLIENT = auto()
+    CLIENT_FILE = auto()
+    FUSE = auto()
+    PMXCFS = auto()
+    MEMDB = auto()
+    PMXCFS_DETAIL = auto()
+    DISK = auto()
+    DISK_DETAIL = auto()
+    CPG = auto()
+    COROSYNC = auto()
+    COROSYNC_NOTE = auto()
+    RECEIVED = auto()
+    ACTIVITY = auto()
+    QUEUE = auto()
+    STAGE_GAP = auto()
+    STAGES = auto()
+    RING = auto()
+    TAGS = auto()
+    PADDING = auto()
+    STEMS = auto()
+    NETWORK = auto()
+    SECOND_LINK = auto()
+    RING_GAP = auto()
+    RETURN = auto()
+    LEGEND = auto()
+    TABLE_GAP = auto()
+    TABLES = auto()
+
+
+class _Candidate(NamedTuple):
+    """A row that can be shown. Priority 0 is required, and the highest numbers are dropped first."""
+
+    row: Row
+    priority: int
+    height: int = 1
+
+
+@dataclass(frozen=True)
+class CardPlan:
+    """The shape that all cards share. `rows` has the screen row at which each visible row starts."""
+
+    width: int
+    top: int
+    bottom: int
+    rows: dict[Row, int]
+
+
+@dataclass(frozen=True)
+class Layout:
+    """Cards side by side. `columns` has the left edge of each node's card."""
+
+    plan: CardPlan
+    columns: dict[int, int]
+
+    def find_middle(self, nodeid: int) -> int:
+        """Return the column in the middle of a node's card."""
+        return self.columns[nodeid] + self.plan.width // 2
+
+
+def _list_card_rows(scene: Scene, width: int) -> Iterator[_Candidate]:
+    layers = scene.layers
+    has_ha = bool(layers & HA_LAYERS)
+    yield from (
+        _Candidate(Row.TITLE, 0),
+        _Candidate(Row.RING, 0),
+        _Candidate(Row.TAGS, 1 if Layer.TOKEN in layers or not layers else 3),
+    )
+    if not layers:
+        yield from (_Candidate(Row.BIG_LETTER, 3, 5), _Candidate(Row.TURN, 0, 2), _Candidate(Row.STAGE_GAP, 2))
+        return
+    if Layer.GUESTS in layers:
+        yield _Candidate(Row.GUESTS, 1)
+    note_priority = 6 if scene.is_lesson else 10
+    if Layer.WATCHDOG in layers:
+        yield from (_Candidate(Row.WATCHDOG, 0), _Candidate(Row.COUNTDOWN, 2))
+        yield _Candidate(Row.WATCHDOG_NOTE, note_priority)
+    if Layer.LOCK in layers:
+        yield from (_Candidate(Row.LOCK, 0), _Candidate(Row.FEED, 3))
+    if Layer.LOCK in layers and Layer.CLIENT in layers and width >= FULL_CARD_WIDTH:
+        yield _Candidate(Row.LOCK_DETAIL, 0)  # The client is beside the HA lock.
+    elif Layer.CLIENT in layers:
+        yield from (_Candidate(Row.CLIENT, 5 if has_ha else 0), _Candidate(Row.CLIENT_FILE, 8 if has_ha else 2))
+    elif Layer.LOCK in layers:
+        yield _Candidate(Row.LOCK_NOTE, note_priority)
+    if has_ha or Layer.CLIENT in layers:
+        yield _Candidate(Row.FUSE, 2 if has_ha else 3)
+    if Layer.PMXCFS in layers:
+        yield from (_Candidate(Row.PMXCFS, 0), _Candidate(Row.PMXCFS_DETAIL, 2), _Candidate(Row.CPG, 3))
+        if width >= FULL_CARD_WIDTH:
+            yield _Candidate(Row.MEMDB, 1)
+        elif Layer.DISK in layers:
+            yield from (_Candidate(Row.DISK, 0), _Candidate(Row.DISK_DETAIL, 4 if has_ha else 2))
+    yield from (_Candidate(Row.COROSYNC, 0), _Candidate(Row.ACTIVITY, 0))
+    yield _Candidate(Row.STAGES, 1 if Layer.STAGES in layers else 3)
+    yield from (_Candidate(Row.COROSYNC_NOTE, note_priority), _Candidate(Row.STAGE_GAP, 11), _Candidate(Row.PADDING, 8))
+    yield _Candidate(Row.RECEIVED, 1 if Layer.MESSAGES in layers else 3)
+    yield _Candidate(Row.QUEUE, 4)
+
+
+def _list_all_rows(scene: Scene, card_width: int) -> Iterator[_Candidate]:
+    yield from _list_card_rows(scene, card_width)
+    yield from (_Candidate(Row.RETURN, 0), _Candidate(Row.NETWORK, 1), _Candidate(Row.STEMS, 2))
+    yield _Candidate(Row.RING_GAP, 6)
+    if scene.qdevice:
+        yield _Candidate(Row.QDEVICE, 0, 2)
+    if scene.redundant_links:
+        yield _Candidate(Row.SECOND_LINK, 2)
+    if Layer.TOKEN in scene.layers:
+        yield _Candidate(Row.LEGEND, 6 if scene.is_lesson else 9)
+    if scene.layers & {Layer.ORDER, Layer.CHECKLIST}:
+        # A lesson that reveals a table talks about it, so the table matters more than the optional rows of the cards.
+        priority = 1 if scene.is_lesson else 7 if scene.layers & HA_LAYERS else IMPORTANT_PRIORITY
+        yield from (_Candidate(Row.TABLES, priority, len(scene.nodes) + 2), _Candidate(Row.TABLE_GAP, 7))
+
+
+def _select_rows(candidates: list[_Candidate], height: int) -> list[_Candidate] | None:
+    """Return the most important rows that fit, from top to bottom, or None if the required ones don't fit."""
+    selected: list[_Candidate] = []
+    for candidate in sorted(candidates, key=lambda candidate: candidate.priority):
+        if candidate.row is Row.TABLE_GAP and not any(other.row is Row.TABLES for other in selected):
+            continue
+        if candidate.height <= height:
+            selected.append(candidate)
+            height -= candidate.height
+        elif candidate.priority == 0:
+            return None
+    return sorted(selected, key=lambda candidate: candidate.row.value)
+
+
+def _create_plan(selected: list[_Candidate], width: int, y: int) -> CardPlan:
+    rows, bottom = {}, y
+    for candidate in selected:
+        rows[candidate.row] = y
+        y += candidate.height
+        if candidate.row.value <= Row.PADDING.value:
+            bottom = y
+    return CardPlan(width, rows[Row.TITLE], bottom, rows)
+
+
+def _measure_card_width(scene: Scene, width: int) -> int | None:
+    """Return the width of each card, or None if the cards don't fit side by side."""
+    count = len(scene.nodes)
+    available = (width - 2 * MARGIN - GAP * (count - 1)) // count
+    smallest, largest = (
+        (MIN_CARD_WIDTH, MAX_CARD_WIDTH) if scene.layers else (MIN_SIMPLE_CARD_WIDTH, MAX_SIMPLE_CARD_WIDTH)
+    )
+    return min(available, largest) if available >= smallest else None
+
+
+def plan_single_card(scene: Scene, width: int, top: int, height: int) -> CardPlan | None:
+    """Return the plan for one card without its surroundings, or None if it doesn't fit."""
+    candidates = [candidate for candidate in _list_card_rows(scene, width) if candidate.priority <= IMPORTANT_PRIORITY]
+    selected = _select_rows(candidates, height)
+    return _create_plan(selected, width, top) if selected else None
+
+
+def lay_out_cards(scene: Scene, width: int, height: int) -> Layout | None:
+    """Return the layout of the cards, or None if they don't fit and each node needs to be a row."""
+    card_width = _measure_card_width(scene, width)
+    selected = _select_rows(list(_list_all_rows(scene, card_width)), height) if card_width else None
+    if card_width is None or selected is None:
+        return None
+    spare_rows = height - sum(candidate.height for candidate in selected)
+    count = len(scene.nodes)
+    spare_columns = width - 2 * MARGIN - count * card_width
+    gap = max(GAP, min(8, spare_columns // (count + 1)))
+    left = (width - count * card_width - (count - 1) * gap) // 2
+    columns = {nodeid: left + index * (card_width + gap) for index, nodeid in enumerate(scene.nodes)}
+    return Layout(_create_plan(selected, card_width, spare_rows * 2 // 5), columns)
+
+
+def measure_ideal_height(scene: Scene, width: int) -> int:
+    """Return the height from which only explanations and white space are dropped."""
+    card_width = _measure_card_width(scene, width) if scene.nodes else MAX_CARD_WIDTH
+    rows = _list_all_rows(scene, card_width) if card_width else _list_card_rows(scene, FULL_CARD_WIDTH)
+    height = sum(row.height for row in rows if row.priority <= IMPORTANT_PRIORITY)
+    return height if card_width else max(height, len(scene.nodes) + 3)

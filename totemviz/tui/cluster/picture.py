@@ -1,0 +1,50 @@
+"""Draws a whole scene."""
+
+from __future__ import annotations
+
+from textual.geometry import Region
+
+from totemviz.state.rings import RingStatus
+from totemviz.tui.cluster.canvas import Canvas
+from totemviz.tui.cluster.card import draw_card
+from totemviz.tui.cluster.layout import Row, lay_out_cards
+from totemviz.tui.cluster.network import draw_network, draw_qdevice
+from totemviz.tui.cluster.ring import draw_ring
+from totemviz.tui.cluster.rows import draw_rows
+from totemviz.tui.cluster.scene import Scene
+from totemviz.tui.cluster.tables import draw_legend, draw_tables
+
+
+def draw_scene(scene: Scene, width: int, height: int, *, selected: int = 0, flat: bool = False) -> Canvas:
+    """Return the picture of a scene, as cards if they fit and as rows otherwise.
+
+    Args:
+        scene: What to draw.
+        width: The number of columns.
+        height: The number of rows.
+        selected: The ID of the selected node, or 0.
+        flat: Whether the cards need borders because backgrounds are invisible.
+    """
+    canvas = Canvas(width, height, flat=flat)
+    if not scene.nodes:
+        return canvas
+    layout = lay_out_cards(scene, width, height)
+    if layout is None:
+        draw_rows(canvas, scene, selected)
+        return canvas
+    rows = layout.plan.rows
+    for nodeid, x in layout.columns.items():
+        draw_card(canvas, scene, scene.nodes[nodeid], x, layout.plan, nodeid == selected)
+    if Row.QDEVICE in rows:
+        draw_qdevice(canvas, scene, layout)
+    draw_network(canvas, scene, layout)
+    for ring in scene.rings:
+        if ring.status is not RingStatus.NONE:
+            draw_ring(canvas, scene, ring, layout)
+    left = min(layout.columns.values())
+    right = max(layout.columns.values()) + layout.plan.width
+    if Row.LEGEND in rows:
+        draw_legend(canvas, left, right, rows[Row.LEGEND])
+    if Row.TABLES in rows:
+        draw_tables(canvas, scene, Region(left, rows[Row.TABLES], right - left, len(scene.nodes) + 2))
+    return canvas

@@ -1,0 +1,195 @@
+"""Draws a ring as a closed loop that runs through corosync in each card, and the token on it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import groupby
+from typing import NamedTuple
+
+from totemviz.state.rings import RingStatus
+from totemviz.tui.cluster.canvas import Canvas
+from totemviz.tui.cluster.card import place_stops
+from totemviz.tui.cluster.corosync_labels import STAGE_NAMES
+from totemviz.tui.cluster.layers import Layer
+from totemviz.tui.cluster.layout import FULL_CARD_WIDTH, Layout, Row
+from totemviz.tui.cluster.scene import Label, NodeScene, RingScene, Scene, TokenMotion, TokenScene
+from totemviz.tui.palette import Blend, Paint, Tone
+
+RING_COLOR = Blend(Tone.PAGE, Tone.TOKEN, 0.6)
+MAX_TRAIL_LENGTH = 20
+
+_DASHED = {"─": "┄", "│": "┆"}
+_HEAVY = {"─": "━", "│": "┃"}
+_TERMS = {
+    "token_fields": "seq",
+    "token_requests": "rtr",
+    "commit_token": "commit token",
+    "votes": "quorum",
+    "window": "window",
+    "ring": "ring",
+    "ring_forming": "membership",
+    "ring_stalled": "token timeout",
+}
+
+
+class PathCell(NamedTuple):
+    """One cell of a loop."""
+
+    x: int
+    y: int
+    character: str
+
+
+def trace_loop(left: int, top: int, right: int, bottom: int) -> list[PathCell]:
+    """Return the cells of a rectangle, clockwise from its top left corner."""
+    return [
+        PathCell(left, top, "╭"),
+        *(PathCell(x, top, "─") for x in range(left + 1, right)),
+        PathCell(right, top, "╮"),
+        *(PathCell(right, y, "│") for y in range(top + 1, bottom)),
+        PathCell(right, bottom, "╯"),
+        *(PathCell(x, bottom, "─") for x in range(right - 1, left, -1)),
+        PathCell(left, bottom, "╰"),
+        *(PathCell(left, y, "│") for y in range(bottom - 1, top, -1)),
+    ]
+
+
+def choose_ring_color(ring: RingScene) -> Paint:
+    """Return the color of a ring's line."""
+    if ring.status is RingStatus.FORMING:
+        return Blend(Tone.PAGE, Tone.MEMBERSHIP, 0.7)
+    return Tone.FAINT if ring.is_stalled else RING_COLOR
+
+
+def draw_path(canvas: Canvas, ring: RingScene, path: Sequence[PathCell], token_index: int | None) -> None:
+    """Draw the line of a ring. It is dashed while no token circulates, and has a trail behind a moving token."""
+    is_dashed = ring.status is RingStatus.FORMING or ring.is_stalled
+    is_moving = ring.token is not None and ring.token.motion not in (TokenMotion.LOST, TokenMotion.UNREAD)
+    trail: set[int] = set()
+    if token_index is not None and is_moving and not is_dashed:
+        trail = {(token_index - distance) % len(path) for distance in range(min(MAX_TRAIL_LENGTH, len(path) // 5))}
+    color = choose_ring_color(ring)
+    for (y, is_trail, _), run in groupby(
+        enumerate(path), key=lambda item: (item[1].y, item[0] in trail, item[1].character)
+    ):
+        cells = [cell for _, cell in run]
+        character = (_DASHED if is_dashed else _HEAVY if is_trail else {}).get(cells[0].character, cells[0].character)
+        canvas.put(min(cells[0].x, cells[-1].x), y, character * len(cells), Tone.TOKEN if is_trail else color)
+
+
+def draw_stops(canvas: Canvas, scene: Scene, ring: RingScene, node: NodeScene, x: int, y: int, width: int) -> None:
+    """Draw the stops of one card. During a token visit, they are numbered."""
+    stops = place_stops(scene, node, x, width)
+    tone = Tone.MEMBERSHIP if node.is_forming else Tone.TOKEN
+    is_numbered = len(stops) == len(STAGE_NAMES) and node.corosync.state.kind == "has_token"
+    padding = " " if width >= FULL_CARD_WIDTH else ""
+    for number, stop in enumerate(stops, 1):
+        is_passed = number <= node.stop
+        if is_numbered:
+            canvas.put(
+                stop.x - len(padding), y, f"{padding}{number}{padding}", tone if is_passed else Tone.DIM, bold=is_passed
+            )
+        else:
+            canvas.put(stop.x, y, "●" if is_passed else "○", tone if is_passed else choose_ring_color(ring))
+        if stop.name:
+            canvas.explain(stop.x - 1, y, 3, stop.name if node.is_forming else f"{stop.name} stage")
+
+
+def find_token_column(scene: Scene, node: NodeScene, x: int, width: int) -> int:
+    """Return the column of a token that is at a node: its current stop, or the card's entrance."""
+    stops = place_stops(scene, node, x, width)
+    return stops[min(node.stop, len(stops)) - 1].x if node.stop else x + 1
+
+
+def draw_token(canvas: Canvas, scene: Scene, token: TokenScene, x: int, y: int) -> None:
+    """Draw a token. During a visit, it shows the number of the stage."""
+    node = scene.nodes[token.node]
+    is_numbered = Layer.STAGES in scene.layers and node.corosync.state.kind == "has_token"
+    text = "✕" if token.motion is TokenMotion.LOST else f"◆ {node.stop}" if is_numbered else "◆"
+    start = max(0, min(x - 1 - len(text) // 2, canvas.width - len(text) - 2))
+    canvas.put_chip(start, y, text, token.tone)
+    canvas.explain(start, y, len(text) + 2, "token" if token.tone is not Tone.MEMBERSHIP else "commit token")
+
+
+def fit_labels(labels: Sequence[Label], width: int, padding: int) -> list[tuple[Label, str]]:
+    """Choose wordings for as many labels as fit into a row, giving each label `padding` extra columns."""
+    fitted = []
+    for index, label in enumerate(labels):
+        reserved = sum(len(later.wordings[-1]) + padding for later in labels[index + 1 :] if later.tone is Tone.PROBLEM)
+        for available in (width - reserved, width):
+            if text := next((text for text in label.wordings if len(text) + padding <= available), ""):
+                fitted.append((label, text))
+                width -= len(text) + padding
+                break
+    return fitted
+
+
+def draw_tags(canvas: Canvas, token: TokenScene, middle: int, y: int, left: int, right: int) -> int:
+    """Draw what a token carries, as close to `middle` as the columns `left` to `right` allow. Return the end column."""
+    tags = fit_labels(token.tags, right - left, 2)
+    width = sum(len(text) + 2 for _, text in tags)
+    x = max(left, min(middle - width // 2, right - width))
+    for label, text in tags:
+        canvas.explain(x, y, len(text) + 2, _TERMS.get(label.kind, "token"))
+        if label.kind == "token_fields" and text != label.wordings[-1]:
+            seq_width = len(label.wordings[-1]) + 2
+            canvas.explain(x + seq_width, y, len(text) + 2 - seq_width, "aru")
+        x = canvas.put_chip(x, y, text, label.tone)
+    return x
+
+
+def draw_captions(canvas: Canvas, captions: Sequence[tuple[Label, str]], x: int, y: int) -> None:
+    """Draw fitted captions with two columns between them."""
+    for label, text in captions:
+        canvas.explain(x, y, len(text) + 2, _TERMS[label.kind])
+        x = canvas.put(x, y, f" {text} ", label.tone, bold=label.tone in (Tone.PROBLEM, Tone.SUCCESS)) + 2
+
+
+def draw_ring(canvas: Canvas, scene: Scene, ring: RingScene, layout: Layout) -> None:
+    """Draw a ring through the cards of its nodes."""
+    plan, columns = layout.plan, layout.columns
+    first, last = ring.nodeids[0], ring.nodeids[-1]
+    # Two rings share the gap between two cards, so only the outermost sides keep a distance from the cards.
+    left = columns[first] - (2 if ring is scene.rings[0] else 1)
+    right = columns[last] + plan.width + (1 if ring is scene.rings[-1] else 0)
+    top, bottom = plan.rows[Row.RING], plan.rows[Row.RETURN]
+    path = trace_loop(left, top, right, bottom)
+    index = _find_token_index(scene, ring, layout, left, len(path))
+    draw_path(canvas, ring, path, index)
+    color = choose_ring_color(ring)
+    for nodeid in ring.nodeids:
+        draw_stops(canvas, scene, ring, scene.nodes[nodeid], columns[nodeid], top, plan.width)
+        canvas.put(columns[nodeid] - 2, top, "" if nodeid == first else "▶", color)
+    for x in (left + 2, right - 2):
+        canvas.put(x, bottom, "◀", color)
+    captions = fit_labels(ring.captions, right - left - 1, 4)
+    width = sum(len(text) + 4 for _, text in captions) - 2
+    draw_captions(canvas, captions, (left + right + 1 - width) // 2, bottom)
+    if ring.token is None or index is None:
+        return
+    cell = path[index]
+    draw_token(canvas, scene, ring.token, cell.x, cell.y)
+    if Row.TAGS in plan.rows and cell.y == top:
+        card_x = columns[ring.token.node]
+        fits_card = sum(len(tag.wordings[0]) + 2 for tag in ring.token.tags) <= plan.width
+        is_at_node = ring.token.motion in (TokenMotion.VISITING, TokenMotion.HELD, TokenMotion.UNREAD)
+        bounds = (card_x, card_x + plan.width) if is_at_node and fits_card else (left + 1, right)
+        draw_tags(canvas, ring.token, cell.x, plan.rows[Row.TAGS], *bounds)
+
+
+def _find_token_index(scene: Scene, ring: RingScene, layout: Layout, left: int, path_length: int) -> int | None:
+    """Return the token's position on the path, which starts at column `left` with the row through the cards."""
+    token, width = ring.token, layout.plan.width
+    if token is None or token.node not in ring.nodeids:
+        return None
+    if token.motion is TokenMotion.CIRCLING:
+        return int(token.progress * path_length) % path_length
+    x = layout.columns[token.node]
+    if token.motion is TokenMotion.LOST:
+        return (x + width if token.progress else x + width // 2) - left
+    if token.motion is not TokenMotion.IN_FLIGHT:
+        return find_token_column(scene, scene.nodes[token.node], x, width) - left
+    successor = ring.nodeids[(ring.nodeids.index(token.node) + 1) % len(ring.nodeids)]
+    start = place_stops(scene, scene.nodes[token.node], x, width)[-1].x + 3 - left
+    end = place_stops(scene, scene.nodes[successor], layout.columns[successor], width)[0].x - 3 - left
+    return (start + round(token.progress * ((end - start) % path_length))) % path_length

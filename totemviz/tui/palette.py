@@ -1,0 +1,129 @@
+"""The color roles of the drawings, and their colors in a theme.
+
+Each hue has one meaning: amber is the token, blue is data, red is a problem, violet is a membership change, and green
+is success. Everything else is gray. No meaning depends on color alone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import StrEnum
+from typing import NamedTuple, TypeAlias
+
+from rich.style import Style
+from textual.color import Color
+from textual.theme import Theme
+
+
+class Tone(StrEnum):
+    """A color role. `INK` is the color of text on a solid field, and `LINE` is too faint for text."""
+
+    PAGE = "page"
+    CARD = "card"
+    BLOCK = "block"
+    HEAD = "head"
+    TEXT = "text"
+    DIM = "dim"
+    FAINT = "faint"
+    LINE = "line"
+    INK = "ink"
+    TOKEN = "token"
+    DATA = "data"
+    PROBLEM = "problem"
+    SUCCESS = "success"
+    MEMBERSHIP = "membership"
+
+
+HUES = frozenset({Tone.TOKEN, Tone.DATA, Tone.PROBLEM, Tone.SUCCESS, Tone.MEMBERSHIP})
+"""The tones that have a meaning, as opposed to the grays."""
+
+
+class Blend(NamedTuple):
+    """A mix of two tones, where `share` (0 to 1) is the amount of `tint`."""
+
+    base: Tone
+    tint: Tone
+    share: float
+
+
+Paint: TypeAlias = Tone | Blend
+
+
+class Palette:
+    """The colors of all tones in one theme.
+
+    Attributes:
+        flat: Whether the terminal can't show shaded backgrounds. Drawings then use borders, and solid fields are
+            reversed.
+    """
+
+    def __init__(self, colors: Mapping[Tone, Color], *, flat: bool) -> None:
+        self.flat = flat
+        self._colors = colors
+        self._styles: dict[tuple[Paint, Paint, bool], Style] = {}
+
+    def color(self, paint: Paint) -> Color:
+        """Return the color of a tone or a blend."""
+        if not isinstance(paint, Blend):
+            return self._colors[paint]
+        tint = self._colors[paint.tint]
+        return tint if self.flat else self._colors[paint.base].blend(tint, paint.share)
+
+    def style(self, foreground: Paint, background: Paint = Tone.PAGE, bold: bool = False) -> Style:
+        """Return the Rich style for text in one color on another."""
+        key = foreground, background, bold
+        if key not in self._styles:
+            self._styles[key] = self._create_style(foreground, background, bold)
+        return self._styles[key]
+
+    def _create_style(self, foreground: Paint, background: Paint, bold: bool) -> Style:
+        if self.flat:
+            is_solid = foreground is Tone.INK
+            return Style(
+                color=self.color(background if is_solid else foreground).rich_color,
+                bgcolor=self.color(Tone.PAGE).rich_color,
+                reverse=is_solid,
+                bold=bold or foreground is Tone.PROBLEM,
+            )
+        if foreground is Tone.FAINT and isinstance(background, Blend):
+            foreground = Tone.DIM  # Faint text is unreadable on a tinted background.
+        return Style(color=self.color(foreground).rich_color, bgcolor=self.color(background).rich_color, bold=bold)
+
+
+def create_palette(theme: Theme, *, flat: bool = False, monochrome: bool = False) -> Palette:
+    """Return the palette of a theme. Tones that the theme doesn't define are mixed from those that it does.
+
+    Set `flat` if the terminal has only 16 colors, and `monochrome` if it has none. An ANSI theme is always flat.
+    """
+
+    def read_color(name: str) -> Color:
+        # A generated color can have an opacity ("#d5dae1 80%"), which plain text doesn't need.
+        return Color.parse(getattr(theme, name) or theme.to_color_system().generate()[name].split(maxsplit=1)[0])
+
+    page, text = read_color("background"), read_color("foreground")
+
+    def read_gray(name: str, share: float) -> Color:
+        if name in theme.variables:
+            return Color.parse(theme.variables[name])
+        return text if theme.ansi else page.blend(text, share)
+
+    violet = "ansi_magenta" if theme.ansi else "#c3a6ff" if theme.dark else "#6a3fb5"
+    colors = {
+        Tone.PAGE: page,
+        Tone.CARD: read_gray("card", 0.04),
+        Tone.BLOCK: read_gray("block", 0.09),
+        Tone.HEAD: read_gray("head", 1.0),
+        Tone.TEXT: text,
+        Tone.DIM: read_gray("dim", 0.75),
+        Tone.FAINT: read_gray("faint", 0.55),
+        Tone.LINE: read_gray("line", 0.3),
+        Tone.INK: page,
+        Tone.TOKEN: read_color("accent"),
+        Tone.DATA: read_color("secondary"),
+        Tone.PROBLEM: read_color("error"),
+        Tone.SUCCESS: read_color("success"),
+        Tone.MEMBERSHIP: Color.parse(theme.variables.get("membership", violet)),
+    }
+    if monochrome:
+        colors |= dict.fromkeys(HUES, colors[Tone.HEAD])  # Converted to gray, red would be darker than ordinary text.
+    return Palette(colors, flat=flat or monochrome or bool(theme.ansi))
