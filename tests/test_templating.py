@@ -44,7 +44,11 @@ def test_narration_templates_compile_and_use_only_attributes_of_their_subject():
     statements = vars(effects) | {cls.__name__: cls for cls in find_subclasses(Statement)}
     templates = [
         *((BODY_BY_KIND[kind], table["template"]) for kind, table in read_toml("narration/event_text.toml").items()),
-        *((statements[name], table["template"]) for name, table in read_toml("narration/statements.toml").items()),
+        *(
+            (statements[name], source)
+            for name, table in read_toml("narration/statements.toml").items()
+            for source in (table["template"], *table.get("details", ()))
+        ),
         *(
             (INTERVENTION_TYPES[action], source)
             for action, source in read_toml("sim/interventions/descriptions.toml").items()

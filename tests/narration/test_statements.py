@@ -23,7 +23,9 @@ from totemviz.debugger.cursor import Cursor
 from totemviz.debugger.idle import is_idle
 from totemviz.narration.guest_status import explain_guest_wait
 from totemviz.narration.headline import render_statements, select_statements
-from totemviz.narration.statements import EventOccurred, RunNotStarted, Statement, guests, nodes, ring, watchdog
+from totemviz.narration.statements import EventOccurred, RunNotStarted, Statement, guests, nodes, ring, watchdog, writes
+from totemviz.state.waits import FenceCause
+from totemviz.state.writes import WriteStage
 from totemviz.session.jobs import run_job
 from totemviz.session.session import Simulation
 from totemviz.sim import interventions as do
@@ -167,9 +169,51 @@ def check_gathering(statement: ring.NodeGathering, truth: GroundTruth) -> bool:
     return machine.state is GATHER and (*machine.failed,) == statement.failed and asked
 
 
-def check_forming(statement: ring.RingsForming, truth: GroundTruth) -> bool:
-    actual = {(truth[node].state.value, truth[node].ring_id) for _, members in statement.rings for node in members}
-    return actual == {(statement.state, ring_id) for ring_id, _ in statement.rings}
+def check_forming(statement: ring.MembershipForming, truth: GroundTruth) -> bool:
+    machine = truth[statement.node]
+    actual = machine.state.value, machine.ring_id, {*machine.new_members}
+    return actual == (statement.state, statement.ring_id, {*statement.members})
+
+
+def check_fence_cause(cause: FenceCause, host: Host) -> bool:
+    threads = host.processes.threads
+    is_blocked = threads["pmxcfs"].blocked or threads["corosync"].blocked
+    facts = {
+        FenceCause.HUNG_DISK: is_blocked and host.disk.device.is_unresponsive(host.processes.now_ns),
+        FenceCause.SLOW_DISK: is_blocked,
+        FenceCause.PAUSED: is_blocked,
+        FenceCause.NO_COROSYNC: host.daemon is None,
+        FenceCause.NO_QUORUM: host.daemon is not None
+        and not (host.daemon.votequorum.quorate and host.daemon.quorum.quorate),
+    }
+    return host.processes.powered and facts.get(cause, True)
+
+
+def check_write_stage(statement: writes.WriteAdvanced, truth: GroundTruth) -> bool:
+    """Check that the node has the message or the change from the stage on at which it is said to."""
+    host, machine = truth.host(statement.node), truth[statement.node]
+    if statement.stage in (WriteStage.SENT, WriteStage.DELIVERED):
+        return (
+            machine is None
+            or machine.state is not OPERATIONAL
+            or has_message(machine, statement.seq)
+            or bool(truth.view.nodes[statement.node].state != "OPERATIONAL")
+        )
+    if statement.stage in (WriteStage.CALLED, WriteStage.QUEUED):
+        return statement.node == statement.origin and statement.seq < 0
+    return host.pmxcfs is None or host.pmxcfs.memdb.version >= statement.version
+
+
+def check_write_succeeded(statement: writes.WriteSucceeded, truth: GroundTruth) -> bool:
+    return truth.host(statement.node).pmxcfs.memdb.version >= statement.version
+
+
+def check_write_pending(statement: writes.WritePending, truth: GroundTruth) -> bool:
+    """Check that the send queue isn't empty, or that some disk has data that isn't durable."""
+    if statement.queued_on:
+        machine = truth[statement.queued_on]
+        return bool(machine.packer.staged or machine.active_send_queue()) or machine.state is not OPERATIONAL
+    return any(host.disk.next_write_back_ns(truth.world.now_ns) is not None for host in truth.world.hosts.values())
 
 
 def check_token_position(statement: ring.TokenLocated, truth: GroundTruth) -> bool:
@@ -287,7 +331,7 @@ def test_consequences_of_isolation_are_predicted_immediately() -> None:
     waiting = explain_guest_wait(state, guest, state.time_ns)
     assert waiting is not None
     session.advance(waiting.left_ns + SECOND)
-    assert session.cursor.state.guests[guest.name].runs_on == (1,), waiting.summary
+    assert session.cursor.state.guests[guest.name].runs_on == (1,), waiting.outlook
 
 
 def test_loss_of_qdevice_is_explained() -> None:
@@ -339,9 +383,9 @@ def test_loss_of_qdevice_is_explained() -> None:
     assert read_only[-1] == nodes.NodesWithoutQuorum((1,), is_vote_pending=True), (
         "a node that is about to get the QDevice vote needs no other node"
     )
-    assert "the quorum device has to vote first" in waiting
+    assert "HA is waiting for the vote of the QDevice." in waiting
     session.intervene(do.CutPower(node=1))
-    for power, expected in (("off", "Start A and B."), ("on", "Start A or B.")):
+    for power, expected in (("off", "start A and B."), ("on", "start A or B.")):
         session.intervene(do.SetQdevicePower(power=power))
         state = session.cursor.state
         assert render_statements(select_statements(state), state).endswith(expected)
@@ -349,7 +393,20 @@ def test_loss_of_qdevice_is_explained() -> None:
 
 CHECKS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
     ring.NoRingYet: lambda statement, truth: not any(machine.members for machine in truth.running),
-    ring.RingsForming: check_forming,
+    ring.MembershipForming: check_forming,
+    ring.TokenTimeoutPending: lambda statement, truth: (
+        truth[statement.node].state is OPERATIONAL and statement.left_ns <= truth[statement.node].config.token_ms * MS
+    ),
+    ring.TokenCirculating: lambda statement, truth: any(machine.state is OPERATIONAL for machine in truth.running),
+    ring.AruExplained: lambda statement, truth: (
+        not statement.lowered_by or not has_message(truth[statement.lowered_by], statement.aru + 1)
+    ),
+    writes.WriteAdvanced: check_write_stage,
+    writes.WriteSucceeded: check_write_succeeded,
+    writes.WritePending: check_write_pending,
+    nodes.QdeviceKeepsQuorum: lambda statement, truth: all(
+        len(truth[node].members) < truth.host(node).daemon.votequorum.quorum for node in statement.nodes
+    ),
     ring.NodeGathering: check_gathering,
     ring.RingFormed: lambda statement, truth: any(machine.members == statement.members for machine in truth.running),
     ring.TokenLost: check_token_lost,
@@ -377,7 +434,7 @@ CHECKS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
         find_guest_nodes(guest, truth) == where for guest, where in statement.guests
     ),
     watchdog.FencingPredicted: lambda statement, truth: all(
-        truth.host(node).processes.powered for node in statement.nodes
+        check_fence_cause(statement.cause, truth.host(node)) for node in statement.nodes
     ),
     watchdog.IdleNodeHoldsLock: lambda statement, truth: truth.host(statement.node).processes.powered,
     watchdog.NodesFenced: lambda statement, truth: all(truth[node] is None for node in statement.nodes),
@@ -400,7 +457,14 @@ def _find_wrong_memberships(truth: GroundTruth) -> Iterator[str]:
                 yield f"event {truth.view.event_id}: {nodeid} in a ring of {node.ring_members}, and not of {members}"
 
 
-VALID_MID_STEP = (ring.TokenStageCompleted, ring.MessagesReceived, watchdog.GuestsRunningTwice, guests.GuestsDown)
+VALID_MID_STEP = (
+    writes.WriteAdvanced,
+    ring.AruExplained,
+    ring.TokenStageCompleted,
+    ring.MessagesReceived,
+    watchdog.GuestsRunningTwice,
+    guests.GuestsDown,
+)
 """Statements that stay true until the end of a scheduler step. Others are checked only at its last event."""
 
 
@@ -419,6 +483,7 @@ def find_false_statements(seed: int, end_ns: int, seen: Counter[type[Statement]]
                 yield from _find_wrong_memberships(GroundTruth(world, cursor))
             for statement in select_statements(cursor.state):
                 seen[type(statement)] += 1
+                assert statement.render_sentences(cursor.state)
                 is_over = event < len(world.timeline) - 1 and type(statement) not in VALID_MID_STEP
                 if not is_over and not CHECKS.get(type(statement), check_is_latest_event)(
                     statement, GroundTruth(world, cursor)
@@ -461,6 +526,7 @@ def test_every_statement_type_has_a_check() -> None:
         RunNotStarted,
         EventOccurred,
         ring.TokenStatement,
+        ring.NodeSilent,
         nodes.KnetLinkDown,
     } == set()
 

@@ -8,13 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from enum import StrEnum
+from functools import partial
 
+from totemviz.corosync.effects import DaemonExited
 from totemviz.debugger.conditions import Condition
 from totemviz.debugger.delivery_index import DeliveryIndex
-from totemviz.debugger.idle import is_idle
 from totemviz.state.cluster import ClusterState
 from totemviz.totem import effects as totem
 from totemviz.totem.states import GATHER, OPERATIONAL, RECOVERY, GatherReason
+from totemviz.trace import events as ev
 from totemviz.trace.events import Event
 from totemviz.trace.timeline import Timeline
 
@@ -25,11 +27,14 @@ FINE_CHECKPOINT_INTERVAL = 1_000
 class StepUnit(StrEnum):
     """A unit by which the user steps through a timeline.
 
-    `DELIVERED` steps to the next message that all members have delivered. `EVENTFUL` skips idle token rotations.
+    `DELIVERED` steps to the next message that all members have delivered. `WRITE_STAGE` stops at the stages of writes
+    in addition to those of `STAGE`. `EVENTFUL` stops only at the stages of writes and membership changes, and
+    at problems.
     """
 
     EVENT = "event"
     STAGE = "stage"
+    WRITE_STAGE = "write_stage"
     HOP = "hop"
     ROTATION = "rotation"
     DELIVERED = "delivered"
@@ -147,6 +152,13 @@ class Cursor:
         """
         if step is StepUnit.DELIVERED:
             return self._is_delivered
+        if step in (StepUnit.WRITE_STAGE, StepUnit.EVENTFUL):
+            advances_write = self._make_write_predicate(backward=backward)
+            if step is StepUnit.WRITE_STAGE:
+                ends_other_step = self.make_step_predicate(StepUnit.STAGE, backward=backward)
+            else:
+                ends_other_step = partial(_is_activity, is_simulated=self.state.is_simulated)
+            return lambda event: advances_write(event) | ends_other_step(event)  # Both must see every event.
         if step not in _MEMBERSHIP_STEP_ENDS:
             return _STEP_ENDS[step]
         visit = self.state.visit
@@ -168,6 +180,19 @@ class Cursor:
         if backward and self.event is not None:
             ends_step(self.event)
         return ends_step
+
+    def _make_write_predicate(self, *, backward: bool) -> Callable[[Event], bool]:
+        """Return a stateful predicate that tests whether an event takes a write to its next stage."""
+        if backward:
+            step = self.state.write_tracker.last_step
+            return lambda event: step is not None and event.id in (step.event_id, step.previous_id)
+        state = self.state.copy()
+
+        def advances_write(event: Event) -> bool:
+            state.apply(event)
+            return state.write_step is not None
+
+        return advances_write
 
     def _is_delivered(self, event: Event) -> bool:
         if not isinstance(event.body, totem.PacketDelivered):
@@ -200,6 +225,40 @@ def _is_new_membership(event: Event) -> bool:
     return isinstance(event.body, totem.MembershipInstalled) and _is_first_in_phase(event)
 
 
+def interrupts_timed_step(event: Event) -> bool:
+    """Return whether a step of a fixed duration must end at an event, so that it doesn't skip a phase or a fence."""
+    if isinstance(event.body, totem.StateEntered | totem.MembershipInstalled):
+        return _is_first_in_phase(event)
+    return isinstance(event.body, ev.NodeFenced)
+
+
+def _is_activity(event: Event, *, is_simulated: bool) -> bool:
+    """Return whether an event is a visible change other than a stage of a write."""
+    body = event.body
+    if isinstance(body, totem.StateEntered | totem.MembershipInstalled):
+        return _is_phase_change(event)
+    if isinstance(body, totem.RetransmitChecked):
+        return bool(body.resent or body.requested or body.missing)
+    if isinstance(body, totem.MessagesMulticast):
+        return bool(body.count) and not is_simulated  # A recording shows writes only as messages.
+    if isinstance(body, ev.DatagramDropped):
+        return body.kind == "orf_token"
+    if isinstance(body, ev.ProcessBlocked):
+        return body.disk == "fails"
+    return isinstance(body, _ACTIVITY_TYPES)
+
+
+_ACTIVITY_TYPES = (
+    DaemonExited,
+    ev.GuestStarted,
+    ev.GuestStopped,
+    ev.Intervened,
+    ev.NodeFenced,
+    ev.NodeSilent,
+    ev.CaptureGap,
+    ev.WatchdogExpired,
+)
+
 _MEMBERSHIP_STEP_ENDS = {
     StepUnit.STAGE: _is_phase_change,
     StepUnit.HOP: _is_first_in_phase,
@@ -217,5 +276,4 @@ _STEP_ENDS: dict[StepUnit, Callable[[Event], bool]] = {
     StepUnit.HOP: lambda event: isinstance(event.body, totem.TokenReceived),
     StepUnit.ROTATION: lambda event: isinstance(event.body, totem.TokenReceived),
     StepUnit.MEMBERSHIP: lambda event: isinstance(event.body, totem.MembershipInstalled),
-    StepUnit.EVENTFUL: lambda event: not is_idle(event),
 }

@@ -9,7 +9,7 @@ from totemviz.corosync.vote_table import QDEVICE_NODEID
 from totemviz.narration.formatting import format_node
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import STOPPED_STATES, GuestSnapshot, NodeSnapshot
-from totemviz.state.watchdog import get_watchdog_countdown
+from totemviz.state.waits import find_fence_threat
 from totemviz.units import SECOND
 
 LOCK_EXPIRY_NS = 121 * SECOND
@@ -24,7 +24,7 @@ FAILOVER_ROUNDS_NS = 30 * SECOND
 LRM_ROUND_NS = 10 * SECOND
 """The maximum time that a node's own LRM takes to start a guest."""
 
-CONFIG_LOST_REASON = "its configuration was on no disk yet when the power went, and is gone"
+CONFIG_LOST_REASON = "The guest configuration wasn't on any disk when the power failed, so it is lost."
 MIGRATING_STATES = ("migrate", "relocate")
 
 
@@ -32,9 +32,9 @@ class GuestWait(NamedTuple):
     """The reason why a guest is still down, and the expected delay.
 
     Attributes:
-        reason: A clause that says what the guest is waiting for.
+        reason: A sentence that says what the guest is waiting for.
         left_ns: The maximum time until the guest runs again, or -1 if it can't be predicted.
-        condition: A suffix that gives an assumption of the estimate or another remedy. Can be empty.
+        condition: A clause that gives an assumption of the estimate. Can be empty.
     """
 
     reason: str
@@ -42,14 +42,11 @@ class GuestWait(NamedTuple):
     condition: str = ""
 
     @property
-    def summary(self) -> str:
-        """The estimated time until the guest runs again or, without an estimate, the reason."""
+    def outlook(self) -> str:
+        """A sentence that says when the guest will run again, or an empty string if that can't be predicted."""
         # Round up to 10 s so that the text doesn't change constantly.
         within_s = 10 * max(1, -(-self.left_ns // (10 * SECOND)))
-        return self.reason if self.left_ns < 0 else f"back within {within_s} s{self.condition}"
-
-    def __str__(self) -> str:
-        return f"{self.reason}{self.condition}" if self.left_ns < 0 else f"{self.summary}. First {self.reason}"
+        return "" if self.left_ns < 0 else f"Recovery will take at most {within_s} s more{self.condition}."
 
 
 def classify_guest(guest: GuestSnapshot) -> str:
@@ -72,18 +69,18 @@ def explain_guest_wait(state: ClusterState, guest: GuestSnapshot, now_ns: int) -
         return None
     name = format_node(state, guest.home)
     if guest.state == "ignored" and home.state == "DOWN":
-        alternative = ", or an admin must move its config to a node that has quorum and its disk"
-        return GuestWait(f"not under HA, so {name} must come back", condition=alternative)
+        alternative = "move the configuration to a quorate node that can access the guest's disks"
+        return GuestWait(f"HA isn't managing the guest, so start {name}, or {alternative}.")
     if guest.state == "ignored":
-        condition = "" if home.quorate else f", once {name} has quorum"
-        return GuestWait("not under HA, so an admin must start it", condition=condition)
+        condition = "" if home.quorate else f" when {name} has quorum"
+        return GuestWait(f"HA isn't managing the guest, so start it manually{condition}.")
     if guest.is_config_lost or guest.state == "error":
-        return GuestWait(CONFIG_LOST_REASON if guest.is_config_lost else "no node could start it, an admin must look")
+        return GuestWait(
+            CONFIG_LOST_REASON if guest.is_config_lost else "No node could start the guest, so HA has given up."
+        )
     quorate = [(nodeid, node) for nodeid, node in state.nodes.items() if node.quorate and node.state != "DOWN"]
     at_risk = {
-        nodeid
-        for nodeid, node in quorate
-        if node.is_disk_hung(now_ns) or get_watchdog_countdown(node, now_ns) is not None
+        nodeid for nodeid, node in quorate if node.is_disk_hung(now_ns) or find_fence_threat(node, now_ns) is not None
     }
     staying_quorate = [
         nodeid
@@ -92,13 +89,15 @@ def explain_guest_wait(state: ClusterState, guest: GuestSnapshot, now_ns: int) -
     ]
     if not staying_quorate:
         is_vote_pending = any(is_awaiting_qdevice_vote(state, nodeid) for nodeid in state.nodes)
-        return GuestWait("the quorum device has to vote first" if is_vote_pending else "no node keeps quorum")
+        return GuestWait(
+            "HA is waiting for the vote of the QDevice." if is_vote_pending else "HA can't start guests without quorum."
+        )
     if guest.state == "freeze":
-        return GuestWait(f"frozen until {name}'s HA manager is active again")
+        return GuestWait(f"The guest is frozen until the HA manager on {name} is active again.")
     if guest.state in MIGRATING_STATES:
-        return GuestWait("being moved to another node")
+        return GuestWait("HA is moving the guest to another node.")
     if home.lrm_state == "active" and home.state != "DOWN":
-        return GuestWait(f"{name}'s HA manager starts guests every 10 s")
+        return GuestWait(f"The HA manager on {name} starts guests every 10 s.")
     return _estimate_lock_wait(state, guest, home, now_ns, min(staying_quorate))
 
 
@@ -162,21 +161,27 @@ def _estimate_lock_wait(
     )
     lowest_down = min((nodeid for nodeid, node in state.nodes.items() if node.state == "DOWN"), default=lock_timer_node)
     condition = (
-        f" if {format_node(state, lowest_down)} stays off"
+        f" if {format_node(state, lowest_down)} stays offline"
         if lowest_down < lock_timer_node and lock_free_ns > now_ns
         else ""
     )
     if home.quorate and guest.state != "fence":
         return GuestWait(
-            f"{name} must wait for its own old lock", max(lock_free_ns - now_ns + LRM_ROUND_NS, 0), condition
+            f"{name} must wait until its own old HA lock expires.",
+            max(lock_free_ns - now_ns + LRM_ROUND_NS, 0),
+            condition,
         )
     master = next((node for node in state.nodes.values() if node.crm_state == "master" and node.quorate), None)
     offline_since_ns = (
         max(guest.down_since_ns, master.crm_since_ns) if master is not None else max(lock_free_ns, now_ns)
     )
     fence_ns = now_ns if guest.state == "fence" else offline_since_ns + FENCE_DELAY_NS
-    steps = [f"{name}'s HA lock must be 2 minutes old"] if lock_free_ns > now_ns else []
+    steps = [f"the HA lock of {name} is 2 minutes old"] if lock_free_ns > now_ns else []
     if fence_ns > max(lock_free_ns, now_ns):
-        steps.append(f"the HA master has to miss {name} for a minute")
-    reason = ", then ".join(steps) or f"the HA master takes {name}'s lock in its next round"
+        steps.append(f"{name} has been offline for a minute")
+    reason = (
+        f"The HA master waits until {' and '.join(steps)}."
+        if steps
+        else f"The HA master is about to take the lock of {name}."
+    )
     return GuestWait(reason, max(max(lock_free_ns, fence_ns) - now_ns + FAILOVER_ROUNDS_NS, 0), condition)

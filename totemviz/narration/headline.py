@@ -1,25 +1,57 @@
-"""Selects the statements for the status line. Problems come before routine activity."""
+"""Selects the statements of the narration.
+
+What the current step did comes first, then problems, and then routine activity.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import NamedTuple
 
-from totemviz.corosync import effects as corosync
 from totemviz.narration.event_text import EVENT_TEXTS
-from totemviz.narration.statements import EventOccurred, RunNotStarted, Statement, guests, nodes, ring, watchdog
-from totemviz.pmxcfs.linux_errno import Errno
+from totemviz.narration.statements import (
+    EventOccurred,
+    RunNotStarted,
+    Statement,
+    guests,
+    nodes,
+    ring,
+    watchdog,
+    writes,
+)
 from totemviz.state.cluster import ClusterState
+from totemviz.state.waits import URGENT_NS
+from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 
 MERGE_DETECT = "memb_merge_detect"
 
+_MEMBERSHIP_STATEMENTS = (ring.NodeGathering, ring.MembershipForming, ring.RingFormed)
+_STAGE_EVENTS = (totem.TokenReceived, totem.RetransmitChecked, totem.MessagesMulticast, totem.TokenPassed)
 
-def render_headline(state: ClusterState, now_ns: int | None = None, *, ring_only: bool = False) -> str:
-    """Return the text of the status line, which says what is happening and why.
 
-    See `select_statements` for the arguments.
+class Topics(NamedTuple):
+    """What the narration can mention. The ring and its problems are always included.
+
+    Attributes:
+        stages: The four stages of a token visit, and the fields of the token.
+        writes: The stages of a write to /etc/pve.
+        hosts: Quorum, guests, watchdogs, and disks.
+        single_steps: Whatever is over too quickly to read during playback, such as the position of the token.
     """
-    return render_statements(select_statements(state, now_ns, ring_only=ring_only), state)
+
+    stages: bool = True
+    writes: bool = True
+    hosts: bool = True
+    single_steps: bool = True
+
+
+ALL_TOPICS = Topics()
+
+
+def render_headline(state: ClusterState, now_ns: int | None = None) -> str:
+    """Return the whole narration as one paragraph. See `select_statements` for the arguments."""
+    return render_statements(select_statements(state, now_ns), state)
 
 
 def drop_token_statements(statements: Iterable[Statement]) -> list[Statement]:
@@ -32,99 +64,108 @@ def render_statements(statements: Iterable[Statement], state: ClusterState) -> s
     return " ".join(statement.render(state) for statement in statements)
 
 
-def select_statements(state: ClusterState, now_ns: int | None = None, *, ring_only: bool = False) -> list[Statement]:
-    """Return the statements that best describe the cluster's current state, most urgent first.
+def select_statements(state: ClusterState, now_ns: int | None = None, topics: Topics = ALL_TOPICS) -> list[Statement]:
+    """Return the statements that best describe the cluster's current state, with the most important one first.
 
     Args:
         state: The cluster state to describe.
         now_ns: The current time, which can be later than the last event. Defaults to the time of the last event.
-        ring_only: Describe only the ring and its messages, and leave out guests, watchdogs, and disks.
+        topics: What the statements can mention.
     """
     now_ns = state.time_ns if now_ns is None else max(now_ns, state.time_ns)
     if state.run is None or state.last_event is None:
         return [RunNotStarted()]
-    if isinstance(state.last_event.body, ev.NodeFenced):
-        return [*nodes.report_all_nodes_down(state, now_ns)] or [watchdog.NodesFenced((state.last_event.node,))]
-    if ring_only:
-        return _find_ring_problem(state, now_ns) or _describe_latest_activity(state, state.last_event, now_ns)
-    warnings = [*watchdog.report_fencing(state, now_ns)]
-    first = warnings or [*nodes.predict_quorum_loss(state, now_ns)]
-    if problems := _find_ring_problem(state, now_ns):
-        return first + problems
-    main, recovered, disk = (
-        _describe_latest_activity(state, state.last_event, now_ns),
-        [*guests.report_recovered_guests(state, now_ns)],
-        [*nodes.report_latent_disk_problem(state, now_ns)],
-    )
-    if recovered and isinstance(main[0], EventOccurred) and isinstance(state.last_event.body, ev.GuestStarted):
-        main, recovered = recovered, []
-    elif disk and state.token.status == "held" and isinstance(main[0], ring.TokenLocated):
-        main, disk = disk, []
-    if warnings:
-        return [
-            *warnings,
-            *(
-                statement
-                for statement in nodes.report_nodes_without_quorum(state)
-                if isinstance(statement, nodes.NodesToStart)
-            ),
-            *main,
-        ]
-    mentions_quorum = isinstance(main[0], nodes.ClusterPartitioned) or _reports_quorum_loss(state.last_event, main)
-    remarks = [] if mentions_quorum else [*nodes.report_nodes_without_quorum(state)]
-    remarks += nodes.report_removed_blocked_node(state, now_ns)
-    remarks += nodes.report_offline_node(state, now_ns)
-    remarks += nodes.report_lost_writes(state, now_ns)
-    remarks += guests.report_guests_down(state, now_ns)
-    remarks += [*recovered, *nodes.report_link_down(state), *nodes.report_unreachable_qdevice(state), *disk]
-    if remarks and isinstance(main[0], ring.TokenStatement):
-        return first + remarks + main  # Put routine token movement last, in case the line is truncated.
-    return (
-        first
-        + main
-        + (remarks or ([*ring.report_token_hold(state, now_ns)] if isinstance(main[-1], ring.TokenLocated) else []))
-    )
+    step = _describe_step(state, state.last_event, topics) if topics.single_steps and now_ns == state.time_ns else []
+    ring_problems = _list_ring_problems(state, now_ns)
+    problems = _order_problems(state, now_ns, ring_problems) if topics.hosts else ring_problems
+    if step and isinstance(step[0], _MEMBERSHIP_STATEMENTS):  # One node's view of a membership change is enough.
+        problems = [problem for problem in problems if not isinstance(problem, _MEMBERSHIP_STATEMENTS)]
+    routine: list[Statement] = []
+    if not step and not ring_problems:
+        routine = _describe_routine(state, now_ns, topics, is_brief=bool(problems))
+    if topics.writes and not state.write_step and not ring_problems:
+        routine[1:1] = writes.report_pending_write(state)
+    return list(dict.fromkeys([*step[:1], *problems, *step[1:], *routine]))
 
 
-def _describe_latest_activity(state: ClusterState, last: ev.Event, now_ns: int) -> list[Statement]:
-    """Return statements about a partition, the last event, a new ring, or else the token's position."""
-    # The user is waiting for this result.
-    is_write_result = isinstance(last.body, ev.WriteFinished) and last.body.write > 0
-    is_user_action = is_write_result or isinstance(last.body, ev.Intervened)
-    if state.token.status != "at" and not is_user_action and (partitions := [*nodes.report_partitions(state)]):
-        return partitions
-    if is_headline_event(last):
-        return [EventOccurred(last)]
-    return [*ring.report_new_ring(state, now_ns)] or [*ring.report_token(state)]
+def _describe_step(state: ClusterState, event: ev.Event, topics: Topics) -> list[Statement]:
+    """Return what the latest event did, if it is one at which a step can end."""
+    body, node = event.body, state.nodes.get(event.node)
+    if isinstance(body, ev.NodeFenced):
+        return [*nodes.report_all_nodes_down(state, event.time_ns)] or [watchdog.NodesFenced((event.node,))]
+    if topics.writes and (write_step := [*writes.report_write_step(state)]):
+        return write_step
+    if isinstance(body, totem.StateEntered | totem.MembershipInstalled) or (
+        isinstance(body, _STAGE_EVENTS) and node is not None and node.state == "RECOVERY"
+    ):
+        return [*ring.report_membership_phase(state, event.node, event.time_ns)]
+    if isinstance(body, _STAGE_EVENTS) and topics.stages:
+        return [*ring.report_token_stage(state)]
+    has_own_statement = isinstance(body, ev.NodeSilent) or getattr(body, "kind", "") in ("orf_token", "memb_join")
+    return [EventOccurred(event)] if is_headline_event(event) and not has_own_statement else []
 
 
-def _find_ring_problem(state: ClusterState, now_ns: int) -> list[Statement]:
+def _list_ring_problems(state: ClusterState, now_ns: int) -> list[Statement]:
     """Return the statements about the ring's most important problem, or an empty list."""
     gathering = [nodeid for nodeid, node in state.nodes.items() if node.state == "GATHER"]
     gathering = [nodeid for nodeid in gathering if not nodes.is_blocked_and_removed(state, nodeid)]
-    return (
-        [*ring.report_forming_rings(state, now_ns)]
+    problems = (
+        [*ring.report_forming_ring(state, now_ns)]
         or [*nodes.report_blocked_node(state, now_ns)]
         or [*ring.report_gathering_node(state, now_ns, gathering)]
+        or [*ring.report_silence(state, now_ns)]
         or [*ring.report_lost_token(state, now_ns)]
         or [*nodes.report_token_sent_to_down_node(state, now_ns)]
         or [*nodes.report_all_nodes_down(state, now_ns)]
     )
+    return problems if gathering else [*problems, *ring.report_token_timeout(state, now_ns)]
+
+
+def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statement]) -> list[Statement]:
+    """Return all problems, with the most urgent one first."""
+    warnings = [*watchdog.report_fencing(state, now_ns)]
+    if ring_problems:
+        is_urgent = any(
+            not isinstance(warning, watchdog.FencingPredicted) or warning.left_ns < URGENT_NS for warning in warnings
+        )
+        if is_urgent:
+            return warnings + ring_problems
+        return ring_problems + (warnings or [*nodes.predict_quorum_loss(state, now_ns)])
+    is_fence_reported = any(isinstance(warning, watchdog.NodesFenced) for warning in warnings)
+    partitions = [*nodes.report_partitions(state)]
+    inquorate = [*nodes.report_nodes_without_quorum(state)]
+    if partitions or warnings:  # These already say which nodes have no quorum.
+        inquorate = [statement for statement in inquorate if isinstance(statement, nodes.NodesToStart)]
+    return [
+        *(warnings or nodes.predict_quorum_loss(state, now_ns)),
+        *partitions,
+        *inquorate,
+        *nodes.report_lost_writes(state, now_ns),
+        *guests.report_recovered_guests(state, now_ns),
+        *nodes.report_removed_blocked_node(state, now_ns),
+        *(() if is_fence_reported else nodes.report_offline_node(state, now_ns)),
+        *nodes.report_deciding_qdevice(state),
+        *guests.report_guests_down(state, now_ns),
+        *nodes.report_link_down(state),
+        *nodes.report_unreachable_qdevice(state),
+        *(() if warnings else nodes.report_latent_disk_problem(state, now_ns)),
+    ]
+
+
+def _describe_routine(state: ClusterState, now_ns: int, topics: Topics, *, is_brief: bool) -> list[Statement]:
+    """Return statements about a ring that works. With `is_brief`, leave out where the token is."""
+    if new_ring := [*ring.report_new_ring(state, now_ns)]:
+        return new_ring
+    if (is_brief or not topics.single_steps) and state.token.status in ("at", "held", "flying"):
+        return [ring.TokenCirculating()]
+    if not topics.stages:
+        return [*ring.report_token(state, is_basic=True)]
+    return [*ring.report_token_stage(state)] or [*ring.report_token(state), *ring.report_token_hold(state, now_ns)]
 
 
 def is_headline_event(event: ev.Event) -> bool:
-    """Return whether the status line shows the event's own description.
+    """Return whether the narration shows the event's own description.
 
     Merge detect packets are excluded, because they are routinely dropped while a node is down.
     """
     return EVENT_TEXTS[type(event.body)].is_headline and getattr(event.body, "kind", "") != MERGE_DETECT
-
-
-def _reports_quorum_loss(event: ev.Event, main: list[Statement]) -> bool:
-    """Return whether the main statement already says that a node has no quorum."""
-    body = event.body
-    if not isinstance(main[0], EventOccurred):
-        return False
-    if isinstance(body, ev.WriteFinished):
-        return body.result == -Errno.EACCES
-    return isinstance(body, corosync.QuorumChanged) and not body.quorate

@@ -261,7 +261,7 @@ class ClusterState:
         node = self._get_or_add_node(event)
         node.queue = body.queued
         if body.count:
-            self.write_tracker.multicast(event, body, node.ring_id)
+            self.write_tracker.record_multicast(event, body, node.ring_id)
         if visit := self._get_current_visit(event):
             visit.multicast = body
             visit.stage = 3
@@ -437,10 +437,10 @@ class ClusterState:
         self._get_or_add_node(event).mark_corosync_down(event, reason)
         self.multicasts.remove_node(event.node)
 
-    def _fsync_started(self, event: ev.Event, body: ev.FsyncStarted) -> None:
+    def _on_fsync_started(self, event: ev.Event, body: ev.FsyncStarted) -> None:
         self._get_or_add_node(event).on_fsync_started(event, body)
         if body.process == "pmxcfs":
-            self.write_tracker.sync_started(event)
+            self.write_tracker.record_sync_started(event)
 
     def _on_fsync_finished(self, event: ev.Event, body: ev.FsyncFinished) -> None:
         node = self._get_or_add_node(event)
@@ -557,7 +557,7 @@ class ClusterState:
         node.version = body.version
         if isinstance(body, pmxcfs.ChangeCommitted) and body.version != node.durable_version:
             node.cached_changes += 1
-            self.write_tracker.committed(event, body)
+            self.write_tracker.record_committed(event, body)
         if body.rows:
             self._get_or_add_node(event).lock_ages_reset_ns = event.time_ns
             self.write_tracker.record_tree_replaced(event, body.rows)

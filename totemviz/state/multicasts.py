@@ -123,6 +123,13 @@ class MulticastTracker:
         """Return how many times the ring's token was received since the message was last sent."""
         return self.hops.get(message.ring_id, 0) - message.hop
 
+    def list_recovery_resends(self, nodeid: int, new_ring_id: RingId | None) -> tuple[int, ...]:
+        """Return the sequence numbers of the old messages that a node has resent while recovering into a ring."""
+        resent = (
+            self._by_event[event_id] for event_id, ring_id in self._recovery_rings.items() if ring_id == new_ring_id
+        )
+        return tuple(sorted({message.seq for message in resent if message.source == nodeid}))
+
     def is_receiving_from(self, nodeid: int, ring_id: RingId) -> bool:
         """Return whether a node currently receives its messages from the given ring."""
         receive_state = self.receive_states.get(nodeid)

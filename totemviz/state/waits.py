@@ -84,7 +84,7 @@ def measure_silence_ns(state: ClusterState, node: NodeSnapshot, now_ns: int) -> 
     """Return how long a recording has had no packets from a node, or 0 if the node isn't known to be silent."""
     event = state.silence_event
     if event is not None and isinstance(silence := event.body, ev.NodeSilent):
-        is_attributed = silence.how not in ("kept", "one of them", "lost")
+        is_attributed = silence.silence_kind not in ("kept", "one of them", "lost")
         if is_attributed and node.info.nodeid in silence.nodes and silence.is_ongoing_at(now_ns):
             return max(1, now_ns - event.time_ns)
     return max(1, now_ns - node.state_since_ns) if node.state == "SILENT" else 0

@@ -172,7 +172,7 @@ class WriteTracker:
             self._refs["call", event.node, body.call_id] = ((body.write, len(changes)),)
             changes.append(ChangeProgress(body.call_id, body.operation, delivered={}, applied={}, durable={}, lost={}))
 
-    def fuse_called(self, event: ev.Event, body: pmxcfs.FuseCalled) -> None:
+    def on_fuse_called(self, event: ev.Event, body: pmxcfs.FuseCalled) -> None:
         for change in self._iter_mutable_changes("call", event.node, body.call_id):
             if body.operation == "write" and not body.size:
                 change.operation = "truncate"  # pmxcfs replicates a truncation as a write without data.
@@ -198,7 +198,7 @@ class WriteTracker:
             change.seq = body.seq
             change.ordered_ns = event.time_ns
 
-    def multicast(self, event: ev.Event, body: totem.MessagesMulticast, ring_id: totem.RingId | None) -> None:
+    def record_multicast(self, event: ev.Event, body: totem.MessagesMulticast, ring_id: totem.RingId | None) -> None:
         """Record that the multicast stage of a token visit sent these messages."""
         refs = [ref for seq in body.seqs for ref in self._refs.get(("seq", ring_id, seq), ())]
         self._record_stage(event, WriteStage.SENT, refs)
@@ -226,13 +226,13 @@ class WriteTracker:
             self._set_refs((*self._refs.get(("unsynced", event.node), ()), *refs), "unsynced", event.node)
         self._record_stage(event, WriteStage.APPLIED, self._refs.get(("count", body.nodeid, body.count)))
 
-    def committed(self, event: ev.Event, body: pmxcfs.ChangeCommitted) -> None:
+    def record_committed(self, event: ev.Event, body: pmxcfs.ChangeCommitted) -> None:
         """Record that SQLite wrote a change to the page cache."""
         for number, index in self._refs.get(("unsynced", event.node), ())[-1:]:
             if self.writes[number].changes[index].version == body.version:
                 self._record_stage(event, WriteStage.CACHED, [(number, index)])
 
-    def sync_started(self, event: ev.Event) -> None:
+    def record_sync_started(self, event: ev.Event) -> None:
         """Record that pmxcfs called fsync."""
         self._record_stage(event, WriteStage.SYNCING, self._refs.get(("unsynced", event.node)))
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from tests.interop.device import build_conf
+from tests.interop.qdevice_recorder import build_conf
 from totemviz.corosync.conf import parse
 from totemviz.debugger.cursor import StepUnit
 from totemviz.session.inputs import InputOpener
@@ -87,7 +87,7 @@ DROP = do.DropMessage(at=at(4), target=3)
 HANG = do.InjectDiskFault(at=at(5), node=3, fault="stuck")
 CUT = do.CutLinks(at=at(5), nodes=(3,))
 QDEVICE = {"nodes": 2, "ha": True, "conf": build_conf(2, "ffsplit")}
-BURST = do.WriteFile(at=at(3), node=1, path="large.conf", content="x" * 8000)
+BURST = do.WriteFile(at=at(3), node=1, path="file{n}", content="x" * 4096, count=60, interval=Duration(100))
 
 SITUATIONS: dict[str, Callable[[], Session]] = {
     "idle": lambda: simulate(3),

@@ -1,4 +1,4 @@
-"""Statements about the state of the cluster, from which the status line is built.
+"""Statements about the state of the cluster, from which the narration is built.
 
 Each statement is a class whose fields hold the facts, and `render` turns it into text. Code that chooses among
 statements must use their classes and fields, never their text. `tests/narration/test_statements.py` checks the fields
@@ -9,6 +9,7 @@ The statements are grouped by subject:
 - `ring`: the token, messages, and the forming of a membership.
 - `nodes`: nodes that are blocked, down, or without quorum, and their disks and links.
 - `watchdog`: nodes that are about to be fenced.
+- `writes`: the stages of a write to /etc/pve.
 - `guests`: guests that are down or have recovered.
 
 `totemviz.narration.headline` selects the statements to show.
@@ -26,20 +27,28 @@ from totemviz.narration.templates import load_templates, render_template
 from totemviz.state.cluster import ClusterState
 from totemviz.trace.events import Event
 
-STATEMENT_TEMPLATES = {name: table["template"] for name, table in load_templates("statements").items()}
+_TEMPLATES = {
+    name: (table["template"], *table.get("details", ())) for name, table in load_templates("statements").items()
+}
+
+
+def render_table(subject: object, state: ClusterState, **overrides: object) -> list[str]:
+    """Return the sentences of the table in `statements.toml` that is named after the class of `subject`."""
+    sentences = (render_template(source, subject, state, **overrides) for source in _TEMPLATES[type(subject).__name__])
+    # A node without a known name is called "node 3", which needs a capital letter at the start of a sentence.
+    return [re.sub(r"^node (?=\d)", "Node ", text) for sentence in sentences if (text := sentence.strip())]
 
 
 class Statement(msgspec.Struct, frozen=True):
     """A fact about the cluster at one point in time."""
 
-    def render(self, state: ClusterState) -> str:
-        """Return the statement as complete sentences. `state` supplies the node labels.
+    def render_sentences(self, state: ClusterState) -> list[str]:
+        """Return the main sentence, followed by any details. `state` supplies the node labels."""
+        return render_table(self, state)
 
-        By default, this renders the template in `statements.toml` that is named after the class.
-        """
-        return re.sub(
-            r"(^|[.] )node (?=\d)", r"\1Node ", render_template(STATEMENT_TEMPLATES[type(self).__name__], self, state)
-        )
+    def render(self, state: ClusterState) -> str:
+        """Return all sentences as one paragraph."""
+        return " ".join(self.render_sentences(state))
 
 
 class RunNotStarted(Statement, frozen=True):
@@ -51,7 +60,6 @@ class EventOccurred(Statement, frozen=True):
 
     event: Event
 
-    def render(self, state: ClusterState) -> str:
-        return format_sentence(
-            describe_event(self.event, state), [format_node(state, nodeid) for nodeid in state.nodes]
-        )
+    def render_sentences(self, state: ClusterState) -> list[str]:
+        labels = [format_node(state, nodeid) for nodeid in state.nodes]
+        return [format_sentence(describe_event(self.event, state), labels)]

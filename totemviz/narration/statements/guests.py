@@ -6,7 +6,6 @@ from collections.abc import Iterator
 
 from totemviz.narration.guest_status import explain_guest_wait
 from totemviz.narration.statements import Statement
-from totemviz.narration.templates import format_guests
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import GuestSnapshot
 from totemviz.trace import events as ev
@@ -19,7 +18,8 @@ SHOW_RECOVERY_NS = 300 * SECOND
 class GuestsDown(Statement, frozen=True):
     """Guests that should be running are down for the same reason.
 
-    `first_ns` and `last_ns` are the times at which the first and the last of them stopped. `reason` is a clause.
+    `first_ns` and `last_ns` are the times at which the first and the last of them stopped. `reason` and `outlook`
+    are the sentences of `GuestWait`.
     """
 
     guests: tuple[str, ...]
@@ -27,15 +27,7 @@ class GuestsDown(Statement, frozen=True):
     last_ns: int
     now_ns: int
     reason: str
-
-    def render(self, state: ClusterState) -> str:
-        downtime_s = (self.now_ns - self.first_ns) // SECOND
-        downtime = (
-            f" (off for {'up to ' if self.last_ns - self.first_ns >= SECOND else ''}{downtime_s} s)"
-            if downtime_s
-            else ""
-        )
-        return f"{format_guests(self.guests)} {'waits' if len(self.guests) == 1 else 'wait'}{downtime}: {self.reason}."
+    outlook: str
 
 
 class GuestsRecovered(Statement, frozen=True):
@@ -50,13 +42,15 @@ def report_guests_down(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     """Yield one statement for each reason why guests that should be running are down."""
     if state.last_event is not None and isinstance(state.last_event.body, ev.Intervened):
         return  # The intervention hasn't had any effect yet.
-    waiting: dict[str, list[GuestSnapshot]] = {}
+    waiting: dict[tuple[str, str], list[GuestSnapshot]] = {}
     for guest in state.guests.values():
         if wait := explain_guest_wait(state, guest, now_ns):
-            waiting.setdefault(str(wait), []).append(guest)
-    for reason, guests in waiting.items():
+            waiting.setdefault((wait.reason, wait.outlook), []).append(guest)
+    for (reason, outlook), guests in waiting.items():
         stop_times = [guest.down_since_ns for guest in guests]
-        yield GuestsDown(tuple(guest.name for guest in guests), min(stop_times), max(stop_times), now_ns, reason)
+        yield GuestsDown(
+            tuple(guest.name for guest in guests), min(stop_times), max(stop_times), now_ns, reason, outlook
+        )
 
 
 def report_recovered_guests(state: ClusterState, now_ns: int) -> Iterator[Statement]:

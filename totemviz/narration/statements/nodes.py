@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from itertools import accumulate
 
 from totemviz.corosync.vote_table import QDEVICE_NODEID
-from totemviz.narration.formatting import format_duration, format_node, format_nodes
 from totemviz.narration.guest_status import count_qdevice_votes, count_reachable_votes, is_awaiting_qdevice_vote
 from totemviz.narration.statements import Statement
 from totemviz.narration.statements.ring import find_peers_listing_node, is_corosync_running
@@ -32,7 +31,7 @@ class NodeBlocked(Statement, frozen=True):
     Attributes:
         processes: The blocked processes. Empty if the whole node is blocked.
         duration_ns: How long they have been blocked.
-        is_in_fsync: Whether they are waiting for an fsync. If not, `reason` says what blocks them.
+        is_for_disk: Whether they are waiting for the disk. If not, they are paused.
         token_status: The effect on the token: `none` (corosync isn't blocked), `held`, `waiting` (in the socket),
             or `away`.
         gathering_nodes: The nodes that have stopped waiting for the token and entered gather.
@@ -41,17 +40,9 @@ class NodeBlocked(Statement, frozen=True):
     node: int
     processes: tuple[str, ...]
     duration_ns: int
-    is_in_fsync: bool
-    reason: str
+    is_for_disk: bool
     token_status: str
     gathering_nodes: tuple[int, ...] = ()
-
-    @property
-    def wait_description(self) -> str:
-        """A phrase that says what the node is waiting for, and for how long."""
-        if self.is_in_fsync:
-            return f"waiting for its disk (fsync {format_duration(self.duration_ns)} so far)"
-        return f"blocked for {format_duration(self.duration_ns)} so far: {self.reason}"
 
 
 class BlockedNodeRemoved(NodeBlocked, frozen=True):
@@ -81,12 +72,12 @@ def is_blocked_and_removed(state: ClusterState, nodeid: int) -> bool:
     return state.nodes[nodeid].is_blocked and is_removed
 
 
-def _get_blocked_fields(state: ClusterState, nodeid: int, now_ns: int) -> tuple[int, tuple[str, ...], int, bool, str]:
-    """Return the values of the first five fields of `NodeBlocked` for a node."""
+def _get_blocked_fields(state: ClusterState, nodeid: int, now_ns: int) -> tuple[int, tuple[str, ...], int, bool]:
+    """Return the values of the first four fields of `NodeBlocked` for a node."""
     node = state.nodes[nodeid]
     fsync = node.fsync_since_ns >= 0
     since_ns = node.fsync_since_ns if fsync else node.blocked_since_ns
-    return nodeid, node.blocked_processes, now_ns - since_ns, fsync, node.blocked_reason
+    return nodeid, node.blocked_processes, now_ns - since_ns, node.waits_for_disk
 
 
 def report_blocked_node(state: ClusterState, now_ns: int) -> Iterator[Statement]:
@@ -130,7 +121,8 @@ class NodeOffline(Statement, frozen=True):
 
     Attributes:
         cause: `dead` or `leaving` (a crash or clean shutdown that no other node has noticed yet), `left_cleanly`,
-            `reset` (fenced), `old_conf` (outdated corosync.conf), or `out` (removed for an unknown reason).
+            `reset` (fenced), `old_conf` (outdated corosync.conf), `removed` (down, and no longer a member), or
+            `out` (removed for an unknown reason).
         ago_ns: How long ago the node went offline.
         has_token: Whether the token is in flight to the node.
     """
@@ -138,6 +130,7 @@ class NodeOffline(Statement, frozen=True):
     node: int
     cause: str
     ago_ns: int
+    is_powered_off: bool
     has_token: bool = False
 
 
@@ -154,7 +147,7 @@ def _classify_unnoticed_exit(node: NodeSnapshot) -> str:
 
 
 def report_offline_node(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield a statement about the first offline node whose cause isn't obvious, such as a fenced node."""
+    """Yield a statement about the first node that is offline or was removed from the membership."""
     running = [nodeid for nodeid, node in state.nodes.items() if is_corosync_running(node)]
     for nodeid, node in state.nodes.items():
         cause, since_ns = "", node.state_since_ns
@@ -164,10 +157,12 @@ def report_offline_node(state: ClusterState, now_ns: int) -> Iterator[Statement]
             cause, since_ns = "reset", node.fenced_ns
         elif node.state == "DOWN" and len(find_peers_listing_node(state, nodeid)) == len(running) > 0:
             cause = _classify_unnoticed_exit(node)
+        elif node.state == "DOWN" and running and not find_peers_listing_node(state, nodeid):
+            cause = "removed"
         elif not node.state:
             cause = {REMOVED: "out", LEFT_CLEANLY: "left_cleanly"}.get(node.state_text, "")
         if cause:
-            yield NodeOffline(nodeid, cause, now_ns - since_ns)
+            yield NodeOffline(nodeid, cause, now_ns - since_ns, node.is_powered_off)
             return
 
 
@@ -176,7 +171,13 @@ def report_token_sent_to_down_node(state: ClusterState, now_ns: int) -> Iterator
     for nodeid, node in state.nodes.items():
         is_still_member = any(nodeid in peer.members for other, peer in state.nodes.items() if other != nodeid)
         if node.state == "DOWN" and is_still_member and (state.token.status, state.token.target) == ("flying", nodeid):
-            yield NodeOffline(nodeid, _classify_unnoticed_exit(node), now_ns - node.state_since_ns, has_token=True)
+            yield NodeOffline(
+                nodeid,
+                _classify_unnoticed_exit(node),
+                now_ns - node.state_since_ns,
+                node.is_powered_off,
+                has_token=True,
+            )
 
 
 def report_all_nodes_down(state: ClusterState, _now_ns: int) -> Iterator[Statement]:
@@ -202,22 +203,6 @@ class ClusterPartitioned(Statement, frozen=True):
 
     partitions: tuple[tuple[int, ...], ...]
     quorate_partitions: tuple[tuple[int, ...], ...] | None
-
-    def render(self, state: ClusterState) -> str:
-        partitions = " │ ".join(format_nodes(state, partition) for partition in self.partitions)
-        text = f"The cluster is in {len(self.partitions)} parts: {partitions}"
-        if self.quorate_partitions is None:
-            return f"{text}."
-        if not self.quorate_partitions:
-            return f"{text}. None has quorum: /etc/pve is read-only everywhere."
-        if len(self.quorate_partitions) == 1:
-            return f"{text}. Only {format_nodes(state, self.quorate_partitions[0])} may write to /etc/pve."
-        writers = (
-            "both"
-            if len(self.quorate_partitions) == len(self.partitions) == 2
-            else f"{len(self.quorate_partitions)} of them"
-        )
-        return f"{text}, and {writers} may write to /etc/pve. When they meet again, only one side's files remain."
 
 
 class NodesWithoutQuorum(Statement, frozen=True):
@@ -264,11 +249,6 @@ class WritesLost(Statement, frozen=True):
 
     paths: tuple[str, ...]
     node: int
-
-    def render(self, state: ClusterState) -> str:
-        if len(self.paths) > 1:
-            return f"{self.paths[0]} and {len(self.paths) - 1} more that were saved are gone from every node."
-        return f"{self.paths[0]}, saved on {format_node(state, self.node)}, is gone from every node."
 
 
 def report_partitions(state: ClusterState) -> Iterator[Statement]:
@@ -418,6 +398,23 @@ class QdeviceUnreachable(Statement, frozen=True):
     """Some nodes can't reach the QDevice and have exactly as many votes as they need for quorum."""
 
     nodes: tuple[int, ...]
+
+
+class QdeviceKeepsQuorum(Statement, frozen=True):
+    """Some nodes have quorum only because of the QDevice's vote."""
+
+    nodes: tuple[int, ...]
+
+
+def report_deciding_qdevice(state: ClusterState) -> Iterator[Statement]:
+    """Yield a statement if the QDevice's vote decides that some nodes are quorate."""
+    nodes = state.nodes.items()
+    if dependent := tuple(
+        nodeid
+        for nodeid, node in nodes
+        if node.quorate and 0 <= node.votes - node.qdevice_votes < node.quorum <= node.votes
+    ):
+        yield QdeviceKeepsQuorum(dependent)
 
 
 def report_unreachable_qdevice(state: ClusterState) -> Iterator[Statement]:

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from totemviz.narration.formatting import GATHER_REASONS, format_duration, format_node, format_nodes
-from totemviz.narration.statements import STATEMENT_TEMPLATES, EventOccurred, Statement
-from totemviz.narration.templates import render_template
+from totemviz.narration.formatting import format_node
+from totemviz.narration.statements import EventOccurred, Statement, render_table
 from totemviz.state.cluster import ClusterState
+from totemviz.state.multicasts import NO_ARU
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.token import TokenPosition
+from totemviz.state.waits import STALL_NS, measure_silence_ns, measure_token_wait_ns
 from totemviz.totem import effects as totem
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
@@ -18,58 +19,44 @@ from totemviz.units import MS
 NEW_RING_NS = 100 * MS
 """How long a ring counts as new. By then, it has calculated quorum and synchronized its files."""
 
+_GATHER_REASONS = {
+    reason.text: name
+    for reason in GatherReason
+    for prefix, name in (("JOIN", "join"), ("MERGE", "merge"), ("FOREIGN", "merge"))
+    if reason.name.startswith(prefix)
+} | {
+    GatherReason.TOKEN_LOST_OPERATIONAL.text: "token_lost",
+    GatherReason.CONSENSUS_TIMEOUT.text: "consensus_timeout",
+    GatherReason.INTERFACE_CHANGE.text: "started",
+    GatherReason.MERGE_JOIN.text: "join",
+}
+"""The values of `NodeGathering.reason`, by the text that corosync logs."""
+
 
 class NoRingYet(Statement, frozen=True):
     """No node has been in a ring yet."""
 
 
-class RingsForming(Statement, frozen=True):
-    """New rings are forming.
+class MembershipForming(Statement, frozen=True):
+    """A node is in the state `COMMIT` or `RECOVERY` of a new membership.
 
-    `state` is `COMMIT` or `RECOVERY`. `rings` pairs each ring ID with the nodes that have reached that state.
+    `members` is empty if a recording doesn't show them. `resent` has the old messages that the node has resent.
     """
 
+    node: int
     state: str
-    rings: tuple[tuple[totem.RingId, tuple[int, ...]], ...]
-
-    def render(self, state: ClusterState) -> str:
-        singular, plural, meaning = {
-            "COMMIT": ("has agreed on", "have agreed on", "the commit token goes round twice"),
-            "RECOVERY": ("forms", "form", "what some missed is sent again"),
-        }[self.state]
-        clauses = (
-            f"{format_nodes(state, nodes)} {plural if len(nodes) > 1 else singular} ring {ring}"
-            for ring, nodes in self.rings
-        )
-        return f"{', '.join(clauses)}: {meaning}."
-
-
-def report_forming_rings(cluster: ClusterState, _now_ns: int) -> Iterator[Statement]:
-    """Yield a statement about rings in commit or recovery, or that no ring exists yet.
-
-    Yields nothing directly after a membership was installed, because that event is more important.
-    """
-    if cluster.last_event is not None and isinstance(cluster.last_event.body, totem.MembershipInstalled):
-        return
-    for state in ("COMMIT", "RECOVERY"):
-        rings: dict[totem.RingId, tuple[int, ...]] = {}
-        for nodeid, node in cluster.nodes.items():
-            if node.state == state and node.ring_id is not None:
-                rings[node.ring_id] = (*rings.get(node.ring_id, ()), nodeid)
-        if rings:
-            yield RingsForming(state, tuple(rings.items()))
-            return
-    if all(node.state in ("", "STARTING") for node in cluster.nodes.values()):
-        yield NoRingYet()
+    ring_id: totem.RingId | None
+    members: tuple[int, ...]
+    resent: tuple[int, ...]
 
 
 class NodeGathering(Statement, frozen=True):
     """A node is in the gather state.
 
     Attributes:
-        reason: The reason that corosync logs, which is the text of a `GatherReason` member.
+        reason: `token_lost`, `consensus_timeout`, `started`, `join`, `merge`, or an empty string for other reasons.
         failed: The nodes that this node considers failed.
-        silent: The nodes that haven't answered yet. They will be considered failed in `left_ns`.
+        silent: The nodes that still haven't agreed after the usual time. They will be considered failed in `left_ns`.
     """
 
     node: int
@@ -79,55 +66,92 @@ class NodeGathering(Statement, frozen=True):
     silent: tuple[int, ...]
     left_ns: int
 
-    def render(self, state: ClusterState) -> str:
-        name = format_node(state, self.node)
-        if self.reason == GatherReason.TOKEN_LOST_OPERATIONAL.text:
-            text = f"{name} heard nothing of the token for {format_duration(self.token_ms * MS)} and looks for members."
-        elif self.reason == GatherReason.CONSENSUS_TIMEOUT.text:
-            text = f"{name} gives up on {format_nodes(state, self.failed)} and looks for a ring without."
-        else:
-            text = f"{name} looks for members: {GATHER_REASONS.get(self.reason, self.reason)}."
-        if not self.silent:
-            return text
-        has = "has" if len(self.silent) == 1 else "have"
-        return f"{text} {format_nodes(state, self.silent)} {has} {format_duration(self.left_ns)} left to answer."
+
+class RingFormed(Statement, frozen=True):
+    """A node has just installed a new membership. `has_restarted` is whether it had another one before."""
+
+    node: int
+    members: tuple[int, ...]
+    has_restarted: bool
+
+
+class NodeSilent(Statement, frozen=True):
+    """In a recording, the token has stopped, and these nodes send no packets."""
+
+    nodes: tuple[int, ...]
+
+
+def report_membership_phase(state: ClusterState, nodeid: int, now_ns: int) -> Iterator[Statement]:
+    """Yield what a node is doing in a membership change, or the membership that it has installed."""
+    node = state.nodes[nodeid]
+    if node.state == "GATHER":
+        left_ns = node.state_since_ns + state.get_timeout_ms(nodeid, "consensus") * MS - now_ns
+        # A recording doesn't show all join messages, so a node that is in gather itself counts as having answered.
+        gathering = (
+            () if state.is_simulated else [other for other in state.nodes if state.nodes[other].state == "GATHER"]
+        )
+        unanswered = sorted((set(node.proc) & state.nodes.keys()).difference(node.failed, node.answered, gathering))
+        silent = tuple(unanswered) if left_ns > 0 and now_ns - node.state_since_ns > STALL_NS else ()
+        reason = _GATHER_REASONS.get(node.state_text, "")
+        yield NodeGathering(nodeid, reason, node.token_ms, node.failed, silent, left_ns)
+    elif node.state in ("COMMIT", "RECOVERY"):
+        resent = state.multicasts.list_recovery_resends(nodeid, node.ring_id) if node.state == "RECOVERY" else ()
+        yield MembershipForming(nodeid, node.state, node.ring_id, node.ring_members, resent)
+    elif node.state == "OPERATIONAL" and node.members:
+        received = state.multicasts.receive_states.get(nodeid)
+        has_restarted = state.is_simulated and received is not None and received.previous is not None
+        yield RingFormed(nodeid, node.members, has_restarted)
+
+
+def report_forming_ring(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield a statement about the node that entered commit or recovery most recently, or that no ring exists yet."""
+    forming = [node for node in state.nodes.values() if node.state in ("COMMIT", "RECOVERY")]
+    if forming:
+        latest = max(forming, key=lambda node: node.state_since_ns)
+        yield from report_membership_phase(state, latest.info.nodeid, now_ns)
+    elif all(node.state in ("", "STARTING") and not node.members for node in state.nodes.values()):
+        yield NoRingYet()
 
 
 def report_gathering_node(state: ClusterState, now_ns: int, nodeids: list[int]) -> Iterator[Statement]:
-    """Yield a statement about the node in `nodeids` that entered gather most recently.
-
-    In a recording, this is preceded by the event that shows where the token stopped.
-    """
-    if not nodeids:
-        return
-    latest = max(nodeids, key=lambda nodeid: state.nodes[nodeid].state_since_ns)
-    node = state.nodes[latest]
-    if state.silence_event is not None:
-        yield EventOccurred(state.silence_event)
-    left_ns = node.state_since_ns + state.get_timeout_ms(latest, "consensus") * MS - now_ns
-    heard = (*nodeids, *node.failed, *node.answered)
-    unanswered = [nodeid for nodeid in node.proc if nodeid in state.nodes and nodeid not in heard]
-    silent = tuple(unanswered) if left_ns > 0 else ()
-    yield NodeGathering(latest, node.state_text, node.token_ms, node.failed, silent, left_ns)
+    """Yield a statement about the node in `nodeids` with which the most nodes agree."""
+    if nodeids:
+        nodeid = max(nodeids, key=lambda nodeid: (len(state.nodes[nodeid].answered), -nodeid))
+        yield from report_membership_phase(state, nodeid, now_ns)
+        yield from report_silence(state, now_ns)
 
 
-class RingFormed(Statement, frozen=True):
-    """A new ring has just become operational."""
-
-    members: tuple[int, ...]
-
-    def render(self, state: ClusterState) -> str:
-        missing = [nodeid for nodeid in state.nodes if nodeid not in self.members]
-        without = f", without {format_nodes(state, missing)}" if missing else ""
-        return f"{format_nodes(state, self.members)} {'has' if len(self.members) == 1 else 'have'} a new ring{without}."
+def report_silence(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield where the token stopped in a recording, if it has."""
+    event = state.silence_event
+    if silent := tuple(nodeid for nodeid, node in state.nodes.items() if measure_silence_ns(state, node, now_ns)):
+        yield NodeSilent(silent)
+    elif event is not None and isinstance(event.body, ev.NodeSilent) and event.body.is_ongoing_at(now_ns):
+        yield EventOccurred(event)
 
 
 def report_new_ring(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     """Yield a statement if a simulated ring has just formed. This replaces its first token rotations."""
     recent = [node for node in state.nodes.values() if node.state == "OPERATIONAL" and node.ring_id is not None]
     recent = [node for node in recent if 0 < now_ns - node.state_since_ns < NEW_RING_NS]
-    if recent and state.is_simulated and state.token.status in ("flying", "waiting"):
-        yield RingFormed(max(recent, key=lambda node: node.state_since_ns).members)
+    if recent and state.is_simulated and state.token.status != "at":
+        latest = max(recent, key=lambda node: node.state_since_ns)
+        yield from report_membership_phase(state, latest.info.nodeid, now_ns)
+
+
+class TokenTimeoutPending(Statement, frozen=True):
+    """The token is overdue, and the token timeout of `node` is the first to expire, in `left_ns`."""
+
+    node: int
+    left_ns: int
+
+
+def report_token_timeout(state: ClusterState, now_ns: int) -> Iterator[Statement]:
+    """Yield the time until the first token timeout, if the token is overdue."""
+    waiting = [node for node in state.nodes.values() if measure_token_wait_ns(state, node, now_ns)]
+    first = min(waiting, key=lambda node: node.token_deadline_ns, default=None)
+    if first is not None and first.token_deadline_ns > now_ns:
+        yield TokenTimeoutPending(first.info.nodeid, first.token_deadline_ns - now_ns)
 
 
 class TokenLost(Statement, frozen=True):
@@ -166,15 +190,23 @@ class TokenLocated(TokenStatement, frozen=True):
     """The token's current position.
 
     `is_new` is true if the token has just reached its target, or is waiting for the first rotation of a new ring.
+    `is_basic` is true in a lesson that hasn't introduced idle rings.
     """
 
     position: TokenPosition
     is_new: bool = False
+    is_basic: bool = False
 
-    def render(self, state: ClusterState) -> str:
-        if self.position.status == "none" and not state.is_simulated:
-            return "No token is seen here now."
-        return super().render(state)
+
+class TokenCirculating(TokenStatement, frozen=True):
+    """The token isn't overdue on any node."""
+
+
+class AruExplained(TokenStatement, frozen=True):
+    """The token's aru is surprising. Either `lowered_by` holds it down or, if that is 0, the sender raised it."""
+
+    aru: int
+    lowered_by: int
 
 
 class TokenHoldRemaining(TokenStatement, frozen=True):
@@ -200,30 +232,34 @@ class TokenStageCompleted(TokenStatement, frozen=True):
     node: int
     stage: totem.TokenReceived | totem.RetransmitChecked | totem.MessagesMulticast | totem.TokenPassed
 
-    def render(self, state: ClusterState) -> str:
-        return render_template(
-            STATEMENT_TEMPLATES[type(self.stage).__name__], self.stage, state, node=format_node(state, self.node)
-        )
+    def render_sentences(self, state: ClusterState) -> list[str]:
+        return render_table(self.stage, state, node=format_node(state, self.node))
 
 
-def report_token(state: ClusterState) -> Iterator[Statement]:
-    """Yield statements about the token's position, or about the stage that its holder just completed."""
-    position, visit, last = state.token, state.visit, state.last_event
-    silence = state.silence_event
-    if silence is not None and isinstance(silence.body, ev.NodeSilent) and silence.body.is_ongoing_at(state.time_ns):
-        yield EventOccurred(silence)
+def report_token_stage(state: ClusterState) -> Iterator[Statement]:
+    """Yield the stage that the token's holder has just completed, and why the token's aru is surprising, if it is."""
+    visit = state.visit
+    if state.token.status != "at" or visit is None or visit.received is None:
         return
-    if position.status == "at" and visit is not None:
-        if stage := visit.passed or visit.multicast or visit.checked or visit.received:
-            yield TokenStageCompleted(visit.node, stage)
-    elif position.status == "flying" and last is not None:
+    yield TokenStageCompleted(visit.node, visit.passed or visit.multicast or visit.checked or visit.received)
+    token = visit.passed or visit.received
+    if token.aru_addr and token.aru < token.seq and token.aru_addr in state.nodes:
+        if state.multicasts.get_aru(token.aru_addr, visit.received.ring_id) == token.aru:
+            yield AruExplained(token.aru, token.aru_addr)
+    elif visit.passed and visit.multicast and visit.multicast.count and token.aru == token.seq != NO_ARU:
+        yield AruExplained(token.aru, 0)
+
+
+def report_token(state: ClusterState, *, is_basic: bool = False) -> Iterator[Statement]:
+    """Yield statements about the token's position. With `is_basic`, say only who has the token."""
+    position, last = state.token, state.last_event
+    if position.status == "flying" and last is not None:
         has_arrived = isinstance(last.body, ev.DatagramReceived) and last.body.kind == "orf_token"
         yield TokenLocated(position, is_new=has_arrived and last.node == position.target)
-        yield from _report_received_messages(state)
+        yield from () if is_basic else _report_received_messages(state)
     else:
-        yield TokenLocated(
-            position, is_new=position.status == "waiting" and not find_peers_listing_node(state, position.node)
-        )
+        is_new = position.status == "waiting" and not find_peers_listing_node(state, position.node)
+        yield TokenLocated(position, is_new, is_basic)
 
 
 def report_token_hold(state: ClusterState, now_ns: int) -> Iterator[Statement]:

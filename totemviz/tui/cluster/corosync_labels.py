@@ -139,9 +139,8 @@ class CorosyncLabels:
             wordings = [f"accepts membership {node.ring_id}", f"accepts {node.ring_id}"]
             return status, create_label("commits", tone, *wordings, value=node.ring_id)
         if node.state == "RECOVERY":
-            messages = self._state.multicasts.messages.values()
-            own = [message for message in messages if message.recovery_seq and message.source == self._nodeid]
-            if seqs := format_seqs(message.seq for message in own if message.ring_id != node.ring_id) if own else "":
+            if resent := self._state.multicasts.list_recovery_resends(self._nodeid, node.ring_id):
+                seqs = format_seqs(resent)
                 return status, create_label("recovers", tone, f"resends old message {seqs}", f"resends {seqs}")
             return status, create_label("recovers", tone, "checks for missing messages", "checks for gaps")
         timeout_ns = self._state.get_timeout_ms(self._nodeid, "consensus") * MS

@@ -266,7 +266,7 @@ class HostLabels:
     def _label_disk_activity(self) -> Label:
         node = self._node
         if node.disk_fault:
-            wordings = _DISK_FAULTS.get(node.disk_fault, (node.disk_fault,))
+            wordings = [*_DISK_FAULTS.get(node.disk_fault, [node.disk_fault])]
             return create_label("disk_fault", Tone.PROBLEM, *wordings, solid=True, value=node.disk_fault)
         is_cause = bool(self._pmxcfs_stall and self._pmxcfs_stall.is_for_disk)
         if node.fsync_since_ns >= 0:

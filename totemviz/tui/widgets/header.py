@@ -79,9 +79,7 @@ class HeaderLine(Panel):
 
 def _select_statements(context: RenderContext) -> list[Statement]:
     """Return the statements for the headline, omitting the token position in simplified layouts."""
-    statements = select_statements(
-        context.state, context.now_ns, ring_only=context.presentation_mode and context.in_lesson
-    )
+    statements = select_statements(context.state, context.now_ns)
     if context.presentation_mode:
         return [statement for statement in statements if not isinstance(statement, TokenLocated)] or statements
     return drop_token_statements(statements) if "states" in context.simplified_panels else statements

@@ -188,7 +188,7 @@ def _draw_moving(circle: Circle, moment: RenderContext, guests: list[GuestSnapsh
 def _draw_waiting(circle: Circle, moment: RenderContext, guests: list[GuestSnapshot]) -> None:
     """Off though they should run: those that wait for the same as the first, and what that is."""
     reasons = [
-        wait.summary if (wait := explain_guest_wait(moment.state, guest, moment.now_ns)) is not None else ""
+        wait.reason if (wait := explain_guest_wait(moment.state, guest, moment.now_ns)) is not None else ""
         for guest in guests
     ]
     vmids = [guest.vmid for guest, reason in zip(guests, reasons, strict=True) if reason == reasons[0]]

@@ -1,0 +1,52 @@
+"""The step sizes that a user chooses from."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from totemviz.debugger.cursor import StepUnit
+from totemviz.units import MS, SECOND
+
+
+class StepSize(StrEnum):
+    """How far one step goes, from the smallest size to the largest. The values are the labels on the screen."""
+
+    EVENT = "event"
+    STAGE = "stage"
+    HOP = "hop"
+    LAP = "lap"
+    MESSAGE = "message"
+    ACTIVITY = "activity"
+    MEMBERSHIP = "membership"
+    TENTH_OF_A_SECOND = "100 ms"
+    SECOND = "1 s"
+
+
+STEP_DESCRIPTIONS = {
+    StepSize.EVENT: "The next event, however small",
+    StepSize.STAGE: "The next stage of a token visit, a write, or a membership change",
+    StepSize.HOP: "Until the token reaches the next node",
+    StepSize.LAP: "Until the token returns to the same node",
+    StepSize.MESSAGE: "Until the next message is delivered on all nodes",
+    StepSize.ACTIVITY: "The next stage of a write or a problem, skipping idle laps",
+    StepSize.MEMBERSHIP: "Until a node installs a new membership",
+    StepSize.TENTH_OF_A_SECOND: "100 ms, or less if the membership changes or a node is fenced",
+    StepSize.SECOND: "1 s, or less if the membership changes or a node is fenced",
+}
+
+STEP_DURATIONS_NS = {StepSize.TENTH_OF_A_SECOND: 100 * MS, StepSize.SECOND: SECOND}
+
+_UNITS = {
+    StepSize.EVENT: StepUnit.EVENT,
+    StepSize.STAGE: StepUnit.STAGE,
+    StepSize.HOP: StepUnit.HOP,
+    StepSize.LAP: StepUnit.ROTATION,
+    StepSize.MESSAGE: StepUnit.DELIVERED,
+    StepSize.ACTIVITY: StepUnit.EVENTFUL,
+    StepSize.MEMBERSHIP: StepUnit.MEMBERSHIP,
+}
+
+
+def get_step_unit(size: StepSize, *, follow_writes: bool) -> StepUnit:
+    """Return the cursor's unit for a size that isn't a duration. `follow_writes` adds the stages of writes."""
+    return StepUnit.WRITE_STAGE if size is StepSize.STAGE and follow_writes else _UNITS[size]
