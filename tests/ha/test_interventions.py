@@ -27,7 +27,7 @@ def test_broken_watchdog_lets_guest_run_on_two_nodes():
     )
     cursor = Cursor(world.timeline)
     cursor.seek_time(seconds(90))
-    assert render_headline(cursor.state, seconds(90)).startswith("The cluster is in 2 parts"), "nothing will reset C"
+    assert render_headline(cursor.state, seconds(90)).startswith("The cluster is split"), "nothing will reset C"
     descriptions = [
         describe_event(event, cursor.state) for event, _ in find_events(world.timeline, ev.GuestStarted, after_s=90)
     ]
@@ -37,7 +37,7 @@ def test_broken_watchdog_lets_guest_run_on_two_nodes():
     cursor.seek_time(seconds(175))
     assert cursor.state.guests["vm:130"].runs_on == (3, 1)
     assert render_headline(cursor.state, seconds(175)).startswith(
-        "VM 130 runs on C and A at once: both write to one disk."
+        "VM 130 runs on C and A at the same time."
     )
     texts = [text for _, text in causal_chain_at(cursor)]
     assert texts[0] == "you: break the watchdog of C", "the chain starts with the broken safeguard"
@@ -58,7 +58,7 @@ def test_guest_downtime_is_predicted_and_recovery_is_reported():
             "the prediction is a close upper bound"
         )
     cursor.seek_time(seconds(260))
-    assert render_headline(cursor.state).startswith("VM 110 was off for 198 s and runs again, on B.")
+    assert render_headline(cursor.state).startswith("VM 110 is running on B after 198 s of downtime.")
     cursor.seek_time(seconds(520))
     assert causal_chain_at(cursor)[-1][0] is restart, "in a healthy cluster, the chain explains the last notable event"
     cursor.move_to(

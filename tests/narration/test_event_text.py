@@ -76,26 +76,34 @@ def test_headline_before_first_event():
 
 def test_measured_model_does_not_blame_the_token():
     state, story = get_state_at("flying")
-    for body in (ev.FsyncStarted("pmxcfs", "config.db"), ev.ProcessBlocked(("pmxcfs",), "fsync of config.db")):
+    for body in (ev.FsyncStarted("pmxcfs", "config.db"), ev.ProcessBlocked(("pmxcfs",), "fsync of config.db", "works")):
         state.apply(story.timeline[story.add(C, body)])
     assert "disk" not in render_headline(state)
     later_ns = state.time_ns + 50 * MS
-    assert render_headline(state, later_ns).startswith("pmxcfs on C is waiting for its disk")
-    assert "The token does not wait for it." in render_headline(state, later_ns)
+    assert render_headline(state, later_ns).startswith("pmxcfs on C waits for the disk")
+    assert "The token keeps circulating" in render_headline(state, later_ns)
 
 
 def test_headline_describes_missing_message():
     state, story = get_state_at("held")
     story.add(B, totem.TokenReceived(story.ring, 9, 41, 38, 2, 0, 0, (), 38, 0))
     state.apply(story.timeline[story.last])
-    assert render_headline(state) == "B has the token, which tells of seq 41; it has everything up to 38 only."
+    assert render_headline(state) == (
+        "B receives the token and sees that it is missing a message. "
+        "The token's seq is 41, but B has the messages only up to 38."
+    )
     story.add(B, totem.RetransmitChecked((), (), ((39, 2),), 17))
     state.apply(story.timeline[story.last])
-    assert render_headline(state) == "B found a hole at 39: visit 2 of 5 before it asks."
+    assert render_headline(state) == (
+        "B is missing message 39 but doesn't request it yet. "
+        "It might only be late, so B waits for 5 token visits. This is visit 2."
+    )
     assert describe_event(story.timeline[story.last], state) == "B misses 39 (visit 2 of 5 before it asks)"
     state, _ = get_state_at("flying")
     state.visit.passed = msgspec.structs.replace(state.visit.passed, rtr=(1,))
-    assert render_headline(state) == "The token is on its way from A to B. The token asks for 1, which somebody missed."
+    assert render_headline(state) == (
+        "The token is on its way from A to B. The token carries a retransmit request for message 1."
+    )
 
 
 def test_a_recorded_node_that_left_has_no_token():
@@ -112,7 +120,10 @@ def test_a_recorded_node_that_left_has_no_token():
     ]
     for number, (node, body) in enumerate(events):
         state.apply(Event(number, 0, node, -1, body, inferred=True))
-    assert render_headline(state) == "pve2 said goodbye just now: somebody stopped it. No token is seen here now."
+    assert (
+        render_headline(state)
+        == "corosync on pve2 was shut down cleanly just now. The recording doesn't show the token at this point."
+    )
     assert state.nodes[A].token_deadline_ns == -1
     for seq in (17, 21):
         state.apply(Event(seq, 0, A, -1, totem.MembershipInstalled(RingId(A, seq), (A, B), (), (), ()), inferred=True))
@@ -135,8 +146,10 @@ def test_gather_headline_names_silent_nodes_and_time_left():
     story.state(B, "GATHER", 2, "The token was lost in the OPERATIONAL state.", (1, 2, 3))
     state.apply(story.timeline[story.last])
     state.nodes[C].blocked_since_ns = -1
-    assert render_headline(state) == (
-        "B heard nothing of the token for 3.65 s and looks for members. A and C have 4.38 s left to answer."
+    assert render_headline(state).startswith("Gather: B got no token for 3.65 s, so it starts a new membership.")
+    assert render_headline(state, state.time_ns + 380 * MS) == (
+        "Gather: B waits for A and C to answer its join messages. "
+        "When the consensus timeout expires in 4 s, B will exclude A and C."
     )
 
 
@@ -169,20 +182,21 @@ def test_format_duration(time_ns, text):
 @pytest.mark.parametrize(
     ("state", "expected"),
     [
-        ("COMMIT", "A and B have agreed on ring 1.13, C has agreed on ring 3.13: the commit token goes round twice."),
+        ("COMMIT", "Commit: B accepts a new membership of A and B."),
         (
             "RECOVERY",
-            "A and B form ring 1.13, C forms ring 3.13: what some missed is sent again.",
+            "Recovery: B checks whether any member is missing old messages.",
         ),
     ],
 )
-def test_each_forming_ring_is_listed_with_its_members(state, expected):
+def test_headline_describes_the_node_that_entered_a_phase(state, expected):
     story = Story()
     story.boot()
-    for ring, members in ((RingId(1, 0x13), (A, B)), (RingId(3, 0x13), (C,))):
+    for ring, members in ((RingId(3, 0x13), (C,)), (RingId(1, 0x13), (A, B))):
         story.ring = ring
         for node in members:
+            story.state(node, "GATHER", 2, "", members)
             story.state(node, state, -1, "", members)
     cursor = Cursor(story.timeline)
     cursor.move_to(len(story.timeline) - 1)
-    assert render_headline(cursor.state) == expected
+    assert render_headline(cursor.state).startswith(expected)

@@ -57,7 +57,7 @@ def test_cleanly_closed_watchdog_shows_no_countdown() -> None:
     cursor = Cursor(world.timeline)
     cursor.seek_time(72 * SECOND)
     assert cursor.state.nodes[3].lrm_state == "maintenance"
-    assert "resets" not in render_headline(cursor.state, 72 * SECOND)
+    assert "fence" not in render_headline(cursor.state, 72 * SECOND)
 
 
 @pytest.mark.parametrize(
@@ -65,11 +65,11 @@ def test_cleanly_closed_watchdog_shows_no_countdown() -> None:
     [
         (
             "remove vm:130",
-            {60: "C has no guest under HA any more, but keeps its", 150: "or an admin must move its config"},
+            {60: "C has no HA-managed guests anymore, but it keeps its", 150: "or move the configuration"},
         ),
         ("set vm:130 --state stopped", {150: "", 200: ""}),
-        ("crm-command disarm-ha ignore", {150: "not under HA, so C must come back"}),
-        ("crm-command disarm-ha freeze", {150: "frozen until C's HA manager is active"}),
+        ("crm-command disarm-ha ignore", {150: "HA isn't managing the guest, so start C"}),
+        ("crm-command disarm-ha freeze", {150: "frozen until the HA manager on C is active"}),
     ],
 )
 def test_no_restart_is_promised_for_guest_that_ha_will_not_start(command: str, expected: dict[int, str]) -> None:
@@ -80,8 +80,8 @@ def test_no_restart_is_promised_for_guest_that_ha_will_not_start(command: str, e
         cursor.seek_time(at_s * SECOND)
         actual = render_headline(cursor.state, at_s * SECOND)
         assert text in actual
-        assert "back within" not in actual
-        assert ("VM 130 waits" in actual) == bool(text and at_s > 90)
+        assert "Recovery will take" not in actual
+        assert ("VM 130 has been down" in actual) == bool(text and at_s > 90)
 
 
 def test_why_tab_explains_the_event_in_the_headline() -> None:
@@ -112,7 +112,7 @@ def test_why_tab_explains_the_event_in_the_headline() -> None:
     story.rotate()
     cursor = Cursor(story.timeline)
     cursor.move_to(len(story.timeline) - 1)
-    assert "A backup keeps C's disk busy for 59 s more. Nobody in the cluster waits" in render_headline(cursor.state)
+    assert "A backup keeps the disk of C busy for another 59 s. No cluster service" in render_headline(cursor.state)
     assert find_focus_event(story.timeline, cursor.state) == loaded
 
 

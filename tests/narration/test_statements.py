@@ -24,8 +24,6 @@ from totemviz.debugger.idle import is_idle
 from totemviz.narration.guest_status import explain_guest_wait
 from totemviz.narration.headline import render_statements, select_statements
 from totemviz.narration.statements import EventOccurred, RunNotStarted, Statement, guests, nodes, ring, watchdog, writes
-from totemviz.state.waits import FenceCause
-from totemviz.state.writes import WriteStage
 from totemviz.session.jobs import run_job
 from totemviz.session.session import Simulation
 from totemviz.sim import interventions as do
@@ -33,6 +31,8 @@ from totemviz.sim.host.host import Host
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import World
+from totemviz.state.waits import FenceCause
+from totemviz.state.writes import WriteStage
 from totemviz.totem import effects as totem
 from totemviz.totem.ring import Ring
 from totemviz.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY
@@ -213,7 +213,7 @@ def check_write_pending(statement: writes.WritePending, truth: GroundTruth) -> b
     if statement.queued_on:
         machine = truth[statement.queued_on]
         return bool(machine.packer.staged or machine.active_send_queue()) or machine.state is not OPERATIONAL
-    return any(host.disk.next_write_back_ns(truth.world.now_ns) is not None for host in truth.world.hosts.values())
+    return any(host.disk.get_next_writeback_ns(truth.world.now_ns) is not None for host in truth.world.hosts.values())
 
 
 def check_token_position(statement: ring.TokenLocated, truth: GroundTruth) -> bool:

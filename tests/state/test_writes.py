@@ -45,7 +45,7 @@ def test_write_lost_in_power_cut_stays_lost():
     cursor = Cursor(run_cluster(150, saved, *cuts, *restarts, host_model=HostModel.MEASURED, ha=HaSpec(nodes)).timeline)
     for at, is_reported in ((35, True), (135, False)):
         cursor.seek_time(int(seconds(at)))
-        assert ("100.conf, saved on A, is gone from every node" in render_headline(cursor.state)) == is_reported
+        assert ("100.conf on A is lost on every node" in render_headline(cursor.state)) == is_reported
     cursor.seek_time(int(seconds(149)))
     for change in cursor.state.writes[1].changes:
         assert (change.applied, change.durable, sorted(change.lost)) == ({}, {}, [1, 2, 3])

@@ -49,7 +49,7 @@ class Story:
         self.aru = 0
         self.last = -1
         self.marks: dict[str, int] = {}
-        letters = "ABCDEFGHIJKLMNOP"
+        letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdef"
         disks = ("nvme", "sata-ssd", "usb-stick")
         infos = tuple(
             ev.NodeInfo(n, f"pve{n}", 1, disks[(n - 1) % 3] if world == "simulated" else "", letters[n - 1])

@@ -45,7 +45,7 @@ def find_focus_event(timeline: Timeline, state: ClusterState, picked: int = -1) 
     is_routine = is_routine or (state.token.status == "lost" and not is_milestone(state.last_event))
     if not is_routine and not any(ring.report_new_ring(state, now_ns)):
         return current_id
-    statements = select_statements(state)
+    statements = [statement for statement in select_statements(state) if not _is_settled(statement)]
     if all(isinstance(statement, ring.TokenStatement) for statement in statements):
         return state.milestone_event_id if state.milestone_event_id >= 0 else current_id
     facing_reset = {nodeid for nodeid, node in state.nodes.items() if get_watchdog_countdown(node, now_ns)}
@@ -94,3 +94,9 @@ def _is_significant(event: ev.Event) -> bool:
 def _is_caused_by_reset(timeline: Timeline, event: ev.Event) -> bool:
     """Return whether the event is a direct consequence of a watchdog reset."""
     return event.cause >= 0 and isinstance(timeline[event.cause].body, ev.NodeFenced)
+
+
+def _is_settled(statement: Statement) -> bool:
+    """Return whether a statement describes a lasting state that the cluster has already dealt with."""
+    is_removed = isinstance(statement, nodes.NodeOffline) and statement.cause == "removed"
+    return is_removed or isinstance(statement, nodes.QdeviceKeepsQuorum)

@@ -156,7 +156,11 @@ def _describe_routine(state: ClusterState, now_ns: int, topics: Topics, *, is_br
     """Return statements about a ring that works. With `is_brief`, leave out where the token is."""
     if new_ring := [*ring.report_new_ring(state, now_ns)]:
         return new_ring
-    if (is_brief or not topics.single_steps) and state.token.status in ("at", "held", "flying"):
+    down = {nodeid for nodeid, node in state.nodes.items() if node.state == "DOWN"}
+    is_moving = state.token.status in ("at", "held", "flying") and not any(
+        down.intersection(node.members) for node in state.nodes.values()
+    )
+    if is_moving and (is_brief or not topics.single_steps):
         return [ring.TokenCirculating()]
     if not topics.stages:
         return [*ring.report_token(state, is_basic=True)]

@@ -1,0 +1,69 @@
+"""A step stops where something changes, and skips nothing that matters."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+
+import pytest
+
+from tests.tui.cluster.situations import CUT, DROP, simulate, start_write
+from totemviz.debugger.steps import STEP_DESCRIPTIONS, StepSize
+from totemviz.narration.headline import render_headline
+from totemviz.session.session import Session
+from totemviz.state.writes import WriteStage
+from totemviz.totem import effects as totem
+
+
+def walk(session: Session, size: StepSize, count: int, **options: bool) -> list[tuple[int, str]]:
+    """Take steps, and return the position and the narration after each one."""
+    stops = []
+    for _ in range(count):
+        assert session.step(size, **options)
+        stops.append((session.cursor.position, render_headline(session.cursor.state, session.cursor_time_ns)))
+    return stops
+
+
+def test_activity_follows_a_write_until_it_is_durable_on_every_node():
+    session, stages = start_write(), []
+    while len(session.cursor.state.writes[2].changes[-1].durable) < 3:
+        assert session.step(StepSize.ACTIVITY)
+        step = session.cursor.state.write_step
+        stages.append((step.stage, step.node))
+    on_each_node = [(stage, node) for stage in ("delivered", "applied", "cached") for node in (1, 2, 3)]
+    for_each_message = [("queued", 1), ("sent", 1), *on_each_node]
+    once = [("called", 1), ("finished", 1), ("durable", 1), ("durable", 2), ("durable", 3)]
+    assert sorted(stages) == sorted(2 * for_each_message + once)
+
+
+@pytest.mark.parametrize("size", [StepSize.STAGE, StepSize.ACTIVITY])
+@pytest.mark.parametrize("create_session", [lambda: start_write(DROP), lambda: simulate(10, CUT)], ids=["write", "cut"])
+def test_each_step_has_its_own_sentence_and_can_be_taken_back(create_session, size):
+    session = create_session()
+    count = 60 if size is StepSize.STAGE else 11
+    forward = walk(session, size, count)
+    assert all(before != after for (_, before), (_, after) in pairwise(forward))
+    assert walk(session, size, count - 1, backward=True) == forward[-2::-1]
+
+
+def test_stage_skips_the_stages_of_a_write_on_request():
+    session = start_write()
+    for _ in range(30):
+        session.step(StepSize.STAGE, follow_writes=False)
+        step = session.cursor.state.write_step
+        assert step is None or step.stage is WriteStage.SENT
+
+
+def test_timed_step_does_not_jump_over_commit_and_recovery():
+    session, phases = simulate(11.35, CUT), []
+    while session.cursor.state.nodes[1].members != (1, 2):
+        session.step(StepSize.TENTH_OF_A_SECOND)
+        event = session.cursor.event
+        if event.node == 1 and isinstance(event.body, totem.StateEntered):
+            phases.append(event.body.state)
+    assert phases == ["GATHER", "COMMIT", "RECOVERY"]
+    session.step(StepSize.SECOND, backward=True)
+    assert session.cursor.state.nodes[1].state == "RECOVERY"
+
+
+def test_every_size_is_described():
+    assert list(STEP_DESCRIPTIONS) == list(StepSize)

@@ -1,0 +1,147 @@
+"""Snapshots of the Cluster view, and properties that hold at every size.
+
+To review a changed snapshot, read the diff of its text file. Accept it with `pytest --snapshot-update`.
+"""
+
+from __future__ import annotations
+
+from functools import cache
+from itertools import product
+
+import pytest
+from rich.cells import cell_len
+from syrupy.extensions.single_file import SingleFileSnapshotExtension, WriteMode
+
+from tests.tui.cluster.situations import CUT, SITUATIONS, simulate
+from tests.tui.synthetic import Story
+from totemviz.narration.glossary import GLOSSARY
+from totemviz.session.session import Session
+from totemviz.trace import events as ev
+from totemviz.trace.timeline import Timeline
+from totemviz.tui.cluster.builder import build_scene
+from totemviz.tui.cluster.layers import ALL_LAYERS, SHOW_NAMES, resolve_layers
+from totemviz.tui.cluster.layout import lay_out_cards
+from totemviz.tui.cluster.narration import fit_sentences, narrate
+from totemviz.tui.cluster.picture import draw_scene
+from totemviz.tui.cluster.scene import TokenMotion
+from totemviz.tui.palette import Tone
+from totemviz.tui.render.context import RenderContext
+
+LARGE, SMALL, PHONE, LESSON = (120, 26), (80, 20), (45, 30), (80, 14)
+
+
+class TextSnapshot(SingleFileSnapshotExtension):
+    file_extension = "txt"
+    _write_mode = WriteMode.TEXT
+
+
+@cache
+def get_context(situation: str) -> RenderContext:
+    session = SITUATIONS[situation]()
+    return RenderContext(session, session.cursor_time_ns)
+
+
+def render(context: RenderContext, size: tuple[int, int], layers=ALL_LAYERS) -> str:
+    """Return the narration and the picture as they look without color."""
+    canvas = draw_scene(build_scene(context, layers), *size, flat=True)
+    narration = [line for line, _ in fit_sentences(narrate(context, layers), size[0] - 4, 2 if size[0] > 60 else 4)]
+    return "\n".join([*narration, *(canvas.get_text(y).rstrip() for y in range(canvas.height))]).rstrip() + "\n"
+
+
+@pytest.mark.parametrize(
+    ("situation", "size", "show"),
+    [
+        *((situation, LARGE, "all") for situation in SITUATIONS),
+        *((situation, SMALL, "all") for situation in ("write", "hung-disk", "partition", "five-nodes", "qdevice")),
+        ("hung-disk", PHONE, "all"),
+        ("write-returned", PHONE, "writes"),
+        ("hung-disk", (200, 46), "all"),
+        ("idle", LESSON, "ring"),
+        ("write", LESSON, "visit"),
+        ("request", LESSON, "order"),
+        ("write-returned", LESSON, "writes"),
+        ("partition", LESSON, "states"),
+    ],
+    ids=lambda value: "x".join(map(str, value)) if isinstance(value, tuple) else value,
+)
+def test_picture(situation, size, show, snapshot):
+    picture = render(get_context(situation), size, resolve_layers([show]))
+    assert picture == snapshot(extension_class=TextSnapshot)
+
+
+@pytest.mark.parametrize("situation", SITUATIONS)
+def test_any_size_and_layer_can_be_drawn_and_explained(situation):
+    for name in SHOW_NAMES[len(situation) % 3 :: 3]:
+        scene = build_scene(get_context(situation), resolve_layers([name]))
+        for width, height in product((0, 9, 30, 61, 130), (0, 3, 11, 40)):
+            canvas = draw_scene(scene, width, height, selected=1, flat=width == 61)
+            assert all(cell_len(canvas.get_text(y)) == width for y in range(height))
+            assert {hotspot.term for hotspot in canvas.hotspots} - {""} <= GLOSSARY.keys()
+
+
+@pytest.mark.parametrize("situation", ["idle", "write", "write-returned", "write-durable", "window", "qdevice"])
+def test_nothing_is_red_in_a_healthy_cluster(situation):
+    scene = build_scene(get_context(situation))
+    captions = [label for ring in scene.rings for label in ring.captions]
+    labels = [*captions, scene.verdict, *(label for node in scene.nodes.values() for label in node.labels)]
+    assert [label.kind for label in labels if label.tone is Tone.PROBLEM] == []
+
+
+def test_surviving_nodes_stay_calm_while_a_new_membership_delays_their_locks():
+    nodes = build_scene(get_context("fenced")).nodes
+    assert [node.has_problem for node in nodes.values()] == [False, False, True]
+
+
+def test_cards_stay_in_place_when_the_cluster_splits():
+    session = simulate(4, CUT, ha=True)
+    before = lay_out_cards(build_scene(RenderContext(session, session.cursor_time_ns)), *LARGE)
+    assert lay_out_cards(build_scene(get_context("partition")), *LARGE) == before
+
+
+def test_token_of_an_idle_ring_keeps_turning_during_playback():
+    session = get_context("idle").session
+    context = RenderContext(session, session.cursor_time_ns, playing=True)
+    scenes = [build_scene(context, phase=phase) for phase in (0.1, 0.5, 0.9)]
+    canvases = [draw_scene(scene, *LARGE) for scene in scenes]
+    positions = {(y, c.get_text(y).index("◆")) for c in canvases for y in range(c.height) if "◆" in c.get_text(y)}
+    assert len(positions) == 3
+    assert not any(node.stop for node in scenes[0].nodes.values()), "no card claims a token that is only symbolic"
+
+
+def test_stalled_token_does_not_turn_during_playback():
+    session = get_context("article").session
+    (ring,) = build_scene(RenderContext(session, session.cursor_time_ns, playing=True), phase=1.0).rings
+    assert ring.token.motion is TokenMotion.UNREAD
+
+
+def test_token_and_message_glide_with_the_simulated_time():
+    session = SITUATIONS["write"]()
+    session.advance(0)
+    rings = [build_scene(RenderContext(session, session.cursor_time_ns + ns)).rings[0] for ns in (10_000, 40_000)]
+    assert [(ring.token.progress, ring.packet.progress) for ring in rings] == [(0.2, 0.2), (0.8, 0.8)]
+
+
+@pytest.mark.parametrize("size", [(120, 36), (120, 26), SMALL], ids=str)
+def test_thirty_two_nodes_keep_the_faulty_one_visible(size):
+    story = Story(32)
+    story.boot()
+    story.rotate()
+    story.add(19, ev.DiskFaulted("stuck"))
+    session = Session(story.timeline)
+    session.cursor.move_to(len(story.timeline) - 1)
+    lines = render(RenderContext(session, session.cursor_time_ns), size).splitlines()
+    assert sum("hung" in line for line in lines) >= 1
+    assert any("more nodes" in line for line in lines) == (size[1] < 34)
+    assert any(line.startswith("╰") for line in lines), "the ring is closed"
+
+
+def test_node_names_cannot_control_the_terminal_or_shift_the_picture():
+    timeline = Timeline()
+    nodes = (ev.NodeInfo(1, "\x1b[2Jevil"), ev.NodeInfo(2, "ノード二"))
+    timeline.append(0, ev.WORLD, ev.NO_CAUSE, ev.RunStarted("recorded", "", nodes, {}))
+    session = Session(timeline)
+    session.cursor.move_to(0)
+    canvas = draw_scene(build_scene(RenderContext(session, 0)), *SMALL)
+    lines = [canvas.get_text(y) for y in range(canvas.height)]
+    assert all("\x1b" not in line and cell_len(line) == canvas.width for line in lines)
+    assert any("ノード二" in line for line in lines)
