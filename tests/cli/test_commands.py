@@ -144,7 +144,7 @@ def test_lint_reports_timeouts_and_repeats_the_summary_in_a_short_terminal(monke
     for rows, count in ((24, 2), (99, 1)):
         monkeypatch.setenv("LINES", str(rows))
         text = run_totemviz("lint", CONF).stdout
-        assert text.count("\x1b[1m1 node of 5 may fail, whichever") == text.count("What to mend") == count
+        assert text.count("\x1b[1mThe cluster stays quorate if any 1 of its 5") == text.count("Recommendations") == count
 
 
 def test_lesson_list_and_version() -> None:

@@ -149,7 +149,7 @@ def test_nodes_without_an_id_are_counted_twice() -> None:
     """With corosync 3.1.7, two nodes without IDs were observed to have the timeout of four nodes."""
     nodes = "".join(f"node {{\nring0_addr: 10.0.0.{number}\n}}\n" for number in (1, 2))
     text = render_report(parse(f"totem {{\nversion: 2\ntransport: udpu\ntoken: 10000\n}}\nnodelist {{\n{nodes}}}", "c"))
-    assert "10.0.0.1 167772161, 10.0.0.2 167772162" in text
+    assert "10.0.0.1 gets 167772161, 10.0.0.2 gets 167772162" in text
     assert "the token timeout is 11300 ms" in text
 
 
@@ -163,25 +163,29 @@ def test_error_on_several_lines_keeps_its_full_hint() -> None:
     ("votes", "quorum", "expected"),
     [
         ([1], "", ""),
-        ([1, 1], "", "No node may fail: without it the other loses quorum."),
-        ([1, 1], "two_node: 1", "1 node of 2 may fail, whichever: the other goes on. But if only the network"),
-        ([1, 1], "auto_tie_breaker: 1", "If n2 fails, the other goes on. If n1 fails, the other stops."),
-        ([1, 1], "auto_tie_breaker: 1;auto_tie_breaker_node: highest", "If n1 fails, the other goes on. If n2"),
-        ([1, 1], "two_node: 1;auto_tie_breaker: 1", "If n2 fails, the other goes on. If n1 fails"),
+        ([1, 1], "", "loses quorum if any node fails."),
+        ([1, 1], "two_node: 1", "any 1 of its 2 nodes fails. However, if only the network"),
+        ([1, 1], "auto_tie_breaker: 1", "quorate if n2 fails, but it loses quorum if n1 fails."),
+        (
+            [1, 1],
+            "auto_tie_breaker: 1;auto_tie_breaker_node: highest",
+            "quorate if n1 fails, but it loses quorum if n2",
+        ),
+        ([1, 1], "two_node: 1;auto_tie_breaker: 1", "quorate if n2 fails, but it loses quorum if n1"),
         (
             [1, 1],
             "device {;model: net;votes: 1;}",
-            "1 node of 2 may fail, whichever: the other goes on, unless the quorum device is off, too.",
+            "any 1 of its 2 nodes fails, as long as the QDevice is online.",
         ),
-        ([1, 1, 1], "", "1 node of 3 may fail, whichever: the others go on."),
-        ([1, 1, 1], "two_node: 1", "Split brain: if n1, n2 or n3 is cut off, both sides have quorum"),
-        ([3, 1, 1], "", "If n2 or n3 fails, the others go on. If n1 fails, they stop."),
-        ([1, 1, 1, 1], "", "1 node of 4 may fail, whichever: the others go on. Cut in halves, neither goes on."),
-        ([1, 1, 1, 1], "auto_tie_breaker: 1", "Cut in halves, the one with n1 goes on."),
-        ([1] * 4, "auto_tie_breaker: 1;auto_tie_breaker_node: 3 2", "Cut in halves, the one with n3 goes on."),
-        ([1, 1, 1], "expected_votes: 7", "Never quorate"),
-        ([1, 1, 1], LMS, "2 nodes of 3 may fail at once, whichever: the other goes on, unless the quorum device"),
-        ([1], "device {;model: net;votes: 1;}", "If the quorum device is away, nobody has quorum"),
+        ([1, 1, 1], "", "quorate if any 1 of its 3 nodes fails."),
+        ([1, 1, 1], "two_node: 1", "n3 is isolated, both partitions are quorate"),
+        ([3, 1, 1], "", "quorate if n2 or n3 fails, but it loses quorum if n1 fails."),
+        ([1, 1, 1, 1], "", "any 1 of its 4 nodes fails. If the cluster splits in half, neither partition is quorate."),
+        ([1, 1, 1, 1], "auto_tie_breaker: 1", "the partition with n1 stays quorate."),
+        ([1] * 4, "auto_tie_breaker: 1;auto_tie_breaker_node: 3 2", "the partition with n3 stays quorate."),
+        ([1, 1, 1], "expected_votes: 7", "never quorate"),
+        ([1, 1, 1], LMS, "any 2 of its 3 nodes fail, as long as the QDevice"),
+        ([1], "device {;model: net;votes: 1;}", "If the QDevice is offline, the cluster loses quorum"),
     ],
 )
 def test_simulation_shows_tolerated_failures(votes: list[int], quorum: str, expected: str) -> None:
@@ -210,7 +214,7 @@ def test_reported_fault_tolerance_matches_power_cuts() -> None:
         arithmetic = calculate_votes(conf)
         assert arithmetic.may_fail - (arithmetic.total < arithmetic.quorum) == may_fail, (votes, quorum)
         text = " ".join(describe_fault_tolerance(conf))
-        assert (f"{may_fail} node" in text) == (may_fail > 0 and "Split" not in text), (votes, quorum, text)
+        assert (f"any {may_fail} of" in text) == (may_fail > 0 and "is isolated" not in text), (votes, quorum, text)
 
 
 def is_quorate(conf: CorosyncConf, *dead: int) -> bool:
@@ -229,26 +233,26 @@ NODE = "node {{\nname: {}\nnodeid: {}\nring0_addr: {}\nring1_addr: {}\n}}\n"
 @pytest.mark.parametrize(
     ("totem", "nodes", "topic", "expected"),
     [
-        ("interface {\nlinknumber: 1\nknet_link_priority: 9\n}", {}, "link_priority", "The traffic is on link 1"),
+        ("interface {\nlinknumber: 1\nknet_link_priority: 9\n}", {}, "link_priority", "Link 1 carries the traffic"),
         ("interface {\nringnumber: 1\nmcastport: 5500\n}", {}, "ringnumber", "link 0 uses port 5500 and link 1 uses"),
         (
             "interface {\nknet_link_priority: 5\n}\ninterface {\nknet_link_priority: 9\n}",
             {},
             "ringnumber",
-            "There is no linknumber: both interface sections are for link 0",
+            "linknumber is missing, so both interface sections apply to link 0",
         ),
-        ("interface {\nknet_transport: sctp\n}", {}, "sctp", "pass SCTP, not UDP"),
+        ("interface {\nknet_transport: sctp\n}", {}, "sctp", "allow SCTP instead of UDP"),
         ("interface {\nbindnetaddr: 10.9.0.0\n}", {}, "bindnetaddr", "has no effect"),
-        ("rrp_mode: passive", {}, "corosync_2", "link_mode took its place"),
-        ("interface {\nmcast_port: 5410\n}", {}, "misspelt", "Write `mcastport` instead of `mcast_port`."),
+        ("rrp_mode: passive", {}, "corosync_2", "link_mode replaced it"),
+        ("interface {\nmcast_port: 5410\n}", {}, "misspelt", "Replace `mcast_port` with `mcastport`."),
         ("tokn: 1", {}, "misspelt", "Remove `tokn`."),
-        ("}\nquorum {\ntwo_nodes: 1", {}, "misspelt", "instead of `two_nodes`. Then one node goes on"),
-        ("", {"second": "10.0.0.10{}"}, "same_network", "Links 0 and 1 are in one network, unless 10.0.0.0/24 is"),
-        ("", {"second": "10.0.0.{}"}, "same_address", "one address on two links"),
-        ("", {"first": "10.0.0.9"}, "shared_address", "pve2 has the address of pve1, 10.0.0.9"),
-        ("", {"first": "127.0.1.{}"}, "loopback", "127.0.1.1 is pve1's own address for itself"),
+        ("}\nquorum {\ntwo_nodes: 1", {}, "misspelt", "with `two_node`. Each node can then continue"),
+        ("", {"second": "10.0.0.10{}"}, "same_network", "Links 0 and 1 are in the same network, unless 10.0.0.0/24 is"),
+        ("", {"second": "10.0.0.{}"}, "same_address", "the same address for two links"),
+        ("", {"first": "10.0.0.9"}, "shared_address", "pve2 has the same address as pve1 (10.0.0.9)"),
+        ("", {"first": "127.0.1.{}"}, "loopback", "127.0.1.1 of pve1 is a loopback address"),
         ("", {"second": "10.0.{}.1"}, "routed_link", "2 different networks"),
-        ("", {"first": "pve{}"}, "name_as_address", "pve1 is a name, not an address"),
+        ("", {"first": "pve{}"}, "name_as_address", "pve1 is a host name, not an address"),
         ("", {"name": "pve"}, "same_name", "Give every node its own host name"),
     ],
 )

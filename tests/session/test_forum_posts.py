@@ -86,18 +86,18 @@ def test_quoting_a_post_does_not_change_the_report(before, after):
 def test_dangerous_setting_is_the_first_advice():
     post = (POSTS / "all-in-one.txt").read_text(encoding="utf-8")
     report = json.loads(run_totemviz(post.replace("provider:", "two_node: 1\n  provider:"), "--json").stdout)
-    assert report["advice"][0].startswith("In corosync.conf: two_node with 3 nodes")
+    assert report["advice"][0].startswith("In corosync.conf: two_node is set, but the cluster has 3")
 
 
 def test_partial_conf_is_linted():
     node = "  node {{\n    name: {}\n    nodeid: {}\n    ring0_addr: 10.0.0.{}\n  }}\n"
     nodes = "".join(node.format(*fields) for fields in (("a", 1, 1), ("b", 2, 2), ("c", 2, 3)))
     report = run_totemviz(f"corosync does not start, why?\n\nnodelist {{\n{nodes}}}\n").stdout
-    assert report.startswith("corosync 3 does not start with this file.")
+    assert report.startswith("Corosync 3 doesn't start with this file.")
     assert "duplicate nodeid 2" in report
     assert "provider" not in report
     report = run_totemviz("Does this make it faster?\n\ntotem {\n  version: 2\n  token: 500\n}\n").stdout
-    assert "judged as if there were 3 nodes" in " ".join(report.split())
+    assert "assumes 3 nodes" in " ".join(report.split())
 
 
 def test_single_log_lines_are_explained():
@@ -192,7 +192,7 @@ def test_command_output_in_a_post_is_explained():
         (f"The power supply of our switch died.\n\n{isolated_status}", "Is the other node on?"),
         ("quorum OK\nservice vm:1 (a, queued)", "HA has no master."),
         ("quorum OK\nlrm b (wait_for_agent_lock, Mon)\nservice vm:1 (b, starting)", "waits for its HA lock"),
-        ("quorum OK\nservice vm:1 (---, not found)", "`ha-manager remove vm:1` takes it off"),
+        ("quorum OK\nservice vm:1 (---, not found)", "run `ha-manager remove vm:1`"),
         ("quorum OK\nlrm b (active, Mon)\nservice vm:1 (b, request_stop)", "vm:1 does not obey, and HA waits"),
         (
             "Dec 14 04:10:58 a pve-ha-lrm[1590]: lost lock 'ha_agent_a_lock - cfs lock update failed - Permission "

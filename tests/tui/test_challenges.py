@@ -34,7 +34,7 @@ async def test_the_end_speaks_of_ones_own_cluster(tmp_path) -> None:
     assert "If pve3 dies without a word, nobody can save for 8.0 s" in told
     other = create_lesson_app(find_lesson("two-nodes"), app.lesson.progress)
     assert other.lesson.user_session is None, "a lesson's cluster is nobody's"
-    assert "Your cluster lab - 1 node of 3 may fail, whichever" in told
+    assert "Your cluster lab - The cluster stays quorate" in told
 
 
 async def test_a_challenge_from_the_menu_to_its_replay(tmp_path):

@@ -13,12 +13,14 @@ ROOT = Path(__file__).parents[3]
 
 
 def test_references_are_expanded() -> None:
-    assert render_advice('Before that disarm HA: {{ runbook("disarm-ha") }}').startswith(
-        "Before that disarm HA: `ha-manager crm-"
-    )
+    assert "run `ha-manager crm-command arm-ha`." in render_advice('{{ runbook("disarm-ha") }}')
     assert render_advice("{{ node }} is offline", {"node": "pve2"}) == "pve2 is offline"
     with pytest.raises(KeyError, match="no-such-recipe"):
         render_advice('{{ runbook("no-such-recipe") }}')
+
+
+def test_steps_are_numbered_but_warnings_are_not() -> None:
+    assert [label for label, _ in load_runbook("remove-node").number_steps()] == ["Warning:", "1.", "2.", "3."]
 
 
 def test_placeholders_can_be_filled_in() -> None:

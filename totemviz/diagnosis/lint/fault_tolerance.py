@@ -14,7 +14,6 @@ from totemviz.corosync.conf import CorosyncConf
 from totemviz.corosync.conf_schema import format_alternatives
 from totemviz.diagnosis.lint.quorum_rules import calculate_votes
 from totemviz.diagnosis.lint.rules import is_proxmox
-from totemviz.narration.formatting import format_count
 from totemviz.sim.host.qdevice import get_heartbeat_interval_ns
 from totemviz.sim.interventions import CutLinks, RestoreLinks, SetQdevicePower
 from totemviz.sim.scenario import Scenario, StartSpec
@@ -53,8 +52,8 @@ def describe_fault_tolerance(conf: CorosyncConf) -> Iterator[str]:
     trials = simulate_failures(conf)
     if not conf.has_quorum:
         yield (
-            "There is no quorum provider: corosync runs without quorum, every node and every part of the cluster goes "
-            f"on alone.{' /etc/pve stays read-only.' if is_proxmox(conf) else ''} Who wants quorum adds a quorum "
+            "The file has no quorum provider, so corosync runs without quorum and every partition continues "
+            f"independently.{' /etc/pve stays read-only.' if is_proxmox(conf) else ''} To enable quorum, add a quorum "
             "section with 'provider: corosync_votequorum'."
         )
     elif not trials:
@@ -66,31 +65,37 @@ def describe_fault_tolerance(conf: CorosyncConf) -> Iterator[str]:
 def _describe_from_votes(conf: CorosyncConf) -> Iterator[str]:
     votes = calculate_votes(conf)
     if votes.total < votes.quorum:
-        yield f"Never quorate: quorum is {votes.quorum}, and there are {votes.total} votes."
+        yield f"The cluster is never quorate, because it needs {votes.quorum} votes and has only {votes.total}."
+    elif len(conf.nodes) > 1 and not votes.may_fail:
+        yield "The cluster can lose quorum if a single node fails."
     elif len(conf.nodes) > 1:
-        yield f"{format_count(votes.may_fail, 'node')} of {len(conf.nodes)} may fail at once, whichever."
+        yield f"The cluster stays quorate if {_describe_failure(votes.may_fail, len(conf.nodes))}."
+
+
+def _describe_failure(failed: int, total: int) -> str:
+    return f"any {failed} of its {total} nodes {'fails' if failed == 1 else 'fail'}"
 
 
 def _describe_from_trials(names: dict[int, str], trials: Sequence[FailureTrial]) -> Iterator[str]:
     baseline = next(trial for trial in trials if not trial.isolated)
     if not baseline.others_quorate:
-        yield "Never quorate: even with all nodes up the votes do not reach the quorum."
+        yield "The cluster is never quorate, because even all nodes together don't have enough votes."
         return
     single = [trial for trial in trials if len(trial.isolated) == 1 and QDEVICE_ID not in trial.isolated]
     split_brains = [trial for trial in trials if trial.isolated_quorate and trial.others_quorate]
     if split_brains and len(names) > 2:
         node_names = (
             format_alternatives([names[trial.isolated[0]] for trial in split_brains if len(trial.isolated) == 1])
-            or "one half"
+            or "half of the cluster"
         )
-        yield f"Split brain: if {node_names} is cut off, both sides have quorum and go on, each for itself."
+        yield f"If {node_names} is isolated, both partitions are quorate and continue independently (split brain)."
     elif len(names) > 1:
         yield from _describe_tolerated_failures(names, single, trials)
         if split_brains:
-            yield "But if only the network between them fails, both have quorum and go on: split brain."
+            yield "However, if only the network between the nodes fails, both stay quorate (split brain)."
     device = next((trial for trial in trials if trial.isolated == (QDEVICE_ID,)), None)
     if device and not device.others_quorate:
-        yield "If the quorum device is away, nobody has quorum, even with all nodes up."
+        yield "If the QDevice is offline, the cluster loses quorum even though all nodes are online."
 
 
 def _describe_tolerated_failures(
@@ -99,26 +104,26 @@ def _describe_tolerated_failures(
     fatal = [names[trial.isolated[0]] for trial in single if not trial.others_quorate]
     harmless = [names[trial.isolated[0]] for trial in single if trial.others_quorate]
     if not harmless:
-        yield f"No node may fail: without it the other{'s lose' if len(names) > 2 else ' loses'} quorum."
+        yield "The cluster loses quorum if any node fails."
         return
     if fatal:
-        rest, stops = ("the other goes on", "the other stops") if len(names) == 2 else ("the others go on", "they stop")
-        yield f"If {format_alternatives(harmless)} fails, {rest}. If {format_alternatives(fatal)} fails, {stops}."
+        yield (
+            f"The cluster stays quorate if {format_alternatives(harmless)} fails, "
+            f"but it loses quorum if {format_alternatives(fatal)} fails."
+        )
         return
     max_failures = max(
         len(trial.isolated) for trial in trials if trial.others_quorate and QDEVICE_ID not in trial.isolated
     )
-    rest = "the others go on" if len(names) - max_failures > 1 else "the other goes on"
-    if any(QDEVICE_ID in trial.isolated[:-1] and not trial.others_quorate for trial in trials):
-        rest += ", unless the quorum device is off, too"
-    at_once = " at once" if max_failures > 1 else ""
-    yield f"{format_count(max_failures, 'node')} of {len(names)} may fail{at_once}, whichever: {rest}."
+    needs_qdevice = any(QDEVICE_ID in trial.isolated[:-1] and not trial.others_quorate for trial in trials)
+    condition = ", as long as the QDevice is online" if needs_qdevice else ""
+    yield f"The cluster stays quorate if {_describe_failure(max_failures, len(names))}{condition}."
     half = next((trial for trial in trials if 2 * len(trial.isolated) == len(names) > 2), None)
     if half and not half.others_quorate:
         if half.isolated_quorate:
-            yield f"Cut in halves, the one with {names[half.isolated[0]]} goes on."
+            yield f"If the cluster splits in half, the partition with {names[half.isolated[0]]} stays quorate."
         else:
-            yield "Cut in halves, neither goes on."
+            yield "If the cluster splits in half, neither partition is quorate."
 
 
 def simulate_failures(conf: CorosyncConf) -> tuple[FailureTrial, ...]:

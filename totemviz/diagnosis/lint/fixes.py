@@ -74,7 +74,7 @@ def describe_edits(conf: CorosyncConf, edits: Sequence[ConfEdit]) -> str:
     for edit in edits:
         name = edit.key.rpartition(".")[2]
         if edit.replaces:
-            targets_by_action[f"Write `{name}` instead of `{edit.replaces}`"] += []
+            targets_by_action[f"Replace `{edit.replaces}` with `{name}`"] += []
         elif edit.value:
             targets_by_action[f"Set `{name}: {edit.value}`"] += _describe_target(conf, edit.key)
     for action, targets in targets_by_action.items():
@@ -86,8 +86,8 @@ def describe_edits(conf: CorosyncConf, edits: Sequence[ConfEdit]) -> str:
 def _describe_key(key: str) -> str:
     name = key.rpartition(".")[2]
     if name.isdecimal():
-        return "the interface section of a ring that the nodelist does not have"
-    return "the quorum device" if key == QDEVICE_SECTION else f"`{name}`"
+        return "the interface section for the link that isn't in the nodelist"
+    return "the QDevice" if key == QDEVICE_SECTION else f"`{name}`"
 
 
 def _describe_target(conf: CorosyncConf, key: str) -> Iterable[str]:
@@ -96,6 +96,6 @@ def _describe_target(conf: CorosyncConf, key: str) -> Iterable[str]:
         case "nodelist", "node", number, _:
             yield conf.nodes[int(number)].name
         case "quorum", "device", _:
-            yield "the quorum device"
+            yield "the QDevice"
         case "totem", "interface", _, _:
             yield "a new interface section in totem"

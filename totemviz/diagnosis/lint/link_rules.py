@@ -86,8 +86,8 @@ def _check_link_numbers(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> 
             + (f" with priority {settings.priority}" if has_priorities else "")
             for settings in links
         )
-        every = "both interface sections are" if len(unnumbered) == 2 else "every such interface section is"
-        reason = "ringnumber is ignored" if old else "There is no linknumber"
+        every = "both interface sections apply" if len(unnumbered) == 2 else "all unnumbered interface sections apply"
+        reason = "Corosync ignores ringnumber" if old else "linknumber is missing"
         numbers = {
             index: section.get_text("ringnumber", str(index))
             for index, section in enumerate(sections)
@@ -99,7 +99,7 @@ def _check_link_numbers(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> 
             for index in rings
         ]
         edits += [ConfEdit(f"totem.interface.{index}") for index in reversed(numbers) if index not in rings]
-        yield make_warning(conf, "ringnumber", misread[0].line, *edits, why=reason, every=every, ports=ports)
+        yield make_warning(conf, "ringnumber", misread[0].line, *edits, reason=reason, every=every, ports=ports)
 
 
 def _check_addresses(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator[LintWarning]:
@@ -158,9 +158,11 @@ def _check_names_and_ids(conf: CorosyncConf) -> Iterator[LintWarning]:
     without_id = [node for node in conf.nodes if node.nodeid_generated]
     if without_id:
         known = [
-            f"{node.name} {int(literal)}" for node in without_id if (literal := _parse_ip_address(node.addresses[0]))
+            f"{node.name} gets {int(literal)}"
+            for node in without_id
+            if (literal := _parse_ip_address(node.addresses[0]))
         ]
-        ids, twice = f": {', '.join(known)}" if known else "", count_address_only_nodes(conf.tree)
+        ids, twice = f" ({', '.join(known)})" if known else "", count_address_only_nodes(conf.tree)
         values = {"token_ms": conf.totem.token_ms, "count": len(conf.nodes) + twice}
         name = "nodeid_missing.counted_twice" if twice else "nodeid_missing"
         yield make_warning(conf, name, without_id[0].line, *add_node_ids(conf), ids=ids, **values)
@@ -196,7 +198,7 @@ def _check_ineffective_keys(conf: CorosyncConf) -> Iterator[LintWarning]:
     if conf.transport is Transport.UDP:
         port, group_address = (
             list_link_settings(conf)[0].port,
-            group.value if group else "an address made of cluster_name",
+            group.value if group else "an address that is derived from cluster_name",
         )
         yield make_warning(
             conf, "multicast", group.line if group else 0, group=group_address, port=port, below=port - 1

@@ -70,7 +70,7 @@ def _check_two_node_cluster(conf: CorosyncConf) -> LintWarning | None:
     if not critical:
         return None
     node_text = "either node" if len(critical) == 2 else critical[0]
-    consequence = "/etc/pve becomes read-only on the other" if is_proxmox(conf) else "the other has no quorum"
+    consequence = "/etc/pve becomes read-only on the other node" if is_proxmox(conf) else "the other node loses quorum"
     uneven = _reset_node_votes(conf) if len({node.votes for node in conf.nodes}) > 1 else ()
     edits = (*uneven, *_add_qdevice(conf))
     return make_warning(
@@ -78,8 +78,8 @@ def _check_two_node_cluster(conf: CorosyncConf) -> LintWarning | None:
         "two_nodes",
         0,
         *edits,
-        who=node_text,
-        lost=consequence,
+        critical=node_text,
+        consequence=consequence,
         uneven=describe_edits(conf, uneven),
         device=_describe_qdevice(conf),
     )
@@ -93,14 +93,14 @@ def _check_two_node_option(conf: CorosyncConf) -> LintWarning | None:
     if not options.two_node or entry is None or len(conf.nodes) < 2:
         return None
     if len(conf.nodes) > 2:
-        waits = "wait_for_all is on with it: after a start all nodes must have been there once."
+        waits = "two_node also turns on wait_for_all, so after a boot, all nodes must be online once."
         waits = waits if options.wait_for_all_implied else ""
         return make_warning(
             conf, "two_node.many", entry.line, _REMOVE_TWO_NODE, count=len(conf.nodes), wait_for_all=waits
         )
     if dominant := [node.name for node in conf.nodes if 2 * node.votes > sum(node.votes for node in conf.nodes)]:
         return make_warning(conf, "two_node.heavy", entry.line, _REMOVE_TWO_NODE, node=dominant[0])
-    better = f"Better is a third vote: {_describe_qdevice(conf)}." if is_proxmox(conf) else ""
+    better = f"It is safer to add a third vote with {_describe_qdevice(conf)}." if is_proxmox(conf) else ""
     if not options.wait_for_all:
         return make_warning(conf, "two_node.at_once", entry.line, ConfEdit("quorum.wait_for_all", "1"), better=better)
     expected = options.expected_votes
@@ -145,9 +145,9 @@ def _check_even_votes(conf: CorosyncConf) -> LintWarning | None:
     if uneven and (nodes + (options.device or 0)) % 2:
         fix = describe_edits(conf, uneven)
         if not (options.device or options.expected_votes):
-            fix += f" Then any {nodes // 2} of {nodes} nodes may fail."
+            fix += f" Any {nodes // 2} of the {nodes} nodes can then fail."
     elif options.device is None:
-        edits, fix = _add_qdevice(conf), f"One node more, or {_describe_qdevice(conf)}, makes the sum odd."
+        edits, fix = _add_qdevice(conf), f"To make the total odd, add a node or {_describe_qdevice(conf)}."
     else:
         edits = (ConfEdit(QDEVICE_SECTION) if nodes % 2 else ConfEdit(f"{QDEVICE_SECTION}.votes", "1"),)
         fix = describe_edits(conf, edits)
@@ -206,21 +206,22 @@ def _check_qdevice(conf: CorosyncConf) -> LintWarning | None:
             conf, "device.one_node", line, ConfEdit(QDEVICE_SECTION), votes=votes.total, quorum=votes.quorum
         )
     node_votes = votes.total - device
-    odd = "It is discouraged for an odd number of nodes"
-    odd += ": pvecm qdevice setup refuses that without --force." if is_proxmox(conf) else "."
+    odd = "A QDevice isn't recommended for an odd number of nodes"
+    odd += ", and pvecm qdevice setup requires --force in that case." if is_proxmox(conf) else "."
     odd = odd if nodes % 2 else ""
     if node_votes - max(node.votes for node in conf.nodes) >= votes.quorum:
         return make_warning(conf, "device", line, odd=odd) if odd else None
     if node_votes >= votes.quorum:
         is_any = node_votes - min(node.votes for node in conf.nodes) < votes.quorum
-        lost = "any node costs" if is_any else "a single node can cost"
-        return make_warning(conf, "device.spare" if device == 1 else "device.many_votes", line, lost=lost, odd=odd)
+        return make_warning(
+            conf, "device.spare" if device == 1 else "device.many_votes", line, any_node=is_any, odd=odd
+        )
     # With one vote, the real problem is that `expected_votes` is too high.
     return None if device == 1 else make_warning(conf, "device.decides", line, one_vote)
 
 
 def _describe_qdevice(conf: CorosyncConf) -> str:
-    return "a quorum device (pvecm qdevice setup ADDRESS)" if is_proxmox(conf) else "a quorum device"
+    return "a QDevice (pvecm qdevice setup ADDRESS)" if is_proxmox(conf) else "a QDevice"
 
 
 def _check_qdevice_algorithm(conf: CorosyncConf) -> LintWarning | None:

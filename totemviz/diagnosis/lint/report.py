@@ -19,7 +19,7 @@ from totemviz.diagnosis.lint.link_rules import check_links, list_link_settings
 from totemviz.diagnosis.lint.quorum_rules import VoteSummary, calculate_votes, check_quorum
 from totemviz.diagnosis.lint.rules import WATCHDOG_MS, LintWarning, Severity, check_general_rules, is_proxmox
 from totemviz.diagnosis.report import Report, ReportItem, ReportSection, make_bullet_section, make_json_finding
-from totemviz.diagnosis.runbooks import render_runbook
+from totemviz.diagnosis.runbooks import load_runbook
 from totemviz.narration.formatting import format_count
 from totemviz.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS, TOTEM_KEYS, TotemConfig, Transport
 
@@ -47,13 +47,7 @@ def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> R
     warnings, rejections, totem = lint_conf(conf), tuple(_group_errors(errors)), conf.totem
     votes, timeouts = calculate_votes(conf), tuple(list_timeouts(conf))
     sizes = {coefficient: _calculate_recovery_times(conf, coefficient) for coefficient in DEFAULT_TOKEN_COEFFICIENTS_MS}
-    answers = [*describe_fault_tolerance(conf)]
-    if len(conf.nodes) > 1 and conf.has_quorum:
-        action = "write to /etc/pve" if is_proxmox(conf) else "send a message"
-        answers.append(
-            f"A node that dies silently is out after {totem.failure_detection_ms / 1000:.1f} s; "
-            f"until then nobody can {action}."
-        )
+    answers = [*_summarize_failures(conf)]
     version_note = (
         ", which was written for corosync 2" if any(warning.topic == "corosync_2" for warning in warnings) else ""
     )
@@ -68,41 +62,50 @@ def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> R
         ReportItem(f"line {warning.line}: {warning.text}" if warning.line else warning.text, f"{warning.severity}:")
         for warning in warnings
     ]
+    runbooks = dict.fromkeys(warning.runbook for warning in warnings if warning.runbook)
+    edit_procedure = []
     if warnings and not rejections:
-        explanation = render_runbook("change-conf" if is_proxmox(conf) else "change-conf-elsewhere")
-        fixes.append(ReportItem(f"To change the file: {explanation}"))
+        edit_procedure = [_make_runbook_section("change-conf" if is_proxmox(conf) else "change-conf-elsewhere")]
     findings = [make_json_finding("refused", (), f"line {error.line}", error.message) for error in errors]
     findings += [
         make_json_finding(warning.topic, (), f"line {warning.line}" if warning.line else "", warning.text)
         | {"weight": warning.severity, "changes": flatten_edits(warning.edits)}
         for warning in warnings
     ]
-    nothing = () if rejections else (ReportItem("Nothing risky found."),)
-    repair_steps = [render_runbook("fix-typo")] if rejections and is_proxmox(conf) else ()
-    error_sections = make_bullet_section("Why", rejections), make_bullet_section("How to mend it", repair_steps)
+    nothing = () if rejections else (ReportItem("No risky settings were found."),)
+    error_sections = [make_bullet_section("Errors", rejections)]
+    if rejections and is_proxmox(conf):
+        error_sections.append(_make_runbook_section("fix-typo"))
     return Report(
-        headline=f"corosync 3 does not start with this file{version_note}." if rejections else " ".join(answers),
+        headline=f"Corosync 3 doesn't start with this file{version_note}." if rejections else " ".join(answers),
         sections=(
             *error_sections,
-            make_bullet_section("With that mended", answers if rejections else ()),
-            ReportSection("What to mend", tuple(fixes) or nothing),
-            make_bullet_section("To break it on the screen", () if rejections else ("`totemviz run --conf FILE`",)),
+            make_bullet_section("After you fix the errors", answers if rejections else ()),
+            ReportSection("Recommendations", tuple(fixes) or nothing),
+            *edit_procedure,
+            *map(_make_runbook_section, runbooks),
             make_bullet_section(
-                "corosync ignores, or reads otherwise than it looks",
+                "Try it",
+                () if rejections else ("To simulate failures in this cluster, run `totemviz run --conf FILE`.",),
+            ),
+            make_bullet_section(
+                "Lines that corosync ignores or might misread",
                 (f"line {warning.removeprefix(f'{conf.path}:')}" for warning in conf.warnings),
             ),
-            ReportSection("The file", table=tuple(_format_overview(conf))),
+            ReportSection("Overview", table=tuple(_format_overview(conf))),
             ReportSection("Links", table=tuple(_format_link_table(conf))),
             ReportSection("Votes", table=tuple(_format_vote_table(conf, votes)) if conf.has_quorum else ()),
             ReportSection(
-                "Timeouts in effect",
+                "Effective timeouts",
                 table=tuple(f"{key:<22}{ms:>7} ms  {explanation}" for key, ms, explanation in timeouts),
             ),
-            ReportSection("Seconds until a dead node is out, by size", table=tuple(_format_recovery_table(sizes))),
+            ReportSection(
+                "Seconds until a failed node is removed, by cluster size", table=tuple(_format_recovery_table(sizes))
+            ),
         ),
         short_sections=(
             *error_sections,
-            ReportSection("What to mend", tuple(fixes[:MAX_FORUM_WARNINGS]) or nothing),
+            ReportSection("Recommendations", tuple(fixes[:MAX_FORUM_WARNINGS]) or nothing),
         ),
         json_fields={
             "findings": findings,
@@ -115,6 +118,22 @@ def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> R
         pseudonyms=assign_pseudonyms((node.name for node in conf.nodes), file=[conf.path])
         | ({conf.cluster_name: "cluster"} if conf.cluster_name else {}),
     )
+
+
+def _summarize_failures(conf: CorosyncConf) -> Iterator[str]:
+    """Yield sentences about which failures the cluster survives, and how long it takes to recover."""
+    yield from describe_fault_tolerance(conf)
+    if len(conf.nodes) > 1 and conf.has_quorum:
+        action = "write to /etc/pve" if is_proxmox(conf) else "send a message"
+        yield (
+            f"If a node fails without warning, it is removed after {conf.totem.failure_detection_ms / 1000:.1f} s. "
+            f"Until then, no node can {action}."
+        )
+
+
+def _make_runbook_section(name: str) -> ReportSection:
+    runbook = load_runbook(name)
+    return ReportSection(runbook.title, tuple(ReportItem(text, label) for label, text in runbook.number_steps()))
 
 
 def _group_errors(errors: Sequence[ConfError]) -> Iterator[str]:
@@ -161,8 +180,8 @@ def list_timeouts(conf: CorosyncConf) -> Iterator[tuple[str, int, str]]:
             yield f"link {link} is down after", int(entry.value), f"as set (line {entry.line})"
         else:
             yield f"link {link} is down after", token // pongs, f"{token} / {pongs}"
-    watchdog = f"; the watchdog waits {WATCHDOG_MS}" if is_proxmox(conf) else ""
-    yield "a dead node is out", totem.failure_detection_ms, f"{token} + {totem.consensus_ms}{watchdog}"
+    watchdog = f"; the watchdog expires at {WATCHDOG_MS}" if is_proxmox(conf) else ""
+    yield "failed node removed", totem.failure_detection_ms, f"{token} + {totem.consensus_ms}{watchdog}"
 
 
 def _calculate_recovery_times(conf: CorosyncConf, coefficient: int) -> dict[int, int]:
@@ -186,7 +205,7 @@ def _format_recovery_table(sizes: dict[int, dict[int, int]]) -> Iterator[str]:
         times = (f"{times_ms[nodes] / 1000:.1f}" if nodes in times_ms else "-" for nodes in TABLE_CLUSTER_SIZES)
         yield f"token_coefficient {coefficient:<4}" + "".join(f"{time:>6}" for time in times)
     if any(ms >= WATCHDOG_MS for times_ms in sizes.values() for ms in times_ms.values()):
-        yield f"From {WATCHDOG_MS // 1000} s on the watchdog of a Proxmox VE node with HA is faster."
+        yield f"At {WATCHDOG_MS // 1000} s or more, HA nodes are fenced before the cluster recovers."
 
 
 def _format_overview(conf: CorosyncConf) -> Iterator[str]:
@@ -195,21 +214,21 @@ def _format_overview(conf: CorosyncConf) -> Iterator[str]:
     yield f"{conf.path}: cluster {name}, config_version {conf.config_version}"
     nodes, links = format_count(len(conf.nodes), "node"), format_count(len(conf.links), "link")
     yield f"{nodes}, {conf.transport.value}, {links}, {encrypted}"
-    yield f"judged as corosync 3 reads it{', that of Proxmox VE 6 and later' if is_proxmox(conf) else ''}"
+    yield f"This report applies to corosync 3{' (Proxmox VE 6 and later)' if is_proxmox(conf) else ''}."
 
 
 def _format_link_table(conf: CorosyncConf) -> Iterator[str]:
     for settings in list_link_settings(conf):
-        role = "carries the traffic" if settings.is_active else "is the spare"
+        role = "active" if settings.is_active else "standby"
         endpoint = f"{settings.addresses[0]}: {settings.protocol} port {settings.port}"
         yield f"link {settings.link}  {endpoint}, priority {settings.priority}, {role}"
     if len(conf.nodes) > 1:
-        yield "What else is on this network? Storage and backups belong on another one."
-        yield "On an LACP bond? Set bond-lacp-rate fast, and the same on the switch."
+        yield "Keep storage and backup traffic off the corosync network."
+        yield "On an LACP bond, set bond-lacp-rate fast on both the node and the switch."
 
 
 def _format_vote_table(conf: CorosyncConf, votes: VoteSummary) -> Iterator[str]:
-    device = [("-", "quorum device", conf.quorum.device)] if conf.quorum.device is not None else []
+    device = [("-", "QDevice", conf.quorum.device)] if conf.quorum.device is not None else []
     voters = [
         *((f"node {'?' if node.nodeid_generated else node.nodeid}", node.name, node.votes) for node in conf.nodes),
         *device,
@@ -218,6 +237,6 @@ def _format_vote_table(conf: CorosyncConf, votes: VoteSummary) -> Iterator[str]:
     for label, name, count in voters:
         yield f"{label:<11} {name:<{width}}{count:>5}"
     explanation = "two_node" if votes.quorum == 1 and votes.expected > 1 else f"{votes.expected} / 2 + 1"
-    yield f"{votes.total} of {votes.expected} expected; quorum is {votes.quorum} ({explanation})"
+    yield f"Total: {votes.total}, expected: {votes.expected}, needed for quorum: {votes.quorum} ({explanation})"
     if conf.quorum.two_node and votes.quorum > 1:
-        yield "and 1 where no more than two nodes see each other (two_node)"
+        yield "With two_node, a partition of one or two nodes needs only 1 vote."

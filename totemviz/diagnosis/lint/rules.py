@@ -45,6 +45,7 @@ class LintWarning(msgspec.Struct, frozen=True):
         text: An explanation of the consequence and the fix.
         line: The line number in the file, or 0 if no single line is concerned.
         edits: The fix, in a form that can be applied to the file.
+        runbook: The name of a runbook that the warning refers to, or "".
     """
 
     topic: str
@@ -52,6 +53,7 @@ class LintWarning(msgspec.Struct, frozen=True):
     text: str
     line: int = 0
     edits: tuple[ConfEdit, ...] = ()
+    runbook: str = ""
 
 
 _WARNING_TEXTS = tomllib.loads(Path(__file__).with_name("rules.toml").read_text(encoding="utf-8"))
@@ -71,7 +73,9 @@ def make_warning(conf: CorosyncConf, name: str, line: int = 0, *edits: ConfEdit,
     table = _WARNING_TEXTS[topic][case] if case else _WARNING_TEXTS[topic]
     values["changes"] = describe_edits(conf, edits)
     text = render_advice(table["template"], values)
-    return LintWarning(topic, Severity(table["severity"]), " ".join(text.split()), line, edits)
+    return LintWarning(
+        topic, Severity(table["severity"]), " ".join(text.split()), line, edits, table.get("runbook", "")
+    )
 
 
 def is_proxmox(conf: CorosyncConf) -> bool:
@@ -157,15 +161,15 @@ def _check_redundant_link(conf: CorosyncConf) -> LintWarning | None:
         return None
     spare = int(conf.links[0] == 0)
     edits: tuple[ConfEdit, ...] = ()
-    fix = "Only knet has more links."
+    fix = "Only the knet transport supports more than one link."
     if conf.transport is Transport.KNET:
         addresses = (ConfEdit(f"nodelist.node.{index}.ring{spare}_addr", "ADDRESS") for index in range(len(conf.nodes)))
         edits = (*_add_interface_sections(conf, spare), *_add_node_names(conf), *addresses)
         direct_cable = (
-            "a cable straight between the two (a USB network adapter each will do), with addresses of its own"
+            "such as a direct cable between the two nodes with its own subnet (USB network adapters are enough)"
         )
-        cabling = direct_cable if len(conf.nodes) == 2 else "over another switch"
-        fix = f"Give corosync a second one, {cabling}. {describe_edits(conf, edits)}"
+        cabling = direct_cable if len(conf.nodes) == 2 else "on a separate NIC and switch"
+        fix = f"Add a redundant link, {cabling}. {describe_edits(conf, edits)}"
     name = "one_link" if is_proxmox(conf) else "one_link.elsewhere"
     return make_warning(conf, name, conf.nodes[0].line, *edits, fix=fix)
 
@@ -207,17 +211,17 @@ def _check_encryption(conf: CorosyncConf) -> LintWarning | None:
     is_knet, digest = conf.transport is Transport.KNET, configured.get("crypto_hash", "none")
     if is_knet and digest != "none":
         return make_warning(conf, "encryption.signed", line, ConfEdit("totem.crypto_cipher", "aes256"), digest=digest)
-    reason = "." if is_knet else f": only knet can do that, not {conf.transport}."
+    reason = "" if is_knet else f", because {conf.transport} doesn't support encryption"
     if configured.get("secauth") == "on" and is_knet:
-        reason = ": crypto_cipher: none overrules secauth: on."
+        reason = ", because crypto_cipher: none overrides secauth: on"
     elif configured.get("secauth", "off") not in ("on", "off"):
-        reason = f": secauth: {configured['secauth']} counts as off."
-    key = "It needs a key, the same on every node: /etc/corosync/authkey (corosync-keygen)."
+        reason = f", because secauth: {configured['secauth']} counts as off"
+    key = "Create /etc/corosync/authkey with corosync-keygen, and copy the file to every node."
     conflicting = ("crypto_cipher", "crypto_hash") if is_knet else ("crypto_cipher", "crypto_hash", "transport")
     to_remove = [key for key in conflicting if key in configured]
     edits = [*(ConfEdit(f"totem.{key}") for key in to_remove), ConfEdit("totem.secauth", "on"), *add_node_ids(conf)]
     name = "encryption.without_knet" if is_proxmox(conf) and not is_knet else "encryption"
-    return make_warning(conf, name, line, *edits, why=reason, key="" if is_proxmox(conf) else key)
+    return make_warning(conf, name, line, *edits, reason=reason, key="" if is_proxmox(conf) else key)
 
 
 def add_node_ids(conf: CorosyncConf) -> tuple[ConfEdit, ...]:

@@ -13,7 +13,8 @@ step:
 
 A command is enclosed in backticks and starts with where to run it: `one#` for any quorate node, `all#` for each node in
 turn, or `NODE#` for the affected node. Readers don't see this prefix, so the sentence must also say where to run the
-command. An uppercase word is a placeholder that the admin fills in.
+command. An uppercase word is a placeholder that the admin fills in. A line that starts with `Warning:` or `Note:` isn't
+numbered. Put a warning before the step that it applies to.
 
 An advice template includes a runbook with `{{ runbook("disarm-ha") }}`. The steps of a runbook are a Jinja2 template
 too. There, `{{ runbook("name") }}` includes another runbook in the current step, and `{{ runbook_steps("name") }}` on a
@@ -29,10 +30,14 @@ import re
 import tomllib
 from collections.abc import Mapping
 from functools import cache
+from itertools import count
 from pathlib import Path
 from typing import NamedTuple
 
 from totemviz.templating import TemplateEngine
+
+REMARK_LABELS = ("Warning:", "Note:")
+"""A line of a runbook that starts with one of these is a remark, so it gets no number."""
 
 _COMMAND = re.compile(r"`(\S+)# ([^`]+)`")
 
@@ -46,6 +51,16 @@ class Runbook(NamedTuple):
     def list_commands(self) -> list[tuple[str, str]]:
         """Return (where to run it, command) for each command in the runbook, in order."""
         return [(where, command) for step in self.steps for where, command in _COMMAND.findall(step)]
+
+    def number_steps(self) -> list[tuple[str, str]]:
+        """Return (label, text) for each step, as readers see it. The label is a number, "Warning:", or "Note:"."""
+        numbers = count(1)
+        labeled = []
+        for step in self.steps:
+            text = _COMMAND.sub(r"`\2`", step)
+            first_word, _, rest = text.partition(" ")
+            labeled.append((first_word, rest) if first_word in REMARK_LABELS else (f"{next(numbers)}.", text))
+        return labeled
 
 
 @cache
