@@ -20,22 +20,25 @@ from totemviz.session.serialize import load_share_string, restore_session
 from totemviz.sim.interventions import INTERVENTION_TYPES
 from totemviz.sim.legacy_names import ACTIONS, KEYS, upgrade_names
 from totemviz.sim.scenario import ScenarioError, dump_scenario, load_scenario, parse_scenario
-from totemviz.trace.events import Intervened
+from totemviz.trace.events import BootStalled, Intervened, NodeBooted, NodePoweredOff, WatchdogDisarmed
 from totemviz.tui.lesson_placeholders import fill_ui_placeholders, validate_ui_references
 
 FIXTURES = Path(__file__).with_name("legacy")
 LESSONS = Path(__file__).parents[2] / "lessons"
+NEWER_EVENTS = (NodePoweredOff, NodeBooted, BootStalled, WatchdogDisarmed)
+"""The event types that didn't exist when the fixtures were written."""
 
 
 def test_a_saved_session_is_restored_exactly():
     session = restore_session(*load_scenario(FIXTURES / "saved.toml"))
     restored = {
         branch.name: {
-            "events": len(branch.timeline),
+            "events": len(bodies),
             "position": branch.cursor.position,
-            "interventions": [event.id for event in branch.timeline if isinstance(event.body, Intervened)],
+            "interventions": [index for index, body in enumerate(bodies) if isinstance(body, Intervened)],
         }
         for branch in session.branches
+        if (bodies := [event.body for event in branch.timeline if not isinstance(event.body, NEWER_EVENTS)])
     }
     assert restored == json.loads((FIXTURES / "expected.json").read_text(encoding="utf-8"))
     assert not session.warning

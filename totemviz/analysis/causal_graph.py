@@ -14,7 +14,7 @@ from __future__ import annotations
 import re
 from bisect import bisect_left
 from collections.abc import Callable
-from itertools import pairwise
+from itertools import groupby, pairwise
 from typing import Any, NamedTuple
 
 from totemviz.corosync import effects as corosync
@@ -59,6 +59,8 @@ class CausalGraph(IncrementalIndex):
     The rules are the methods named `_why_KIND`, where KIND is an event kind. Each rule returns the best explanation, or
     None. Rules look up earlier events by type and by a key such as a node, link, or message (see `_INDEX_KEYS`).
     """
+
+    routine = False
 
     def __init__(self, timeline: Timeline) -> None:
         self.timeline = timeline
@@ -190,13 +192,39 @@ class CausalGraph(IncrementalIndex):
         """Attribute a recorded token retransmission to the lack of a response."""
         return Cause(event.cause, "nobody answered") if event.inferred and body.reason == RETRANSMIT_TIMEOUT else None
 
-    def _why_quorum_changed(self, event: Event, body: corosync.QuorumChanged | corosync.SyncCompleted) -> Cause | None:
-        ring = self._find_previous(totem.MembershipInstalled, (event.node, body.ring_id), event)
+    def _why_quorum_changed(self, event: Event, body: corosync.QuorumChanged) -> Cause | None:
+        """Attribute a change of quorum to the latest change of the membership, the votes, or the expected votes."""
+        membership = self._why_sync_completed(event, body)
         voted = self._find_previous(ev.QdeviceVoted, event.node, event)
-        is_decisive = isinstance(body, corosync.QuorumChanged) and body.quorate and voted > ring
-        return Cause(voted, "with its vote") if is_decisive else Cause(ring, "in this ring")
+        changes = [Cause(voted, "with its vote")] if body.quorate else []
+        # Votes can also change within a membership. Only changes since the previous report can be the cause.
+        reported = self._find_previous(corosync.QuorumChanged, event.node, event)
+        if reported > membership.event_id:
+            reloaded = self._find_previous(corosync.ConfigReloaded, event.node, event)
+            commands = (self._find_previous(ev.Intervened, ("expected_votes", node), event) for node in body.members)
+            others = [
+                Cause(reloaded, "with these votes"),
+                Cause(max(commands, default=-1), "with these expected votes"),
+            ]
+            changes += [cause for cause in (Cause(voted, "without its vote"), *others) if cause.event_id > reported]
+        return max((membership, *changes), key=lambda cause: cause.event_id)
 
-    _why_sync_completed = _why_quorum_changed
+    def _why_sync_completed(self, event: Event, body: corosync.QuorumChanged | corosync.SyncCompleted) -> Cause:
+        return Cause(self._find_previous(totem.MembershipInstalled, (event.node, body.ring_id), event), "in this ring")
+
+    def _why_datagram_dropped(self, event: Event, body: ev.DatagramDropped) -> Cause | None:
+        """Attribute a random packet loss to the change that made the link lossy."""
+        if body.reason != ev.RANDOM_LOSS_REASON:
+            return None
+        changes = self._event_ids.get((ev.LinkChanged, (body.source, body.target)), [])
+        earlier = map(self.timeline.__getitem__, changes[: bisect_left(changes, event.id)])
+        # A later change of the delay keeps the loss rate, so the cause is the first event with the current rate.
+        firsts = [next(same) for _, same in groupby(earlier, key=lambda change: change.body.loss_percent)]
+        return Cause(firsts[-1].id, "by chance") if firsts else None
+
+    def _why_boot_stalled(self, event: Event, body: ev.BootStalled) -> Cause | None:
+        fault = self._find_previous((ev.DiskFaulted, ev.DiskChanged), event.node, event)
+        return Cause(fault, "the disk still doesn't respond")
 
     def _why_cpg_confchg(self, event: Event, body: corosync.CpgConfchg) -> Cause | None:
         if not any(member.reason in MEMBERSHIP_REASONS for member in (*body.left, *body.joined)):
@@ -209,6 +237,25 @@ class CausalGraph(IncrementalIndex):
             return None
         fault = self._find_previous((ev.DiskFaulted, ev.DiskChanged, ev.DiskLoaded), event.node, event)
         return Cause(fault, "since then the disk makes it wait")
+
+    def _why_process_resumed(self, event: Event, body: ev.ProcessResumed) -> Cause | None:
+        """Attribute the end of a block to a repair of the disk during the block."""
+        repaired = self._find_previous(ev.DiskRepaired, event.node, event)
+        is_during_block = repaired >= 0 and self.timeline[repaired].time_ns > event.time_ns - body.blocked_ns
+        return Cause(repaired, "the disk responds again") if is_during_block else None
+
+    def _why_daemon_exited(self, event: Event, body: corosync.DaemonExited) -> Cause | None:
+        """Attribute an exit because of an outdated corosync.conf to the edit that the node missed."""
+        edit = self._find_previous(ev.Intervened, "edit_conf", event) if body.old_conf else -1
+        return Cause(edit, "the node missed this change")
+
+    def _why_lrm_state_changed(self, event: Event, body: ev.LrmStateChanged) -> Cause | None:
+        """Attribute a lost HA lock to the crash of pmxcfs, if pmxcfs hasn't been started again."""
+        killed, started = (
+            self._find_previous(kind, ("pmxcfs", event.node), event) for kind in (ev.ProcessKilled, ev.ProcessStarted)
+        )
+        is_missing = body.new == "lost_agent_lock" and killed > started
+        return Cause(killed, "the lock can't be renewed without pmxcfs") if is_missing else None
 
     def _why_watchdog_warned(self, event: Event, body: ev.WatchdogWarned) -> Cause | None:
         """Connect a watchdog warning to a blocked process through the HA lock that wasn't renewed."""
@@ -312,14 +359,14 @@ def _get_dropped_keys(event: Event, body: ev.DatagramDropped, timeline: Timeline
 _INDEX_KEYS: dict[type, Callable[[Event, Any, Timeline], tuple[object, ...]]] = {
     **dict.fromkeys(
         (
-            *(ev.ProcessResumed, ev.DiskFaulted, ev.DiskChanged, ev.DiskLoaded),
-            *(ev.NodeFenced, ev.WatchdogExpired, ev.QdeviceVoted),
+            *(ev.ProcessResumed, ev.DiskFaulted, ev.DiskChanged, ev.DiskLoaded, ev.DiskRepaired),
+            *(ev.NodeFenced, ev.WatchdogExpired, ev.QdeviceVoted, corosync.QuorumChanged, corosync.ConfigReloaded),
         ),
         lambda event, body, _: (event.node,),
     ),
     ev.NodeAdded: lambda event, body, _: (ev.WORLD,),
     ev.LinkChanged: lambda event, body, _: ((body.source, body.target),),
-    ev.ProcessKilled: lambda event, body, _: ((body.process, event.node),),
+    **dict.fromkeys((ev.ProcessKilled, ev.ProcessStarted), lambda event, body, _: ((body.process, event.node),)),
     ev.DatagramQueued: lambda event, body, _: ((body.sent, event.node),),
     ev.DatagramDropped: _get_dropped_keys,
     ev.HaStateChanged: lambda event, body, _: (
@@ -327,7 +374,7 @@ _INDEX_KEYS: dict[type, Callable[[Event, Any, Timeline], tuple[object, ...]]] = 
     ),
     **dict.fromkeys((ev.GuestStarted, ev.GuestStopped), lambda event, body, _: (body.guest,)),
     ev.LrmStateChanged: lambda event, body, _: (event.node,) if body.new == "lost_agent_lock" else (),
-    ev.Intervened: lambda event, body, _: ((body.action, event.node),),
+    ev.Intervened: lambda event, body, _: (body.action, (body.action, event.node)),
     totem.MembershipInstalled: lambda event, body, _: (event.node, (event.node, body.ring_id)),
     totem.StateEntered: lambda event, body, _: (event.node,) if event.inferred else (),
     totem.MessageSubmitted: lambda event, body, _: ((event.node, body.number),),
@@ -335,3 +382,5 @@ _INDEX_KEYS: dict[type, Callable[[Event, Any, Timeline], tuple[object, ...]]] = 
     pmxcfs.LockExpired: lambda event, body, _: (body.path,),
 }
 """For each body type that rules look up, a function that returns the event's index keys."""
+
+CausalGraph.kinds = _INDEX_KEYS

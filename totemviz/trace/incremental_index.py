@@ -46,6 +46,8 @@ class IncrementalIndex:
         if self._last_processed is not None and not timeline.has_event(self._last_processed):
             self._processed_count = 0
             self._reset()
+        if self._processed_count == length:
+            return True
         end = min(length, self._processed_count + budget)
         self._add_range(timeline, self._processed_count, end)
         self._processed_count = end

@@ -10,7 +10,7 @@ import zlib
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
-from itertools import chain, islice
+from itertools import chain
 from operator import attrgetter
 from pathlib import Path
 from tempfile import SpooledTemporaryFile
@@ -66,7 +66,7 @@ class Timeline(Sequence[Event]):
 
         If `routine` is false, the routine events of a healthy ring might be skipped.
         """
-        return islice(self._events, first, end)
+        return iter(self._events[first:end])  # Unlike `islice`, a slice doesn't walk through the earlier events.
 
     def has_event(self, event: Event) -> bool:
         """Return whether this timeline contains the event at the position of its ID."""

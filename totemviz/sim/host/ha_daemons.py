@@ -262,6 +262,8 @@ class HaDaemons:
             process.fed_at_ns, process.fed_at_s = self.processes.now_ns, process.now_s
             if process.daemon == PVE_HA_LRM:
                 process.last_event = self.processes.record(process.last_event, ev.WatchdogFed())
+        elif process.daemon == PVE_HA_LRM:
+            self.processes.record(process.last_event, ev.WatchdogDisarmed())
         self._notify_mux(process, {"open": "connect", "feed": "alive", "close": "close"}[action])
         return None
 

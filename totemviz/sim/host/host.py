@@ -54,6 +54,9 @@ from totemviz.units import MS, SECOND
 BOOT_NS = 60 * SECOND
 """The duration of a planned reboot, if the scenario doesn't specify one."""
 
+BOOT_RETRY_NS = SECOND
+"""How often a host that can't boot checks whether its system disk responds."""
+
 EXIT_CONFIG_UNREADABLE = 8
 """Corosync's exit status if it can't read its configuration (`COROSYNC_DONE_MAINCONFIGREAD`)."""
 
@@ -114,6 +117,7 @@ class Host:
         """Function that records an event of this node, given its cause and body, and returns the event ID."""
         self.ring: Ring | None = None
         self._killed_event = self._gather_event = -1
+        self._is_boot_stalled = False
         self._exit_callbacks: dict[str, Callable[[int], None]] = {}
         self.host_conf = HostConf(world.conf_text)
         self.recorded_totem_config = world.conf.totem
@@ -264,13 +268,37 @@ class Host:
             self.local_ipc.connect_pmxcfs(event)
 
     def boot(self, cause: int) -> None:
-        """Power on the host if necessary, and start any daemons that aren't running."""
-        self.processes.powered = True
+        """Power on the host if necessary, and start any daemons that aren't running.
+
+        A host that is off boots only when its system disk responds.
+        """
+        if not self.processes.powered:
+            if self.disk.device.is_unresponsive(self.world.now_ns):
+                self._wait_for_system_disk(cause)
+                return
+            self.processes.powered, self._is_boot_stalled = True, False
+            cause = self.record(cause, ev.NodeBooted())
         self.start_corosync(cause)
         after_ns = self.settings.pmxcfs_delay_ns
         self.world.scheduler.after(after_ns, self.start_pmxcfs, cause)
         if self.world.has_ha:
             self.world.scheduler.after(after_ns, self.ha.start_all, cause)
+
+    def _wait_for_system_disk(self, cause: int) -> None:
+        """Keep trying to boot until the disk responds or the host loses power."""
+
+        def retry() -> None:
+            if not self._is_boot_stalled:
+                return
+            if self.disk.device.is_unresponsive(self.world.now_ns):
+                self.world.scheduler.after(BOOT_RETRY_NS, retry)
+            else:
+                self.boot(cause)
+
+        if not self._is_boot_stalled:
+            self._is_boot_stalled = True
+            self.record(cause, ev.BootStalled())
+            retry()
 
     def start_service(self, process: str, cause: int) -> None:
         """Start a daemon, as `systemctl start` does."""
@@ -329,7 +357,12 @@ class Host:
 
     def power_cut(self, cause: int, rng: Random | None = None) -> None:
         """Cut the power, which kills all processes and loses unsynced data. `rng` enables torn writes."""
-        self.processes.powered = False
+        if self.processes.powered or self._is_boot_stalled:
+            self.record(cause, ev.NodePoweredOff())
+        self._halt(cause, rng)
+
+    def _halt(self, cause: int, rng: Random | None = None) -> None:
+        self.processes.powered = self._is_boot_stalled = False
         self._exit_callbacks.clear()
         self.ha.power_off(cause)
         self.world.clients.power_off(self.nodeid, cause)
@@ -340,7 +373,7 @@ class Host:
 
     def _reset(self, event: int) -> None:
         """Reset the host for the watchdog. The page cache is lost, but no writes are torn."""
-        self.power_cut(event)
+        self._halt(event)
         if boot_ns := self.settings.boot_ns:
             self.world.scheduler.after(boot_ns, self.boot, event)
 

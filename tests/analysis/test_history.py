@@ -1,0 +1,191 @@
+"""Tests for the history of a run: its dominoes, lanes, and series."""
+
+from __future__ import annotations
+
+from random import Random
+
+import pytest
+
+from tests.analysis.histories import DEMOS, index_world, list_arrows, run_demo, simulate, start_demo
+from tests.sim.runs import find_events, seconds
+from totemviz.analysis.history import History
+from totemviz.analysis.history.domino_graph import link_dominoes
+from totemviz.analysis.history.dominoes import DOMINO_TYPES
+from totemviz.analysis.history.hosts import ROUTINE_ACTIONS
+from totemviz.analysis.history.lanes import Component, LaneKey, Severity
+from totemviz.analysis.history.series import RESOLUTION_NS, LevelSeries, PeakSeries, WaitSeries
+from totemviz.sim import interventions as do
+from totemviz.sim.host.threads import HostModel
+from totemviz.sim.scenario import HaSpec
+from totemviz.trace import events as ev
+from totemviz.units import SECOND
+
+STORIES = {
+    1: """C disk hangs
+        C disk hangs > C pmxcfs blocked
+        C pmxcfs blocked > C watchdog warns
+        C watchdog warns > C watchdog expires
+        C watchdog expires > C fenced
+        C fenced > token lost
+        token lost > token timeout
+        token timeout > C removed""",
+    2: """network links cut
+        network links cut > token lost
+        token lost > token timeout
+        token timeout > cluster splits
+        cluster splits > A B C no quorum
+        A B C no quorum > A B C HA lock lost
+        A B C HA lock lost > A B C watchdog warns
+        A B C watchdog warns > A B C watchdog expires
+        A B C watchdog expires > A B C fenced""",
+    3: """C crashes
+        C crashes > token lost
+        token lost > token timeout
+        C crashes > C HA lock lost
+        token timeout > C removed
+        C removed > write on A takes 5.58 s""",
+    4: """network 50% loss
+        network 5.0 ms delay
+        network 50% loss > packets lost
+        packets lost > token resent
+        packets lost > token timeout
+        packets lost > messages resent
+        network loss ends
+        network 50 µs delay""",
+    5: """network links cut
+        network links cut > token lost
+        token lost > token timeout
+        token timeout > C removed
+        C removed > C no quorum
+        pvecm expected run on C
+        pvecm expected run on C > C quorate
+        network repaired
+        network repaired > C rejoined
+        network repaired > A B changes lost""",
+    6: """B services stopped
+        B services stopped > B left cleanly
+        corosync.conf edited
+        B started
+        B started > B rejoined
+        corosync.conf edited > B corosync exits
+        B started > B left cleanly""",
+    7: """C clock 70 s ahead
+        C clock 70 s ahead > C watchdog warns
+        C watchdog warns > C watchdog expires
+        C watchdog expires > C fenced
+        C fenced > token lost
+        token lost > token timeout
+        token timeout > C removed""",
+}
+
+
+@pytest.mark.parametrize("number", range(1, len(DEMOS) + 1))
+def test_each_demo_has_the_chain_of_its_story(number):
+    assert list_arrows(run_demo(number)) == [line.strip() for line in STORIES[number].splitlines()]
+
+
+def test_in_the_article_model_the_hung_disk_stops_the_token_first():
+    assert list_arrows(run_demo(1, 90, HostModel.ARTICLE)) == [
+        "C disk hangs",
+        "C disk hangs > C pmxcfs blocked",
+        "C pmxcfs blocked > C corosync blocked",
+        "C corosync blocked > token stuck at C",
+        "token stuck at C > token timeout",
+        "token timeout > C removed",
+        "C pmxcfs blocked > C watchdog warns",
+        "C watchdog warns > C watchdog expires",
+        "C watchdog expires > C fenced",
+    ]
+
+
+def test_a_healthy_cluster_has_no_dominoes_and_no_problem_states():
+    history = simulate(
+        25, do.WriteFile(at=seconds(6), node=1), ha=HaSpec(nodes=(1, 2, 3)), host_model=HostModel.ARTICLE
+    )
+    assert not history.dominoes
+    assert not history.has_problem
+    assert not any(state.is_problem for lane in history.chronicle.lanes.values() for state in lane.states)
+
+
+def test_an_omitted_cause_is_replaced_by_its_own_cause():
+    disk, _, _, _, fenced, _, _, removed = run_demo(1).dominoes
+    assert link_dominoes([disk, fenced, removed]) == {disk: [], fenced: [disk], removed: [fenced]}
+
+
+def test_explaining_an_event_omits_unrelated_dominoes():
+    history = run_demo(1, 90, HostModel.ARTICLE)
+    (stopped, _), *_ = find_events(history.timeline, ev.GuestStopped)
+    kinds = [domino.kind for domino in history.explain(stopped.id)]
+    assert kinds == ["disk_fault", "pmxcfs_blocked", "watchdog_warned", "watchdog_expired", "fenced", "explained_event"]
+
+
+def test_reading_in_small_steps_gives_the_same_history():
+    world = start_demo(5)
+    history = History(world.timeline)
+    for time_ns in range(0, 35 * SECOND + 1, SECOND // 4):
+        world.run_until(time_ns)
+        while not history.update(world.now_ns, budget=97):
+            pass
+    whole = index_world(world)
+    assert list_arrows(history) == list_arrows(whole)
+    assert {key: (lane.times_ns, lane.states) for key, lane in history.chronicle.lanes.items()} == {
+        key: (lane.times_ns, lane.states) for key, lane in whole.chronicle.lanes.items()
+    }
+
+
+def test_the_announced_deadline_is_when_the_watchdog_expires():
+    deadline = run_demo(1, 45).find_deadline()
+    expired = next(domino for domino in run_demo(1).dominoes if domino.kind == "watchdog_expired")
+    assert deadline.nodes == [3]
+    assert abs(deadline.time_ns - expired.time_ns) < SECOND // 10
+
+
+def test_a_node_boots_only_when_its_system_disk_responds():
+    history = simulate(
+        12,
+        do.InjectDiskFault(at=seconds(3), node=3, fault="stuck"),
+        do.CutPower(at=seconds(4), node=3),
+        do.StartNode(at=seconds(5), node=3),
+        do.RepairDisk(at=seconds(8.5), node=3),
+    )
+    assert [event.time_ns for event, _ in find_events(history.timeline, ev.ProcessStarted, 3, 2)][:1] == [9 * SECOND]
+    assert "C disk hangs > C can't boot" in list_arrows(history)
+    host = history.chronicle.lanes[LaneKey(3, Component.HOST)]
+    assert [host.get_state(time_s * SECOND).severity for time_s in (7, 10)] == [Severity.OFFLINE, Severity.HEALTHY]
+
+
+def test_a_clean_stop_of_the_lrm_starts_no_countdown():
+    history = simulate(40, do.ShutDownNode(at=seconds(6), node=3), ha=HaSpec(nodes=(1, 2, 3)))
+    assert find_events(history.timeline, ev.WatchdogDisarmed, 3)
+    assert not any(state.is_problem for state in history.chronicle.lanes[LaneKey(3, Component.WATCHDOG)].states)
+
+
+def test_every_intervention_has_a_card():
+    assert do.INTERVENTION_TYPES.keys() - ROUTINE_ACTIONS <= DOMINO_TYPES.keys()
+
+
+def test_the_peak_of_any_period_matches_a_plain_search():
+    rng, series = Random(1), PeakSeries()
+    values = [rng.randrange(10**9) for _ in range(10_000)]
+    for index, value in enumerate(values):
+        series.add(index * RESOLUTION_NS, value)
+    for _ in range(200):
+        first, end = sorted(rng.sample(range(len(values)), 2))
+        assert series.get_peak(first * RESOLUTION_NS, end * RESOLUTION_NS) == max(values[first:end])
+
+
+def test_a_wait_grows_until_it_ends():
+    waits = WaitSeries(includes_open_waits=True)
+    waits.restart(1, 0)
+    waits.restart(2, SECOND)
+    waits.stop(2, 2 * SECOND)
+    assert waits.get_peak(2 * SECOND, 3 * SECOND) == 3 * SECOND
+    waits.stop(1, 4 * SECOND)
+    assert [waits.get_peak(start * SECOND, (start + 1) * SECOND) // SECOND for start in range(6)] == [1, 2, 3, 4, 4, 0]
+
+
+def test_a_level_lasts_until_the_next_sample():
+    levels = LevelSeries()
+    for time_ns, value in ((0, 9), (1, 4), (3 * SECOND, 0)):
+        levels.add(time_ns, value)
+    assert [levels.get_peak(start * SECOND, (start + 1) * SECOND) for start in (0, 1, 4)] == [9, 4, 0]

@@ -1,0 +1,213 @@
+"""Dominoes, the steps of an incident, and the search for the domino that caused each one."""
+
+from __future__ import annotations
+
+import tomllib
+from bisect import insort
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from enum import StrEnum
+from itertools import count
+from pathlib import Path
+
+import msgspec
+
+from totemviz.analysis.causal_chain import is_random_loss
+from totemviz.analysis.causal_graph import CausalGraph
+from totemviz.totem.effects import TokenReceived
+from totemviz.trace import events as ev
+from totemviz.units import SECOND
+
+MAX_SEARCH_STEPS = 3000
+MAX_SEARCH_TOKEN_VISITS = 48
+"""The limits of the search for a cause. Every event descends from a token visit, so many visits prove nothing."""
+
+REPEAT_WINDOW_NS = 3 * SECOND
+SPREAD_WINDOW_NS = 6 * SECOND
+"""Within these times, the same thing on the same node or on another node is part of the same domino."""
+
+_PACKET_KINDS = frozenset({"packets_lost", "token_resent", "messages_resent"})
+"""The kinds for which every occurrence counts as a repetition, even within the same second."""
+
+
+class Role(StrEnum):
+    """What a domino means, which determines its color. An `ACTION` is something that a person or a script did."""
+
+    ACTION = "action"
+    TOKEN = "token"
+    DATA = "data"
+    MEMBERSHIP = "membership"
+    WARNING = "warning"
+    PROBLEM = "problem"
+    SUCCESS = "success"
+    NEUTRAL = "neutral"
+
+
+class DominoType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The text and the importance of one kind of domino.
+
+    Attributes:
+        weight: The importance. If cards don't fit, those with the lowest weight are omitted first.
+        place: The component or the plot in which the domino is marked, or "".
+        detail: The default for `{detail}`.
+        is_outcome: Whether the domino belongs in a one-line summary of the run.
+    """
+
+    subject: str
+    verb: str
+    role: Role = Role.ACTION
+    weight: int = 9
+    place: str = ""
+    detail: str = ""
+    is_outcome: bool = False
+
+
+_TABLES = tomllib.loads(Path(__file__).with_name("dominoes.toml").read_text(encoding="utf-8"))
+DOMINO_TYPES = msgspec.convert(_TABLES["events"] | _TABLES["actions"], dict[str, DominoType])
+_serial_numbers = count()
+
+
+@dataclass(eq=False)
+class Domino:
+    """One step of an incident. It can stand for the same step on several nodes, and for repetitions.
+
+    Attributes:
+        kind: A key of `DOMINO_TYPES`.
+        event_id: The first event that the domino stands for, or -1 if there is none.
+        repeats_ns: The times of the later repetitions.
+        causes: The earlier dominoes that led to this one.
+        ends: The domino whose condition this one ends, such as a block, or None.
+    """
+
+    kind: str
+    time_ns: int
+    event_id: int = -1
+    nodes: list[int] = field(default_factory=list)
+    guests: list[str] = field(default_factory=list)
+    process: str = ""
+    detail: str = ""
+    repeats_ns: list[int] = field(default_factory=list)
+    causes: list[Domino] = field(default_factory=list, repr=False)
+    ends: Domino | None = field(default=None, repr=False)
+    _serial_number: int = field(default_factory=_serial_numbers.__next__, repr=False)
+
+    @property
+    def type(self) -> DominoType:
+        return DOMINO_TYPES[self.kind]
+
+    @property
+    def last_ns(self) -> int:
+        """The time of the last repetition."""
+        return self.repeats_ns[-1] if self.repeats_ns else self.time_ns
+
+    @property
+    def order(self) -> tuple[int, int, int]:
+        """A sort key by which every cause comes before its effects."""
+        return self.time_ns, self.event_id, self._serial_number
+
+
+class DominoChain:
+    """The dominoes of a timeline, with their causes.
+
+    Attributes:
+        dominoes: All dominoes, in time order.
+        by_event: The domino that each event is part of, by event ID.
+        shared_blocks: If one event blocks both pmxcfs and corosync, `by_event` has the domino of corosync, and this
+            has the domino of pmxcfs.
+    """
+
+    def __init__(self, graph: CausalGraph) -> None:
+        self.dominoes: list[Domino] = []
+        self.by_event: dict[int, Domino] = {}
+        self.shared_blocks: dict[int, Domino] = {}
+        self._graph = graph
+        self._latest: dict[str, Domino] = {}
+
+    def add(
+        self,
+        kind: str,
+        event: ev.Event,
+        nodes: Iterable[int] = (),
+        *,
+        causes: list[Domino] | None = None,
+        time_ns: int | None = None,
+        ends: Domino | None = None,
+    ) -> Domino:
+        """Add a domino for an event, or merge it into the latest one of its kind if it is the same step.
+
+        Args:
+            kind: A key of `DOMINO_TYPES`.
+            event: The event that the domino stands for.
+            nodes: The nodes that it affects.
+            causes: Its causes. By default, they are looked up in the causal graph.
+            time_ns: When it happened, if that was before the event.
+            ends: The domino whose condition it ends. All ends of a repeated domino are merged.
+        """
+        new = Domino(kind, event.time_ns if time_ns is None else time_ns, event.id, list(nodes))
+        domino = self._latest.get(kind)
+        is_near = domino is not None and _is_near(domino, new)
+        if causes is None:
+            is_repeat = is_near and kind in _PACKET_KINDS
+            causes = [] if is_repeat else self.find_causes(event)
+        if domino is not None and (is_near or _has_same_origin(domino, causes, ends)):
+            _merge(domino, new)
+        else:
+            domino = self._latest[kind] = Domino(kind, new.time_ns, event.id, new.nodes, ends=ends)
+            insort(self.dominoes, domino, key=lambda other: other.order)
+        domino.causes += [cause for cause in causes if cause.order < domino.order and cause not in domino.causes]
+        self.by_event[event.id] = domino
+        return domino
+
+    def get_latest(self, kind: str) -> Domino | None:
+        return self._latest.get(kind)
+
+    def find_causes(self, event: ev.Event, *, can_add: bool = True, max_steps: int = MAX_SEARCH_STEPS) -> list[Domino]:
+        """Return the nearest domino on an event's path of best explanations, and dominoes that are direct causes.
+
+        A token that was lost or stuck on that path becomes a domino too, unless `can_add` is false.
+        """
+        causes = self._graph.find_causes(event)
+        direct = [self.by_event[cause.event_id] for cause in causes[1:] if cause.event_id in self.by_event]
+        visits = 0
+        for _ in range(max_steps):
+            if not causes or visits > MAX_SEARCH_TOKEN_VISITS:
+                break
+            earlier = self._graph.timeline[causes[0].event_id]
+            if found := self.by_event.get(earlier.id) or (can_add and self._add_stalled_token(earlier)):
+                return list(dict.fromkeys((found, *direct)))
+            if isinstance(earlier.body, ev.WatchdogFed):
+                break  # The LRM was still healthy, so nothing earlier is to blame.
+            visits += isinstance(earlier.body, TokenReceived)
+            causes = self._graph.find_causes(earlier)
+        return direct
+
+    def _add_stalled_token(self, event: ev.Event) -> Domino | None:
+        match event.body:
+            case ev.DatagramQueued(kind="orf_token"):
+                return self.add("token_stuck", event, [event.node])
+            case ev.DatagramDropped(kind="orf_token") if not is_random_loss(event):
+                causes = self.find_causes(event)
+                is_restated = any(cause.kind == "drop_token" for cause in causes)
+                return causes[0] if is_restated else self.add("token_lost", event, causes=causes)
+        return None
+
+
+def _is_near(domino: Domino, new: Domino) -> bool:
+    """Return whether two dominoes of the same kind are so close in time that they are the same step."""
+    if domino.type.role is Role.ACTION:
+        return new.time_ns == domino.time_ns
+    window_ns = REPEAT_WINDOW_NS if set(new.nodes) <= set(domino.nodes) else SPREAD_WINDOW_NS
+    return new.time_ns - domino.last_ns < window_ns
+
+
+def _has_same_origin(domino: Domino, causes: list[Domino], ends: Domino | None) -> bool:
+    return set(causes) <= set(domino.causes) if causes else ends is not None and ends is domino.ends
+
+
+def _merge(domino: Domino, new: Domino) -> None:
+    added = [node for node in new.nodes if node not in domino.nodes]
+    pause_ns = new.time_ns - domino.last_ns
+    # Every node reports a timeout or a new membership, so reports that are close together aren't repetitions.
+    if not added and pause_ns >= (0 if domino.kind in _PACKET_KINDS else REPEAT_WINDOW_NS):
+        domino.repeats_ns.append(new.time_ns)
+    domino.nodes += added

@@ -1,0 +1,203 @@
+"""The tracker for watchdogs, HA locks, and guests."""
+
+from __future__ import annotations
+
+import re
+
+from totemviz.analysis.history.chronicle import Chronicle, Handlers, Source
+from totemviz.analysis.history.dominoes import Domino
+from totemviz.analysis.history.lanes import (
+    INACTIVE_STATE,
+    NODE_COMPONENTS,
+    UNKNOWN_STATE,
+    Component,
+    Mark,
+    Severity,
+    make_state,
+)
+from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, DEVICE_TIMEOUT_S
+from totemviz.pmxcfs.effects import LockExpired
+from totemviz.state.watchdog import MISSED_UPDATE_NS
+from totemviz.trace import events as ev
+from totemviz.units import SECOND
+
+UPDATE_INTERVAL_NS = 10 * SECOND
+"""The time between two watchdog updates of a healthy LRM."""
+
+EXPIRY_NS = (CLIENT_TIMEOUT_S + 1) * SECOND
+"""The time from the last update to the expiry. The limit must be exceeded, in whole seconds."""
+
+RESET_DELAY_NS = (DEVICE_TIMEOUT_S + 2) * SECOND
+"""The time after an expiry by which the node has been reset."""
+
+_AWAITING_FENCING = make_state(Severity.FAULT, "down: HA waits for the lock", "HA waits", mark=Mark.FENCING)
+
+
+class HaTracker:
+    """Writes the watchdog lane of each node, and the lane of each guest."""
+
+    def __init__(self, chronicle: Chronicle) -> None:
+        self._chronicle = chronicle
+        self._fed_ns: dict[int, int] = {}
+        self._expiry_ns: dict[int, int] = {}
+        self._clock_offsets_ns: dict[int, int] = {}
+        self._guest_nodes: dict[str, int] = {}
+        self._awaiting_fencing: set[str] = set()
+        self.handlers: Handlers = {
+            ev.WatchdogFed: self._on_watchdog_fed,
+            ev.WatchdogDisarmed: self._on_watchdog_disarmed,
+            ev.WatchdogWarned: self._on_watchdog_warned,
+            ev.WatchdogExpired: self._on_watchdog_expired,
+            ev.ClockSet: self._on_clock_set,
+            ev.LrmStateChanged: self._on_lrm_state_changed,
+            ev.NodeFenced: self._on_node_offline,
+            ev.NodePoweredOff: self._on_node_offline,
+            LockExpired: self._on_lock_expired,
+            ev.HaStateChanged: self._on_ha_state_changed,
+            ev.GuestStarted: self._on_guest_started,
+            ev.GuestStopped: self._on_guest_stopped,
+        }
+
+    def find_deadline(self) -> Domino | None:
+        """Return the next expiry of a watchdog that is already counting down, or None."""
+        nodes = [node for node in self._expiry_ns if self._is_counting_down(node)]
+        if not nodes:
+            return None
+        return Domino("watchdog_due", min(self._expiry_ns[node] for node in nodes), nodes=nodes)
+
+    # Watchdogs
+
+    def _is_counting_down(self, node: int) -> bool:
+        return self._chronicle.get_state(node, Component.WATCHDOG).mark is Mark.COUNTDOWN
+
+    def _start_countdown(self, node: int, time_ns: int, *, inferred: bool = False) -> None:
+        labels = "not updated: counting down", "counting down", "counting"
+        state = make_state(Severity.WARNING, *labels, mark=Mark.COUNTDOWN, inferred=inferred)
+        self._chronicle.set_state(node, Component.WATCHDOG, time_ns, state)
+
+    def _on_watchdog_fed(self, event: ev.Event, body: ev.WatchdogFed) -> None:
+        chronicle, node, time_ns = self._chronicle, event.node, event.time_ns
+        if chronicle.get_state(node, Component.WATCHDOG).severity is Severity.FAULT:
+            return  # An update can't undo an expiry.
+        chronicle.set_state(node, Component.WATCHDOG, time_ns)
+
+        def check_next_update() -> None:
+            is_armed = chronicle.get_state(node, Component.WATCHDOG).severity is Severity.HEALTHY
+            if is_armed and self._fed_ns.get(node) == time_ns:
+                self._start_countdown(node, time_ns + UPDATE_INTERVAL_NS)
+
+        if chronicle.is_simulation:  # A recording doesn't show every update.
+            self._fed_ns[node], self._expiry_ns[node] = time_ns, time_ns + EXPIRY_NS
+            chronicle.call_at(time_ns + MISSED_UPDATE_NS, check_next_update)
+
+    def _on_watchdog_disarmed(self, event: ev.Event, body: ev.WatchdogDisarmed) -> None:
+        if self._chronicle.get_state(event.node, Component.WATCHDOG).severity is not Severity.FAULT:
+            self._chronicle.set_state(event.node, Component.WATCHDOG, event.time_ns, INACTIVE_STATE)
+
+    def _on_clock_set(self, event: ev.Event, body: ev.ClockSet) -> None:
+        if event.node in self._expiry_ns:  # watchdog-mux uses the wall clock.
+            self._expiry_ns[event.node] -= body.ahead_ns - self._clock_offsets_ns.get(event.node, 0)
+        self._clock_offsets_ns[event.node] = body.ahead_ns
+
+    def _on_lrm_state_changed(self, event: ev.Event, body: ev.LrmStateChanged) -> None:
+        if body.new == "lost_agent_lock":
+            self._chronicle.chain.add("lock_lost", event, [event.node])
+        elif body.new == "active" and not self._chronicle.is_simulation:
+            self._chronicle.set_state(event.node, Component.WATCHDOG, event.time_ns)
+
+    def _on_watchdog_warned(self, event: ev.Event, body: ev.WatchdogWarned) -> None:
+        chronicle, chain = self._chronicle, self._chronicle.chain
+        if chronicle.is_simulation:
+            self._start_countdown(event.node, event.time_ns)
+        elif not self._is_counting_down(event.node):
+            missed_ns = event.time_ns - body.silent_s * SECOND + UPDATE_INTERVAL_NS
+            self._start_countdown(event.node, max(0, missed_ns), inferred=True)
+        # If pmxcfs and corosync share a thread, it is pmxcfs that the LRM waits for.
+        blocked = chain.shared_blocks.get(event.cause)
+        chain.add("watchdog_warned", event, [event.node], causes=[blocked] if blocked else None)
+
+    def _on_watchdog_expired(self, event: ev.Event, body: ev.WatchdogExpired) -> None:
+        chronicle = self._chronicle
+        chronicle.chain.add("watchdog_expired", event, [event.node])
+        expired = make_state(Severity.FAULT, "expired: a reset follows", "expired")
+        chronicle.set_state(event.node, Component.WATCHDOG, event.time_ns, expired)
+        if chronicle.source is Source.LOG:
+            reset_ns = event.time_ns + RESET_DELAY_NS
+            chronicle.call_at(reset_ns, lambda: self._forget_node(event.node, reset_ns))
+
+    def _forget_node(self, node: int, time_ns: int) -> None:
+        """End the lanes of a node whose reset isn't in its log. The last lines rarely reach the disk."""
+        chronicle = self._chronicle
+        if chronicle.get_state(node, Component.WATCHDOG).severity is not Severity.FAULT:
+            return
+        for component in NODE_COMPONENTS:
+            if chronicle.get_state(node, component) != UNKNOWN_STATE:
+                chronicle.set_state(node, component, time_ns, UNKNOWN_STATE)
+        chronicle.set_state(node, Component.WATCHDOG, time_ns, make_state(Severity.UNKNOWN, "the reset isn't logged"))
+        for guest in self._find_guests(node):
+            chronicle.set_state(guest, Component.GUEST, time_ns, make_state(Severity.UNKNOWN, "unknown"))
+
+    # Guests
+
+    def _find_guests(self, node: int) -> list[str]:
+        return [guest for guest, location in self._guest_nodes.items() if location == node]
+
+    def _add_guest_domino(self, kind: str, event: ev.Event, guest: str, nodes: list[int]) -> None:
+        domino = self._chronicle.chain.add(kind, event, nodes)
+        if guest not in domino.guests:
+            domino.guests.append(guest)
+            domino.repeats_ns.clear()
+
+    def _on_node_offline(self, event: ev.Event, body: ev.NodeFenced | ev.NodePoweredOff) -> None:
+        for guest in self._find_guests(event.node):
+            self._on_guest_stopped(event, ev.GuestStopped(guest, "host"))
+
+    def _on_lock_expired(self, event: ev.Event, body: LockExpired) -> None:
+        if match := re.fullmatch(r"priv/lock/ha_agent_(.+)_lock", body.path):
+            node = self._chronicle.ids_by_hostname.get(match[1])
+            domino = self._chronicle.chain.add("lock_expired", event, [node] if node else [])
+            domino.guests = sorted(self._awaiting_fencing)
+
+    def _on_ha_state_changed(self, event: ev.Event, body: ev.HaStateChanged) -> None:
+        if body.subject != "service":
+            return
+        chronicle, guest = self._chronicle, body.name
+        # In a simulation, the guest might still be running on a node that hasn't been reset.
+        is_running = chronicle.is_simulation and guest in self._guest_nodes
+        if body.new == "fence":
+            self._awaiting_fencing.add(guest)
+            if not is_running:
+                chronicle.set_state(guest, Component.GUEST, event.time_ns, _AWAITING_FENCING)
+            return
+        self._awaiting_fencing.discard(guest)
+        if body.new == "recovery":
+            self._add_guest_domino("guest_recovered", event, guest, [])
+            if not is_running:
+                recovering = make_state(Severity.WARNING, "HA recovers it", "recovery")
+                chronicle.set_state(guest, Component.GUEST, event.time_ns, recovering)
+
+    def _on_guest_started(self, event: ev.Event, body: ev.GuestStarted) -> None:
+        chronicle, name = self._chronicle, self._chronicle.format_nodes([event.node])
+        if body.twice:
+            self._add_guest_domino("guest_duplicated", event, body.guest, [])
+            state = make_state(Severity.FAULT, "runs on two nodes", "runs twice")
+        else:
+            if chronicle.get_state(body.guest, Component.GUEST).severity > Severity.OFFLINE:
+                self._add_guest_domino("guest_restarted", event, body.guest, [event.node])
+            state = make_state(Severity.HEALTHY, f"runs on {name}", f"on {name}", mark=Mark.RUNNING)
+        self._guest_nodes[body.guest] = event.node
+        chronicle.set_state(body.guest, Component.GUEST, event.time_ns, state)
+
+    def _on_guest_stopped(self, event: ev.Event, body: ev.GuestStopped) -> None:
+        if self._guest_nodes.get(body.guest, event.node) != event.node:  # Only the old copy stopped.
+            name = self._chronicle.format_nodes([self._guest_nodes[body.guest]])
+            state = make_state(Severity.HEALTHY, f"runs on {name}", f"on {name}", mark=Mark.RUNNING)
+        elif self._guest_nodes.pop(body.guest, None) and body.guest in self._awaiting_fencing:
+            state = _AWAITING_FENCING
+        elif body.guest in self._awaiting_fencing:
+            return
+        elif body.reason in ("host", "crashed"):
+            state = make_state(Severity.FAULT, "down")
+        else:
+            state = make_state(Severity.OFFLINE, "stopped")
+        self._chronicle.set_state(body.guest, Component.GUEST, event.time_ns, state)

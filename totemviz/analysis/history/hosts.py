@@ -1,0 +1,269 @@
+"""The tracker for interventions, power, disks, and the corosync and pmxcfs processes."""
+
+from __future__ import annotations
+
+from totemviz.analysis.history.chronicle import Chronicle, Handlers, Source
+from totemviz.analysis.history.dominoes import DOMINO_TYPES, Domino, Role
+from totemviz.analysis.history.lanes import (
+    BRIEF_NS,
+    NODE_COMPONENTS,
+    UNKNOWN_STATE,
+    Component,
+    LaneState,
+    Mark,
+    Severity,
+    make_state,
+)
+from totemviz.corosync.effects import DaemonExited
+from totemviz.narration.formatting import format_round_duration
+from totemviz.pmxcfs.effects import PmxcfsExited
+from totemviz.trace import events as ev
+
+ROUTINE_ACTIONS = frozenset({"write", "mkdir", "rename", "delete", "create_guest"})
+"""The interventions that are ordinary use of the cluster, and therefore aren't dominoes."""
+
+CLEAN_EXIT_REASONS = ("signal", "stopped")
+
+_DAEMONS = (Component.PMXCFS, Component.COROSYNC)
+_DISK_FAULTS = {
+    "stuck": make_state(Severity.FAULT, "hangs"),
+    "full": make_state(Severity.FAULT, "is full"),
+    "io_error": make_state(Severity.FAULT, "I/O errors"),
+    "slow": make_state(Severity.WARNING, "is slow"),
+    "lies": make_state(Severity.WARNING, "skips syncs"),
+}
+
+
+def find_action(chronicle: Chronicle, event: ev.Event) -> Domino | None:
+    """Return the domino of the intervention that directly caused an event, if there is one."""
+    domino = chronicle.chain.by_event.get(event.cause)
+    return domino if domino is not None and domino.type.role is Role.ACTION else None
+
+
+class HostTracker:
+    """Writes the host, disk, corosync, and pmxcfs lanes."""
+
+    def __init__(self, chronicle: Chronicle) -> None:
+        self._chronicle = chronicle
+        self._disk_faults: dict[int, LaneState] = {}
+        self._disk_profiles: dict[int, LaneState] = {}
+        self._stalled_until_ns: dict[int, int] = {}
+        self._loaded_until_ns: dict[int, int] = {}
+        self._synced_files: dict[int, str] = {}
+        self._blocks: dict[tuple[int, tuple[str, ...]], ev.Event] = {}
+        self.handlers: Handlers = {
+            ev.Intervened: self._on_intervened,
+            ev.NodeAdded: self._on_node_added,
+            ev.ClockSet: self._on_clock_set,
+            ev.NodePoweredOff: self._on_powered_off,
+            ev.NodeFenced: self._on_fenced,
+            ev.NodeBooted: self._on_booted,
+            ev.BootStalled: self._on_boot_stalled,
+            ev.ProcessStarted: self._on_process_started,
+            ev.ProcessKilled: self._on_process_killed,
+            DaemonExited: self._on_corosync_exited,
+            PmxcfsExited: self._on_pmxcfs_exited,
+            ev.ProcessBlocked: self._on_process_blocked,
+            ev.ProcessResumed: self._on_process_resumed,
+            ev.FsyncStarted: self._on_fsync_started,
+            ev.FsyncFinished: self._on_fsync_finished,
+            ev.DiskFaulted: self._on_disk_faulted,
+            ev.DiskChanged: self._on_disk_changed,
+            ev.DiskLoaded: self._on_disk_loaded,
+            ev.DiskRepaired: self._on_disk_repaired,
+        }
+        for node in chronicle.names:
+            self._add_node(node, 0)
+
+    def _add_node(self, node: int, time_ns: int) -> None:
+        known = {Source.SIMULATION: (Component.NETWORK, Component.DISK, Component.HOST), Source.CAPTURE: _DAEMONS[1:]}
+        for component in known.get(self._chronicle.source, ()):
+            self._chronicle.set_state(node, component, time_ns)
+
+    def _on_intervened(self, event: ev.Event, body: ev.Intervened) -> None:
+        if body.action in ROUTINE_ACTIONS:
+            return
+        kind = body.action if body.action in DOMINO_TYPES else "other_action"
+        domino = self._chronicle.chain.add(kind, event, [event.node] if event.node else [], causes=[])
+        if kind != body.action:
+            domino.detail = body.action.replace("_", " ")
+
+    def _on_node_added(self, event: ev.Event, body: ev.NodeAdded) -> None:
+        self._chronicle.names[body.info.nodeid] = body.info.letter or body.info.name
+        self._chronicle.ids_by_hostname[body.info.name] = body.info.nodeid
+        self._add_node(body.info.nodeid, event.time_ns)
+
+    def _on_clock_set(self, event: ev.Event, body: ev.ClockSet) -> None:
+        if action := find_action(self._chronicle, event):
+            offset = f"{format_round_duration(abs(body.ahead_ns))} {'ahead' if body.ahead_ns > 0 else 'behind'}"
+            action.detail = offset if body.ahead_ns else "corrected"
+
+    # Power
+
+    def _on_powered_off(self, event: ev.Event, body: ev.NodePoweredOff) -> None:
+        if not self._chronicle.is_simulation:
+            self._chronicle.chain.add("powered_off", event, [event.node])
+        self._go_offline(event, *(("powered off", "off") if self._chronicle.is_simulation else ("offline",)))
+
+    def _on_fenced(self, event: ev.Event, body: ev.NodeFenced) -> None:
+        self._chronicle.chain.add("fenced", event, [event.node])
+        self._go_offline(event, "fenced: reset by the watchdog", "fenced")
+
+    def _on_boot_stalled(self, event: ev.Event, body: ev.BootStalled) -> None:
+        self._chronicle.chain.add("boot_stalled", event, [event.node])
+        self._go_offline(event, "can't boot: the disk hangs", "can't boot")
+
+    def _go_offline(self, event: ev.Event, *labels: str) -> None:
+        chronicle, node = self._chronicle, event.node
+        chronicle.offline.discard(node)
+        for component in NODE_COMPONENTS:
+            severity = Severity.OFFLINE if component is Component.HOST else Severity.INACTIVE
+            if component is Component.HOST or chronicle.get_state(node, component).severity > Severity.UNKNOWN:
+                state = make_state(severity, *labels, mark=Mark.HOST_OFFLINE, inferred=event.inferred)
+                chronicle.set_state(node, component, event.time_ns, state)
+        chronicle.offline.add(node)
+        chronicle.fsync_waits.stop(node, event.time_ns)
+        self._synced_files.pop(node, None)
+        self._loaded_until_ns.pop(node, None)
+        self._blocks = {key: block for key, block in self._blocks.items() if block.node != node}
+
+    def _on_booted(self, event: ev.Event, body: object) -> None:
+        chronicle, node = self._chronicle, event.node
+        if find_action(chronicle, event) is None or not chronicle.is_simulation:
+            chronicle.chain.add("booted", event, [node])
+        chronicle.offline.discard(node)
+        for component in NODE_COMPONENTS:
+            if chronicle.get_state(node, component) != UNKNOWN_STATE:
+                chronicle.set_state(node, component, event.time_ns, UNKNOWN_STATE)
+        chronicle.set_state(node, Component.HOST, event.time_ns)
+        if chronicle.is_simulation:
+            self._update_disk(node, event.time_ns)
+
+    # Processes
+
+    def _on_process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:
+        if event.node in self._chronicle.offline:  # A recording might not show the boot itself.
+            self._on_booted(event, body)
+        if body.process in _DAEMONS:
+            self._chronicle.set_state(event.node, Component(body.process), event.time_ns)
+
+    def _on_process_killed(self, event: ev.Event, body: ev.ProcessKilled) -> None:
+        if action := find_action(self._chronicle, event):
+            action.process = "" if action.process else body.process  # Name the process only if there is just one.
+        elif not self._chronicle.is_simulation and event.node not in self._chronicle.offline:
+            self._chronicle.chain.add("process_crashed", event, [event.node]).process = body.process
+        self._stop_process(event, body.process, "crashed")
+
+    def _on_corosync_exited(self, event: ev.Event, body: DaemonExited) -> None:
+        if body.reason in CLEAN_EXIT_REASONS:
+            self._stop_process(event, Component.COROSYNC, "stopped")
+            return
+        self._chronicle.chain.add("corosync_exited", event, [event.node])
+        reason = "corosync.conf is outdated" if body.old_conf else body.reason
+        self._stop_process(event, Component.COROSYNC, f"exited: {reason}", "exited")
+
+    def _on_pmxcfs_exited(self, event: ev.Event, body: PmxcfsExited) -> None:
+        if body.signal:
+            self._chronicle.chain.add("process_crashed", event, [event.node]).process = Component.PMXCFS
+        self._stop_process(event, Component.PMXCFS, "crashed" if body.signal else "stopped")
+
+    def _stop_process(self, event: ev.Event, process: str, *labels: str) -> None:
+        if process in _DAEMONS:
+            self._blocks.pop((event.node, (process,)), None)
+            state = make_state(Severity.OFFLINE, *labels)
+            self._chronicle.set_state(event.node, Component(process), event.time_ns, state)
+
+    def _on_process_blocked(self, event: ev.Event, body: ev.ProcessBlocked) -> None:
+        if (action := find_action(self._chronicle, event)) and action.kind == "pause":
+            action.process = body.processes[0] if len(body.processes) == 1 and not action.process else ""
+        self._blocks[event.node, body.processes] = event
+        self._chronicle.call_at(event.time_ns + BRIEF_NS, lambda: self._report_block(event, body))
+
+    def _report_block(self, event: ev.Event, body: ev.ProcessBlocked) -> None:
+        """Record a block from its beginning, if it has turned out to be more than routine."""
+        chronicle, node = self._chronicle, event.node
+        if self._blocks.get((node, body.processes)) is not event:
+            return
+        if not body.disk:
+            labels: tuple[str, ...] = ("paused",)
+        elif node in self._synced_files:
+            labels = (f"blocked in fsync of {self._synced_files[node]}", "blocked in fsync", "blocked")
+        else:
+            labels = ("blocked: waiting for the disk", "blocked")
+        causes, first = None, None
+        for daemon in (daemon for daemon in _DAEMONS if daemon in body.processes):
+            chronicle.set_state(node, daemon, event.time_ns, make_state(Severity.FAULT, *labels, mark=Mark.BLOCKED))
+            if body.disk:  # A pause already has the domino of its intervention.
+                domino = chronicle.chain.add(f"{daemon}_blocked", event, [node], causes=causes)
+                causes, first = [domino], first or domino
+        if first is not None:
+            chronicle.chain.shared_blocks[event.id] = first
+        if Component.COROSYNC in body.processes:
+            chronicle.token_waits.open_waits.pop(node, None)
+
+    def _on_process_resumed(self, event: ev.Event, body: ev.ProcessResumed) -> None:
+        chronicle, node = self._chronicle, event.node
+        block, resumed = self._blocks.pop((node, body.processes), None), []
+        for daemon in (daemon for daemon in _DAEMONS if daemon in body.processes):
+            if not chronicle.is_simulation:  # A log reports a stall only when it is over.
+                since_ns = max(0, event.time_ns - body.blocked_ns)
+                stalled = make_state(Severity.FAULT, "not scheduled", "stalled", mark=Mark.BLOCKED)
+                chronicle.set_state(node, daemon, since_ns, stalled)
+                chronicle.chain.add("node_stalled", event, [node], time_ns=since_ns)
+            if chronicle.get_state(node, daemon).mark is Mark.BLOCKED:
+                chronicle.set_state(node, daemon, event.time_ns)
+                resumed.append(daemon)
+        if resumed and block is not None:
+            # The block isn't the cause of its own end, but a repair is.
+            origin = chronicle.chain.by_event.get(block.id)
+            repairs = [
+                cause for cause in chronicle.chain.find_causes(event, max_steps=2) if cause.kind == "repair_disk"
+            ]
+            domino = chronicle.chain.add("resumed", event, [node], causes=repairs, ends=origin)
+            domino.process = resumed[0] if len(resumed) == 1 else ""
+
+    # Disks
+
+    def _on_fsync_started(self, event: ev.Event, body: ev.FsyncStarted) -> None:
+        self._synced_files[event.node] = body.file
+        self._chronicle.fsync_waits.restart(event.node, event.time_ns)
+
+    def _on_fsync_finished(self, event: ev.Event, body: ev.FsyncFinished) -> None:
+        self._synced_files.pop(event.node, None)
+        self._chronicle.fsync_waits.stop(event.node, event.time_ns)
+
+    def _on_disk_faulted(self, event: ev.Event, body: ev.DiskFaulted) -> None:
+        state = self._disk_faults[event.node] = _DISK_FAULTS.get(body.fault, make_state(Severity.FAULT, "fails"))
+        domino = find_action(self._chronicle, event) or self._chronicle.chain.add("disk_failed", event, [event.node])
+        domino.detail = state.labels[0]
+        self._update_disk(event.node, event.time_ns)
+
+    def _on_disk_changed(self, event: ev.Event, body: ev.DiskChanged) -> None:
+        if body.stall_ns:
+            self._stalled_until_ns[event.node] = event.time_ns + body.stall_ns
+        else:
+            self._disk_profiles[event.node] = make_state(Severity.HEALTHY, body.profile)
+        self._update_disk_until(event, body.stall_ns)
+
+    def _on_disk_loaded(self, event: ev.Event, body: ev.DiskLoaded) -> None:
+        self._loaded_until_ns[event.node] = event.time_ns + body.duration_ns
+        self._update_disk_until(event, body.duration_ns)
+
+    def _on_disk_repaired(self, event: ev.Event, body: ev.DiskRepaired) -> None:
+        self._disk_faults.pop(event.node, None)
+        self._stalled_until_ns.pop(event.node, None)
+        self._update_disk(event.node, event.time_ns)
+
+    def _update_disk_until(self, event: ev.Event, duration_ns: int) -> None:
+        """Update a disk's lane now, and again when a temporary condition ends."""
+        end_ns = event.time_ns + duration_ns
+        self._update_disk(event.node, event.time_ns)
+        self._chronicle.call_at(end_ns, lambda: self._update_disk(event.node, end_ns))
+
+    def _update_disk(self, node: int, time_ns: int) -> None:
+        state = self._disk_faults.get(node)
+        if self._stalled_until_ns.get(node, 0) > time_ns:
+            state = make_state(Severity.FAULT, "stalls")
+        elif state is None and self._loaded_until_ns.get(node, 0) > time_ns:
+            state = make_state(Severity.WARNING, "saturated by other I/O", "saturated")
+        self._chronicle.set_state(node, Component.DISK, time_ns, state or self._disk_profiles.get(node))

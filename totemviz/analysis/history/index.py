@@ -1,0 +1,134 @@
+"""The incremental index that builds the history of a timeline, and the queries on it."""
+
+from __future__ import annotations
+
+import re
+from bisect import bisect_right
+from collections.abc import Callable
+from typing import Any
+
+from totemviz.analysis.causal_graph import CausalGraph
+from totemviz.analysis.history.chronicle import Chronicle
+from totemviz.analysis.history.domino_graph import trace_ancestors
+from totemviz.analysis.history.dominoes import Domino, Role
+from totemviz.analysis.history.files import FileTracker
+from totemviz.analysis.history.ha import HaTracker
+from totemviz.analysis.history.hosts import HostTracker
+from totemviz.analysis.history.network import NetworkTracker
+from totemviz.analysis.history.ring import MembershipTracker, TokenTracker
+from totemviz.narration.formatting import format_guest
+from totemviz.totem.effects import Log
+from totemviz.trace.events import Event
+from totemviz.trace.incremental_index import IncrementalIndex
+from totemviz.trace.timeline import Timeline
+from totemviz.units import SECOND
+
+INCIDENT_GAP_NS = 180 * SECOND
+"""A pause of this length between two dominoes separates two incidents."""
+
+MAX_INCIDENT_DOMINOES = 60
+
+
+class History(IncrementalIndex):
+    """The lanes, series, and dominoes of a timeline that has at least its first event, and that can grow.
+
+    Attributes:
+        graph: The causal graph from which the dominoes get their causes.
+        chronicle: The lanes and series.
+        end_ns: The time up to which the history is known.
+    """
+
+    def __init__(self, timeline: Timeline) -> None:
+        self.timeline = timeline
+        super().__init__()
+
+    def _reset(self) -> None:
+        self.end_ns = 0
+        self.graph = CausalGraph(self.timeline)
+        self.chronicle = chronicle = Chronicle(self.graph)
+        self._ha = HaTracker(chronicle)
+        self._handlers: dict[type, list[Callable[[Event, Any], None]]] = {}
+        for tracker in (
+            *(HostTracker(chronicle), NetworkTracker(chronicle), TokenTracker(chronicle)),
+            *(MembershipTracker(chronicle), FileTracker(chronicle), self._ha),
+        ):
+            for body_type, handler in tracker.handlers.items():
+                self._handlers.setdefault(body_type, []).append(handler)
+        if not chronicle.is_simulation:
+            self._handlers[Log] = [lambda event, body: chronicle.log_event_ids.append(event.id)]
+
+    def _add_range(self, timeline: Timeline, first: int, end: int) -> None:
+        # This loop runs for every event, so it avoids the method call of the base class.
+        get_handlers, timers = self._handlers.get, self.chronicle.timers
+        for event in timeline.iter_range(first, end):
+            if handlers := get_handlers(type(event.body)):
+                if timers and timers[0][0] < event.time_ns:
+                    self.chronicle.run_timers(event.time_ns)
+                for handler in handlers:
+                    handler(event, event.body)
+        self.end_ns = max(self.end_ns, timeline[end - 1].time_ns)
+
+    def update(self, now_ns: int = 0, budget: int | None = None) -> bool:
+        """Read the new events, or at most `budget` of them, and return whether the history is up to date.
+
+        `now_ns` is the time up to which a simulation has run, which can be after its last event.
+        """
+        is_complete = self.sync(self.timeline, len(self.timeline) if budget is None else budget)
+        if is_complete:
+            self.end_ns = max(self.end_ns, now_ns)
+            self.chronicle.run_timers(self.end_ns + 1)
+        return is_complete
+
+    @property
+    def dominoes(self) -> list[Domino]:
+        """All dominoes, in time order."""
+        return self.chronicle.chain.dominoes
+
+    @property
+    def has_problem(self) -> bool:
+        """Whether anything has gone wrong."""
+        return any(domino.type.role in (Role.PROBLEM, Role.WARNING, Role.MEMBERSHIP) for domino in self.dominoes)
+
+    def find_deadline(self) -> Domino | None:
+        """Return a domino that will fall unless something changes, or None if no deadline is running."""
+        return self._ha.find_deadline()
+
+    def find_incident(self, time_ns: int) -> list[Domino]:
+        """Return the dominoes of the incident that began most recently at a time, or else of the first incident."""
+        dominoes = self.dominoes
+        if not dominoes:
+            return []
+        first = last = max(0, bisect_right(dominoes, time_ns, key=lambda domino: domino.time_ns) - 1)
+        while first and last - first < MAX_INCIDENT_DOMINOES // 2 and _are_close(*dominoes[first - 1 : first + 1]):
+            first -= 1
+        while last + 1 < len(dominoes) and last - first < MAX_INCIDENT_DOMINOES:
+            if not _are_close(*dominoes[last : last + 2]):
+                break
+            last += 1
+        return dominoes[first : last + 1]
+
+    def explain(self, event_id: int) -> list[Domino]:
+        """Return the dominoes that led to an event, followed by a domino for the event itself."""
+        event, chain = self.timeline[event_id], self.chronicle.chain
+        domino = chain.by_event.get(event_id)
+        if domino is None:
+            name = re.sub(r"(?<=.)(?=[A-Z])", " ", type(event.body).__name__).lower()
+            causes = [cause for cause in chain.find_causes(event, can_add=False) if cause.time_ns <= event.time_ns]
+            nodes = [event.node] if event.node else []
+            domino = Domino("explained_event", event.time_ns, event_id, nodes, detail=name, causes=causes)
+        return trace_ancestors(domino)
+
+    def describe(self, domino: Domino) -> tuple[str, str]:
+        """Return the two lines of a domino's card, such as `C disk` and `hangs`."""
+        style, guests = domino.type, domino.guests
+        values = {
+            "nodes": self.chronicle.format_nodes(domino.nodes, 14 if style.subject == "{nodes}" else 9),
+            "guests": format_guest(guests[0]) if len(guests) == 1 else f"{len(guests)} guests",
+            "process": domino.process,
+            "detail": domino.detail or style.detail,
+        }
+        return style.subject.format_map(values).strip() or "cluster", style.verb.format_map(values).strip()
+
+
+def _are_close(earlier: Domino, later: Domino) -> bool:
+    return later.time_ns - earlier.last_ns < INCIDENT_GAP_NS
