@@ -17,7 +17,7 @@ from tests.conformance.services import shadow_services
 from tests.conformance.table import RECORDINGS, TABLE, format_row, list_all_captures
 from tests.conformance.table import shadow_capture as both_shadowed
 from tests.replay.capture_files import read_frames, write_capture_tail, write_frames, write_node_capture
-from tests.replay.recordings import DATA, TRACES
+from tests.replay.recordings import DATA, needs_lab_recordings
 from totemviz.corosync.cpg import CpgService
 from totemviz.replay.loader import load_recording
 from totemviz.sim import interventions as do
@@ -161,7 +161,7 @@ def test_broken_service_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     assert {difference.type for difference in result.mismatches} == {"downlist"}
 
 
-@pytest.mark.skipif(not TRACES.is_dir(), reason="the large recordings are not beside the repository")
+@needs_lab_recordings
 @pytest.mark.skipif(os.environ.get("TOTEMVIZ_SEARCH") != "deep", reason="takes minutes: TOTEMVIZ_SEARCH=deep")
 def test_all_lab_recordings_match_table() -> None:
     """At least 99.5% of the datagrams in every recording match."""

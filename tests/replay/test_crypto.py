@@ -14,7 +14,7 @@ import pytest
 import zstandard
 
 from tests.replay.capture_files import encrypt_packet, read_frames, write_frames
-from tests.replay.recordings import COLDBOOT, DATA, KNET, TRACES
+from tests.replay.recordings import COLDBOOT, DATA, KNET, TRACES, needs_lab_recordings
 from totemviz.errors import UserError
 from totemviz.export.pcapng import write_capture
 from totemviz.replay.capture import knet
@@ -202,7 +202,7 @@ def test_split_capture_files_are_merged(tmp_path: Path) -> None:
     assert encode_events(load_recording([pings, others])) == encode_events(load_recording([KNET]))
 
 
-@pytest.mark.skipif(not TRACES.is_dir(), reason="no recordings beside the repository")
+@needs_lab_recordings
 @pytest.mark.parametrize("name", ["k-secauth", "k-two-links"])
 def test_encrypted_lab_recordings_load_only_with_their_key(name: str) -> None:
     folder = TRACES / name

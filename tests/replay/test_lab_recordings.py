@@ -1,6 +1,7 @@
-"""Tests that cross-check the captures, logs, and databases of real lab clusters.
+"""Tests that cross-check the captures, logs, and databases of real clusters.
 
-The recordings are in the directory `shared/traces` next to the repository. Without it, these tests are skipped.
+The tests run on the example recordings, and on the lab recordings in the directory `shared/traces` next to the
+repository. Without that directory, the cases for the lab recordings are skipped.
 """
 
 from __future__ import annotations
@@ -15,16 +16,18 @@ from pathlib import Path
 import pytest
 
 from tests.diagnosis import diagnose_logs
-from tests.replay.recordings import TRACES, find_unencrypted_captures
+from tests.replay.recordings import TRACES, find_unencrypted_captures, needs_lab_recordings
 from tests.replay.test_inference import check_timeline, find_membership_events, list_memberships
 from tests.replica_export.replica import export_database
 from tests.replica_export.test_export import read_recorded_rows, read_rows
 from totemviz.diagnosis.incident.summary import summarize_incident
+from totemviz.lessons.recordings import list_recordings
+from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.loader import Recording, load_recording
 from totemviz.replay.logs import read_logs
 from totemviz.replay.logs.history import build_history
 from totemviz.replay.logs.to_timeline import build_log_timeline
-from totemviz.totem.effects import MembershipInstalled, TokenReceived
+from totemviz.totem.effects import MembershipInstalled, TokenPassed, TokenReceived
 from totemviz.trace.timeline import Timeline
 from totemviz.units import MS, SECOND
 
@@ -33,32 +36,45 @@ LARGE_DIRECTORIES = {path.parent for path in find_unencrypted_captures() if path
 DIRECTORIES = sorted({path.parent for path in find_unencrypted_captures()} - LARGE_DIRECTORIES)
 """The small recordings. The others take minutes, and `python -m tests.conformance` checks them."""
 WITH_DATABASES = [folder for folder in DIRECTORIES if (folder / "config-pve1.db").exists()]
+EXAMPLES = [recording.directory for recording in list_recordings()]
 HEALTHY_RECORDINGS = re.compile(r"[ab]-|k-two-links|n-coldboot-busy")
 
 MEMBERSHIP_LINE = re.compile(
-    r"^(\w+ \d+ [\d:.]+) .*A new membership \((\w+\.\w+)\) was formed\."
+    r"^(\w+ \d+ [\d:.]+|\S+T\S+) .*A new membership \((\w+\.\w+)\) was formed\."
     r" Members(?: joined:((?: \d+)+))?(?: left:((?: \d+)+))?"
 )
 
 
+def list_lab_cases(folders: list[Path]) -> list[object]:
+    """Return the lab recordings as test parameters. If they are missing, one skipped case says so."""
+    return [pytest.param(folder, marks=needs_lab_recordings) for folder in folders or [TRACES]]
+
+
 class LabRecording:
-    """The captures of one lab experiment."""
+    """The captures and logs of one experiment."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         self.captures = sorted(folder.glob("pve*.pcap*"))
+        self.starts_in_a_ring = folder in EXAMPLES  # The first membership formed before the logs begin.
+        self.keys = Keyring.load(list(folder.glob("authkey")))
+
+    def find_logs(self, node: int | str = "*") -> list[Path]:
+        """Return the corosync logs of one node, or of all nodes."""
+        paths = (*self.folder.glob(f"corosync-pve{node}.log*"), *self.folder.glob(f"pve{node}.log"))
+        return sorted(path for path in paths if path.stat().st_size)
 
     @cached_property
     def nodes(self) -> dict[int, Recording]:
         """The recording from each node's own capture, by node ID."""
-        return {int(path.name[3]): load_recording([path]) for path in self.captures}
+        return {int(path.name[3]): load_recording([path], keys=self.keys) for path in self.captures}
 
     @cached_property
     def merged(self) -> Recording:
-        return load_recording(self.captures)
+        return load_recording(self.captures, keys=self.keys)
 
 
-@pytest.fixture(scope="module", params=DIRECTORIES, ids=lambda folder: folder.name)
+@pytest.fixture(scope="module", params=[*EXAMPLES, *list_lab_cases(DIRECTORIES)], ids=lambda folder: folder.name)
 def lab(request: pytest.FixtureRequest) -> LabRecording:
     return LabRecording(request.param)
 
@@ -71,24 +87,36 @@ def parse_ids(text: str | None) -> tuple[int, ...]:
     return tuple(int(word) for word in (text or "").split())
 
 
-@pytest.mark.parametrize("node", [1, 2, 3])
-def test_inferred_memberships_match_the_log(lab: LabRecording, node: int) -> None:
-    if len(lab.captures) < 3:
-        pytest.skip("with two nodes nobody knows whose capture one is")
+def parse_log_time(text: str, year: int) -> datetime.datetime:
+    """Parse an ISO 8601 time, or a syslog time without a year. All recordings use UTC."""
+    if text[0].isdigit():
+        return datetime.datetime.fromisoformat(text)
+    return datetime.datetime.strptime(f"{year} {text}", "%Y %b %d %H:%M:%S.%f")
+
+
+def test_inferred_memberships_match_the_log(lab: LabRecording) -> None:
+    if len(lab.captures) == 2:
+        pytest.skip("in a two-node cluster, a capture doesn't reveal which node made it")
+    for node in lab.nodes:
+        check_inferred_memberships(lab, node)
+
+
+def check_inferred_memberships(lab: LabRecording, node: int) -> None:
     recording = lab.nodes[node]
     assert recording.summary.undecoded == []
-    (log,) = lab.folder.glob(f"corosync-pve{node}.log*")
     epoch_ns = recording.timeline[0].body.epoch_ns
     year = datetime.datetime.fromtimestamp(epoch_ns // 1_000_000_000, datetime.UTC).year
     logged = []
-    for line in read_text(log).splitlines():
+    for line in "".join(map(read_text, lab.find_logs(node))).splitlines():
         if (match := MEMBERSHIP_LINE.match(line)) is not None:
-            stamp = datetime.datetime.strptime(f"{year} {match[1]}", "%Y %b %d %H:%M:%S.%f")
+            stamp = parse_log_time(match[1], year)
             time_ns = calendar.timegm(stamp.timetuple()) * 1_000_000_000 + stamp.microsecond * 1000 - epoch_ns
             logged.append((time_ns, match[2], parse_ids(match[3]), parse_ids(match[4])))
     end_ns = recording.timeline[-1].time_ns
     logged = [entry for entry in logged if entry[0] < end_ns]  # The capture can stop before the daemon does.
     inferred = find_membership_events(recording, node)
+    if lab.starts_in_a_ring:
+        assert inferred.pop(0).body.members == (1, 2, 3)
     assert [
         (str(installed_event.body.ring_id), installed_event.body.joined, installed_event.body.left)
         for installed_event in inferred
@@ -123,23 +151,28 @@ def get_membership_times(timeline: Timeline) -> dict[tuple[int, str, tuple[int, 
 
 
 def test_logs_and_captures_agree_on_memberships_and_retransmits(lab: LabRecording) -> None:
-    logs, timeline = read_logs(sorted(lab.folder.glob("corosync-pve*.log*"))), lab.merged.timeline
+    if not lab.find_logs():
+        pytest.skip("a healthy cluster logs nothing")
+    logs, timeline = read_logs(lab.find_logs()), lab.merged.timeline
     logged, captured = get_membership_times(build_log_timeline(build_history(logs))), get_membership_times(timeline)
+    if lab.starts_in_a_ring:
+        first_ring_id = next(iter(captured))[1]
+        captured = {ring: ns for ring, ns in captured.items() if ring[1] != first_ring_id}
     began_ns = timeline[0].body.epoch_ns
     ended_ns = began_ns + timeline[-1].time_ns
     assert datetime.datetime.fromtimestamp(began_ns / SECOND, datetime.UTC).year == 2026
     # The logs continue while the lab shuts down.
-    logged = {ring: ns for ring, ns in logged.items() if ns <= ended_ns}
+    logged = {ring: ns for ring, ns in logged.items() if ns <= ended_ns and ring[0] in lab.nodes}
     assert logged.keys() == captured.keys()
     assert all(abs(ns - captured[ring]) < 50 * MS for ring, ns in logged.items())
     lists = [entry for entry in logs.entries if entry.template == "Retransmit List: {}"]
-    asked = {seq for event in timeline if isinstance(event.body, TokenReceived) for seq in event.body.rtr}
+    asked = {seq for event in timeline if isinstance(event.body, TokenReceived | TokenPassed) for seq in event.body.rtr}
     listed = {int(seq, 16) for entry in lists for seq in entry.values[0].split()}
     # Very frequent lines are collapsed.
     assert listed <= asked if any(entry.count > 1 for entry in lists) else listed == asked
 
 
-@pytest.mark.parametrize("lab", WITH_DATABASES, indirect=True, ids=lambda folder: folder.name)
+@pytest.mark.parametrize("lab", list_lab_cases(WITH_DATABASES), indirect=True, ids=lambda folder: folder.name)
 @pytest.mark.parametrize("node", [1, 2, 3])
 def test_replayed_messages_reproduce_the_final_database(lab: LabRecording, node: int, tmp_path: Path) -> None:
     conf = (lab.folder / "corosync.conf").read_bytes()
@@ -148,7 +181,7 @@ def test_replayed_messages_reproduce_the_final_database(lab: LabRecording, node:
 
 
 @pytest.mark.parametrize(
-    "folder", sorted({log.parent for log in TRACES.glob("*/corosync-*")}), ids=lambda path: path.name
+    "folder", list_lab_cases(sorted({log.parent for log in TRACES.glob("*/corosync-*")})), ids=lambda path: path.name
 )
 def test_logs_are_diagnosed_correctly(folder: Path) -> None:
     diagnosis = diagnose_logs(*sorted(folder.glob("corosync-*")), *sorted(folder.glob("pmxcfs-*")))

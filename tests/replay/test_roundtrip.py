@@ -8,16 +8,12 @@ from pathlib import Path
 import pytest
 
 from tests.conformance.table import list_all_captures
-from tests.replay.recordings import DATA, TRACES
+from tests.replay.recordings import DATA, needs_lab_recordings
 from totemviz.replay.capture import knet
 from totemviz.replay.capture.pcap import Capture
 from totemviz.replay.inference.flows import Traffic
 from totemviz.totem.totempg import decode_packet
 from totemviz.totem.wire import ENCAPSULATED, TYPE_NAMES, Mcast, decode
-
-NEEDS_LAB_RECORDINGS = pytest.mark.skipif(
-    os.environ.get("TOTEMVIZ_SEARCH") != "deep" or not TRACES.is_dir(), reason="all recordings: TOTEMVIZ_SEARCH=deep"
-)
 
 
 def read_messages(path: Path) -> list[bytes]:
@@ -46,7 +42,8 @@ def test_messages_in_bundled_captures_round_trip(path: Path) -> None:
     assert "mcast" in kinds
 
 
-@NEEDS_LAB_RECORDINGS
+@needs_lab_recordings
+@pytest.mark.skipif(os.environ.get("TOTEMVIZ_SEARCH") != "deep", reason="takes minutes: TOTEMVIZ_SEARCH=deep")
 def test_messages_in_all_lab_recordings_round_trip() -> None:
     kinds: dict[str, int] = {}
     for path in list_all_captures().values():
