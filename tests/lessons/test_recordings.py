@@ -32,9 +32,10 @@ def test_session_starts_five_seconds_before_the_fault() -> None:
 def test_missing_directory_is_downloaded_on_first_use(monkeypatch, tmp_path) -> None:
     recording, downloads = find_recording("partition"), []
 
-    def download(name: str) -> None:
+    def download(name: str) -> bool:
         downloads.append(name)
         (tmp_path / "recordings" / name).mkdir(parents=True)
+        return True
 
     monkeypatch.setattr(recordings, "find_lessons_dir", lambda: tmp_path)
     monkeypatch.setattr(recordings, "download_recording", download)

@@ -20,8 +20,8 @@ if TYPE_CHECKING:
     from totemviz.sim.scenario import Scenario
     from totemviz.trace.timeline import Timeline
 
-download_recording: Callable[[str], None] | None = None
-"""Fetches the directory of the named recording. The browser sets this, because it doesn't preload the recordings."""
+download_recording: Callable[[str], bool] | None = None
+"""Fetches the directory of the named recording and returns whether that worked. Only the browser sets this."""
 
 
 @dataclass(frozen=True)
@@ -46,10 +46,10 @@ class ExampleRecording:
 
     @property
     def directory(self) -> Path:
-        """The directory that holds the files. In the browser, the first access downloads it."""
+        """The directory that holds the files. In the browser, the first access downloads it or raises `UserError`."""
         directory = find_lessons_dir() / "recordings" / self.name
-        if download_recording is not None and not directory.is_dir():
-            download_recording(self.name)
+        if download_recording is not None and not directory.is_dir() and not download_recording(self.name):
+            raise UserError("Can't download the recording. Check your network connection, and try again.")
         return directory
 
     def list_input_paths(self) -> list[str]:

@@ -15,6 +15,7 @@ from tempfile import TemporaryDirectory
 from totemviz.errors import UserError
 from totemviz.lessons.resources import find_lessons_dir
 from totemviz.version import COMMIT_FILE, read_commit
+from totemviz.web.bundler import RECORDING_PREFIX
 from totemviz.web.dependencies import fetch_dependencies, run_tool
 from totemviz.web.pages import render_pages
 
@@ -61,7 +62,9 @@ def build_site(
     service_worker = assets.pop(SERVICE_WORKER).decode()
     release = f"totemviz-{hashlib.sha256(b''.join(assets[name] for name in sorted(assets))).hexdigest()[:12]}"
     offline_files = [".", *(name for name in pages if name.endswith(".html"))]
-    offline_files += [f"{release}/{name}" for name in sorted(assets) if name != "rare.bundle"]
+    offline_files += [
+        f"{release}/{name}" for name in sorted(assets) if not name.startswith(("rare.", RECORDING_PREFIX))
+    ]
     pages[SERVICE_WORKER] = service_worker.replace("[]", json.dumps(offline_files))
 
     (directory / release).mkdir(parents=True, exist_ok=True)

@@ -4,12 +4,14 @@ This module runs inside Pyodide. At build time, `bundle.mjs` starts the applicat
 modules it imports. Modules are shipped as bytecode, because compiling them would take most of the startup time, and
 only Pyodide's own Python version can produce that bytecode.
 
-There are four bundles:
+The code is in four bundles:
 
 - `start` has everything that the first screen of the simulator needs.
 - `analyzer` has everything that the log analyzer needs.
 - `later` has the rest of what totemviz can import. The browser fetches it after the first screen is drawn.
 - `rare` has the remaining library sources. It is fetched only if one of its modules is imported.
+
+Each example recording has a bundle of its own, `recording-NAME`, which is fetched when the recording is opened.
 
 A bundle consists of the length of its index (four bytes, little-endian), the index (a JSON object that maps each path
 to its size), and the contents of the files in the order of the index.
@@ -39,6 +41,10 @@ LIBRARY_ROOT = "/lib/python3.14"
 
 MODULE_INDEX = f"{APP_ROOT}/bundles.json"
 """The file that maps each module name to the name of its bundle."""
+
+RECORDINGS_ROOT = f"{APP_ROOT}/totemviz/_data/lessons/recordings"
+RECORDING_PREFIX = "recording-"
+"""The prefix of the bundle names of the example recordings. `site/app-worker.js` uses the same prefix."""
 
 SAMPLE_LOG = "Mar 10 11:02:12 pve1 corosync[1201]: [TOTEM] A new membership (1.70) was formed. Members left: 3\n"
 
@@ -78,6 +84,11 @@ def write_bundles(directory: str, analyzer_modules: Mapping[str, ModuleType]) ->
     remaining_modules = {name: module for name, module in sys.modules.items() if name not in startup_modules}
 
     app_files = _read_files(APP_ROOT)
+    recordings = {
+        f"{RECORDING_PREFIX}{path.name}": {name: app_files.pop(name) for name in _read_files(str(path))}
+        for path in Path(RECORDINGS_ROOT).iterdir()
+        if path.is_dir()
+    }
     app_sources = {path: content for path, content in app_files.items() if path.endswith(".py")}  # For the source tab.
     app_data = {path: content for path, content in app_files.items() if path not in app_sources}
     start = _compile_modules(startup_modules) | app_data
@@ -92,7 +103,7 @@ def write_bundles(directory: str, analyzer_modules: Mapping[str, ModuleType]) ->
     start[MODULE_INDEX] = json.dumps(index).encode()
     tables = {path: content for path, content in app_data.items() if path.endswith(".toml") and "/_data/" not in path}
     bundles["analyzer"] = _compile_modules(analyzer_modules) | tables | {MODULE_INDEX: start[MODULE_INDEX]}
-    for name, files in bundles.items():
+    for name, files in (bundles | recordings).items():
         _write_bundle(Path(directory) / f"{name}.bundle", files)
 
 

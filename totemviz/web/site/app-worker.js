@@ -1,5 +1,6 @@
 // Runs the totemviz command line in a worker, so that the page stays responsive during a simulation.
-import { fetchBundle, startPython, unpackBundle } from "./python.js";
+import { cbc } from "./aes.js";
+import { fetchBundle, loadBundleSync, startPython, unpackBundle } from "./python.js";
 import { persistDirectory } from "./storage.js";
 
 const STATE_DIRECTORY = "/kept/totemviz"; // This path is part of the keys in IndexedDB, so it must not change.
@@ -12,12 +13,22 @@ let queue = Promise.resolve();
 let latestRequest;
 
 /** Give replay/capture/crypto.py an AES-CBC implementation, because the cryptography package isn't bundled. */
-async function installCipher() {
-    const { cbc } = await import("./aes.js");
+function installCipher() {
     python.pyimport("totemviz.replay.capture.crypto").create_decryptor = key => {
         const cipher = cbc(key.toJs(), new Uint8Array(16), { disablePadding: true });
         return blocks => python.toPy(cipher.decrypt(blocks.toJs())).tobytes();
     };
+}
+
+/** Fetch an example recording, whose captures are encrypted. Return false if the server can't be reached. */
+function downloadRecording(name) {
+    try {
+        loadBundleSync(`recording-${name}`);
+    } catch {
+        return false;
+    }
+    installCipher();
+    return true;
 }
 
 async function prepareFileSystem(fileSystem) {
@@ -51,6 +62,7 @@ async function initialize({ siteUrl, prefersLight }) {
     driver = python.pyimport("totemviz.web.driver");
     driver.disable_threads();
     driver.set_terminal_size(...terminalSize);
+    python.pyimport("totemviz.lessons.recordings").download_recording = downloadRecording;
     python.pyimport("os").chdir(WORKING_DIRECTORY);
     setInterval(offerDownloads, 500);
 }
@@ -78,7 +90,7 @@ async function run(request) {
         openedFiles.add(name);
         FS.writeFile(`${WORKING_DIRECTORY}/${name}`, new Uint8Array(content));
     }
-    if (files.length) await installCipher();
+    if (files.length) installCipher();
     postMessage({ started: true });
     const cli = python.pyimport("totemviz.cli");
     await cli.run_in_browser(python.toPy(command), python.toPy(files.map(({ name }) => name)));

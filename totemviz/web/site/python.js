@@ -35,8 +35,8 @@ export function unpackBundle(buffer) {
     return Object.keys(sizes).length;
 }
 
-/** Load a bundle synchronously, during an import. This uses zlib, because the gzip module might be in the bundle. */
-function loadBundleSync(name) {
+/** Load a bundle synchronously, while Python waits. This uses zlib, because the gzip module might be in the bundle. */
+export function loadBundleSync(name) {
     const request = new XMLHttpRequest();
     request.open("GET", bundleUrl(name), false);
     request.responseType = "arraybuffer";
