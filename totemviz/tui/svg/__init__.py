@@ -1,0 +1,1 @@
+"""Export of screens, views, and diagrams as SVG images."""

@@ -1,0 +1,122 @@
+"""SVG paths for the characters that terminals use as graphics: blocks, box-drawing lines, and Braille dots.
+
+Fonts draw these characters with gaps between the cells, or lack them altogether. As paths, they look the same in every
+viewer.
+"""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from functools import cache
+from typing import NamedTuple
+
+CELL_WIDTH_PX, CELL_HEIGHT_PX = 9, 18
+
+_BRAILLE_DOTS = ((0, 0), (0, 1), (0, 2), (1, 0), (1, 1), (1, 2), (0, 3), (1, 3))
+"""The column and row of the dot for each bit of a Braille code point."""
+_SHADE_OPACITIES = {"░": 0.25, "▒": 0.5, "▓": 0.75}
+_QUADRANTS = {"UPPER LEFT": (0, 0), "UPPER RIGHT": (0.5, 0), "LOWER LEFT": (0, 0.5), "LOWER RIGHT": (0.5, 0.5)}
+_DIRECTIONS = {"LEFT": (-1, 0), "RIGHT": (1, 0), "UP": (0, -1), "DOWN": (0, 1)}
+_STROKE_WIDTHS_PX = {"LIGHT": 1, "HEAVY": 3}
+
+
+class GlyphPath(NamedTuple):
+    """A part of a character's outline.
+
+    Attributes:
+        paint: The SVG attributes, with `{color}` as a placeholder.
+        x: The horizontal start of the path, in pixels from the left edge of the cell.
+        y: The vertical start of the path, in pixels from the top edge of the cell.
+        commands: Relative path commands.
+    """
+
+    paint: str
+    x: float
+    y: float
+    commands: str
+
+
+def trace_rectangle(x: float, y: float, width: float, height: float, paint: str = 'fill="{color}"') -> GlyphPath:
+    """Return a filled rectangle. The position and size are in cells."""
+    width_px, height_px = width * CELL_WIDTH_PX, height * CELL_HEIGHT_PX
+    return GlyphPath(paint, x * CELL_WIDTH_PX, y * CELL_HEIGHT_PX, f"h{width_px:g}v{height_px:g}h-{width_px:g}z")
+
+
+@cache
+def trace_glyph(character: str, count: int = 1) -> tuple[GlyphPath, ...] | None:
+    """Return the paths for `count` repetitions of a character, or None if a font must draw the character."""
+    if "▀" <= character <= "▟":
+        return _trace_block(character, count)
+    if "⠀" <= character <= "⣿":
+        return _trace_braille(character, count)
+    if "─" <= character <= "╿":
+        return _trace_lines(character, count)
+    return None
+
+
+def _repeat(paths: list[GlyphPath], count: int) -> tuple[GlyphPath, ...]:
+    return tuple(path._replace(x=path.x + index * CELL_WIDTH_PX) for index in range(count) for path in paths)
+
+
+def _trace_block(character: str, count: int) -> tuple[GlyphPath, ...]:
+    if character in _SHADE_OPACITIES:
+        return (trace_rectangle(0, 0, count, 1, f'fill="{{color}}" opacity="{_SHADE_OPACITIES[character]}"'),)
+    if "▁" <= character <= "█":
+        height = (ord(character) - ord("▀")) / 8
+        return (trace_rectangle(0, 1 - height, count, height),)
+    if character in "▀▔":
+        return (trace_rectangle(0, 0, count, 1 / 2 if character == "▀" else 1 / 8),)
+    if "▉" <= character <= "▏":
+        return _repeat([trace_rectangle(0, 0, (ord("▐") - ord(character)) / 8, 1)], count)
+    if character in "▐▕":
+        width = 1 / 2 if character == "▐" else 1 / 8
+        return _repeat([trace_rectangle(1 - width, 0, width, 1)], count)
+    name = unicodedata.name(character)  # For example, QUADRANT UPPER LEFT AND LOWER RIGHT.
+    return _repeat([trace_rectangle(x, y, 0.5, 0.5) for part, (x, y) in _QUADRANTS.items() if part in name], count)
+
+
+def _trace_braille(character: str, count: int) -> tuple[GlyphPath, ...]:
+    """Draw each row of dots as one line, whose dash pattern leaves only the dots."""
+    dots = {dot for bit, dot in enumerate(_BRAILLE_DOTS) if ord(character) >> bit & 1}
+    paths = []
+    for row in range(4):
+        if columns := [column for column in (0, 1) if (column, row) in dots]:
+            pitch_px = CELL_WIDTH_PX / len(columns)
+            paint = f'stroke="{{color}}" stroke-width="2.4" stroke-linecap="round" stroke-dasharray="0 {pitch_px:g}"'
+            length_px = count * CELL_WIDTH_PX - pitch_px + 1
+            paths.append(GlyphPath(paint, 2 + 4.5 * columns[0], 2 + 4.5 * row, f"h{length_px:g}"))
+    return tuple(paths)
+
+
+def _trace_lines(character: str, count: int) -> tuple[GlyphPath, ...] | None:
+    """Draw a box-drawing character from its Unicode name, such as BOX DRAWINGS DOWN LIGHT AND RIGHT HEAVY."""
+    name = unicodedata.name(character)
+    if re.search("DIAGONAL|DOUBLE(?! DASH)", name):
+        return None
+    name = name.replace("HORIZONTAL", "LEFT RIGHT").replace("VERTICAL", "UP DOWN")
+    arms: dict[str, str] = {}
+    weight = ""
+    for part in name.split(" AND "):
+        weight = next((word for word in _STROKE_WIDTHS_PX if word in part), weight)
+        paint = f'stroke="{{color}}" stroke-width="{_STROKE_WIDTHS_PX[weight]}"'
+        paint += ' stroke-dasharray="2.5 2"' if "DASH" in name else ""
+        arms |= {word: paint for word in part.split() if word in _DIRECTIONS}
+    middle_x, middle_y = CELL_WIDTH_PX / 2, CELL_HEIGHT_PX / 2 + 0.5  # Thin lines cover whole pixels.
+    if len(arms) == 2 and arms.get("LEFT", "") == arms.get("RIGHT"):
+        return (GlyphPath(arms["LEFT"], 0, middle_y, f"h{count * CELL_WIDTH_PX}"),)
+    if len(arms) == 2 and arms.get("UP", "") == arms.get("DOWN"):
+        return _repeat([GlyphPath(arms["UP"], middle_x, 0, f"v{CELL_HEIGHT_PX}")], count)
+    lengths_px = {"LEFT": -middle_x, "RIGHT": middle_x, "UP": -middle_y, "DOWN": CELL_HEIGHT_PX - middle_y}
+    if "ARC" in name:
+        vertical, horizontal = (lengths_px[direction] for direction in arms)
+        curve = f"q0 {-vertical:g} {horizontal:g} {-vertical:g}"
+        return _repeat([GlyphPath(paint, middle_x, middle_y + vertical, curve)], count)
+    paths = []
+    for direction, paint in arms.items():
+        step_x, step_y = _DIRECTIONS[direction]
+        overlap_px = (1.5 if "HEAVY" in name else 0.5) if len(arms) > 1 else 0  # This fills the corner.
+        length_px = lengths_px[direction] + (step_x + step_y) * overlap_px
+        start = middle_x - step_x * overlap_px, middle_y - step_y * overlap_px
+        paths.append(GlyphPath(paint, *start, f"{'h' if step_x else 'v'}{length_px:g}"))
+    return _repeat(paths, count)
