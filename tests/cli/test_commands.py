@@ -123,7 +123,7 @@ def test_ha_option_decides_whether_an_isolated_node_is_fenced(tmp_path: Path) ->
 )
 def test_disk_option_sets_all_disks_or_one(values: list[str], expected: list[str]) -> None:
     scenario, _ = build_scenario_from(*(f"--disk={value}" for value in values))
-    assert [scenario.get_disk_profile_name(nodeid) for nodeid in (1, 2, 3)] == expected
+    assert [scenario.get_disk_profile(nodeid).name for nodeid in (1, 2, 3)] == expected
 
 
 def test_help_lists_the_commands_and_every_disk_type() -> None:
@@ -144,7 +144,9 @@ def test_lint_reports_timeouts_and_repeats_the_summary_in_a_short_terminal(monke
     for rows, count in ((24, 2), (99, 1)):
         monkeypatch.setenv("LINES", str(rows))
         text = run_totemviz("lint", CONF).stdout
-        assert text.count("\x1b[1mThe cluster stays quorate if any 1 of its 5") == text.count("Recommendations") == count
+        assert (
+            text.count("\x1b[1mThe cluster stays quorate if any 1 of its 5") == text.count("Recommendations") == count
+        )
 
 
 def test_lesson_list_and_version() -> None:

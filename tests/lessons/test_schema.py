@@ -22,7 +22,7 @@ def test_valid_lesson_is_parsed() -> None:
     lesson = parse_lesson(VALID_LESSON, Path("two.toml"))
     assert lesson.name == "two"
     assert [step.title for step in lesson.steps] == ["Do", "Bet"]
-    assert lesson.scenario.get_disk_profile_name(3) == "usb-stick"
+    assert lesson.scenario.get_disk_profile(3).name == "usb-stick"
     assert len(lesson.conf.nodes) == 3
 
 

@@ -60,6 +60,6 @@ def test_samples_are_identical_on_all_platforms():
 
 
 def test_sync_takes_at_least_one_nanosecond():
-    instant = DiskProfile("x", "x", 1, sync_median_ns=1, sync_p99_ns=2)
+    instant = DiskProfile("x", "x", "x", 1, sync_median_ns=1, sync_p99_ns=2)
     rng = Random(0)
     assert min(instant.sample_sync_ns(rng) for _ in range(1000)) == 1

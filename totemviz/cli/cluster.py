@@ -129,13 +129,13 @@ def _configure_ha(scenario: Scenario, conf: CorosyncConf, *, enabled: bool) -> H
 
 def _configure_disks(scenario: Scenario, conf: CorosyncConf, values: tuple[str, ...]) -> dict[str, str]:
     """Return the disk profiles by node ID. A `--disk` value for one node overrides a value for all nodes."""
-    from totemviz.sim.storage.disk_profiles import DISK_PROFILES
+    from totemviz.sim.storage.disk_profiles import find_profile_error
 
     disks: dict[str, str] = {}
     for value in values:
         node, has_node, profile = value.rpartition("=")
-        if profile not in DISK_PROFILES:
-            raise UserError(f"--disk {value}: unknown disk type {profile!r}. Use one of: {', '.join(DISK_PROFILES)}.")
+        if message := find_profile_error(profile):
+            raise UserError(f"--disk {value}: {message}.")
         disks[str(_find_nodeid(conf, node, value)) if has_node else "default"] = profile
     return disks if "default" in disks else scenario.disks | disks
 

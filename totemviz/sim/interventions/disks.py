@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Literal
 
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.sim.interventions.base import FieldError, Intervention
-from totemviz.sim.storage.disk_profiles import DISK_PROFILES, find_profile_error
+from totemviz.sim.storage.disk_profiles import find_profile_error, get_profile
 from totemviz.units import SECOND, Duration
 
 if TYPE_CHECKING:
@@ -33,7 +33,7 @@ class SetDiskProfile(Intervention, frozen=True, kw_only=True, tag="set_disk"):
         return ("profile", unknown) if (unknown := find_profile_error(self.profile)) else None
 
     def apply(self, world: InterventionTarget, event: int) -> None:
-        world.hosts[self.node].storage.set_profile(DISK_PROFILES[self.profile], event)
+        world.hosts[self.node].storage.set_profile(get_profile(self.profile), event)
 
 
 class AddDiskLoad(Intervention, frozen=True, kw_only=True, tag="disk_load"):

@@ -10,6 +10,7 @@ block erases, spin-up, or retransmissions on a storage network.
 
 from __future__ import annotations
 
+import re
 import tomllib
 from decimal import Context, Decimal
 from functools import lru_cache
@@ -29,6 +30,7 @@ class DiskProfile(msgspec.Struct, frozen=True):
     """The performance characteristics of one class of storage device.
 
     Attributes:
+        short_title: A title of at most nine characters, for narrow columns.
         fsync_per_second: The rate that `pveperf` would report, including stalls.
         sync_median_ns: The median sync latency, excluding stalls.
         sync_p99_ns: The 99th percentile of the sync latency, excluding stalls.
@@ -40,6 +42,7 @@ class DiskProfile(msgspec.Struct, frozen=True):
 
     name: str
     title: str
+    short_title: str
     fsync_per_second: int
     sync_median_ns: int
     sync_p99_ns: int
@@ -87,7 +90,58 @@ def _load_profiles() -> dict[str, DiskProfile]:
 DISK_PROFILES = _load_profiles()
 """All disk profiles by name, roughly from most to least suitable for a cluster node."""
 
+MAX_FSYNCS_PER_SECOND = 100_000
+
+_FSYNC_RATE = re.compile(r"([0-9]{1,9}(?:\.[0-9]{1,9})?)(?: fsyncs/s)?")
+
+
+def get_profile(name: str) -> DiskProfile:
+    """Return the profile with this name. The name can also be the FSYNCS/SECOND figure that `pveperf` reports.
+
+    Raises:
+        ValueError: The name is unknown, or the figure is out of range.
+    """
+    if name in DISK_PROFILES:
+        return DISK_PROFILES[name]
+    if (match := _FSYNC_RATE.fullmatch(name)) and 1 <= float(match[1]) <= MAX_FSYNCS_PER_SECOND:
+        return _create_profile(round(float(match[1])))
+    raise ValueError(
+        f"unknown disk type {name!r}. Use one of {', '.join(DISK_PROFILES)}, or the FSYNCS/SECOND figure from "
+        f"pveperf (1 to {MAX_FSYNCS_PER_SECOND})"
+    )
+
 
 def find_profile_error(name: str) -> str:
-    """Return an error message if there is no disk profile with this name, otherwise ""."""
-    return "" if name in DISK_PROFILES else f"unknown disk {name!r}; use one of {', '.join(DISK_PROFILES)}"
+    """Return an error message if `get_profile` rejects this name, otherwise ""."""
+    try:
+        get_profile(name)
+    except ValueError as error:
+        return str(error)
+    return ""
+
+
+def find_similar_profile(fsync_per_second: int) -> DiskProfile:
+    """Return the profile of the local disk whose fsync rate differs from the given rate by the smallest factor."""
+    return min(
+        (profile for profile in DISK_PROFILES.values() if profile.name != "network"),
+        key=lambda profile: max(
+            profile.fsync_per_second / fsync_per_second, fsync_per_second / profile.fsync_per_second
+        ),
+    )
+
+
+def _create_profile(fsync_per_second: int) -> DiskProfile:
+    """Scale the latencies of the most similar disk to an fsync rate. The rate says nothing about the other fields."""
+    similar = find_similar_profile(fsync_per_second)
+    latencies_ns = {
+        field: getattr(similar, field) * similar.fsync_per_second // fsync_per_second
+        for field in ("sync_median_ns", "sync_p99_ns", "stall_min_ns", "stall_max_ns")
+    }
+    return msgspec.structs.replace(
+        similar,
+        name=f"{fsync_per_second} fsyncs/s",
+        title=f"Disk with {fsync_per_second:,} fsyncs/s",
+        short_title="Your disk",
+        fsync_per_second=fsync_per_second,
+        **latencies_ns,
+    )

@@ -1,0 +1,95 @@
+"""Tests of the disk comparison, and of each claim in the advice that its screen shows."""
+
+import pytest
+from msgspec.structs import replace
+
+from totemviz.session.disk_comparison import (
+    TRIAL_NODE,
+    WRITE_COUNT,
+    DiskComparison,
+    FsyncLoop,
+    Outcome,
+    Trial,
+    run_trial_job,
+)
+from totemviz.session.jobs import run_job
+from totemviz.sim.host.threads import HostModel
+from totemviz.sim.interventions import AddDiskLoad, CutPower, InjectDiskFault
+from totemviz.sim.scenario import build_cluster_conf
+from totemviz.sim.storage.disk_profiles import DISK_PROFILES, get_profile
+from totemviz.sim.world import World
+from totemviz.totem.effects import MembershipInstalled
+from totemviz.trace.events import NodeFenced
+from totemviz.units import MS, SECOND, Duration
+
+
+def list_event_times_ns(kind: type, until_s: int, *interventions) -> list[int]:
+    """Return the times of the events of one kind on the node with a USB stick, in the measured model."""
+    scenario = Trial("usb-stick", HostModel.MEASURED, backup=False).create_scenario()
+    world = World(replace(scenario, interventions=interventions), build_cluster_conf(scenario))
+    world.run_until(until_s * SECOND)
+    return [event.time_ns for event in world.timeline if isinstance(event.body, kind) and event.node == TRIAL_NODE]
+
+
+@pytest.mark.parametrize("name", [*DISK_PROFILES, "8", "150", "3066.45"])
+def test_loop_measures_the_rate_of_the_profile(name: str) -> None:
+    profile = get_profile(name)
+    loop = FsyncLoop(profile, backup=False)
+    loop.run_until(60 * SECOND, max_count=5_000)
+    # A few stalls more or fewer change the rate of a slow disk considerably.
+    assert loop.fsyncs_per_second == pytest.approx(profile.fsync_per_second, rel=0.35)
+    assert loop.histogram.total() == loop.count
+
+
+def test_fsync_on_a_saturated_usb_stick_takes_as_long_as_on_real_hardware() -> None:
+    loop = FsyncLoop(get_profile("usb-stick"), backup=True)
+    loop.run_until(60 * SECOND)
+    assert loop.is_finished
+    assert 11 <= 1 / loop.fsyncs_per_second <= 13
+
+
+@pytest.mark.parametrize("name", ["0", "0.4", "100001", "-5", "nan", "1e3", "٣", "9" * 30])
+def test_invalid_rate_is_rejected(name: str) -> None:
+    with pytest.raises(ValueError, match="FSYNCS/SECOND"):
+        get_profile(name)
+
+
+def test_custom_disk_runs_first_and_replaces_the_previous_one() -> None:
+    comparison = DiskComparison()
+    for rate in ("100", "2000"):
+        comparison.set_custom_disk(get_profile(rate))
+    assert [profile.name for profile in comparison.profiles[:3]] == ["ssd-plp", "2000 fsyncs/s", "nvme"]
+    assert len(comparison.profiles) == len(DISK_PROFILES) + 1
+    comparison.advance_trials()
+    assert list(comparison.progress) == [Trial("2000 fsyncs/s", HostModel.MEASURED, backup=False)]
+
+
+def test_slow_disk_delays_neither_the_token_nor_most_writes() -> None:
+    result = run_job(run_trial_job(Trial("usb-stick", HostModel.MEASURED, backup=False)))
+    assert result.outcome is Outcome.HEALTHY
+    assert result.median_write_ns < MS
+    assert result.slowest_write_ns > 10 * MS, "the trial includes a checkpoint"
+
+
+def test_saturated_disk_blocks_writes_almost_long_enough_to_fence_the_node() -> None:
+    result = run_job(run_trial_job(Trial("usb-stick", HostModel.MEASURED, backup=True)))
+    assert (result.outcome, result.failed_writes) == (Outcome.WATCHDOG_WARNING, 0)
+    assert 35 * SECOND < result.slowest_write_ns < 60 * SECOND
+
+
+def test_saturated_disk_breaks_the_cluster_in_the_article_model() -> None:
+    result = run_job(run_trial_job(Trial("usb-stick", HostModel.ARTICLE, backup=True)))
+    assert result.outcome >= Outcome.NODE_REMOVED
+    assert result.failed_writes == WRITE_COUNT
+
+
+def test_saturated_disk_delays_a_new_membership() -> None:
+    at = Duration(5 * SECOND)
+    failure, backup = CutPower(at=at, node=1), AddDiskLoad(at=at, node=TRIAL_NODE)
+    idle_ns = list_event_times_ns(MembershipInstalled, 30, failure)[-1]
+    assert list_event_times_ns(MembershipInstalled, 30, failure, backup)[-1] > idle_ns + SECOND > at + SECOND
+
+
+def test_hung_disk_gets_the_node_fenced() -> None:
+    fault = InjectDiskFault(at=Duration(5 * SECOND), node=TRIAL_NODE, fault="stuck")
+    assert list_event_times_ns(NodeFenced, 90, fault)

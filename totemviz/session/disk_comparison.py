@@ -1,0 +1,270 @@
+"""Compares disk profiles by their fsync latency, and by their effect on a simulated cluster.
+
+Each disk gets two kinds of experiment. An `FsyncLoop` calls fsync repeatedly, as `pveperf` does. A trial simulates a
+cluster in which one node has that disk. All results are computed on demand and in small steps, so a user interface can
+show them as they arrive. They describe the profiles in `disk_profiles.toml`, not real hardware.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from enum import IntEnum
+from math import log10
+from random import Random
+from statistics import median_low
+from typing import NamedTuple
+
+from totemviz.session.jobs import Job, run_world_job
+from totemviz.sim.host.threads import HostModel
+from totemviz.sim.interventions import AddDiskLoad, WriteFile
+from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
+from totemviz.sim.storage.block_device import BlockDevice
+from totemviz.sim.storage.disk_profiles import DISK_PROFILES, DiskProfile, get_profile
+from totemviz.sim.world import World
+from totemviz.totem.effects import MembershipInstalled, StateEntered
+from totemviz.totem.states import GatherReason
+from totemviz.trace import events as ev
+from totemviz.trace.timeline import NullTimeline
+from totemviz.units import MS, SECOND, Duration
+
+LOOP_DURATION_NS = 60 * SECOND
+"""The length of an fsync loop. `pveperf` runs for 3 s, which is too short to include the stalls of a USB stick."""
+LOOP_INTERVAL_NS = 500 * MS
+"""The time resolution with which a loop keeps its latencies."""
+BUCKETS_PER_DECADE = 24
+
+TRIAL_NODE = 3
+"""The node that has the disk in a trial."""
+TRIAL_START_NS = 5 * SECOND
+"""The time at which the writes and the backup begin. By then, HA is active."""
+TRIAL_DURATION_NS = 120 * SECOND
+WRITE_COUNT, WRITE_BYTES = 50, 32 * 1024
+"""The writes of a trial, one per second.
+
+They fill SQLite's write-ahead log after about 40 s, so the trial includes a checkpoint, which is when a real pmxcfs
+waits for the disk. An idle HA cluster would take about 8 minutes to get there.
+"""
+SLOW_WRITE_NS = SECOND
+
+
+def get_latency_bucket(latency_ns: int) -> int:
+    """Return the index of a latency on a logarithmic scale with `BUCKETS_PER_DECADE` steps per factor of ten."""
+    return int(log10(latency_ns) * BUCKETS_PER_DECADE)
+
+
+class FsyncLoop:
+    """A program that calls fsync again as soon as the previous call returns.
+
+    Attributes:
+        elapsed_ns: The time at which the last fsync returned.
+        histogram: The number of fsyncs in each latency bucket.
+        buckets_by_interval: For each `LOOP_INTERVAL_NS`, the latency buckets of the fsyncs that started in it, as a
+            bit mask.
+    """
+
+    def __init__(self, profile: DiskProfile, *, backup: bool) -> None:
+        self.elapsed_ns = self.count = self.slowest_ns = 0
+        self.histogram: Counter[int] = Counter()
+        self.buckets_by_interval = [0] * (LOOP_DURATION_NS // LOOP_INTERVAL_NS)
+        self._rng = Random(profile.name)
+        self._device = BlockDevice(profile, self._rng)
+        self._device.backup_until_ns = LOOP_DURATION_NS if backup else 0
+
+    @property
+    def fsyncs_per_second(self) -> float:
+        return self.count * SECOND / self.elapsed_ns if self.count else 0.0
+
+    @property
+    def is_finished(self) -> bool:
+        return self.elapsed_ns >= LOOP_DURATION_NS
+
+    def run_until(self, time_ns: int, max_count: int = 2_000) -> None:
+        """Perform the fsyncs that start before `time_ns`. `max_count` limits the work for a very fast disk."""
+        for _ in range(max_count):
+            if self.elapsed_ns >= min(time_ns, LOOP_DURATION_NS):
+                return
+            latency_ns = self._device.enqueue(self.elapsed_ns, self._device.profile.sample_sync_ns(self._rng))
+            assert latency_ns is not None
+            bucket = get_latency_bucket(latency_ns)
+            self.buckets_by_interval[self.elapsed_ns // LOOP_INTERVAL_NS] |= 1 << bucket
+            self.histogram[bucket] += 1
+            self.count += 1
+            self.elapsed_ns += latency_ns
+            self.slowest_ns = max(self.slowest_ns, latency_ns)
+
+
+class Outcome(IntEnum):
+    """The worst thing that happened to the cluster in a trial, in order of severity."""
+
+    HEALTHY = 0
+    SLOW_WRITES = 1
+    TOKEN_TIMEOUT = 2
+    WATCHDOG_WARNING = 3
+    NODE_REMOVED = 4
+    NODE_FENCED = 5
+
+
+class Trial(NamedTuple):
+    """The conditions of one simulated cluster. `disk` is a name that `get_profile` accepts."""
+
+    disk: str
+    host_model: HostModel
+    backup: bool
+
+    def create_scenario(self) -> Scenario:
+        """Return a three-node HA cluster whose third node has the disk and writes to /etc/pve."""
+        start = Duration(TRIAL_START_NS)
+        load = AddDiskLoad(at=start, node=TRIAL_NODE, duration=Duration(TRIAL_DURATION_NS - TRIAL_START_NS))
+        writes = WriteFile(
+            at=start,
+            node=TRIAL_NODE,
+            path="notes.txt",
+            content=("#" * 63 + "\n") * (WRITE_BYTES // 64),
+            replace=True,
+            count=WRITE_COUNT,
+        )
+        return Scenario(
+            title=f"{get_profile(self.disk).title}, {'during a backup' if self.backup else 'idle'}",
+            host_model=self.host_model,
+            stop_after=Duration(TRIAL_DURATION_NS),
+            ha=HaSpec((1, 2, 3)),
+            disks={str(TRIAL_NODE): self.disk},
+            interventions=(load, writes) if self.backup else (writes,),
+        )
+
+
+class TrialResult(NamedTuple):
+    """What happened in a trial.
+
+    Attributes:
+        median_write_ns: The median duration of the successful writes, or None if no write succeeded.
+        slowest_write_ns: The duration of the slowest successful write, or None if no write succeeded.
+        failed_writes: The number of writes that failed or hadn't completed when the trial ended.
+        fenced_nodes: The number of different nodes that were fenced.
+    """
+
+    outcome: Outcome
+    median_write_ns: int | None
+    slowest_write_ns: int | None
+    failed_writes: int
+    fenced_nodes: int
+
+
+class _TrialObserver(NullTimeline):
+    """A timeline that keeps only the facts that a `TrialResult` needs."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._outcomes = {Outcome.HEALTHY}
+        self._writes_ns: list[int] = []
+        self._fenced: set[int] = set()
+
+    def append(self, time_ns: int, node: int, cause: int, body: ev.Body, inferred: bool = False) -> int:
+        if type(body) in _OBSERVED_EVENTS:  # This is much faster than the match statement.
+            self._observe(node, body)
+        return super().append(time_ns, node, cause, body, inferred)
+
+    def _observe(self, node: int, body: ev.Body) -> None:
+        match body:
+            case ev.WriteFinished(write=write, result=int(result)) if write > 0 and result >= 0:
+                self._writes_ns.append(body.took_ns)
+            case StateEntered(reason=GatherReason.TOKEN_LOST_OPERATIONAL):
+                self._outcomes.add(Outcome.TOKEN_TIMEOUT)
+            case ev.WatchdogWarned():
+                self._outcomes.add(Outcome.WATCHDOG_WARNING)
+            case MembershipInstalled() if TRIAL_NODE in body.left:
+                self._outcomes.add(Outcome.NODE_REMOVED)
+            case ev.NodeFenced():
+                self._outcomes.add(Outcome.NODE_FENCED)
+                self._fenced.add(node)
+
+    def summarize(self) -> TrialResult:
+        writes_ns, failed_writes = self._writes_ns, WRITE_COUNT - len(self._writes_ns)
+        is_slow = failed_writes > 0 or max(writes_ns) >= SLOW_WRITE_NS
+        return TrialResult(
+            max(self._outcomes | {Outcome.SLOW_WRITES} if is_slow else self._outcomes),
+            median_low(writes_ns) if writes_ns else None,
+            max(writes_ns, default=None),
+            failed_writes,
+            len(self._fenced),
+        )
+
+
+_OBSERVED_EVENTS = frozenset({ev.WriteFinished, StateEntered, ev.WatchdogWarned, MembershipInstalled, ev.NodeFenced})
+
+
+def run_trial_job(trial: Trial) -> Job[TrialResult]:
+    """Return a job that simulates a trial, which takes about a second."""
+    scenario, observer = trial.create_scenario(), _TrialObserver()
+    yield from run_world_job(World(scenario, build_cluster_conf(scenario), observer), TRIAL_DURATION_NS)
+    return observer.summarize()
+
+
+class DiskComparison:
+    """The experiments for all disks, with the results so far.
+
+    Attributes:
+        profiles: The disks, from the fastest to the slowest.
+        selected: The disk whose trials run first.
+        backup: Whether the current experiments run during a backup. The results for the other load are kept.
+        results: The results of the finished trials.
+        progress: The progress (0 to 1) of the trials that have started.
+        token_timeout_ns: The token timeout of the cluster in the trials.
+    """
+
+    def __init__(self) -> None:
+        self.profiles = _sort_by_speed(*DISK_PROFILES.values())
+        self.selected = DISK_PROFILES["usb-stick"]
+        self.backup = False
+        self.results: dict[Trial, TrialResult] = {}
+        self.progress: dict[Trial, float] = {}
+        self.token_timeout_ns = build_cluster_conf(Scenario()).totem.timeouts_ms["token"] * MS
+        self._jobs: dict[Trial, Job[TrialResult]] = {}
+        self._loops: dict[tuple[str, bool], FsyncLoop] = {}
+        self._loop_clocks_ns: Counter[FsyncLoop] = Counter()
+
+    def set_custom_disk(self, profile: DiskProfile) -> None:
+        """Add and select the user's own disk, which replaces an earlier one."""
+        self.profiles = _sort_by_speed(*DISK_PROFILES.values(), profile)
+        self.selected = profile
+
+    def get_loop(self, profile: DiskProfile) -> FsyncLoop:
+        """Return the fsync loop of a disk under the current load."""
+        key = profile.name, self.backup
+        if key not in self._loops:
+            self._loops[key] = FsyncLoop(profile, backup=self.backup)
+        return self._loops[key]
+
+    def get_trial(self, profile: DiskProfile, host_model: HostModel) -> Trial:
+        """Return the trial of a disk under the current load."""
+        return Trial(profile.name, host_model, self.backup)
+
+    def advance_loops(self, duration_ns: int) -> bool:
+        """Run each unfinished fsync loop for `duration_ns`, and return False if all of them had already finished."""
+        loops = [loop for loop in map(self.get_loop, self.profiles) if not loop.is_finished]
+        for loop in loops:
+            self._loop_clocks_ns[loop] += duration_ns
+            loop.run_until(self._loop_clocks_ns[loop])
+        return bool(loops)
+
+    def advance_trials(self) -> bool:
+        """Simulate a few milliseconds' worth of work, and return False if all trials had already finished."""
+        trials = (
+            self.get_trial(profile, host_model)
+            for profile in (self.selected, *self.profiles)
+            for host_model in (HostModel.MEASURED, HostModel.ARTICLE)
+        )
+        trial = next((trial for trial in trials if trial not in self.results), None)
+        if trial is None:
+            return False
+        if trial not in self._jobs:
+            self._jobs[trial] = run_trial_job(trial)
+        try:
+            self.progress[trial] = next(self._jobs[trial])
+        except StopIteration as stop:
+            self.results[trial] = stop.value
+        return True
+
+
+def _sort_by_speed(*profiles: DiskProfile) -> list[DiskProfile]:
+    return sorted(profiles, key=lambda profile: -profile.fsync_per_second)

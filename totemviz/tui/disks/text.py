@@ -1,0 +1,93 @@
+"""The labels and sentences of the disk comparison."""
+
+from __future__ import annotations
+
+from totemviz.narration.formatting import format_duration
+from totemviz.session.disk_comparison import (
+    LOOP_DURATION_NS,
+    TRIAL_DURATION_NS,
+    WRITE_BYTES,
+    WRITE_COUNT,
+    DiskComparison,
+    Outcome,
+    TrialResult,
+)
+from totemviz.sim.host.threads import HostModel
+from totemviz.sim.storage.disk_profiles import DISK_PROFILES, find_similar_profile
+from totemviz.units import SECOND
+
+ADVICE = (
+    "On a real node, a slow system disk doesn't delay the token. If the disk is saturated, it delays new memberships "
+    "and can block /etc/pve almost long enough to fence the node. If it hangs, a node with active HA is usually fenced."
+)
+
+METHOD = (
+    f"All figures come from a model, which ignores flash wear. Each dot is one fsync in a {LOOP_DURATION_NS // SECOND} "
+    f"s loop, as in pveperf. Each cluster is one run of {TRIAL_DURATION_NS // SECOND} s with three HA nodes, in which "
+    f"the node with this disk makes {WRITE_COUNT} writes of {WRITE_BYTES // 1024} KiB. “write” is their median."
+)
+
+MODEL_HEADINGS = {
+    HostModel.MEASURED: (
+        "Measured model",
+        "As on real nodes, a write to /etc/pve rarely waits for an fsync, and the token never does.",
+        "As on real nodes, the token never waits for an fsync.",
+        "This matches real nodes.",
+    ),
+    HostModel.ARTICLE: (
+        "Article model",
+        "As popular articles claim, every write to /etc/pve waits for an fsync, and so does the token.",
+        "As popular articles claim, the token waits for every fsync.",
+        "The token waits for fsync.",
+    ),
+}
+"""The name of each host model, followed by its explanations from the longest to the shortest."""
+
+OUTCOME_LABELS = {
+    Outcome.HEALTHY: ("✓ healthy", "healthy"),
+    Outcome.SLOW_WRITES: ("writes stall", "stalls"),
+    Outcome.TOKEN_TIMEOUT: ("token timeout", "timeout"),
+    Outcome.WATCHDOG_WARNING: ("watchdog warning", "near fencing", "at risk"),
+    Outcome.NODE_REMOVED: ("node removed", "removed"),
+    Outcome.NODE_FENCED: ("node fenced", "fenced"),
+}
+"""The labels of each outcome, from the longest to the shortest."""
+
+_OUTCOME_CLAUSES = {
+    Outcome.HEALTHY: "the cluster stays healthy",
+    Outcome.SLOW_WRITES: "the membership holds",
+    Outcome.TOKEN_TIMEOUT: "the token times out",
+    Outcome.WATCHDOG_WARNING: "the watchdog comes within 10 s of expiring",
+    Outcome.NODE_REMOVED: "the node is removed from the membership",
+    Outcome.NODE_FENCED: "a node is fenced",
+}
+
+
+def format_rate(fsyncs_per_second: float) -> str:
+    """Format a rate as a whole number, or with decimals if it is small."""
+    return f"{fsyncs_per_second:,.{0 if fsyncs_per_second >= 9.95 else 1 if fsyncs_per_second >= 0.995 else 2}f}"
+
+
+def describe_selection(comparison: DiskComparison) -> tuple[str, str]:
+    """Return the name and load of the selected disk, and sentences about its trials so far."""
+    profile, sentences = comparison.selected, []
+    for host_model in MODEL_HEADINGS:
+        if (result := comparison.results.get(comparison.get_trial(profile, host_model))) is None:
+            sentences.append(f"Simulating the {host_model} model…")
+            break
+        sentences.append(f"In the {host_model} model, {_describe_result(result)}.")
+    if profile.name not in DISK_PROFILES:
+        similar = find_similar_profile(profile.fsync_per_second)
+        sentences.append(f"The throughput is assumed to be {similar.transfer_mb_per_second} MB/s ({similar.name}).")
+    return f"{profile.title}, {'during a backup' if comparison.backup else 'idle'}.", " ".join(sentences)
+
+
+def _describe_result(result: TrialResult) -> str:
+    if result.slowest_write_ns is None:
+        writes = "no write completes"
+    elif result.failed_writes:
+        writes = f"only {WRITE_COUNT - result.failed_writes} of {WRITE_COUNT} writes succeed"
+    else:
+        writes = f"the slowest write takes {format_duration(result.slowest_write_ns)}"
+    cluster = f"{result.fenced_nodes} nodes are fenced" if result.fenced_nodes > 1 else _OUTCOME_CLAUSES[result.outcome]
+    return f"{writes}, and {cluster}"
