@@ -36,9 +36,7 @@ def test_broken_watchdog_lets_guest_run_on_two_nodes():
     )
     cursor.seek_time(seconds(175))
     assert cursor.state.guests["vm:130"].runs_on == (3, 1)
-    assert render_headline(cursor.state, seconds(175)).startswith(
-        "VM 130 runs on C and A at the same time."
-    )
+    assert render_headline(cursor.state, seconds(175)).startswith("VM 130 runs on C and A at the same time.")
     texts = [text for _, text in causal_chain_at(cursor)]
     assert texts[0] == "you: break the watchdog of C", "the chain starts with the broken safeguard"
     assert "C's watchdog has expired and should reset C now, but it is broken" in texts[1]

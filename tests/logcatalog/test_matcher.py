@@ -133,10 +133,10 @@ def test_most_specific_template_wins():
 @pytest.mark.parametrize(
     ("text", "of_the_lrm", "of_the_crm"),
     [
-        ("status change active => lost_agent_lock", "node's LRM", "node's CRM"),
-        ("lost lock 'ha_manager_lock - cfs lock update failed - Permission denied", "is reset", "resets no node"),
-        ("successfully acquired lock 'ha_manager_lock'", "", "is the HA master now"),
-        ("successfully acquired lock 'ha_agent_pve2_lock'", "holds its HA lock", "counts as fenced"),
+        ("status change active => lost_agent_lock", "An LRM that is active", "node's CRM"),
+        ("lost lock 'ha_manager_lock - cfs lock update failed - Permission denied", "is fenced", "doesn't fence"),
+        ("successfully acquired lock 'ha_manager_lock'", "", "is now the HA master"),
+        ("successfully acquired lock 'ha_agent_pve2_lock'", "holds an HA lock", "counts as fenced"),
     ],
 )
 def test_explanation_differs_between_lrm_and_crm(text, of_the_lrm, of_the_crm):

@@ -179,10 +179,16 @@ def match_line(process: str, text: str) -> LineMatch | None:
 
 
 _CRM_EXPLANATIONS = (
-    ("status change ", "The node's CRM has another part: the master decides for all, a slave stands by."),
-    ("successfully acquired lock 'ha_manager_lock'", "This node is the HA master now: it decides where guests run."),
-    ("successfully acquired lock 'ha_agent_", "The master took a silent node's lock: that node counts as fenced now."),
-    ("lost lock '", "The HA master did not renew this lock. That alone resets no node: a lost lock of its LRM does."),
+    ("status change ", "The node's CRM changed its role. The master makes the decisions, and a slave stands by."),
+    ("successfully acquired lock 'ha_manager_lock'", "This node is now the HA master, which decides where guests run."),
+    (
+        "successfully acquired lock 'ha_agent_",
+        "The HA master took a failed node's lock, so that node counts as fenced.",
+    ),
+    (
+        "lost lock '",
+        "The HA master couldn't renew this lock. That alone doesn't fence a node, but a lost LRM lock does.",
+    ),
 )
 """The (prefix, explanation) of each message that has a different meaning in pve-ha-crm."""
 

@@ -98,7 +98,7 @@ def test_only_harmless_lines_are_called_harmless(tmp_path):
         assert ("harmless" in headlines[line]) <= line.harmless, line
     assert sum("harmless" in headline for headline in headlines.values()) > 150
     for dangerous in (
-        ("node needs to be fenced - releasing agent_lock", "it will reset itself"),
+        ("node needs to be fenced - releasing agent_lock", "will reset itself"),
         ("exit watchdog-mux with active connections", "is reset in 10 s"),
         ("client ({}) watchdog is about to expire", "the node is reset"),
         ("Unable to reload config file: {}", "would not start with it again"),
