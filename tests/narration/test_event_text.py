@@ -122,7 +122,7 @@ def test_a_recorded_node_that_left_has_no_token():
         state.apply(Event(number, 0, node, -1, body, inferred=True))
     assert (
         render_headline(state)
-        == "corosync on pve2 was shut down cleanly just now. The recording doesn't show the token at this point."
+        == "corosync on pve2 was shut down cleanly just now. The latest membership in the logs has 1 node: pve1."
     )
     assert state.nodes[A].token_deadline_ns == -1
     for seq in (17, 21):
@@ -136,7 +136,7 @@ def test_rejected_write_is_explained_during_partition():
     for nodeid, quorate in ((A, True), (B, True), (C, False)):
         state.nodes[nodeid].state, state.nodes[nodeid].quorate = "OPERATIONAL", quorate
     state.apply(story.timeline[story.add(C, ev.WriteFinished(1, -Errno.EACCES, 0))])
-    expected = "Write w1 on C fails with Permission denied (EACCES): C has no quorum: /etc/pve is read-only there."
+    expected = "The write to 100.conf on C fails: Permission denied (EACCES). C has no quorum, so /etc/pve is read-only"
     assert render_headline(state).startswith(expected)
 
 

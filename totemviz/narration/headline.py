@@ -101,6 +101,8 @@ def _describe_step(state: ClusterState, event: ev.Event, topics: Topics) -> list
         return [*ring.report_membership_phase(state, event.node, event.time_ns)]
     if isinstance(body, _STAGE_EVENTS) and topics.stages:
         return [*ring.report_token_stage(state)]
+    if topics.hosts and (guest_change := [*guests.report_guest_event(event)]):
+        return guest_change
     has_own_statement = isinstance(body, ev.NodeSilent) or getattr(body, "kind", "") in ("orf_token", "memb_join")
     return [EventOccurred(event)] if is_headline_event(event) and not has_own_statement else []
 
@@ -154,8 +156,8 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
 
 def _describe_routine(state: ClusterState, now_ns: int, topics: Topics, *, is_brief: bool) -> list[Statement]:
     """Return statements about a ring that works. With `is_brief`, leave out where the token is."""
-    if new_ring := [*ring.report_new_ring(state, now_ns)]:
-        return new_ring
+    if membership := [*ring.report_new_ring(state, now_ns), *ring.report_logged_membership(state)]:
+        return membership
     down = {nodeid for nodeid, node in state.nodes.items() if node.state == "DOWN"}
     is_moving = state.token.status in ("at", "held", "flying") and not any(
         down.intersection(node.members) for node in state.nodes.values()

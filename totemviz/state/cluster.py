@@ -102,6 +102,11 @@ class ClusterState:
         return self.visit.passed or self.visit.received
 
     @property
+    def is_from_logs(self) -> bool:
+        """Whether the state was read from logs alone, which show neither the token nor the messages."""
+        return self.run is not None and not self.is_simulated and not self.run.transport
+
+    @property
     def write_step(self) -> WriteStep | None:
         """The stage that a write reached with the latest event, or None if that event didn't advance a write."""
         step = self.write_tracker.last_step

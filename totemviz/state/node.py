@@ -166,6 +166,7 @@ class NodeSnapshot(msgspec.Struct):
         self.state, self.state_text, self.state_since_ns = "DOWN", reason, event.time_ns
         self.token_deadline_ns = -1
         self.members = ()
+        self.queue = ev.UNKNOWN
         self.ring_id = self.quorum_ring_id = self.quorate = None
         self.qdevice_vote, self.qdevice_votes = "", 0
 

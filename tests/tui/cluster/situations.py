@@ -107,6 +107,7 @@ SITUATIONS: dict[str, Callable[[], Session]] = {
     "recovery": lambda: seek(simulate(10.4, CUT), totem.StateEntered, lambda body: body.state == "RECOVERY", times=2),
     "partition": lambda: simulate(30.2, CUT, ha=True),
     "one-way-cut": lambda: simulate(5.5, do.CutLinkOneWay(at=at(5), source=1, target=3)),
+    "duplicates": lambda: simulate(4, do.SetPacketDuplication(at=at(3), percent=20.0, target=2)),
     "qdevice": lambda: simulate(9, **QDEVICE),
     "qdevice-node-offline": lambda: simulate(45, do.CutPower(at=at(10), node=2), **QDEVICE),
     "redundant-links": lambda: simulate(

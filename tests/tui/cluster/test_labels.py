@@ -30,6 +30,7 @@ from totemviz.totem.ring import Ring
 from totemviz.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY
 from totemviz.tui import cluster
 from totemviz.tui.cluster.builder import build_scene
+from totemviz.tui.cluster.corosync_labels import MAX_MESSAGE_COLUMNS
 from totemviz.tui.cluster.picture import draw_scene
 from totemviz.tui.cluster.scene import NodeScene, Receipt
 from totemviz.tui.render.context import RenderContext
@@ -115,7 +116,8 @@ CHECKS: dict[str, Callable[[Any, Actual], bool]] = {
     "recovers": lambda _, node: node.is_in(RECOVERY),
     "no_token token_timeout": is_waiting_for_token,
     "holds_token next_lap": lambda _, node: node.ring.is_rep,
-    "has_token reads_token window_full last_visit": lambda _, node: node.ring is not None,
+    "has_token reads_token last_visit": lambda _, node: node.ring is not None,
+    "window_full": lambda _, node: bool(node.ring.packer.staged or node.ring.active_send_queue()),
     "sends resends": lambda seqs, node: all(has_message(node.ring, seq) for seq in seqs),
     "passes": lambda successor, node: node.ring.successor() == successor,
     "sees_gap": lambda aru, node: node.ring.aru >= aru,
@@ -136,7 +138,8 @@ NAMES_ONLY = "cpg_idle database feed_idle fuse_idle memdb note role split stage 
 RECORDINGS_ONLY = "corosync_logged corosync_silent left lock_logged membership no_packets silent unrecorded"
 COPIED_FROM_ONE_EVENT = """
     all_durable client_failed client_file client_idle client_ok cpg_delivers cpg_queues disk_busy disk_flushed fuse_call
-    fuse_reply link_slow lock_free pmxcfs_error pmxcfs_syncing qdevice_granted qdevice_pending qdevice_unreachable
+    fuse_reply link_duplicates link_slow
+    lock_free pmxcfs_error pmxcfs_syncing qdevice_granted qdevice_pending qdevice_unreachable
     qdevice_withheld storage_writes watchdog_broken watchdog_idle
 """
 NOT_ON_A_CARD = """
@@ -146,34 +149,41 @@ NOT_ON_A_CARD = """
 """
 
 
-def find_false_labels(scene_node: NodeScene, node: Actual, seen: Counter[str]) -> Iterator[str]:
+VALID_MID_STEP = {"has_token", "passes", "pmxcfs_applies", "reads_token", "resends", "sees_gap", "sends", "window_full"}
+"""Labels that appear only in the middle of a scheduler step, and stay true until its end."""
+
+
+def find_false_labels(scene_node: NodeScene, node: Actual, seen: Counter[str], is_mid_step: bool) -> Iterator[str]:
     for label in scene_node.labels:
-        seen[label.kind] += 1
-        if label.kind in CHECK_BY_KIND and not CHECK_BY_KIND[label.kind](label.value, node):
-            yield label.wordings[0]
-    if node.ring is not None and node.ring.state is OPERATIONAL and not node.is_blocked("corosync"):
-        for seq, receipt in scene_node.messages.select(24):
+        if label.kind in CHECK_BY_KIND and (not is_mid_step or label.kind in VALID_MID_STEP):
+            seen[label.kind] += 1
+            if not CHECK_BY_KIND[label.kind](label.value, node):
+                yield label.wordings[0]
+    if not is_mid_step and node.is_in(OPERATIONAL) and not node.is_blocked("corosync"):
+        for seq, receipt in scene_node.messages.select(MAX_MESSAGE_COLUMNS):
             if has_message(node.ring, seq) != (receipt not in (Receipt.MISSING, Receipt.PENDING)):
                 yield f"message {seq} is {receipt.name}"
 
 
 def check_random_run(seed: int, end_ns: int, seen: Counter[str]) -> Iterator[str]:
-    """Look at the cards after many steps of a random run, and yield a message for each false label."""
+    """Look at the cards in and after many steps of a random run, and yield a message for each false label."""
     world, rng = make_random_world(seed, end_ns), Random(seed)
     session = Session(world.timeline)
     while world.now_ns < end_ns:
         first = len(world.timeline)
         world.step()
-        if first == len(world.timeline) or rng.random() > (0.004 if is_idle(world.timeline[-1]) else 0.04):
+        last = len(world.timeline) - 1
+        if first > last or rng.random() > (0.004 if is_idle(world.timeline[last]) else 0.03):
             continue
-        session.cursor.move_to(len(world.timeline) - 1)
-        scene, truth = build_scene(RenderContext(session, world.now_ns)), GroundTruth(world, session.cursor)
-        if rng.random() < 0.2:
-            draw_scene(scene, rng.randint(30, 200), rng.randint(8, 50))
-        for nodeid, scene_node in scene.nodes.items():
-            node = Actual(truth, nodeid, truth.host(nodeid), truth[nodeid])
-            for text in find_false_labels(scene_node, node, seen):
-                yield f"seed {seed}, event {session.cursor.position}, node {nodeid}: {text}"
+        for position in (rng.randint(first, last), last):
+            session.cursor.move_to(position)
+            scene, truth = build_scene(RenderContext(session, world.now_ns)), GroundTruth(world, session.cursor)
+            if rng.random() < 0.1:
+                draw_scene(scene, rng.randint(30, 200), rng.randint(8, 50))
+            for nodeid, scene_node in scene.nodes.items():
+                node = Actual(truth, nodeid, truth.host(nodeid), truth[nodeid])
+                for text in find_false_labels(scene_node, node, seen, is_mid_step=position < last):
+                    yield f"seed {seed}, event {position}, node {nodeid}: {text}"
 
 
 @pytest.mark.parametrize(("seed", "end_ns"), [(1, SHORT_NS), (9, SHORT_NS), (3, LONG_NS)])

@@ -12,10 +12,12 @@ import pytest
 from rich.cells import cell_len
 from syrupy.extensions.single_file import SingleFileSnapshotExtension, WriteMode
 
-from tests.tui.cluster.situations import CUT, SITUATIONS, simulate
+from tests.tui.cluster.situations import CUT, SITUATIONS, seek, simulate, start_write
 from tests.tui.synthetic import Story
 from totemviz.narration.glossary import GLOSSARY
 from totemviz.session.session import Session
+from totemviz.sim import interventions as do
+from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.cluster.builder import build_scene
@@ -92,6 +94,22 @@ def test_surviving_nodes_stay_calm_while_a_new_membership_delays_their_locks():
     assert [node.has_problem for node in nodes.values()] == [False, False, True]
 
 
+def test_restarted_corosync_does_not_inherit_the_send_queue():
+    session = seek(start_write(), totem.MessageSubmitted)
+    session.intervene(do.KillProcess(node=1))
+    session.intervene(do.StartNode(node=1))
+    assert not build_scene(RenderContext(session, session.cursor_time_ns)).nodes[1].corosync.detail
+
+
+def test_node_that_logs_show_as_isolated_is_drawn_as_isolated():
+    session = SITUATIONS["logs"]()
+    statuses = set()
+    for event in session.timeline:
+        session.cursor.move_to(event.id)
+        statuses |= {node.status.kind for node in build_scene(RenderContext(session, event.time_ns)).nodes.values()}
+    assert statuses & {"isolated", "removed"}
+
+
 def test_cards_stay_in_place_when_the_cluster_splits():
     session = simulate(4, CUT, ha=True)
     before = lay_out_cards(build_scene(RenderContext(session, session.cursor_time_ns)), *LARGE)
@@ -121,15 +139,17 @@ def test_token_and_message_glide_with_the_simulated_time():
     assert [(ring.token.progress, ring.packet.progress) for ring in rings] == [(0.2, 0.2), (0.8, 0.8)]
 
 
-@pytest.mark.parametrize("size", [(120, 36), (120, 26), SMALL], ids=str)
-def test_thirty_two_nodes_keep_the_faulty_one_visible(size):
+@pytest.mark.parametrize("size", [(120, 36), LARGE, SMALL], ids=["120x36", "120x26", "80x20"])
+def test_thirty_two_nodes_keep_the_faulty_one_visible(size, snapshot):
     story = Story(32)
     story.boot()
     story.rotate()
     story.add(19, ev.DiskFaulted("stuck"))
     session = Session(story.timeline)
     session.cursor.move_to(len(story.timeline) - 1)
-    lines = render(RenderContext(session, session.cursor_time_ns), size).splitlines()
+    picture = render(RenderContext(session, session.cursor_time_ns), size)
+    assert picture == snapshot(extension_class=TextSnapshot)
+    lines = picture.splitlines()
     assert sum("hung" in line for line in lines) >= 1
     assert any("more nodes" in line for line in lines) == (size[1] < 34)
     assert any(line.startswith("╰") for line in lines), "the ring is closed"

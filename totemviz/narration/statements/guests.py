@@ -38,6 +38,22 @@ class GuestsRecovered(Statement, frozen=True):
     downtime_ns: int
 
 
+class GuestChanged(Statement, frozen=True):
+    """A guest has just started or stopped. `change` is `started`, `arrived`, or the reason of `GuestStopped`."""
+
+    guest: str
+    node: int
+    change: str
+
+
+def report_guest_event(event: ev.Event) -> Iterator[Statement]:
+    """Yield a statement if an event starts or stops a guest."""
+    if isinstance(event.body, ev.GuestStarted):
+        yield GuestChanged(event.body.guest, event.node, "arrived" if event.body.source else "started")
+    elif isinstance(event.body, ev.GuestStopped):
+        yield GuestChanged(event.body.guest, event.node, event.body.reason)
+
+
 def report_guests_down(state: ClusterState, now_ns: int) -> Iterator[Statement]:
     """Yield one statement for each reason why guests that should be running are down."""
     if state.last_event is not None and isinstance(state.last_event.body, ev.Intervened):

@@ -198,6 +198,19 @@ class TokenLocated(TokenStatement, frozen=True):
     is_basic: bool = False
 
 
+class MembershipLogged(TokenStatement, frozen=True):
+    """The most recent membership in logs, which don't show the token."""
+
+    members: tuple[int, ...]
+
+
+def report_logged_membership(state: ClusterState) -> Iterator[Statement]:
+    """Yield the most recent membership if the state was read from logs."""
+    nodes = [node for node in state.nodes.values() if node.state == "OPERATIONAL" and node.members]
+    if state.is_from_logs and nodes:
+        yield MembershipLogged(max(nodes, key=lambda node: node.state_since_ns).members)
+
+
 class TokenCirculating(TokenStatement, frozen=True):
     """The token isn't overdue on any node."""
 

@@ -18,6 +18,7 @@ class WriteAdvanced(Statement, frozen=True):
         origin: The node on which the client runs.
         seq: The sequence number of the change's message, or -1 before it is sent.
         version: The version of memdb after the change, or -1 before it is applied.
+        change_count: The number of changes that the message carries, including those of other writes.
         age_ns: The time since the write started.
         is_journal_header: Whether an fsync covers only the header of a new SQLite journal.
     """
@@ -29,6 +30,7 @@ class WriteAdvanced(Statement, frozen=True):
     operation: str
     seq: int
     version: int
+    change_count: int
     age_ns: int
     is_rejected: bool
     is_journal_header: bool
@@ -45,6 +47,23 @@ class WriteSucceeded(Statement, frozen=True):
     is_durable: bool
 
 
+class WriteFailed(Statement, frozen=True):
+    """A client's write has just failed. `result` is a negative errno, or None if the node lost power."""
+
+    node: int
+    file: str
+    result: int | None
+    has_quorum: bool
+    is_pmxcfs_running: bool
+
+
+class WindowFull(Statement, frozen=True):
+    """Flow control keeps `count` messages in the send queue of a node that has just sent others."""
+
+    node: int
+    count: int
+
+
 class WritePending(TokenStatement, frozen=True):
     """The latest write waits in the send queue of `queued_on`. If that is 0, it is complete but not on any disk."""
 
@@ -54,14 +73,18 @@ class WritePending(TokenStatement, frozen=True):
 
 
 def report_write_step(state: ClusterState) -> Iterator[Statement]:
-    """Yield the stage that a write reached with the latest event. A failed write is left to the event's own text."""
+    """Yield the stage that a write reached with the latest event."""
     step, event = state.write_step, state.last_event
     if step is None or event is None:
         return
     write = state.writes[step.write]
-    if write.failed or not write.changes:
+    node = state.nodes[step.node]
+    if step.stage is WriteStage.FINISHED and write.failed:
+        yield WriteFailed(step.node, _get_file_name(write), write.result, node.quorate is not False, node.pmxcfs_alive)
         return
-    change, node = write.changes[step.change], state.nodes[step.node]
+    if not write.changes:
+        return
+    change = write.changes[step.change]
     age_ns = state.time_ns - write.started_ns
     if step.stage is WriteStage.FINISHED:
         not_applied = tuple(nodeid for nodeid in node.members if nodeid not in change.applied)
@@ -75,11 +98,14 @@ def report_write_step(state: ClusterState) -> Iterator[Statement]:
         operation=change.operation,
         seq=change.seq,
         version=change.version,
+        change_count=len(state.write_tracker.find_changes_in_packet(node.ring_id, change.seq)),
         age_ns=age_ns,
         is_rejected=(change.result or 0) < 0,
         is_journal_header=node.only_wal_header_written,
         is_flushed_by_kernel=isinstance(event.body, ev.DiskWrittenBack),
     )
+    if step.stage is WriteStage.SENT and node.queue > 0:
+        yield WindowFull(step.node, node.queue)
 
 
 def report_pending_write(state: ClusterState) -> Iterator[Statement]:

@@ -29,7 +29,7 @@ def change_links(
         if is_selected(source, target) and any(getattr(link, field) != value for field, value in state.items()):
             for field, value in state.items():
                 setattr(link, field, value)
-            body = ev.LinkChanged(source, target, link.cut, link.loss_percent, link.delay_ns)
+            body = ev.LinkChanged(source, target, link.cut, link.loss_percent, link.delay_ns, link.duplicate_percent)
             link.changed_by = world.record(ev.WORLD, event, body)
     world.update_reachability(event)
 

@@ -15,7 +15,7 @@ from totemviz.tui.cluster.corosync_labels import (
     label_ring,
     label_token_fields,
 )
-from totemviz.tui.cluster.host_labels import MAX_CHECKLIST_MESSAGES, HostLabels, is_from_logs
+from totemviz.tui.cluster.host_labels import MAX_CHECKLIST_MESSAGES, HostLabels
 from totemviz.tui.cluster.layers import ALL_LAYERS, HA_LAYERS, Layer
 from totemviz.tui.cluster.network_labels import NetworkLabels
 from totemviz.tui.cluster.scene import (
@@ -65,9 +65,11 @@ class _SceneBuilder:
         self._state = state = context.state
         self._now_ns = max(context.now_ns, state.time_ns)
         self._is_lesson = layers != ALL_LAYERS
-        if is_from_logs(state):
-            layers -= {Layer.MESSAGES, Layer.TOKEN, Layer.STAGES, Layer.ORDER, Layer.GUESTS}
-        elif not state.guests and not any(node.lrm_state for node in state.nodes.values()):
+        if state.is_from_logs:
+            layers -= {Layer.MESSAGES, Layer.TOKEN, Layer.STAGES, Layer.ORDER}
+        if not state.guests:
+            layers -= {Layer.GUESTS}
+        if not state.guests and not any(node.lrm_state or node.reset_is_certain for node in state.nodes.values()):
             layers -= HA_LAYERS
         if not state.is_simulated:
             layers -= {Layer.CLIENT, Layer.CHECKLIST}

@@ -19,9 +19,9 @@ from totemviz.tui.cluster.scene import NO_LABEL, Label, NodeScene, Receipt, Scen
 from totemviz.tui.palette import HUES, Blend, Paint, Tone
 
 _NOTES = {
-    Row.WATCHDOG_NOTE: ("resets the node if it runs out", "resets the node"),
+    Row.WATCHDOG_NOTE: ("resets the node if it runs out", "a reset timer"),
     Row.LOCK_NOTE: ("proves that the node is alive", "proof of life"),
-    Row.COROSYNC_NOTE: ("orders messages, tracks members", "orders messages"),
+    Row.COROSYNC_NOTE: ("orders messages, tracks members",),
 }
 _PMXCFS_ROLE = create_label("role", Tone.FAINT, "file system of /etc/pve", "/etc/pve", "")
 _COROSYNC_ROLE = create_label("role", Tone.FAINT, "cluster messaging", "messaging", "")
@@ -249,7 +249,11 @@ class _CardPainter:
         pmxcfs, disk, storage = self._node.pmxcfs, self._node.disk, self._node.storage
         has_disk = Layer.DISK in self._scene.layers
         left, right = self._split_in_two() if has_disk else (None, None)
-        self._draw_header(Row.PMXCFS, "pmxcfs", pmxcfs.state or _PMXCFS_ROLE, left)
+        # If the detail repeats the state, show it only there, because the header has less space.
+        state = (
+            pmxcfs.state._replace(wordings=("",)) if pmxcfs.state and pmxcfs.state == pmxcfs.detail else pmxcfs.state
+        )
+        self._draw_header(Row.PMXCFS, "pmxcfs", state or _PMXCFS_ROLE, left)
         self._draw_line(Row.MEMDB, pmxcfs.content, pmxcfs.state, "memdb", left)
         detail = pmxcfs.detail or (_MEMDB_ROLE if pmxcfs.content else NO_LABEL)
         self._draw_line(
@@ -265,6 +269,8 @@ class _CardPainter:
 
     def _draw_storage_stacked(self) -> None:
         (state, memdb, detail), disk = self._node.pmxcfs, self._node.disk
+        if detail == state:
+            detail = NO_LABEL
         if self._node.storage.tone is Tone.PROBLEM:
             detail = detail._replace(wordings=tuple(f"▼ {wording}" for wording in detail.wordings))
         shows_memdb = detail or Row.PMXCFS_DETAIL not in self._rows

@@ -19,14 +19,14 @@ from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus
 from totemviz.state.token import TokenVisit
 from totemviz.state.waits import STALL_NS, find_stall, measure_silence_ns, measure_token_wait_ns
 from totemviz.totem.effects import RingId
-from totemviz.tui.cluster.host_labels import is_from_logs, label_unrecorded
+from totemviz.tui.cluster.host_labels import label_unrecorded
 from totemviz.tui.cluster.layers import Layer
 from totemviz.tui.cluster.scene import NO_LABEL, Block, Label, MessageRow, Receipt, create_label, format_countdown
 from totemviz.tui.palette import Tone
 from totemviz.units import MS
 
 STAGE_NAMES = ("receive", "retransmit", "multicast", "pass")
-MAX_MESSAGE_COLUMNS = 24
+MAX_MESSAGE_COLUMNS = 32
 MAX_VOTE_DOTS = 7
 
 
@@ -171,7 +171,7 @@ class CorosyncLabels:
                 self.stop = visit.stage
                 status = create_label("has_token", Tone.TOKEN, "has the token", "has token", "token", solid=True)
                 return status, self._label_stage(visit)
-        if is_from_logs(self._state):
+        if self._state.is_from_logs:
             count = format_count(len(node.members), "member")
             wordings = [f"membership {node.ring_id} with {count}", f"{node.ring_id}: {count}", count]
             status = create_label(
@@ -216,7 +216,11 @@ class CorosyncLabels:
             return create_label("passes", Tone.TEXT, *wordings, value=visit.passed.successor)
         if visit.multicast and visit.multicast.count:
             seqs = format_seqs(visit.multicast.seqs)
-            wordings = [f"sends message {seqs} to all nodes", f"sends {seqs} to all", f"sends {seqs}"]
+            wordings = [
+                f"sends message{'s' if visit.multicast.count > 1 else ''} {seqs} to all nodes",
+                f"sends {seqs} to all",
+                f"sends {seqs}",
+            ]
             return create_label("sends", Tone.DATA, *wordings, value=tuple(visit.multicast.seqs))
         if visit.multicast and visit.multicast.queued > 0:
             return create_label("window_full", Tone.TEXT, "can't send: the window is full", "window is full")
@@ -288,11 +292,14 @@ def label_ring(state: ClusterState, ring: RingGroup, layers: Collection[Layer], 
     if ring.stalled_ns:
         return
     if ring.token is None:
-        wordings = ["logical ring (logs don't show the token)"] if is_from_logs(state) else []
+        wordings = ["logical ring (logs don't show the token)"] if state.is_from_logs else []
         yield create_label("ring", Tone.TOKEN, *wordings, "logical ring", "ring")
         return
-    if Layer.STAGES in layers and 2 * ring.token.fcc > (size := get_window_size(state)):
-        used = min(size, ring.token.fcc)
+    sent_count, visit = ring.token.fcc, state.visit
+    if visit is not None and visit.node in ring.nodeids and visit.multicast and not visit.passed:
+        sent_count += visit.multicast.count  # The node adds these to the token only in the next stage.
+    if Layer.STAGES in layers and 2 * sent_count > (size := get_window_size(state)):
+        used = min(size, sent_count)
         filled = round(8 * used / size)
         count = f"{used} of {size}"
         wordings = [f"window {'█' * filled}{'░' * (8 - filled)} {count} messages per lap", f"window {count}"]

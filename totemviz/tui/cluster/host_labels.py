@@ -39,14 +39,9 @@ _FUSE = create_label("fuse_idle", Tone.FAINT, "│ FUSE: file access", "│ FUSE
 _CPG = create_label("cpg_idle", Tone.FAINT, "│ CPG: group messaging", "│ CPG")
 
 
-def is_from_logs(state: ClusterState) -> bool:
-    """Return whether the state was read from logs alone, which show neither the token nor the messages."""
-    return state.run is not None and not state.is_simulated and not state.run.transport
-
-
 def label_unrecorded(state: ClusterState) -> Label:
     """Return the label for something that a capture or a log doesn't contain."""
-    source = "logs" if is_from_logs(state) else "capture"
+    source = "logs" if state.is_from_logs else "capture"
     return create_label("unrecorded", Tone.FAINT, f"not in the {source}", f"not in {source}", "unknown", "?")
 
 
@@ -207,7 +202,7 @@ class HostLabels:
             )
             return Block(blocked, self._label_backlog() or memdb, self._label_stall_cause(stall.is_for_disk))
         if mode := self._label_pmxcfs_mode():
-            return Block(mode, memdb)
+            return Block(mode, memdb, mode if mode.kind == "pmxcfs_read_only" else NO_LABEL)
         change = self._applied_change
         if change is None:
             return Block(NO_LABEL, memdb)
@@ -222,7 +217,7 @@ class HostLabels:
         if node.dcdb_mode == "ERROR":
             return create_label("pmxcfs_error", Tone.PROBLEM, "failed")
         if node.quorate is False and node.dcdb_mode:
-            return create_label("pmxcfs_read_only", Tone.PROBLEM, "read-only", "r/o")
+            return create_label("pmxcfs_read_only", Tone.PROBLEM, "read-only")
         if node.dcdb_mode != "SYNCED" and (node.dcdb_mode or self._state.is_simulated):
             return create_label("pmxcfs_syncing", Tone.MEMBERSHIP, "syncing" if node.corosync_alive else "no CPG")
         return NO_LABEL

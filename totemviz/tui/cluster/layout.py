@@ -32,9 +32,11 @@ class Row(Enum):
 
     QDEVICE = auto()
     TITLE = auto()
+    TITLE_GAP = auto()
     BIG_LETTER = auto()
     TURN = auto()
     GUESTS = auto()
+    GUESTS_GAP = auto()
     WATCHDOG = auto()
     WATCHDOG_NOTE = auto()
     COUNTDOWN = auto()
@@ -112,8 +114,9 @@ def _list_card_rows(scene: Scene, width: int) -> Iterator[_Candidate]:
     if not layers:
         yield from (_Candidate(Row.BIG_LETTER, 3, 5), _Candidate(Row.TURN, 0, 2), _Candidate(Row.STAGE_GAP, 2))
         return
+    yield _Candidate(Row.TITLE_GAP, 12)
     if Layer.GUESTS in layers:
-        yield _Candidate(Row.GUESTS, 1)
+        yield from (_Candidate(Row.GUESTS, 1), _Candidate(Row.GUESTS_GAP, 12))
     note_priority = 6 if scene.is_lesson else 10
     if Layer.WATCHDOG in layers:
         yield from (_Candidate(Row.WATCHDOG, 0), _Candidate(Row.COUNTDOWN, 2))
@@ -136,7 +139,9 @@ def _list_card_rows(scene: Scene, width: int) -> Iterator[_Candidate]:
             yield from (_Candidate(Row.DISK, 0), _Candidate(Row.DISK_DETAIL, 4 if has_ha else 2))
     yield from (_Candidate(Row.COROSYNC, 0), _Candidate(Row.ACTIVITY, 0))
     yield _Candidate(Row.STAGES, 1 if Layer.STAGES in layers else 3)
-    yield from (_Candidate(Row.COROSYNC_NOTE, note_priority), _Candidate(Row.STAGE_GAP, 11), _Candidate(Row.PADDING, 8))
+    yield from (_Candidate(Row.STAGE_GAP, 11), _Candidate(Row.PADDING, 8))
+    if width >= FULL_CARD_WIDTH:
+        yield _Candidate(Row.COROSYNC_NOTE, note_priority)
     yield _Candidate(Row.RECEIVED, 1 if Layer.MESSAGES in layers else 3)
     yield _Candidate(Row.QUEUE, 4)
 

@@ -29,8 +29,9 @@ class NetworkLabels:
     def __init__(self, state: ClusterState, now_ns: int, defaults: NetworkSpec, node_order: Sequence[int]) -> None:
         self._state, self._now_ns, self._defaults = state, now_ns, defaults
         self._cuts = {pair for pair, link in state.cut_links.items() if link.cut}
+        # In a recording, a link that is down doesn't prove a cut, because the other node might be offline.
         splits, self._split_cuts = [], set[tuple[int, int]]()
-        for index, neighbors in enumerate(pairwise(node_order) if self._cuts else (), 1):
+        for index, neighbors in enumerate(pairwise(node_order) if self._cuts and state.is_simulated else (), 1):
             crossing = set(product(node_order[:index], node_order[index:]))
             crossing |= {(target, source) for source, target in crossing}
             if crossing <= self._cuts:
@@ -61,7 +62,7 @@ class NetworkLabels:
             )
             if targets := tuple(sorted(members & (message.recipients if is_fresh else message.in_flight))):
                 progress = self.measure_progress(message.source, targets[0], message.sent_ns)
-                label = _label_message(message, timeline)
+                label = _label_message(state, message, timeline)
                 return PacketScene(message.source, targets, label, progress, message.send_event_ids[-1])
         return self._find_join(ring)
 
@@ -117,6 +118,10 @@ class NetworkLabels:
             percent = f"{lossy.loss_percent:g}%"
             wordings = [f"✕ {percent} packet loss", f"✕ {percent} loss", f"✕ {percent}"]
             return create_label("link_lossy", Tone.PROBLEM, *wordings, value=lossy.loss_percent), (lossy.source, nodeid)
+        if duplicating := next((link for link in links if link.duplicate_percent), None):
+            percent = f"{duplicating.duplicate_percent:g}%"
+            label = create_label("link_duplicates", Tone.PROBLEM, f"{percent} duplicated", f"{percent} twice")
+            return label, (duplicating.source, nodeid)
         if (slow := max(links, key=lambda link: link.delay_ns, default=None)) and slow.delay_ns >= SLOW_LINK_NS:
             wordings = [f"{format_duration(slow.delay_ns)} delay", format_duration(slow.delay_ns)]
             return create_label("link_slow", Tone.TEXT, *wordings, value=slow.delay_ns), (slow.source, nodeid)
@@ -130,7 +135,7 @@ class NetworkLabels:
         state = self._state
         peers = "any node" if len(sources) == len(state.nodes) - 1 > 1 else format_nodes(state, sources)
         if not state.is_simulated:
-            wordings = [f"✕ no link to {peers}", f"✕ {peers}", "✕ no link"]
+            wordings = [f"✕ no link to {peers}", "✕ no link"]
         elif all((nodeid, source) in self._cuts for source in sources):
             wordings = [f"✕ no link to {peers}", f"✕ to {peers}", "✕ cut"]
         else:
@@ -153,7 +158,8 @@ class NetworkLabels:
         for link in links:
             if pairs := {frozenset(ends) for *ends, number in down if number == link}:
                 common = frozenset.intersection(*pairs)
-                where = f" at {format_nodes(state, sorted(common))}" if common else ""
+                preposition = "at" if len(common) == 1 else "between"
+                where = f" {preposition} {format_nodes(state, sorted(common))}" if common else ""
                 wordings = [f"✕ link {link} is down{where}", f"✕ link {link} down", f"✕ link {link}"]
                 labels.append(create_label("knet_down", Tone.PROBLEM, *wordings, value=link))
             elif link in state.best_links.values():
@@ -186,11 +192,13 @@ class NetworkLabels:
         return create_label("qdevice_pending", Tone.DIM, "│ vote pending", "│ pending", "│")
 
 
-def _label_message(message: MulticastProgress, timeline: Timeline) -> Label:
+def _label_message(state: ClusterState, message: MulticastProgress, timeline: Timeline) -> Label:
     seq = message.seq
     if len(message.send_event_ids) > 1:
         tone = Tone.MEMBERSHIP if message.recovery_seq else Tone.DATA
         return create_label("packet", tone, f"{seq} again", str(seq), value=seq)
+    if len(changes := state.write_tracker.find_changes_in_packet(message.ring_id, seq)) > 1:
+        return create_label("packet", Tone.DATA, f"{seq}: {len(changes)} changes", str(seq), value=seq)
     sent = timeline[message.send_event_ids[0]].body
     name = extract_file_path(sent.data).rpartition("/")[2] if isinstance(sent, ev.DatagramSent) else ""
     return create_label("packet", Tone.DATA, f"{seq}: {name}" if name else f"message {seq}", str(seq), value=seq)
