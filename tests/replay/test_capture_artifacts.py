@@ -15,6 +15,7 @@ import pytest
 
 from tests.replay.capture_files import Frame, read_frames, write_frames
 from tests.replay.recordings import COLDBOOT, DATA, KNET
+from totemviz.fileio.streams import InputWarning
 from totemviz.replay.loader import CaptureSummary, Recording, load_recording
 from totemviz.totem.effects import TokenIgnored
 from totemviz.totem.wire import Join
@@ -108,8 +109,8 @@ def test_nothing_is_inferred_from_truncated_frames(tmp_path: Path) -> None:
     assert [entry for entry in summary.memberships if len(entry.members) < 3] == []
     truncated = sum(len(frame) > 96 for _, frame in frames)
     assert summary.warnings == [
-        f"{path}: {truncated} of {len(frames)} frames are cut at 96 bytes: what they said is unknown, and"
-        " nothing is concluded from their absence; capture with tcpdump -s 0"
+        f"{path}: {truncated} of {len(frames)} frames were truncated at 96 bytes, so they were skipped."
+        " Capture again with tcpdump -s 0."
     ]
 
 
@@ -130,7 +131,7 @@ def test_out_of_order_frames_are_sorted_with_a_warning(tmp_path: Path) -> None:
     mixed = load_recording([write_frames(tmp_path / "a", frames[len(frames) // 2 :] + frames[: len(frames) // 2])])
     assert normalize_summary(mixed.summary) == normalize_summary(load_recording([COLDBOOT[0]]).summary)
     if frames[-1][0] - frames[0][0] > 1:
-        assert "the time goes back by" in mixed.summary.warnings[0]
+        assert "The time goes back by" in mixed.summary.warnings[0]
 
 
 @pytest.mark.parametrize("name", ["-", "/dev/stdin"])
@@ -162,16 +163,17 @@ def test_truncated_timeline_file_keeps_its_complete_lines(tmp_path: Path) -> Non
     uncompressed.write_bytes(intact[:-20])
     compressed.write_bytes(gzip.compress(intact)[:-2000])
     for path in (uncompressed, compressed):
-        warnings: list[str] = []
+        warnings: list[InputWarning] = []
         loaded = Timeline.load(path, warnings)
         assert list(loaded) == list(timeline)[: len(loaded)]
         assert len(loaded) > 100
-        assert warnings == [
-            f"{path}: the file is cut in line {len(loaded) + 1}; the {len(loaded)} events before it are read"
+        assert [*map(str, warnings)] == [
+            f"{path}: The file is truncated at line {len(loaded) + 1}, so only the first {len(loaded)} events"
+            " were read."
         ]
     lines = intact.splitlines(keepends=True)
     uncompressed.write_bytes(b"".join([*lines[:5], lines[5][:-9], b"\n", *lines[6:]]))
-    with pytest.raises(TimelineError, match=r"run.jsonl:6: not an event"):
+    with pytest.raises(TimelineError, match=r"run.jsonl:6: This line isn't a valid event"):
         Timeline.load(uncompressed)
 
 

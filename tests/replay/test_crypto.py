@@ -84,13 +84,13 @@ def test_every_compression_model_is_decompressed(model: int) -> None:
     }[model](data)
     assert len(compressed) < len(data)
     assert knet.decompress(compressed, model) == data
-    with pytest.raises(knet.KnetError, match=r"compressed by knet \(model \d\), and damaged"):
+    with pytest.raises(knet.KnetError, match=r"damaged compressed data \(knet compression model \d\)"):
         knet.decompress(b"\xff" * 40, model)
 
 
 def test_decompressed_size_is_limited() -> None:
     assert len(knet.decompress(zlib.compress(bytes(10**7)), 1)) == knet.MAX_MESSAGE_SIZE
-    with pytest.raises(knet.KnetError, match="unknown model"):
+    with pytest.raises(knet.KnetError, match="unknown knet compression model"):
         knet.decompress(b"", 9)
 
 
@@ -150,14 +150,14 @@ def test_signed_but_unencrypted_capture_needs_no_key(tmp_path: Path) -> None:
 
 def test_missing_or_wrong_key_is_reported(tmp_path: Path) -> None:
     path = write_encrypted_capture(tmp_path / "a")
-    with pytest.raises(UserError, match="encrypted; give a copy of the cluster's key"):
+    with pytest.raises(UserError, match="The traffic is encrypted"):
         load_recording([path])
-    with pytest.raises(UserError, match="the key does not fit: it opens no datagram"):
+    with pytest.raises(UserError, match="The key doesn't decrypt any packet"):
         load_recording([path], keys=Keyring([b"x" * 128]))
     other = bytes(reversed(KEY))
     path = write_encrypted_capture(tmp_path / "b", keys=(KEY, KEY, KEY, other))
     (warning,) = load_recording([path], keys=Keyring([KEY])).summary.warnings
-    assert "encrypted with another key; give each key with --authkey" in warning
+    assert "pass each one with --authkey" in warning
     assert encode_events(load_recording([path], keys=Keyring([KEY, other]))) == encode_events(load_recording([KNET]))
 
 
@@ -165,7 +165,7 @@ def test_invalid_key_file_is_rejected(tmp_path: Path) -> None:
     path = tmp_path / "authkey.pub"
     for content in (b"-----BEGIN PUBLIC KEY-----" * 20, b"", KEY[:-1]):
         path.write_bytes(content)
-        with pytest.raises(UserError, match="not corosync's key; copy /etc/corosync/authkey"):
+        with pytest.raises(UserError, match="isn't a corosync key"):
             Keyring.load([path])
 
 
@@ -210,5 +210,5 @@ def test_encrypted_lab_recordings_load_only_with_their_key(name: str) -> None:
     summary = load_recording(captures, keys=Keyring.load([folder / "authkey"])).summary
     assert (summary.undecoded, summary.warnings) == ([], [])
     assert summary.memberships[-1].members == (1, 2, 3)
-    with pytest.raises(UserError, match="encrypted; give a copy of the cluster's key"):
+    with pytest.raises(UserError, match="The traffic is encrypted"):
         load_recording(captures)

@@ -222,7 +222,8 @@ def test_clock_skew_between_captures_is_corrected(wrong: int, ahead_s: tuple[flo
     reported_offsets = [ahead for ahead in sorted({*ahead_s}, key=ahead_s.index) if abs(ahead) > 0.1]
     assert len(skewed.summary.warnings) == len(reported_offsets)
     for warning, ahead in zip(skewed.summary.warnings, reported_offsets, strict=True):
-        assert f"{abs(ahead):.1f} s {'ahead of' if ahead > 0 else 'behind'} that of coldboot-pve1" in warning
+        assert f"{abs(ahead):.1f} s {'ahead of' if ahead > 0 else 'behind'} the second" in warning
+        assert "coldboot-pve1" in warning.partition(", ")[2]
 
 
 def test_clock_set_back_during_capture_keeps_frame_order(tmp_path: Path) -> None:
@@ -231,7 +232,7 @@ def test_clock_set_back_during_capture_keeps_frame_order(tmp_path: Path) -> None
     set_back = [(time_s - 3 * (number >= half), frame) for number, (time_s, frame) in enumerate(frames)]
     skewed, reference = load_recording([write_frames(tmp_path / "back", set_back)]), load_recording([KNET])
     assert list_memberships(skewed, 2) == list_memberships(reference, 2)
-    assert "the clock was set" in skewed.summary.warnings[0]
+    assert "The clock was probably set" in skewed.summary.warnings[0]
 
 
 def test_knet_capture_gives_its_memberships() -> None:
@@ -501,15 +502,15 @@ def test_traffic_on_other_ports_is_ignored(tmp_path: Path) -> None:
     capture.send(3, 2, [1], HoldCancel(2, 0, RING))
     summary = capture.load().summary
     assert (sum(summary.messages.values()), summary.frames - summary.decoded) == (3, 1)
-    assert summary.warnings[0].startswith(f"1 datagram not understood, the first: {tmp_path / 'a'}: frame 4: ")
+    assert summary.warnings[0].startswith(f"{tmp_path / 'a'}: 1 packet couldn't be decoded, starting with frame 4: ")
 
 
 @pytest.mark.parametrize(
     ("port", "payload", "words"),
     [
-        (5405, bytes(range(200, 256)) * 2, "encrypted; give "),
-        (53, bytes(range(200, 256)) * 2, "no totemsrp message in it"),
-        (5405, b"\x01\x81\x00\x01" + bytes(22), "nothing but knet's own pings"),
+        (5405, bytes(range(200, 256)) * 2, "The traffic is encrypted"),
+        (53, bytes(range(200, 256)) * 2, "The capture contains no corosync traffic"),
+        (5405, b"\x01\x81\x00\x01" + bytes(22), "The capture contains only knet pings"),
     ],
 )
 def test_capture_without_cluster_messages_is_rejected(tmp_path: Path, port: int, payload: bytes, words: str) -> None:
@@ -519,13 +520,13 @@ def test_capture_without_cluster_messages_is_rejected(tmp_path: Path, port: int,
         capture.load()
     assert str(caught.value).startswith(f"{tmp_path / 'a'}: {words}")
     assert "\n" not in str(caught.value)
-    with pytest.raises(CaptureError, match="no capture given"):
+    with pytest.raises(CaptureError, match="No capture was given"):
         load_recording([])
 
 
 def test_capture_with_short_snapshot_length_is_rejected(tmp_path: Path) -> None:
     path = write_frames(tmp_path / "a", [(1, build_udp_packet(1, 2, make_token(1, 1).encode())[:40])], link_type=101)
-    with pytest.raises(CaptureError, match="all that is of interest is cut at 40 bytes"):
+    with pytest.raises(CaptureError, match="The packets are truncated at 40 bytes"):
         load_recording([path])
 
 
@@ -552,7 +553,7 @@ def test_knet_fragments_are_reassembled(tmp_path: Path) -> None:
     recording = capture.load()
     assert recording.summary.messages["mcast"] == 1
     assert recording.summary.frames - recording.summary.decoded == 2
-    assert "frame 5: compressed by knet (model 3), and damaged" in recording.summary.warnings[0]
+    assert "frame 5: damaged compressed data (knet compression model 3)" in recording.summary.warnings[0]
 
 
 def test_two_node_capture_infers_both_nodes(tmp_path: Path) -> None:

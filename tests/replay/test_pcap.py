@@ -139,7 +139,7 @@ def test_truncation_inside_a_record_gives_a_warning(tmp_path: Path) -> None:
                 assert not capture.warnings
             else:
                 (warning,) = capture.warnings
-                assert warning.startswith(f"{path}: the file is cut after frame {complete}; ")
+                assert str(warning).startswith(f"{path}: The file is truncated or damaged after frame {complete}, ")
 
 
 def test_invalid_length_or_truncated_gzip_stops_with_a_warning(tmp_path: Path) -> None:
@@ -148,13 +148,13 @@ def test_invalid_length_or_truncated_gzip_stops_with_a_warning(tmp_path: Path) -
     )
     intact = path.read_bytes()
     for content, message in (
-        (intact + b"\xff" * 40, "impossible length 4294967295 after frame 300"),
-        (gzip.compress(intact)[:-200], "the file is damaged after frame"),
+        (intact + b"\xff" * 40, "(invalid length 4294967295) after frame 300"),
+        (gzip.compress(intact)[:-200], "The file is damaged after frame"),
     ):
         path.write_bytes(content)
         capture = Capture(path)
         assert list(capture.iter_datagrams())
-        assert message in capture.warnings[0]
+        assert message in capture.warnings[0].message
 
 
 def test_error_names_the_actual_file_type(tmp_path: Path) -> None:
@@ -162,12 +162,12 @@ def test_error_names_the_actual_file_type(tmp_path: Path) -> None:
     for content, message in (
         (b"Nov 22 21:51:51 pve1 corosync notice\n", "text; totemviz explain"),
         (lzma.compress(b"\x7fELF\x02\x01"), "a program; "),
-        (b"\x1f\x8b\xff\xff\xff", "packed, and damaged from its beginning; copy it again"),
+        (b"\x1f\x8b\xff\xff\xff", "The compressed data is damaged"),
     ):
         path.write_bytes(content)
         with pytest.raises(CaptureError, match=f"^{path}: {message}"):
             read_payloads(path)
-    with pytest.raises(CaptureError, match="No such file or directory; check the path"):
+    with pytest.raises(CaptureError, match=r"No such file or directory\. Check the path"):
         read_payloads(tmp_path / "missing.pcap")
 
 

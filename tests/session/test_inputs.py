@@ -128,7 +128,7 @@ def test_pipe_is_read_once_and_archive_size_is_limited(tmp_path, monkeypatch):
     with zipfile.ZipFile(tmp_path / "bomb", "w", zipfile.ZIP_DEFLATED) as archive:
         archive.writestr("zeros", bytes(3 << 20))
     monkeypatch.setattr("totemviz.session.inputs.MAX_EXTRACTED_BYTES", 2 << 20)
-    assert "there is too much in it" in run_totemviz("bomb", cwd=tmp_path).stderr
+    assert "The archive is too large" in run_totemviz("bomb", cwd=tmp_path).stderr
 
 
 def test_notes_next_to_logs_are_ignored(tmp_path):

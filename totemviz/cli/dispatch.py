@@ -59,15 +59,15 @@ def open_inputs(names: Iterable[str], conf: str | None = None, authkeys: Iterabl
 
 
 @contextmanager
-def show_read_progress(inputs: Inputs) -> Iterator[None]:
+def show_read_progress(inputs: Inputs, *, print_warnings: bool = True) -> Iterator[None]:
     """Show a progress bar while the block reads the logs and captures, and then print any warnings about them."""
     sources = inputs.sources[FileType.CAPTURE] + inputs.sources[FileType.LOG]
     with progress_bar(sum(source.size for source in sources), "Reading") as bar:
         for source in sources:
             source.progress = bar.update
         yield
-    for warning in inputs.warnings:
-        warn(warning)
+    for warning in inputs.warnings if print_warnings else ():
+        warn(f"Warning: {warning}")
 
 
 def is_stdin_redirected() -> bool:

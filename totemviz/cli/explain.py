@@ -61,6 +61,7 @@ def explain(
     The --json output has these fields:
       verdict     quiet, worth_a_look, something_broke, or cannot_tell
       headline    The verdict as a sentence.
+      warnings    Problems with the input, such as damaged or missing data.
       findings    The findings in chronological order. Each one has the fields
                   kind, nodes, at (an ISO 8601 time), and text. If the log has
                   no year, the year is taken from the date of the file.
@@ -73,31 +74,40 @@ def explain(
     from totemviz.diagnosis.anonymize import Anonymizer
 
     files = select_input_files(files, example)
-    if not files and sys.stdin.isatty():
-        raise UserError(f"No input was given. Pass a log file, or run: {JOURNALCTL_COMMAND} | totemviz explain")
-    with _report_errors_as_unknown() if check else nullcontext():
+    with _report_errors_as_unknown(anonymous=anonymous) if check else nullcontext():
+        if not files and sys.stdin.isatty():
+            raise UserError(f"No input was given. Pass a log file, or run: {JOURNALCTL_COMMAND} | totemviz explain")
         inputs = open_inputs(files or ("-",), conf, authkeys)
         if inputs.primary_type is FileType.CONF:
-            return print_lint_report(inputs.build_report(), output_format, anonymous=anonymous)
-        with show_read_progress(inputs):
+            exit_code = print_lint_report(inputs.build_report(), output_format, anonymous=anonymous)
+            return EXIT_UNKNOWN if check and inputs.is_damaged else exit_code
+        with show_read_progress(inputs, print_warnings=False):
             report = inputs.build_report()
             exit_code = int(inputs.diagnosis.health) if check else 0
-    if check and output_format != "json":
-        headline = report.headline.replace("|", "/")  # In plugin output, "|" starts the performance data.
-        status_line = f"{CHECK_STATUS_NAMES[exit_code]}: {headline}"
-        print_line(Anonymizer(report.pseudonyms)(status_line) if anonymous else status_line)
-    else:
-        print_report(report, output_format, anonymous=anonymous)
+        if check and output_format != "json":
+            text = " ".join([report.headline, *(f"Warning: {warning}" for warning in report.warnings)])
+            _print_status(exit_code, Anonymizer(report.pseudonyms)(text) if anonymous else text)
+        else:
+            print_report(report, output_format, anonymous=anonymous)
     return exit_code
 
 
+def _print_status(exit_code: int, text: str) -> None:
+    """Print the status line of a monitoring plugin, in which "|" would start the performance data."""
+    print_line(f"{CHECK_STATUS_NAMES[exit_code]}: {text.replace('|', '/')}")
+
+
 @contextmanager
-def _report_errors_as_unknown() -> Iterator[None]:
-    """Turn invalid input into the monitoring status UNKNOWN, because the usual exit code 2 would mean CRITICAL."""
+def _report_errors_as_unknown(*, anonymous: bool) -> Iterator[None]:
+    """Turn any error into the monitoring status UNKNOWN, because exit codes 1 and 2 would describe the cluster."""
     try:
         yield
-    except (UserError, OSError) as error:
-        print_line(
-            f"{CHECK_STATUS_NAMES[EXIT_UNKNOWN]}: {format_os_error(error) if isinstance(error, OSError) else error}"
-        )
+    except Exception as error:
+        if not isinstance(error, UserError | OSError):
+            text = f"Internal error ({type(error).__name__}). To see the details, run the command without --check."
+        elif anonymous:  # The message names files, and can quote them.
+            text = "The input can't be read. To see why, run the command without --check."
+        else:
+            text = format_os_error(error) if isinstance(error, OSError) else str(error)
+        _print_status(EXIT_UNKNOWN, text)
         raise SystemExit(EXIT_UNKNOWN) from None

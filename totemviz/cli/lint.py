@@ -25,7 +25,7 @@ def lint(file: str, output_format: str | None, anonymous: bool) -> int:
     The report shows whether corosync accepts the file, which node failures the cluster tolerates, the effective
     timeouts, and what to change. To test fault tolerance, totemviz simulates the cluster and isolates its nodes.
 
-    If corosync would reject the file, the exit code is 2.
+    If corosync would reject the file, or if the file is damaged, the exit code is 2.
     """
     from totemviz.diagnosis.inputs import build_conf_report
     from totemviz.fileio.streams import InputSource
@@ -37,6 +37,7 @@ def lint(file: str, output_format: str | None, anonymous: bool) -> int:
 
 
 def print_lint_report(report: Report, output_format: str | None, *, anonymous: bool) -> int:
-    """Print the report on a corosync.conf, and return the exit code, which is 2 if corosync would reject the file."""
+    """Print the report on a corosync.conf, and return the exit code, which is 2 if the file is invalid."""
     print_report(report, output_format, anonymous=anonymous)
-    return EXIT_BAD_INPUT if any(finding["kind"] == "refused" for finding in report.json_fields["findings"]) else 0
+    is_rejected = any(finding["kind"] == "refused" for finding in report.json_fields["findings"])
+    return EXIT_BAD_INPUT if is_rejected or report.warnings else 0

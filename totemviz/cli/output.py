@@ -113,7 +113,8 @@ def print_report(report: Report, output_format: str | None, *, anonymous: bool) 
         width = min(DEFAULT_WIDTH, columns)
         lines = list(render_typed_lines(report, width))
         if len(lines) >= rows:
-            first_item = [replace(section, items=section.items[:1], table=()) for section in report.iter_sections()][:1]
+            sections = replace(report, warnings=()).iter_sections()
+            first_item = [replace(section, items=section.items[:1], table=()) for section in sections][:1]
             lines += [(LineType.TITLE, ""), (LineType.TITLE, "Summary")]
             lines += render_typed_lines(replace(report, sections=tuple(first_item)), width)
         _print_colored(((line_type, mask(line)) for line_type, line in lines), map(mask, report.pseudonyms))

@@ -7,13 +7,15 @@ from collections.abc import Iterator
 from functools import cached_property
 from typing import NoReturn
 
+from msgspec.structs import replace
+
 from totemviz.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently
 from totemviz.diagnosis.incident import Diagnosis, diagnose
 from totemviz.diagnosis.incident.report import build_incident_report
 from totemviz.diagnosis.report import Report, render_text
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import SUPPORTED_TYPES, FileType, check_conf_file_type
-from totemviz.fileio.streams import MAX_SMALL_FILE_BYTES, InputSource
+from totemviz.fileio.streams import MAX_SMALL_FILE_BYTES, InputSource, InputWarning
 from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.loader import Recording, load_recording
 from totemviz.replay.logs import LogError, MergedLogs, read_logs
@@ -30,7 +32,8 @@ def build_conf_report(source: InputSource) -> Report:
     """Return the lint report for a corosync.conf. Raise `UserError` if the source is something else."""
     from totemviz.diagnosis.lint.report import build_lint_report  # noqa: PLC0415 - imports the simulator, which most inputs don't need
 
-    return build_lint_report(*parse_leniently(_read_conf_text(source), source.name))
+    report = build_lint_report(*parse_leniently(_read_conf_text(source), source.name))
+    return replace(report, warnings=tuple(map(str, source.warnings)))
 
 
 def _read_conf_text(source: InputSource) -> str:
@@ -40,7 +43,7 @@ def _read_conf_text(source: InputSource) -> str:
 
 def _read_text(source: InputSource, errors: str = "replace") -> str:
     with source:
-        return source.file.read(MAX_SMALL_FILE_BYTES).decode("utf-8", errors)
+        return source.peek(MAX_SMALL_FILE_BYTES).decode("utf-8", errors)
 
 
 class DiagnosisInputs:
@@ -61,6 +64,17 @@ class DiagnosisInputs:
     def primary_type(self) -> FileType:
         """The file type that determines what is shown. The other inputs add detail."""
         return next(kind for kind in SUPPORTED_TYPES if self.sources[kind])
+
+    @property
+    def warnings(self) -> list[InputWarning]:
+        """The problems that were found in the inputs that have been read so far."""
+        warnings = [warning for sources in self.sources.values() for source in sources for warning in source.warnings]
+        return [*dict.fromkeys(warnings + (self.recording.warnings if "recording" in vars(self) else []))]
+
+    @property
+    def is_damaged(self) -> bool:
+        """Whether data is missing or corrupt in the inputs that have been read so far."""
+        return any(warning.is_damage for warning in self.warnings)
 
     def _raise_unsupported(self) -> NoReturn:
         raise UserError(self.primary_type.format_mismatch(self.sources[self.primary_type][0].name))
@@ -136,7 +150,7 @@ class DiagnosisInputs:
             logs.entries = sorted((*logs.entries, *capture_entries), key=lambda entry: entry.time_ns)
             history = combine_evidence(logs, statuses, self.conf, written_s)
         history.is_excerpt = self.prose.count(" ") >= MIN_POST_WORDS
-        diagnosis = diagnose(history)
+        diagnosis = diagnose(history, is_damaged=self.is_damaged)
         diagnosis.conf_errors = tuple(
             f"corosync does not start with this corosync.conf: {fault}." for fault in self.conf_errors
         )
@@ -159,14 +173,16 @@ class DiagnosisInputs:
 
     def build_report(self) -> Report:
         """Return the lint report for a corosync.conf, or the incident report for other inputs."""
-        if self.primary_type is FileType.CONF:
-            return build_conf_report(self.sources[FileType.CONF][0])
         try:
-            return build_incident_report(self.diagnosis)
+            is_conf = self.primary_type is FileType.CONF
+            report = (
+                build_conf_report(self.sources[FileType.CONF][0]) if is_conf else build_incident_report(self.diagnosis)
+            )
         except LogError:
-            if self.sources[FileType.CONF]:  # The other file isn't a log, so report on the configuration.
-                return build_conf_report(self.sources[FileType.CONF][0])
-            raise
+            if not self.sources[FileType.CONF]:
+                raise
+            report = build_conf_report(self.sources[FileType.CONF][0])  # The other file isn't a log.
+        return replace(report, warnings=tuple(map(str, self.warnings)))
 
     def format_report(self, width: int) -> Iterator[str]:
         """Return the report as lines of text that are wrapped to `width` columns."""

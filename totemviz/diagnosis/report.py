@@ -58,6 +58,7 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
         json_fields: Extra fields for `--json`.
         pseudonyms: Maps each real name to its replacement under `--anonymous`.
         short_sections: An abridged report for `--markdown`. If empty, `sections` is used.
+        warnings: Problems with the input, such as damage. Every output format shows them next to the headline.
     """
 
     headline: str
@@ -65,16 +66,17 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     json_fields: Mapping[str, Any]
     pseudonyms: Mapping[str, str]
     short_sections: tuple[ReportSection, ...] = ()
+    warnings: tuple[str, ...] = ()
 
     def get_texts(self, key: str) -> list[str]:
         """Return the text of each item in the sections that have the given JSON key."""
         return [item.text for section in self.sections if section.key == key for item in section.items]
 
     def iter_sections(self, *, short: bool = False) -> Iterator[ReportSection]:
-        """Iterate over the sections that aren't empty. With `short`, prefer the abridged report."""
-        return (
-            section for section in (short and self.short_sections) or self.sections if section.items or section.table
-        )
+        """Iterate over the sections that aren't empty, warnings first. With `short`, prefer the abridged report."""
+        warnings = ReportSection("", tuple(ReportItem(f"Warning: {text}") for text in self.warnings))
+        sections = (warnings, *((short and self.short_sections) or self.sections))
+        return (section for section in sections if section.items or section.table)
 
 
 def make_bullet_section(title: str, texts: Iterable[str], key: str = "") -> ReportSection:
@@ -150,7 +152,7 @@ def _render_code_block(lines: Iterable[str], indent: str) -> Iterator[str]:
 def render_json(report: Report) -> dict[str, Any]:
     """Return a report as a JSON-compatible dict. Each command's help describes the fields."""
     texts = {section.key: report.get_texts(section.key) for section in report.sections if section.key}
-    return {"headline": report.headline, **report.json_fields, **texts}
+    return {"headline": report.headline, "warnings": report.warnings, **report.json_fields, **texts}
 
 
 def make_json_finding(kind: str, nodes: Iterable[str], at: str, text: str) -> dict[str, Any]:

@@ -11,7 +11,7 @@ from contextlib import suppress
 from functools import cached_property, partial
 from importlib import import_module
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import TEXT_TYPES, detect_file_type
@@ -52,7 +52,7 @@ def read_small_text(path: Path | str, errors: str = "strict") -> str:
     try:
         return io.TextIOWrapper(io.BytesIO(content), encoding="utf-8", errors=errors).read()
     except UnicodeDecodeError:
-        raise UserError(f"{path}: not in UTF-8; save it so") from None
+        raise UserError(f"{path}: The file isn't valid UTF-8. Save it with UTF-8 encoding.") from None
 
 
 def is_inline_text(argument: str) -> bool:
@@ -63,8 +63,49 @@ def is_inline_text(argument: str) -> bool:
     return (len(argument.split()) > 1 or argument.endswith("\n")) and not os.path.exists(argument)
 
 
+class InputWarning(NamedTuple):
+    """A problem with an input that doesn't prevent its use.
+
+    Attributes:
+        file: The name of the input.
+        message: Sentences that state the problem and the fix. They must not quote the input, because `--anonymous`
+            prints them unchanged.
+        is_damage: Whether data is missing or corrupt, so that the input can't prove that nothing failed.
+    """
+
+    file: str
+    message: str
+    is_damage: bool = True
+
+    def __str__(self) -> str:
+        return f"{self.file}: {self.message}"
+
+
 class DecompressionError(Exception):
     """Compressed data is truncated or corrupt. All data before the damage has already been returned."""
+
+
+class _ZstdReader:
+    """A Zstandard decompressor that reports truncated input, which the library's stream reader doesn't."""
+
+    _CHUNK_BYTES = 1024  # A chunk can expand 30,000 times.
+
+    def __init__(self, compressed: io.BufferedReader[Any], decompressor: Any) -> None:
+        self._compressed, self._decompressor = compressed, decompressor
+        self._frame, self._output = decompressor.decompressobj(), io.BytesIO()
+
+    def read1(self, size: int) -> bytes:
+        """Return up to `size` decompressed bytes, or raise `EOFError` if the input ends inside a frame."""
+        while not (data := self._output.read(size)):
+            chunk = (self._frame.eof and self._frame.unused_data) or self._compressed.read1(self._CHUNK_BYTES)
+            if self._frame.eof:
+                if not chunk:
+                    break
+                self._frame = self._decompressor.decompressobj()
+            elif not chunk:
+                raise EOFError("the compressed data is truncated")
+            self._output = io.BytesIO(self._frame.decompress(chunk))
+        return data
 
 
 class _DecompressingReader(io.RawIOBase):
@@ -75,10 +116,9 @@ class _DecompressingReader(io.RawIOBase):
 
     def __init__(self, compressed: io.BufferedReader[Any], codec: str) -> None:
         module = import_module(codec)  # Imported lazily, because few inputs are compressed.
-        if codec == "zstandard":
-            self._file = module.ZstdDecompressor().stream_reader(compressed, read_across_frames=True)
-        else:
-            self._file = module.open(compressed)
+        self._file = (
+            _ZstdReader(compressed, module.ZstdDecompressor()) if codec == "zstandard" else module.open(compressed)
+        )
 
     def readable(self) -> bool:
         return True
@@ -125,6 +165,7 @@ class InputSource:
         size: The size in bytes before decompression, or 0 for a pipe.
         progress: A callback that `report_progress` calls with the number of newly read bytes.
         reported_bytes: The total number of bytes that were reported to `progress`.
+        warnings: The damage that was found while this input was read as text or unpacked.
     """
 
     progress: Callable[[int], object] = int
@@ -139,6 +180,7 @@ class InputSource:
             self.mtime_s = mtime_s or status.st_mtime
         self._raw: io.FileIO | io.BytesIO | None = None
         self.reported_bytes = 0
+        self.warnings: list[InputWarning] = []
 
     @classmethod
     def coerce(cls, source: Path | str | InputSource) -> InputSource:
@@ -181,19 +223,27 @@ class InputSource:
         """Return the first `size` bytes of the content without consuming them.
 
         On a pipe, this blocks until enough data arrives. The result is shorter if the input ends or its compressed data
-        is damaged.
+        is damaged, which adds a warning.
         """
         chunks, remaining = [], size
-        with suppress(DecompressionError):
+        try:
             while remaining > 0 and (chunk := self.file.read1(min(remaining, 1 << 20))):
                 chunks.append(chunk)
                 remaining -= len(chunk)
+        except DecompressionError:
+            self.record_decompression_error()
         start = b"".join(chunks)
         if self._can_reopen:
             self.close()
         else:
             self.file = io.BufferedReader(_PrefixedReader(start, self.file), 1 << 16)
         return start
+
+    def record_decompression_error(self) -> None:
+        """Add a warning that the compressed data is damaged, unless there already is one."""
+        message = "The compressed data is truncated or damaged, so part of the file is missing. Copy the file again."
+        if (warning := InputWarning(self.name, message)) not in self.warnings:
+            self.warnings.append(warning)
 
     def iter_lines(self) -> Iterator[bytes]:
         """Yield the lines of the content, splitting any line that is longer than 128 MiB.

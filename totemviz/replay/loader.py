@@ -24,13 +24,13 @@ import msgspec
 
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.export.summary import Membership, collect_memberships
-from totemviz.fileio.streams import STDIN, InputSource
-from totemviz.narration.formatting import format_count
+from totemviz.fileio.streams import STDIN, InputSource, InputWarning
+from totemviz.narration.formatting import format_count, format_time_of_day
 from totemviz.replay.capture.clock_sync import synchronize_clocks
 from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.capture.pcap import Capture, CapturedDatagram, CaptureError, merge_captures
 from totemviz.replay.inference.event_builder import EventBuilder
-from totemviz.replay.inference.flows import Traffic
+from totemviz.replay.inference.flows import LINK_PORTS, Traffic
 from totemviz.replay.inference.node_identity import NodeIdentities
 from totemviz.replay.inference.pending_events import PendingEvents
 from totemviz.totem import wire
@@ -38,12 +38,13 @@ from totemviz.totem.config import TotemConfig, Transport
 from totemviz.trace.events import (
     UNKNOWN,
     WORLD,
+    CaptureGap,
     Event,
     NodeInfo,
     RunStarted,
 )
 from totemviz.trace.timeline import CompressedTimeline, Timeline
-from totemviz.units import MS
+from totemviz.units import MS, SECOND
 
 _BATCH_SIZE = 1024
 
@@ -72,12 +73,14 @@ class CaptureSummary(msgspec.Struct, frozen=True):
 class Recording(msgspec.Struct, frozen=True):
     """A capture that has been converted to a timeline.
 
-    `notable_events` holds the first event and the events that the daemons would have logged.
+    `notable_events` holds the first event and the events that the daemons would have logged. `warnings` lists
+    the damage, gaps, and clock problems.
     """
 
     timeline: Timeline
     summary: CaptureSummary
     notable_events: list[Event]
+    warnings: list[InputWarning]
 
 
 def load_recording(
@@ -95,7 +98,7 @@ def load_recording(
         CaptureError: A file isn't a capture, or the files contain no cluster traffic.
     """
     if not paths:
-        raise CaptureError("no capture given; name one or more files written by tcpdump -w")
+        raise CaptureError("No capture was given. Pass one or more files that tcpdump -w wrote.")
     loader = CaptureLoader(paths, keys, conf)
     loader.synchronize_clocks()
     while loader.read_batch():
@@ -120,7 +123,7 @@ class CaptureLoader:
         self._traffic = Traffic(keys)
         self._conf = conf
         self._builder: EventBuilder | None = None
-        self._clock_warnings: list[str] = []
+        self._clock_warnings: list[InputWarning] = []
         self._unread_datagrams = self.iter_datagrams()
 
     def synchronize_clocks(self) -> None:
@@ -211,25 +214,51 @@ class CaptureLoader:
         self.build_events()
         assert self._builder is not None
         notable_events = self._builder.pending.notable_events
-        return Recording(self.timeline, self._summarize(collect_memberships(notable_events)), notable_events)
+        warnings = [*self._clock_warnings, *self._iter_damage_warnings(), *self._iter_gap_warnings(notable_events)]
+        summary = self._summarize(collect_memberships(notable_events), warnings)
+        return Recording(self.timeline, summary, notable_events, warnings)
 
-    def _summarize(self, rings: tuple[Membership, ...]) -> CaptureSummary:
-        """Compute the statistics of the capture, with warnings about missing data."""
-        ports, kinds = self._traffic.cluster_ports, self._traffic.type_counts
-        warnings, truncated_total = [*self._clock_warnings], 0
+    @property
+    def _file_names(self) -> str:
+        return ", ".join(capture.file for capture in self._captures)
+
+    def _iter_damage_warnings(self) -> Iterator[InputWarning]:
+        """Yield a warning for each kind of packet that was captured but couldn't be used."""
+        numbers = {*self._traffic.cluster_ports, *LINK_PORTS}
         for capture in self._captures:
-            warnings += capture.warnings
-            if truncated := sum(capture.truncated[port] for port in ports):
-                truncated_total += truncated
-                warnings.append(
-                    f"{capture.file}: {truncated} of {capture.frames} frames are cut at {capture.snapshot_length} "
-                    "bytes: what they said is unknown, and nothing is concluded from their absence; "
-                    "capture with tcpdump -s 0"
-                )
+            yield from capture.warnings
+            if not capture.frames and not capture.warnings:
+                yield InputWarning(capture.file, "The capture contains no packets.")
+            if truncated := sum(capture.truncated[number] for number in numbers):
+                message = f"{truncated} of {capture.frames} frames were truncated at {capture.snapshot_length} bytes"
+                yield InputWarning(capture.file, f"{message}, so they were skipped. Capture again with tcpdump -s 0.")
+            if unfinished := sum(capture.unfinished[number] for number in numbers):
+                message = f"IP fragments are missing from {format_count(unfinished, 'packet')}."
+                yield InputWarning(capture.file, f"{message} Capture again, and filter by host instead of by port.")
+        ports = [port for number, port in self._traffic.ports.items() if number in numbers]
+        if failed := sum(port.failed for port in ports):
+            file, first = next(problem[:2] for port in ports for problem in port.undecoded)
+            fix = "Copy the file again. If the cluster used several keys, pass each one with --authkey."
+            message = f"{format_count(failed, 'packet')} couldn't be decoded, starting with {first}. {fix}"
+            yield InputWarning(file, message)
+        if unverified := sum(port.unverified for port in ports if port.verified):
+            message = f"The HMAC is missing or invalid in {format_count(unverified, 'packet')}. Copy the file again."
+            yield InputWarning(self._file_names, message)
+
+    def _iter_gap_warnings(self, notable_events: Sequence[Event]) -> Iterator[InputWarning]:
+        """Yield one warning if there are periods in which the cluster ran but nothing was captured."""
+        gaps = [(event.time_ns, event.body.lasted_ns) for event in notable_events if isinstance(event.body, CaptureGap)]
+        if gaps:
+            assert self._builder is not None
+            start = format_time_of_day(self._builder.pending.epoch_ns + gaps[0][0])
+            total_s = sum(lasted_ns for _, lasted_ns in gaps) / SECOND
+            message = f"The capture has {format_count(len(gaps), 'gap')}, starting at {start}."
+            yield InputWarning(self._file_names, f"{message} Nothing was captured for {total_s:.1f} s in total.")
+
+    def _summarize(self, rings: tuple[Membership, ...], warnings: Sequence[InputWarning]) -> CaptureSummary:
+        """Compute the statistics of the capture."""
+        ports, kinds = self._traffic.cluster_ports, self._traffic.type_counts
         failed = sum(port.failed for port in ports.values())
-        undecoded = [problem for port in ports.values() for problem in port.undecoded]
-        if failed:
-            warnings.append(f"{format_count(failed, 'datagram')} not understood, the first: {undecoded[0]}")
         frames = sum(port.frames for port in ports.values())
         begin_ns, end_ns = min(port.first_ns for port in ports.values()), max(port.last_ns for port in ports.values())
         return CaptureSummary(
@@ -237,8 +266,8 @@ class CaptureLoader:
             decoded=frames - failed,
             messages={name: kinds[number] for number, name in enumerate(wire.TYPE_NAMES)},
             memberships=rings,
-            undecoded=undecoded,
-            cut=truncated_total,
+            undecoded=[str(problem) for port in ports.values() for problem in port.undecoded],
+            cut=sum(capture.truncated[port] for capture in self._captures for port in ports),
             duration_seconds=(end_ns - begin_ns) / 1e9,
-            warnings=warnings,
+            warnings=[*map(str, warnings)],
         )

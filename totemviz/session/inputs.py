@@ -6,6 +6,7 @@ configuration, and command output.
 
 from __future__ import annotations
 
+import re
 import tarfile
 import time
 import zipfile
@@ -17,18 +18,17 @@ from io import BytesIO
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from textwrap import shorten
-from typing import Any, TypeAlias
+from typing import Any, Self, TypeAlias
 
 from msgspec import to_builtins
 
-from totemviz.diagnosis.incident.report import build_incident_report
 from totemviz.diagnosis.inputs import DiagnosisInputs
 from totemviz.diagnosis.report import render_json
 from totemviz.errors import UserError
 from totemviz.export.summary import collect_memberships, summarize_run
 from totemviz.fileio.atomic import errors_with_path
 from totemviz.fileio.filetypes import SUPPORTED_TYPES, FileType, detect_file_type
-from totemviz.fileio.streams import MAX_SMALL_FILE_BYTES, InputSource, is_inline_text
+from totemviz.fileio.streams import MAX_SMALL_FILE_BYTES, InputSource, InputWarning, is_inline_text
 from totemviz.replay.loader import CaptureLoader, Recording
 from totemviz.replay.logs.mixed_text import split_mixed_text
 from totemviz.replay.logs.to_timeline import build_log_timeline, find_first_anomaly, merge_capture_with_logs
@@ -45,6 +45,27 @@ TypedSources: TypeAlias = list[tuple[FileType, InputSource]]
 
 MAX_EXTRACTED_BYTES = 4 << 30
 """Maximum total size of the files in an archive, to guard against decompression bombs."""
+
+_UNREADABLE_EVIDENCE_TYPES = (FileType.JOURNAL, FileType.SNOOP, FileType.COMPRESSED)
+"""Unsupported types that might hold logs or packets, so that skipping them makes the input incomplete."""
+_EVIDENCE_FILE_NAME = re.compile(r"\.(?:pcap|pcapng|log)[\d.a-z]*$")
+
+
+class _UnreadableInputError(UserError):
+    """A file might hold logs or packets, but it can't be read."""
+
+
+class _StrictTarInfo(tarfile.TarInfo):
+    """A tar header that reports damage. By default, `tarfile` treats a bad header as the end of the archive."""
+
+    @classmethod
+    def frombuf(cls, buf: bytes | bytearray, encoding: str, errors: str) -> Self:
+        try:
+            return super().frombuf(buf, encoding, errors)
+        except tarfile.HeaderError as error:
+            if buf == bytes(tarfile.BLOCKSIZE):  # This block marks the end of the archive.
+                raise
+            raise tarfile.ReadError(str(error)) from None
 
 
 class InputOpener(ExitStack):
@@ -92,11 +113,15 @@ class InputOpener(ExitStack):
         except Exception as error:  # Each decompression library raises its own exception types.
             if isinstance(error, UserError) or getattr(error, "filename", None) is not None:
                 raise
-            raise UserError(f"{source.name}: cannot be unpacked ({error}); copy it again, or unpack it") from None
+            message = f"{source.name}: The file can't be extracted ({error}). Copy it again, or extract it manually."
+            raise _UnreadableInputError(message) from None
         parts: TypedSources = _split_mixed_text(source) if kind in (FileType.LOG, FileType.CONF, FileType.TEXT) else []
         if any(part is not FileType.TEXT for part, _ in parts):
             return parts
-        if kind in (FileType.TEXT, FileType.BINARY) and not is_named:
+        is_garbled = kind is FileType.BINARY and _EVIDENCE_FILE_NAME.search(source.name) is not None
+        if kind in _UNREADABLE_EVIDENCE_TYPES or is_garbled:
+            raise _UnreadableInputError(kind.format_mismatch(source.name))
+        if kind in (FileType.TEXT, FileType.BINARY) and not is_named and not source.warnings:
             return []
         if kind not in (*SUPPORTED_TYPES, FileType.TEXT):
             raise UserError(kind.format_mismatch(source.name))
@@ -106,19 +131,25 @@ class InputOpener(ExitStack):
     def _classify_members(self, sources: Iterable[InputSource], name: str) -> TypedSources:
         """Classify the files in a directory or archive, and skip unsupported files.
 
-        Files that are mostly prose are used only if no other file is a log.
+        Files that are mostly prose are used only if no other file is a log. If a file that might hold evidence
+        can't be read, a warning is added to the results.
         """
         results: TypedSources = []
         notes: TypedSources = []
+        warnings: list[InputWarning] = []
         last_error: Exception = UserError(
-            f"{name}: no log, capture or corosync.conf of a cluster is in it; name another"
+            f"{name}: No cluster log, packet capture, or corosync.conf was found in it. Check the path."
         )
         for source in sources:
             try:
                 parts = self._classify(source, is_named=False)
             except (UserError, OSError) as error:
                 last_error = error
+                if isinstance(error, _UnreadableInputError | OSError):
+                    message = "The file can't be read, so it was skipped. To see why, pass it to totemviz by itself."
+                    warnings.append(InputWarning(source.name, message))
             else:
+                warnings += source.warnings
                 sizes = {kind: part.size for kind, part in parts}
                 is_note = 0 < sizes.get(FileType.LOG, 0) < 2 * sizes.get(FileType.TEXT, 0)  # The file is mostly prose.
                 (notes if is_note else results).extend(parts)
@@ -126,6 +157,8 @@ class InputOpener(ExitStack):
             results += notes
         if not results:
             raise last_error
+        for _, source in results:
+            source.warnings += warnings
         return results
 
     def _extract(self, archive: InputSource) -> Iterator[InputSource]:
@@ -137,7 +170,7 @@ class InputOpener(ExitStack):
             )
             files = ((member.filename, zip_file.open(member)) for member in zip_file.infolist() if not member.is_dir())
         else:
-            tar = tarfile.open(fileobj=archive.file, mode="r|")  # noqa: SIM115
+            tar = tarfile.open(fileobj=archive.file, mode="r|", tarinfo=_StrictTarInfo)  # noqa: SIM115
             files = ((member.name, file) for member in tar if member.isreg() and (file := tar.extractfile(member)))
         for number, (name, file) in enumerate(files):
             copy = Path(directory, str(number))
@@ -146,8 +179,13 @@ class InputOpener(ExitStack):
                     target.write(chunk)
                     remaining_bytes -= len(chunk)
                     if remaining_bytes < 0:
-                        raise UserError(f"{archive.name}: there is too much in it; give the logs of one night")
+                        raise UserError(
+                            f"{archive.name}: The archive is too large. Pass only the logs of the incident."
+                        )
             yield InputSource(copy, f"{archive.name}/{name}", archive.mtime_s)
+        # Compressed data has its checksum at the end.
+        while remaining_bytes > 0 and (chunk := archive.file.read(1 << 20)):
+            remaining_bytes -= len(chunk)
 
 
 def _split_mixed_text(source: InputSource) -> TypedSources:
@@ -164,20 +202,13 @@ def _split_mixed_text(source: InputSource) -> TypedSources:
     for kind, text in parts.items():
         content = text.encode("utf-8", "surrogateescape")
         part = InputSource(source.path, source.name, source.mtime_s, content)
+        part.warnings = source.warnings
         sources.append((kind, source if kind is FileType.LOG and len(start) == MAX_SMALL_FILE_BYTES else part))
     return sources
 
 
 class Inputs(DiagnosisInputs):
-    """The inputs for one cluster, which can be diagnosed or opened as a timeline or a session.
-
-    Attributes:
-        warnings: Messages about data that is missing from the inputs.
-    """
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.warnings: list[str] = []
+    """The inputs for one cluster, which can be diagnosed or opened as a timeline or a session."""
 
     @property
     def command(self) -> str:
@@ -188,14 +219,13 @@ class Inputs(DiagnosisInputs):
     def timeline(self) -> Timeline:
         """The timeline that is built from the captures, the logs, or a saved trace."""
         if self.primary_type is FileType.RUN:
-            return Timeline.load(self.sources[FileType.RUN][0], self.warnings)
+            return Timeline.load(self.sources[FileType.RUN][0], self.sources[FileType.RUN][0].warnings)
         if self.primary_type is FileType.STATUS:
             self._raise_unsupported()
         if self.primary_type is not FileType.CAPTURE:
             return build_log_timeline(
                 self.diagnosis.history, self.conf.totem.timeouts_ms if self.conf is not None else None
             )
-        self.warnings += self.recording.summary.warnings
         captured = self.recording.timeline
         return merge_capture_with_logs(captured, self.diagnosis.history) if self.sources[FileType.LOG] else captured
 
@@ -215,9 +245,9 @@ class Inputs(DiagnosisInputs):
         )
         rings = collect_memberships(notable_events or self.timeline[within.start : within.stop])
         report_fields = (
-            render_json(build_incident_report(self.diagnosis))
+            render_json(self.build_report())
             if self.sources[FileType.CAPTURE] or self.sources[FileType.LOG]
-            else {}
+            else {"warnings": [*map(str, self.warnings)]}
         )
         began = {"began": datetime.fromtimestamp(began_ns // US / 1e6, UTC).isoformat()}
         return {**began, **to_builtins(summary), "memberships": to_builtins(rings), **report_fields}

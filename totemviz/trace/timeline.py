@@ -19,7 +19,7 @@ import msgspec
 
 from totemviz.errors import UserError
 from totemviz.fileio.atomic import write_atomic
-from totemviz.fileio.streams import InputSource
+from totemviz.fileio.streams import InputSource, InputWarning
 from totemviz.sanitize import escape_controls
 from totemviz.totem.effects import Log
 from totemviz.trace.events import Body, Event
@@ -115,7 +115,7 @@ class Timeline(Sequence[Event]):
         write_atomic(path, self.encode_jsonl(), private=private)
 
     @classmethod
-    def load(cls, path: Path | str | InputSource, warnings: list[str] | None = None) -> Timeline:
+    def load(cls, path: Path | str | InputSource, warnings: list[InputWarning] | None = None) -> Timeline:
         """Read a timeline from a JSONL file, which can be compressed.
 
         If the last line is truncated, the complete lines are loaded and a message is appended to `warnings`.
@@ -134,19 +134,18 @@ class Timeline(Sequence[Event]):
                     if events and not line.endswith(b"\n"):
                         break
                     raise TimelineError(
-                        f"{source.name}:{number}: not an event ({error}); is this a file written by --out?"
+                        f"{source.name}:{number}: This line isn't a valid event ({error}). Use a file from --out."
                     ) from None
                 if event.id != len(events) or event.cause >= event.id:
                     raise TimelineError(
-                        f"{source.name}:{number}: event {event.id} is out of place; lines are missing or mixed"
+                        f"{source.name}:{number}: Event {event.id} is out of order. Lines might be missing."
                     )
                 events.append(event)
             else:
                 return timeline
         if warnings is not None:
-            warnings.append(
-                f"{source.name}: the file is cut in line {number}; the {len(events)} events before it are read"
-            )
+            message = f"The file is truncated at line {number}, so only the first {len(events)} events were read."
+            warnings.append(InputWarning(source.name, message))
         return timeline
 
 

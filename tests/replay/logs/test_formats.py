@@ -70,7 +70,7 @@ def test_truncated_gzip_file_is_read_with_a_warning(tmp_path):
     path.write_bytes(compressed[: len(compressed) // 2])
     logs = read_logs([path])
     assert len(logs.entries) > 100
-    assert "damaged" in logs.file_stats[0].warnings[0]
+    assert "damaged" in logs.file_stats[0].warnings[0].message
 
 
 def test_repeated_duplicate_truncated_and_wrapped_lines_are_parsed(tmp_path):

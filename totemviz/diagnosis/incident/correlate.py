@@ -171,8 +171,11 @@ def _was_active(causes: Sequence[Finding], effect: Finding) -> bool:
     return lines.has_any_within(effect.time_ns, window_s[0] + FINDING_TYPES[effect.kind].extra_delay_s, window_s[1])
 
 
-def diagnose(history: LogHistory) -> Diagnosis:
-    """Run all rules on a cluster's history, and correlate their findings."""
+def diagnose(history: LogHistory, *, is_damaged: bool = False) -> Diagnosis:
+    """Run all rules on a cluster's history, and correlate their findings.
+
+    `is_damaged` says that part of the input was unreadable, so the rest can't prove that nothing failed.
+    """
     positions = {id(entry): position for position, entry in enumerate(history.logs.entries)}
     findings = sorted(
         run_rules(history),
@@ -184,6 +187,9 @@ def diagnose(history: LogHistory) -> Diagnosis:
     )
     diagnosis = Diagnosis(history, _drop_resolved(history, findings), is_other_stack=_is_other_stack(history))
     diagnosis.verdict = _decide_verdict(diagnosis)
+    if is_damaged and diagnosis.verdict == NOTHING_BROKE:
+        diagnosis.verdict = CANNOT_TELL
+        diagnosis.findings.append(Finding((), (), "damaged_input", kind="not_proven"))
     return diagnosis
 
 

@@ -428,7 +428,6 @@ def _list_limitations(diagnosis: Diagnosis, groups: Sequence[list[Finding]]) -> 
             yield f"{skew}; its times are set right above"
     if unknown := sum(stats.unknown for stats in history.logs.file_stats):
         yield f"{format_count(unknown, 'line')} of corosync and pmxcfs not understood, and not used"
-    yield from (warning for stats in history.logs.file_stats for warning in stats.warnings)
 
 
 def _describe_clock_skews(history: LogHistory) -> dict[str, str]:

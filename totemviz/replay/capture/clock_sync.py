@@ -11,11 +11,10 @@ from array import array
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
-from pathlib import Path
 from typing import NamedTuple
 from zlib import crc32
 
-from totemviz.fileio.streams import InputSource
+from totemviz.fileio.streams import InputSource, InputWarning
 from totemviz.narration.formatting import format_time_of_day
 from totemviz.replay.capture.pcap import Capture, ClockOffset
 from totemviz.units import MS, SECOND, US
@@ -148,7 +147,7 @@ class _CaptureIndex:
                 self.times_ns[frame] -= step.ahead_ns
 
 
-def synchronize_clocks(captures: Sequence[Capture]) -> Iterator[str]:
+def synchronize_clocks(captures: Sequence[Capture]) -> Iterator[InputWarning]:
     """Align the captures to the clock that most of them share, and yield a warning for each bad clock.
 
     Nothing happens until the result is iterated. If any capture is a pipe, no clock is corrected, because a pipe can be
@@ -181,8 +180,10 @@ def synchronize_clocks(captures: Sequence[Capture]) -> Iterator[str]:
         for (_, ahead_ns), until in zip(steps, ends, strict=True):
             if abs(ahead_ns) > MAX_NORMAL_OFFSET_NS:
                 difference = f"{abs(ahead_ns) / SECOND:.1f} s {'ahead of' if ahead_ns > 0 else 'behind'}"
-                other = Path(reference.capture.file).name
-                yield f"{file.capture.file}: its clock is {difference} that of {other}{until}; its times are set right"
+                message = (
+                    f"The clock of the first capture is {difference} the second{until}, so its times were adjusted."
+                )
+                yield InputWarning(f"{file.capture.file}, {reference.capture.file}", message, is_damage=False)
 
 
 def _split_by_offset(shared: Sequence[_SharedDatagram]) -> Iterator[list[_SharedDatagram]]:

@@ -40,7 +40,7 @@ class _CipherSuite:
     """One combination of a key, a hash, and a cipher."""
 
     def __init__(self, key: bytes, digest: str, cipher: str) -> None:
-        self._key, self._cipher, self.encrypts = key, cipher, CIPHER_KEY_SIZES[cipher] > 0
+        self._key, self._cipher, self._encrypts = key, cipher, CIPHER_KEY_SIZES[cipher] > 0
         self._hash, self._signature_size = getattr(hashlib, digest), HASH_SIZES[digest]
         block_size = self._hash().block_size
         secret = (key if len(key) <= block_size else self._hash(key).digest()).ljust(block_size, b"\0")
@@ -55,11 +55,11 @@ class _CipherSuite:
         signature = self._hash(self._outer + self._hash(self._inner + signed).digest()).digest()
         if signature != datagram[-self._signature_size :]:
             return None
-        packet = self.decrypt(datagram) if self.encrypts else signed
+        packet = self._decrypt(datagram) if self._encrypts else signed
         return packet if is_knet(packet) else None
 
-    def decrypt(self, datagram: bytes) -> bytes:
-        """Decrypt a datagram without verifying it, and strip the salt and the padding.
+    def _decrypt(self, datagram: bytes) -> bytes:
+        """Decrypt a verified datagram, and strip the salt and the padding.
 
         The salt is the first block, and the last byte gives the length of the padding. In CBC mode, each block depends
         only on the previous one and the salt is discarded, so one cipher context can serve all datagrams.
@@ -78,7 +78,6 @@ class Keyring:
     """The keys that decrypt a cluster's traffic. There are several if the key was changed."""
 
     def __init__(self, keys: Sequence[bytes]) -> None:
-        self._has_matching_cipher = False
         self._suites = [
             _CipherSuite(key[:MAX_KEY_BYTES], *algorithms)
             for algorithms in product(HASH_SIZES, CIPHER_KEY_SIZES)
@@ -98,28 +97,17 @@ class Keyring:
             with open(path, "rb") as file:
                 key = file.read(MAX_KEY_BYTES)
             if key.startswith(b"-----BEGIN") or len(key) < MIN_KEY_BYTES:
-                raise UserError(f"{path}: not corosync's key; copy /etc/corosync/authkey of a node")
+                raise UserError(f"{path}: This isn't a corosync key. Copy /etc/corosync/authkey from a cluster node.")
             keys.append(key)
         return cls(keys)
 
     def decrypt(self, datagram: bytes) -> bytes | None:
         """Verify a datagram and return its knet packet, or None if no key matches.
 
-        An unencrypted knet packet is returned unchanged.
+        A knet packet that has no valid HMAC, but is readable without a key, is returned as the same object.
         """
         for index, suite in enumerate(self._suites):
             if (packet := suite.verify_and_decrypt(datagram)) is not None:
                 self._suites.insert(0, self._suites.pop(index))  # The next datagram probably uses the same suite.
-                self._has_matching_cipher = suite.encrypts
                 return packet
         return datagram if is_knet(datagram) else None
-
-    def decrypt_unverified(self, datagram: bytes) -> bytes | None:
-        """Return the knet packet in a datagram like `decrypt`, but skip the HMAC check if possible.
-
-        This is twice as fast. A wrong key is still detected, because it doesn't produce a valid knet header, but
-        corruption isn't. Call `decrypt` before you rely on new information in the packet.
-        """
-        if self._has_matching_cipher and is_knet(packet := self._suites[0].decrypt(datagram)):
-            return packet
-        return self.decrypt(datagram)

@@ -47,5 +47,5 @@ def _describe_payload(data: bytes) -> str:
     return knet_packet.control_type or (
         describe_totem_message(knet_packet.data)
         if knet_packet.fragment_count == 1
-        else f"part {knet_packet.fragment_number} of {knet_packet.fragment_count} of message {knet_packet.seq}"
+        else f"fragment {knet_packet.fragment_number} of {knet_packet.fragment_count} of message {knet_packet.seq}"
     )

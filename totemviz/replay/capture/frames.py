@@ -6,6 +6,7 @@ This module handles link layers, VLAN tags, IPv4, and IPv6, and reassembles IPv4
 from __future__ import annotations
 
 import struct
+from collections import Counter
 from functools import lru_cache
 from socket import AF_INET, AF_INET6, inet_ntop
 from typing import TypeAlias
@@ -26,9 +27,14 @@ _MAX_INCOMPLETE_DATAGRAMS = 64
 
 
 class IpReassembler:
-    """A reassembler for fragmented IPv4 datagrams."""
+    """A reassembler for fragmented IPv4 datagrams.
+
+    Attributes:
+        unfinished: The number of datagrams whose first fragment was seen but that aren't complete, by target port.
+    """
 
     def __init__(self) -> None:
+        self.unfinished: Counter[int] = Counter()
         self._incomplete: dict[tuple[bytes, bytes, int], dict[int, tuple[bytes, int]]] = {}
 
     def add(self, key: tuple[bytes, bytes, int], fragment_field: int, data: bytes) -> bytes | None:
@@ -42,6 +48,8 @@ class IpReassembler:
             data: The payload of the fragment.
         """
         fragments = self._incomplete.setdefault(key, {})
+        if not fragment_field & _FRAGMENT_OFFSET_MASK and 0 not in fragments:
+            self.unfinished[int.from_bytes(data[2:4], "big")] += 1
         fragments.setdefault(
             (fragment_field & _FRAGMENT_OFFSET_MASK) * 8, (data, fragment_field & _MORE_FRAGMENTS)
         )  # Ignore duplicate fragments.
@@ -51,6 +59,7 @@ class IpReassembler:
             assembled += data
         if not more:
             del self._incomplete[key]
+            self.unfinished[int.from_bytes(assembled[2:4], "big")] -= 1
             return assembled
         if assembled:
             fragments[0] = assembled, _MORE_FRAGMENTS
@@ -67,7 +76,7 @@ class FrameDecoder:
     """A decoder that finds the UDP datagram in each frame, and caches the endpoints of known headers."""
 
     def __init__(self) -> None:
-        self._fragments = IpReassembler()
+        self.fragments = IpReassembler()
         self._endpoint_cache: dict[bytes, Endpoints] = {}
 
     def extract_udp(self, link_type: int, frame: bytes) -> tuple[Endpoints, bytes, int] | None:
@@ -88,7 +97,7 @@ class FrameDecoder:
         cache_key = frame[offset + 6 : offset + 10] + frame[offset + 12 : offset + 24]
         if (endpoints := self._endpoint_cache.get(cache_key)) is not None:
             return endpoints, frame, offset + _IPV4.size
-        packet = _parse_ip_packet(link_type, offset, frame, self._fragments)
+        packet = _parse_ip_packet(link_type, offset, frame, self.fragments)
         if packet is None or len(packet[2]) < _PORTS.size:
             return None
         source, target, data = packet

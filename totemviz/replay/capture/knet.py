@@ -87,7 +87,7 @@ def decode_knet_packet(payload: bytes) -> KnetPacket:
         return KnetPacket(int.from_bytes(payload[2:4], "big"), CONTROL_TYPES[payload[1]], payload[LINK_ID_OFFSET])
     _, _, host, _, _, seq, model, _, _, fragment_count, number, _ = _DATA_HEADER.unpack_from(payload)
     if fragment_count == 0 or number > fragment_count or (fragment_count > 1 and number == 0):
-        raise KnetError(f"knet slice {number} of {fragment_count} makes no sense")
+        raise KnetError(f"invalid knet fragment number: {number} of {fragment_count}")
     data = payload[_DATA_HEADER.size :]
     return KnetPacket(
         host, "", 0, seq, fragment_count, number, data if fragment_count > 1 else decompress(data, model), model
@@ -115,7 +115,7 @@ def decompress(data: bytes, model: int) -> bytes:
         return data
     names = {1: "zlib", 2: "lz4.block", 3: "lz4.block", 4: "lzallright", 5: "lzma", 6: "bz2", 7: "zstandard"}
     if model not in names:
-        raise KnetError(f"compressed by knet with an unknown model ({model})")
+        raise KnetError(f"unknown knet compression model {model}")
     try:
         library = import_module(names[model])
         match model:
@@ -131,8 +131,8 @@ def decompress(data: bytes, model: int) -> bytes:
                 decompressed = library.BZ2Decompressor().decompress(data, MAX_MESSAGE_SIZE)
             case _:
                 decompressed = library.ZstdDecompressor().decompress(data, max_output_size=MAX_MESSAGE_SIZE)
-    except Exception as error:  # Each library raises its own exception types.
-        raise KnetError(f"compressed by knet (model {model}), and damaged: {type(error).__name__}") from None
+    except Exception:  # Each library raises its own exception types.
+        raise KnetError(f"damaged compressed data (knet compression model {model})") from None
     return bytes(decompressed)
 
 

@@ -22,7 +22,7 @@ import msgspec
 
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import detect_file_type
-from totemviz.fileio.streams import DecompressionError, InputSource
+from totemviz.fileio.streams import DecompressionError, InputSource, InputWarning
 from totemviz.replay.capture.frames import FrameDecoder
 from totemviz.units import SECOND
 
@@ -70,6 +70,7 @@ class Capture:
         local_address: The IP address of the capturing host, if another capture reveals it.
         frames: The number of frames read so far.
         truncated: The number of partly captured datagrams, by target port.
+        unfinished: The number of datagrams with missing IP fragments, by target port.
         snapshot_length: The size in bytes at which frames were truncated, or 0.
         warnings: Messages about damage and clock jumps.
     """
@@ -82,8 +83,9 @@ class Capture:
         self.file = path.name if isinstance(path, InputSource) else str(path)
         self.frames = 0
         self.truncated: Counter[int] = Counter()
+        self.unfinished: Counter[int] = Counter()
         self.snapshot_length = 0
-        self.warnings: list[str] = []
+        self.warnings: list[InputWarning] = []
 
     @property
     def capture_point(self) -> str:
@@ -97,6 +99,7 @@ class Capture:
             CaptureError: The file can't be opened, is empty, or isn't a capture.
         """
         file, first_ns, last_ns, decoder = self.file, 0, 0, FrameDecoder()
+        self.unfinished = decoder.fragments.unfinished
         ahead_ns, steps = 0, [*self.clock_offsets]
         for raw_time_ns, link_type, frame in self._read_records():
             self.frames += 1
@@ -127,11 +130,13 @@ class Capture:
         The correction is 0 if the frames are only out of order, as in concatenated files.
         """
         explanation = (
-            "the clock was set; its times go on" if was_clock_set else "out of order; frames are taken by their times"
+            "The clock was probably set, so the later times were adjusted."
+            if was_clock_set
+            else "The frames are out of order, so they were sorted by time."
         )
         if len(self.warnings) < _MAX_CLOCK_WARNINGS:
-            back = f"the time goes back by {by_ns / SECOND:.3f} s"
-            self.warnings.append(f"{self.file}: frame {self.frames}: {back}: {explanation}")
+            message = f"The time goes back by {by_ns / SECOND:.3f} s at frame {self.frames}. {explanation}"
+            self.warnings.append(InputWarning(self.file, message, is_damage=False))
         return by_ns if was_clock_set else 0
 
     def _read_records(self) -> Iterator[_Record]:
@@ -139,23 +144,22 @@ class Capture:
             with InputSource.coerce(self.source) as self._open_source:
                 yield from self._parse_records(self._open_source)
         except OSError as error:
-            raise CaptureError(f"{self.file}: {error.strerror}; check the path and its permissions") from None
+            raise CaptureError(f"{self.file}: {error.strerror}. Check the path and its permissions.") from None
 
     def _parse_records(self, source: InputSource) -> Iterator[_Record]:
         try:
             start = source.file.peek(200)[:200]
         except DecompressionError:
-            raise CaptureError(f"{self.file}: packed, and damaged from its beginning; copy it again") from None
+            raise CaptureError(f"{self.file}: The compressed data is damaged. Copy the file again.") from None
         if start[:4] not in (*_PCAP_FORMATS, _SECTION_MAGIC):
             raise CaptureError(detect_file_type(start).format_mismatch(self.file))
         try:
             yield from (_read_pcap if start[:4] in _PCAP_FORMATS else _read_pcapng)(source.file)
         except (_CorruptCaptureError, DecompressionError, struct.error, IndexError) as error:
-            damage = str(error) if isinstance(error, _CorruptCaptureError) else "the file is damaged"
-            self.warnings.append(
-                f"{self.file}: {damage} after frame {self.frames}; what comes before was read; copy the file again or"
-                " let tcpdump finish"
-            )
+            damage = str(error) if isinstance(error, _CorruptCaptureError) else "The file is damaged"
+            message = f"{damage} after frame {self.frames}, so the rest of the capture is missing."
+            fix = "Copy the file again, and make sure that tcpdump has stopped before you do."
+            self.warnings.append(InputWarning(self.file, f"{message} {fix}"))
 
 
 def merge_captures(captures: Sequence[Capture]) -> Iterator[tuple[int, CapturedDatagram]]:
@@ -179,10 +183,10 @@ class _CorruptCaptureError(Exception):
 def _read_exactly(file: BinaryIO, size: int, *, allow_eof: bool = False) -> bytes:
     """Read exactly `size` bytes. If `allow_eof` is true, return no bytes at the end of the file."""
     if not 0 <= size <= _MAX_RECORD_SIZE:
-        raise _CorruptCaptureError(f"impossible length {size}")
+        raise _CorruptCaptureError(f"The file is damaged (invalid length {size})")
     data = file.read(size)
     if len(data) < size and (data or not allow_eof):
-        raise _CorruptCaptureError("the file is cut")
+        raise _CorruptCaptureError("The file is truncated or damaged")
     return data
 
 
@@ -200,14 +204,15 @@ def _read_pcap(file: BinaryIO) -> Iterator[_Record]:
     link_type = network & 0xFFFF  # The upper bits give the length of the frame check sequence.
     header = struct.Struct(f"{order}IIII")
     while len(header_bytes := file.read(header.size)) == header.size:
-        seconds, ticks, size, _ = header.unpack(header_bytes)
-        if size > _MAX_RECORD_SIZE:
-            raise _CorruptCaptureError(f"impossible length {size}")
+        seconds, ticks, size, original_size = header.unpack(header_bytes)
+        # A wrong length could otherwise swallow whole frames unnoticed.
+        if size > min(original_size, _MAX_RECORD_SIZE):
+            raise _CorruptCaptureError(f"The file is damaged (invalid length {size})")
         if len(frame := file.read(size)) < size:
             break
         yield seconds * SECOND + ticks * tick_ns, link_type, frame
     if header_bytes:
-        raise _CorruptCaptureError("the file is cut")
+        raise _CorruptCaptureError("The file is truncated or damaged")
 
 
 _SECTION_MAGIC = b"\x0a\x0d\x0d\x0a"
@@ -228,6 +233,8 @@ def _read_pcapng(file: BinaryIO) -> Iterator[_Record]:
             continue
         kind, size = struct.unpack(f"{order}II", header_bytes)
         body = _read_exactly(file, size - 8)
+        if body[-4:] != header_bytes[4:]:  # Each block repeats its length at its end.
+            raise _CorruptCaptureError(f"The file is damaged (invalid length {size})")
         if kind == _INTERFACE:
             interfaces.append(_parse_interface_block(body, order))
         elif kind == _PACKET:
@@ -235,7 +242,7 @@ def _read_pcapng(file: BinaryIO) -> Iterator[_Record]:
             link_type, ticks_per_second = interfaces[number]
             time_ns = (high << 32 | low) * SECOND // ticks_per_second
             if time_ns >= _MAX_TIME_NS or length > len(body) - 20:
-                raise _CorruptCaptureError("damaged record")
+                raise _CorruptCaptureError("The file is damaged (invalid record)")
             yield time_ns, link_type, body[20 : 20 + length]
 
 

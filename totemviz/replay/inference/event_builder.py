@@ -66,6 +66,9 @@ MAX_SEQ_REORDERING, SEQ_WRAP_THRESHOLD = 64, 0x8000
 A smaller drop is reordering, and a larger drop is a wraparound.
 """
 
+DEFAULT_CONSENSUS_FACTOR = 1.2
+"""The default consensus timeout, as a multiple of the token timeout."""
+
 _FLUSH_INTERVAL_MESSAGES = 4096
 
 _decode_cached = lru_cache(maxsize=8)(wire.decode)  # The copies of a multicast are consecutive.
@@ -180,15 +183,20 @@ class EventBuilder:
         messages, index = traffic.messages, 0
         messages.sort()
         self._delay_detector.scan(messages, self._routes)
+        self._scan_pongs(messages)
         known_ns = FOREVER_NS if until_ns is None else until_ns - CAPTURE_GAP_NS
         self._anomalies += self._delay_detector.collect_anomalies(
             traffic.facts, self._nodes, self.pending.epoch_ns, known_ns
         )
+        isolations = self._estimate_isolations(traffic.facts)
         end = bisect_right(messages.times_ns, FOREVER_NS if until_ns is None else until_ns)
         while index < end:
             time_ns, start = messages.times_ns[index], index
             while self._anomalies and self._anomalies[0].time_ns <= time_ns:
                 self._add_anomaly(traffic.facts, self._anomalies.pop(0))
+            while isolations and isolations[-1][0] <= time_ns:
+                alone_ns, ring_id = isolations.pop()
+                self._observers[ring_id.rep].handle_isolation(ring_id, alone_ns)
             index = self._process_token_run(messages, index, end)
             if index == start:
                 self._process_message(traffic, index)
@@ -204,6 +212,29 @@ class EventBuilder:
                 observer.abandon_visit(until_ns - MAX_VISIT_WAIT_NS - self._hold_ns)
             self._flush(until_ns)
         return self._complete_until_ns - self.pending.epoch_ns
+
+    def _estimate_isolations(self, facts: RingFacts) -> list[tuple[int, RingId]]:
+        """Return the (Unix time, ring ID) of each single-node ring that an isolated node formed, latest first.
+
+        An isolated knet node sends nothing, so the time follows from the token and consensus timeouts.
+        """
+        isolations = []
+        for ring_id, last_token_ns, named_ns in facts.iter_isolations():
+            time_ns = last_token_ns + round(self._token_ms * MS * (1 + DEFAULT_CONSENSUS_FACTOR))
+            was_paused = self._delay_detector.was_paused(ring_id.rep, last_token_ns, named_ns)
+            if self._complete_until_ns <= time_ns < named_ns and ring_id.rep in self._observers and not was_paused:
+                isolations.append((time_ns, ring_id))
+        return sorted(isolations, key=itemgetter(0), reverse=True)
+
+    def _scan_pongs(self, messages: MessageTable) -> None:
+        """Tell the link observers in advance which pongs their nodes will receive."""
+        for time_ns, flow, data in zip(messages.times_ns, messages.flows, messages.data, strict=True):
+            if data[0] == knet.VERSION:
+                route = find_route_at(self._routes[flow], time_ns)
+                for node in route.reached if data[1] != knet.PING else ():
+                    self._links[node].expect_pong(time_ns, route.source, data[knet.LINK_ID_OFFSET])
+                if route.shows_departure and route.source != UNKNOWN:
+                    self._links[route.source].known_until_ns = time_ns
 
     def _process_message(self, traffic: Traffic, index: int) -> None:
         """Process the message, ping, or pong at `index` in the message table."""

@@ -11,6 +11,7 @@ from copy import deepcopy
 
 import msgspec
 
+from totemviz.fileio.streams import InputWarning
 from totemviz.replay.capture import knet
 from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.capture.pcap import Capture, CapturedDatagram, CaptureError
@@ -30,17 +31,23 @@ MAX_REPORTED_DECODE_ERRORS = 100
 _RECENT_PAYLOAD_COUNT = 64
 _MAX_MENTIONED_NODES = 10_000  # Corrupt member lists can name any number of nodes.
 _EMPTY_RTR_LIST = bytes(4)
-_UNIQUE_PREFIX_SIZE = 32
-"""Number of leading bytes that are enough to distinguish knet packets from each other."""
 _TOTEM_MAGIC_PREFIXES = (b"\x70\xc0\x03", b"\xc0\x70\x03")
+_LEGACY_ENDIAN_MARKS = (b"\x22\xff", b"\xff\x22")
+_LEGACY_CRYPTO_HEADERS = (b"\xfe\xfe\0\0", b"\xff\xff\0\0")
 _ENCRYPTED_ERROR = (
-    "encrypted; give a copy of the cluster's key, /etc/corosync/authkey, together with it (what corosync 1 and 2 send"
-    " is not read here; give the logs of the nodes)"
+    "The traffic is encrypted. Copy /etc/corosync/authkey from a cluster node, and pass it with --authkey."
 )
-_WRONG_KEY_ERROR = "the key does not fit: it opens no datagram; copy /etc/corosync/authkey of this cluster"
-_ONLY_PINGS_ERROR = "nothing but knet's own pings: no link was up; capture longer, or on a node whose links are up"
+_WRONG_KEY_ERROR = "The key doesn't decrypt any packet. Copy /etc/corosync/authkey from a node of this cluster."
+_LEGACY_ERROR = (
+    "This appears to be traffic from corosync 1 or 2 (Proxmox VE 5 or earlier). totemviz can only decode corosync 3."
+    " Use the logs of the nodes instead."
+)
+_ONLY_PINGS_ERROR = (
+    "The capture contains only knet pings. Capture for longer, or on a node and link that carry cluster traffic."
+)
 _NO_CLUSTER_ERROR = (
-    f"no totemsrp message in it (UDP port {DEFAULT_PORT} by default); capture on a cluster link: tcpdump -s 0 -w"
+    "The capture contains no corosync traffic. On a cluster node, run:"
+    f" tcpdump -i any -s 0 -w FILE udp portrange {LINK_PORTS[0]}-{LINK_PORTS[-1]}"
 )
 
 
@@ -51,7 +58,10 @@ class PortStats(msgspec.Struct):
         messages: The number of totemsrp messages.
         frames: The number of datagrams.
         failed: The number of datagrams that couldn't be decoded.
-        undecoded: The location and reason of the first decoding failures.
+        verified: The number of datagrams with a valid HMAC.
+        unverified: The number of decoded datagrams without one that came before the first valid HMAC.
+        legacy: The number of failed datagrams that resemble those of corosync 1 or 2.
+        undecoded: The first decoding failures.
         link: The number of the knet link that uses the port, or `UNKNOWN`.
     """
 
@@ -60,7 +70,10 @@ class PortStats(msgspec.Struct):
     messages: int = 0
     frames: int = 0
     failed: int = 0
-    undecoded: list[str] = msgspec.field(default_factory=list)
+    verified: int = 0
+    unverified: int = 0
+    legacy: int = 0
+    undecoded: list[InputWarning] = msgspec.field(default_factory=list)
     link: int = UNKNOWN
 
 
@@ -189,17 +202,19 @@ class Traffic:
         elif time_ns < port.first_ns:
             port.first_ns = time_ns
         is_bare = _is_bare_totem_message(data)
-        is_repeat = flow.check_duplicate(data if is_bare else data[:_UNIQUE_PREFIX_SIZE], time_ns)
+        is_repeat = flow.check_duplicate(data, time_ns)
         if is_repeat and not is_bare:
             return
         port.frames += 1
         flow.heard_ns = time_ns
         try:
-            self._add_packet(time_ns, flow, is_repeat, data if is_bare else self._decrypt(data), data)
+            self._add_packet(time_ns, flow, is_repeat, data if is_bare else self._decrypt(data, port))
         except (wire.WireError, knet.KnetError) as error:
             port.failed += 1
+            port.legacy += _is_legacy_packet(data)
             if len(port.undecoded) < MAX_REPORTED_DECODE_ERRORS:
-                port.undecoded.append(f"{datagram.file}: frame {datagram.frame}: {error}")
+                reason = error if isinstance(error, knet.KnetError) else "it isn't a valid corosync 3 message"
+                port.undecoded.append(InputWarning(datagram.file, f"frame {datagram.frame}: {reason}"))
 
     def _add_flow(self, key: tuple[int, str, str, int], time_ns: int) -> Flow:
         capture_point, source, target, number = key
@@ -208,11 +223,8 @@ class Traffic:
         self.flows.append(flow)
         return flow
 
-    def _add_packet(self, time_ns: int, flow: Flow, is_repeat: bool, packet: bytes, datagram: bytes) -> None:
-        """Add a decrypted message, fragment, or knet control packet.
-
-        `datagram` holds the original bytes from the wire.
-        """
+    def _add_packet(self, time_ns: int, flow: Flow, is_repeat: bool, packet: bytes) -> None:
+        """Add a decrypted message, fragment, or knet control packet."""
         data, seq, host = packet, 0, 0
         if packet[8:14] in knet.UNFRAGMENTED_HEADER_TAILS and packet.startswith(knet.DATA_PREFIX):
             data, seq, host = packet[14:], packet[6] << 8 | packet[7], packet[2] << 8 | packet[3]
@@ -233,8 +245,6 @@ class Traffic:
         else:
             is_known = kind == wire.MERGE_DETECT or (kind == wire.MCAST and len(data) >= wire.MCAST_SIZE)
         if repeated is None or not is_known:
-            if packet is not datagram and self._keys is not None and self._keys.decrypt(datagram) is None:
-                raise knet.KnetError("damaged")
             repeated = self._register_repeated_packet(
                 flow, fingerprint, self._extract_identities(time_ns, wire.decode(data, flow.source_ip), flow, host)
             )
@@ -245,7 +255,7 @@ class Traffic:
             and repeated.ring
             and repeated.ring.record_token(flow.target_ip, wire.peek_token_identity(data)[0])
         ):
-            self.last_token_ns = time_ns
+            self.last_token_ns = repeated.ring.last_token_ns[flow.source_ip] = time_ns
         flow.port.messages += 1
         flow.message_count += 1
         self.type_counts[kind] += 1
@@ -257,15 +267,19 @@ class Traffic:
             self.repeated_packets.append(repeated)
         return stored
 
-    def _decrypt(self, data: bytes) -> bytes:
-        """Return the knet packet in a datagram. Without keys, only strip the HMAC of unencrypted packets."""
+    def _decrypt(self, data: bytes, port: PortStats) -> bytes:
+        """Verify a datagram and return its knet packet. Without keys, only strip the HMAC of unencrypted packets."""
         if self._keys is not None:
-            packet = self._keys.decrypt_unverified(data)
-            if packet is None:
-                raise knet.KnetError("encrypted with another key; give each key with --authkey")
+            packet = self._keys.decrypt(data)
+            if packet is None or (packet is data and port.verified):
+                raise knet.KnetError("its HMAC is invalid, so it is damaged or was encrypted with another key")
+            if packet is data:
+                port.unverified += 1
+            else:
+                port.verified += 1
             return packet
         self._signature_size = knet.detect_signature_size(data) or self._signature_size
-        return data[: -self._signature_size] if self._signature_size and data[0] == knet.VERSION else data
+        return data[: -self._signature_size] if self._signature_size and data and data[0] == knet.VERSION else data
 
     def _add_control_packet(self, packet: knet.KnetPacket, data: bytes, flow: Flow, time_ns: int) -> None:
         """Add a knet control packet. These are the only packets on standby links."""
@@ -318,9 +332,14 @@ class Traffic:
         """
         if self.type_counts:
             return
+        damage = [warning for capture in captures for warning in capture.warnings if warning.is_damage]
+        if damage and not self.ports:
+            raise CaptureError(str(damage[0]))
         port = next((self.ports[number] for number in LINK_PORTS if number in self.ports), None)
-        if truncated := next((capture for capture in captures if capture.truncated), None):
-            reason = f"all that is of interest is cut at {truncated.snapshot_length} bytes; capture with tcpdump -s 0"
+        if any(2 * stats.legacy > max(stats.frames, 2) for number, stats in self.ports.items() if number in LINK_PORTS):
+            reason = _LEGACY_ERROR
+        elif truncated := next((capture for capture in captures if capture.truncated), None):
+            reason = f"The packets are truncated at {truncated.snapshot_length} bytes. Capture again with tcpdump -s 0."
         elif port is None:
             reason = _NO_CLUSTER_ERROR
         elif port.link != UNKNOWN:
@@ -328,6 +347,22 @@ class Traffic:
         else:
             reason = _ENCRYPTED_ERROR if self._keys is None else _WRONG_KEY_ERROR
         raise CaptureError(f"{', '.join(capture.file for capture in captures)}: {reason}")
+
+
+def _is_legacy_packet(data: bytes) -> bool:
+    """Return whether a UDP payload resembles a packet of corosync 1 or 2.
+
+    Their message header has a byte order mark at offset 2 (`totemsrp.c: struct message_header`). corosync 2 puts four
+    bytes before it that are never encrypted (`totemcrypto.c: struct crypto_config_header`). corosync 1 ends an
+    encrypted packet with its cipher number, 0 or 1 (`totemudp.c: ucast_sendmsg`). One in 128 knet packets ends that way
+    too, so only a majority of packets is evidence.
+    """
+    return (
+        data[2:4] in _LEGACY_ENDIAN_MARKS
+        or data[:4] in _LEGACY_CRYPTO_HEADERS
+        or (data[2:4] == b"\0\0" and data[0] < 8 and data[1] < 8 and not knet.is_knet(data))
+        or (data[-1:] in (b"\0", b"\1") and len(set(data)) > len(data[:256]) // 2)
+    )
 
 
 def _is_bare_totem_message(data: bytes) -> bool:

@@ -22,6 +22,7 @@ from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
 from totemviz.replay.inference.pending_events import PendingEvent, PendingEvents
 from totemviz.replay.inference.rings import RingFacts
 from totemviz.totem import wire
+from totemviz.totem.config import RING_SEQ_STEP
 from totemviz.totem.effects import (
     MembershipInstalled,
     Observation,
@@ -37,11 +38,11 @@ from totemviz.totem.states import GatherReason
 from totemviz.totem.token import token_event_fields
 from totemviz.trace.events import UNKNOWN, ProcessStarted
 from totemviz.trace.token_runs import infer_token_stages
-from totemviz.units import MS
+from totemviz.units import MS, SECOND
 
 GATHER, COMMIT, RECOVERY, OPERATIONAL, NO_STATE = "GATHER", "COMMIT", "RECOVERY", "OPERATIONAL", ""
 
-GATHER_REASON = "it sends joins; the reason is not in the capture"
+GATHER_REASON = "it sends join messages, but the capture doesn't show why"
 JOIN_GATHER_REASONS = {
     GATHER: GatherReason.MERGE_JOIN,
     OPERATIONAL: GatherReason.MERGE_JOIN,
@@ -50,12 +51,13 @@ JOIN_GATHER_REASONS = {
 }
 """The reason for entering GATHER when a join message names a new node, by the current state."""
 
-COMMIT_REASON = "it passes the commit token on for the first time"
-RECOVERY_REASON = "it passes the commit token on for the second time"
-RECOVERY_COUNTERS_REASON = "the recovery counters of the tokens it sent"
-OWN_MESSAGE_REASON = "it sends what only an operational member of the ring sends"
-PEER_MESSAGE_REASON = "a neighbour sends what only members of an operational ring send"
-SINGLE_NODE_RING_REASON = "its line in a later commit token names this ring of its own"
+COMMIT_REASON = "it forwards the commit token for the first time"
+RECOVERY_REASON = "it forwards the commit token for the second time"
+RECOVERY_COUNTERS_REASON = "the tokens that it sent show that recovery is complete"
+OWN_MESSAGE_REASON = "it sends a message that only an operational member can send"
+PEER_MESSAGE_REASON = "another member sends a message that requires an operational ring"
+SINGLE_NODE_RING_REASON = "a later commit token shows that it formed a single-node ring"
+ISOLATION_REASON = f"{SINGLE_NODE_RING_REASON}, and the time is estimated from the timeouts"
 
 
 MAX_REACTION_NS = 5 * MS
@@ -97,7 +99,8 @@ class NodeObserver:
         self._installed: RingId | None = None
         self._members: tuple[int, ...] = ()
         self._last_join: tuple[int, tuple[int, ...], tuple[int, ...]] | None = None
-        self._commit: wire.CommitToken | None = None
+        self._token_received_ns = self._join_sent_ns = 0
+        self._is_quick_commit = False
         self._commit_received: PendingEvent | None = None
         self._gathered: PendingEvent | None = None
         self._gather_trigger: tuple[GatherReason, PendingEvent] | None = None
@@ -160,8 +163,10 @@ class NodeObserver:
     def _has_just_started(self, message: wire.TotemMessage) -> bool:
         """Return whether the message comes from a new process, which knows no peers or no observed ring."""
         if isinstance(message, wire.Join):
-            return message.proc == (self.nodeid,) or not self._facts.has_preexisting_ring(message.ring_seq)
-        return isinstance(message, wire.CommitToken) or not self._facts.predates_capture(message.ring_id)
+            return message.proc == (self.nodeid,) or not self._facts.continues_preexisting_ring(
+                self.nodeid, message.ring_seq
+            )
+        return not self._facts.continues_preexisting_ring(self.nodeid, message.ring_id.seq)
 
     def handle_received(self, message: wire.TotemMessage, event: PendingEvent) -> None:
         """Process a message that reached the node. `event` is its `DatagramReceived`."""
@@ -188,8 +193,11 @@ class NodeObserver:
             self._gather_trigger = reason, event
 
     def _add_before(
-        self, anchor: PendingEvent, body: Observation | ProcessStarted, cause: PendingEvent | None = None
+        self, anchor: PendingEvent | int, body: Observation | ProcessStarted, cause: PendingEvent | None = None
     ) -> PendingEvent:
+        """Add an inferred event before a packet's event or, if there is no packet, at a Unix time."""
+        if isinstance(anchor, int):
+            return self._pending.add(anchor, self.nodeid, body, cause, inferred=True)
         return self._pending.add_before(anchor, self.nodeid, body, cause)
 
     def _add_after(self, anchor: PendingEvent, body: Observation, cause: PendingEvent | None) -> PendingEvent:
@@ -211,6 +219,7 @@ class NodeObserver:
             self._add_after(event, TokenIgnored(token.ring_id, token.token_seq, "duplicate"), event)
         else:
             self._token_in, self._facts.last_token_received_ns = token.token_seq, event.time_ns
+            self._token_received_ns = event.time_ns
             body = TokenReceived(token.ring_id, *token_event_fields(token), UNKNOWN, UNKNOWN)
             self._visit = _OpenVisit(token, self._add_after(event, body, event), [])
 
@@ -273,7 +282,7 @@ class NodeObserver:
 
     def handle_token_run(self, token_seq: int, time_ns: int, event: PendingEvent) -> None:
         """Skip past a token run, given the token_seq and arrival time of its last incoming token."""
-        self._token_in, self._token_out = token_seq, token_seq + 1
+        self._token_in, self._token_out, self._token_received_ns = token_seq, token_seq + 1, time_ns
         self._facts.last_token_received_ns, self._facts.last_token_passed, self._passed = time_ns, event, event
 
     def _count_recovery(self, outgoing: wire.Token, event: PendingEvent) -> None:
@@ -323,6 +332,7 @@ class NodeObserver:
             self._reset()
             self._appeared = False  # The node's next message will come from a new process.
             return
+        self._join_sent_ns = event.time_ns
         lists = (join.ring_seq, join.proc, join.failed)
         if self._state == GATHER and lists == self._last_join:
             return  # The join timer repeated the previous message.
@@ -367,6 +377,14 @@ class NodeObserver:
             return GatherReason.TOKEN_LOST_OPERATIONAL, cause
         return None, None
 
+    def handle_isolation(self, ring: RingId, time_ns: int) -> None:
+        """Install a single-node ring at its estimated time, unless the node's packets have shown a change already."""
+        is_previous_ring = self._ring is not None and self._ring.seq + RING_SEQ_STEP == ring.seq
+        is_silent = time_ns - self._join_sent_ns > SECOND  # Otherwise, its packets will show the exact time.
+        if self.is_captured and is_previous_ring and is_silent and not self._announced_leaves:
+            self._switch_ring(ring)
+            self._install_membership(ISOLATION_REASON, time_ns, self._facts.token_delay)
+
     def _add_missed_single_node_ring(self, ring: RingId | None, event: PendingEvent) -> None:
         """Add the events, belatedly, for an earlier single-node ring that sent no packets."""
         if (
@@ -382,6 +400,7 @@ class NodeObserver:
         cause = self._commit_received
         if first_round and (self._state != COMMIT or self._ring != ring):
             self._add_missed_single_node_ring(_get_previous_ring(commit, self.nodeid), event)
+            self._is_quick_commit = event.time_ns - self._token_received_ns < 2 * self._hold_ns
             self._switch_ring(ring)
             self._state, reason = COMMIT, COMMIT_REASON
             if ring.rep == self.nodeid:
@@ -391,12 +410,11 @@ class NodeObserver:
             self._state, reason = RECOVERY, RECOVERY_REASON
         else:
             return
-        self._commit = commit
         event.set_cause(
             self._add_before(event, StateEntered(self._state, UNKNOWN, reason, ring, commit.addr, ()), cause)
         )
 
-    def _install_membership(self, reason: str, event: PendingEvent, cause: PendingEvent | None = None) -> None:
+    def _install_membership(self, reason: str, event: PendingEvent | int, cause: PendingEvent | None = None) -> None:
         ring = self._ring
         assert ring is not None
         members = self._facts.get_members(ring) or ()
@@ -407,25 +425,28 @@ class NodeObserver:
         if not (members and self.is_captured):
             return
         joined, left = self._compute_membership_changes(ring, members)
+        if self._is_quick_commit:
+            # Removing a silent node takes a consensus timeout, so the capture only lacks the leave message.
+            self._announced_leaves.update(node for node in left if node not in members)
         unannounced = tuple(node for node in left if node not in self._announced_leaves)
         self._add_before(event, MembershipInstalled(ring, members, joined, left, unannounced), entered)
         self._installed, self._members = ring, members
         self._announced_leaves.clear()
+        self._is_quick_commit = False
 
     def _compute_membership_changes(
         self, ring: RingId, members: tuple[int, ...]
     ) -> tuple[tuple[int, ...], tuple[int, ...]]:
         """Return the (joined, left) node IDs, as corosync derives them from the commit token."""
-        commit = self._commit
-        if commit is None or commit.ring_id != ring:
+        old_rings = self._facts.get_previous_rings(ring)
+        if not old_rings:
             if members != (self.nodeid,):
                 return (), ()  # The ring formed before the capture began.
             if self._installed is None:
                 return members, ()
             return (), tuple(node for node in self._members if node != self.nodeid)
-        old = _get_previous_ring(commit, self.nodeid)
-        old_rings = {node: entry.ring_id for node, entry in zip(commit.addr, commit.entries, strict=True)}
-        same = {node for node in members if old_rings.get(node) == old}
+        old = old_rings.get(self.nodeid, self._installed)
+        same = {node for node in members if old_rings.get(node, old) == old}
         if old == self._installed:
             same &= set(self._members)
         elif old is not None and self._installed is None and self._facts.is_single_node_ring(old, self.nodeid):

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 import msgspec
 
 from totemviz.replay.inference.pending_events import PendingEvent
 from totemviz.totem import wire
+from totemviz.totem.config import RING_SEQ_STEP
 from totemviz.totem.effects import RingId
 from totemviz.trace.events import UNKNOWN
 
@@ -18,17 +19,21 @@ class ObservedRing(msgspec.Struct):
     Attributes:
         first_ns: The time of the first message.
         committed: The members listed in the commit token, or empty if none was seen.
+        entries: Each member's commit token entry, by node ID. An entry is filled in during the first rotation.
         addresses: The addresses that sent messages or received the token.
         size: The number of members, derived from token_seq, or 0 if it is unknown.
         has_token_on_wire: Whether a token or commit token was seen.
+        last_token_ns: The time at which each address last forwarded the token.
         last_token_seqs: The last token_seq that was sent to each address.
     """
 
     first_ns: int
     committed: tuple[int, ...] = ()
+    entries: dict[int, wire.CommitEntry] = msgspec.field(default_factory=dict)
     addresses: set[str] = msgspec.field(default_factory=set)
     size: int = 0
     has_token_on_wire: bool = False
+    last_token_ns: dict[str, int] = msgspec.field(default_factory=dict)
     last_token_seqs: dict[str, int] = msgspec.field(default_factory=dict)
 
     def record_token(self, address: str, token_seq: int) -> bool:
@@ -66,7 +71,7 @@ class RingFacts:
         self.token_delay: PendingEvent | None = None
         self._rings: dict[RingId, ObservedRing] = {}
         self._alone_join_seq: dict[int, int] = {}
-        self._old_rings: set[RingId] = set()
+        self._old_rings: dict[RingId, int] = {}
 
     def add_message(
         self, time_ns: int, message: wire.TotemMessage, source_ip: str, target_ip: str
@@ -83,8 +88,10 @@ class RingFacts:
             ring.committed = message.addr
             ring.has_token_on_wire = True
             for node, entry in zip(message.addr, message.entries, strict=True):
+                if entry != wire.EMPTY_ENTRY:
+                    ring.entries[node] = entry
                 if entry.ring_id.rep == node and self._was_operational(node, entry):
-                    self._old_rings.add(entry.ring_id)
+                    self._old_rings.setdefault(entry.ring_id, time_ns)
             return ring
         ring.addresses.add(source_ip)
         if isinstance(message, wire.Token):
@@ -109,9 +116,34 @@ class RingFacts:
         """Return whether a ring formed before the capture began: it has tokens but no commit token."""
         return self.has_token_on_wire(ring_id) and not self._rings[ring_id].committed
 
-    def has_preexisting_ring(self, seq: int) -> bool:
-        """Return whether a ring with this sequence number formed before the capture began."""
-        return any(ring_id.seq == seq and self.predates_capture(ring_id) for ring_id in self._rings)
+    def continues_preexisting_ring(self, nodeid: int, seq: int) -> bool:
+        """Return whether a node's ring sequence number comes from a ring that formed before the capture began.
+
+        The node can also have formed rings of its own since then. A restart would have added one to the number.
+        """
+        return any(
+            ring_id.seq == seq
+            or (
+                ring_id.seq < seq
+                and (seq - ring_id.seq) % RING_SEQ_STEP == 0
+                and nodeid in (self.get_members(ring_id) or ())
+            )
+            for ring_id in self._rings
+            if self.predates_capture(ring_id)
+        )
+
+    def iter_isolations(self) -> Iterator[tuple[RingId, int, int]]:
+        """Yield the single-node rings that directly followed an observed ring.
+
+        Each item is (ring ID, time of the node's last token, time at which a commit token named the ring).
+        """
+        for ring_id, named_ns in self._old_rings.items():
+            if self.was_operational_alone(ring_id) and (
+                previous := self.find_ring(ring_id.rep, ring_id.seq - RING_SEQ_STEP)
+            ):
+                times = self._rings[previous].last_token_ns
+                own_ns = [time_ns for ip, time_ns in times.items() if self.node_at(ip, time_ns) == ring_id.rep]
+                yield ring_id, max(own_ns or times.values(), default=named_ns), named_ns
 
     def get_members(self, ring_id: RingId) -> tuple[int, ...] | None:
         """Return the members of a ring in ring order, or None if the capture doesn't show them."""
@@ -122,6 +154,11 @@ class RingFacts:
             return ring.committed
         nodes = {self.node_at(address, ring.first_ns) for address in ring.addresses} - {UNKNOWN}
         return tuple(sorted(nodes)) if len(nodes) == ring.size else None
+
+    def get_previous_rings(self, ring_id: RingId) -> dict[int, RingId]:
+        """Return the ring that each member came from, by node ID, as far as the commit tokens show it."""
+        ring = self._rings.get(ring_id)
+        return {node: entry.ring_id for node, entry in ring.entries.items()} if ring is not None else {}
 
     def find_ring(self, nodeid: int, seq: int) -> RingId | None:
         """Return the node's ring with this sequence number, or None if it is unknown or ambiguous.

@@ -41,6 +41,7 @@ A running knet node is never silent for this long. If it sent almost nothing, th
 REJOIN_WINDOW_NS = 120 * SECOND
 """How long after a node returns its messages still count as evidence about its absence."""
 FOREVER_NS = 1 << 62
+_MAX_UNANSWERED_PINGS = 4096
 
 
 Viewpoint: TypeAlias = tuple[int, bool | None]
@@ -179,8 +180,8 @@ class TokenDelayDetector:
                 self._resume_times_ns[route.source].append(time_ns)
             return
         self._pings[stamp] = time_ns
-        if len(self._pings) > 1000:
-            self._pings = {ping_stamp: ns for ping_stamp, ns in self._pings.items() if time_ns - ns < REJOIN_WINDOW_NS}
+        if len(self._pings) > _MAX_UNANSWERED_PINGS:
+            self._pings = dict([*self._pings.items()][_MAX_UNANSWERED_PINGS // 2 :])
         self._expect_reply(time_ns, route)
         seq = int.from_bytes(data[23:25], "big")
         before, pinged_ns = self._last_knet_seqs.get(route.source, (seq, time_ns))
@@ -198,9 +199,13 @@ class TokenDelayDetector:
             hops = token_seq - last.token_seq & 0xFFFFFFFF
             if hops == 0:
                 self._resent_ns = time_ns
-                self._last_hops[ring] = last._replace(
-                    captured_at_target=last.captured_at_target or route.captured_at_target
-                )
+                if route.captured_at_target and not last.captured_at_target:
+                    is_late = time_ns - last.time_ns > self._token_ns // LATE_TOKEN_DIVISOR
+                    if is_late:  # The first copy was lost, so the target has had the token only since now.
+                        self._waits.append(_TokenWait(last, time_ns, 1, is_resent=True))
+                    self._last_hops[ring] = last._replace(
+                        captured_at_target=True, time_ns=time_ns if is_late else last.time_ns
+                    )
             if hops == 0 or hops >= 1 << 31:
                 return
             if time_ns - last.time_ns > self._token_ns // LATE_TOKEN_DIVISOR:
@@ -287,17 +292,16 @@ class TokenDelayDetector:
         """Return the event that says who held the token, or None for the normal hold of an idle ring."""
         ring_id, since_ns, until_ns = wire.decode_ring_id(wait.last.ring), wait.last.time_ns, wait.until_ns
         holders = self._find_possible_holders(wait, members)
-        if until_ns - since_ns < self._token_ns // LATE_TOKEN_DIVISOR + self._hold_ns * (ring_id.rep in holders):
+        if until_ns - since_ns < self._token_ns // LATE_TOKEN_DIVISOR + self._hold_ns * (
+            ring_id.rep in holders and not wait.is_resent
+        ):
             return None
         isolated = {
             node: quiet
             for node in members
             if len(members) > 2 and (quiet := self._find_silent_period((node, None), wait))
         }
-        viewpoints = ((node, (node, True) in self._heard) for node in members)  # Prefer the node's own capture.
-        silent = isolated or {
-            viewpoint[0]: quiet for viewpoint in viewpoints if (quiet := self._find_silent_period(viewpoint, wait))
-        }
+        silent = isolated or {node: quiet for node in members if (quiet := self._find_node_silence(node, wait))}
         nodes, heard_ns = tuple(holders), since_ns
         kind: SilenceKind = "kept" if len(holders) == 1 else "one of them"
         if silent:
@@ -306,13 +310,36 @@ class TokenDelayDetector:
             kind = "cut off" if isolated else self._classify_silence(nodes[0], quiet, ring_id, facts)
             heard_ns, until_ns = quiet.heard_ns, quiet.until_ns
             since_ns = max(heard_ns, min(quiet.asked_ns, since_ns))
-        elif wait.is_resent or (
-            len(holders) > 1
-            and (until_ns - since_ns + TIMING_TOLERANCE_NS) % self._retransmit_ns < 2 * TIMING_TOLERANCE_NS
-        ):
-            nodes, kind = (), "lost"  # The sender retransmitted the token, whether or not this capture shows it.
+        elif self._was_token_lost(wait, holders):
+            nodes, kind = (), "lost"
+        elif self._has_unanswered_ping(wait) and (holders[0], True) not in self._heard:
+            kind = "one of them"  # Without the holder's own capture, a lost token looks the same.
         end_ns = UNKNOWN if until_ns == FOREVER_NS else until_ns - epoch_ns
         return NodeSilent(nodes, kind, max(0, heard_ns - epoch_ns), max(0, since_ns - epoch_ns), end_ns)
+
+    def _was_token_lost(self, wait: _TokenWait, holders: Sequence[int]) -> bool:
+        """Return whether the token was lost and retransmitted, whether or not a capture shows the retransmission."""
+        if wait.is_resent or (not wait.last.captured_at_target and (wait.last.target, True) in self._heard):
+            return True
+        # While a link is down, knet discards the token even if it is on the wire or was about to be sent.
+        offset_ns = (wait.until_ns - wait.last.time_ns + TIMING_TOLERANCE_NS) % self._retransmit_ns
+        is_holder_captured = len(holders) == 1 and (holders[0], True) in self._heard
+        return offset_ns < 2 * TIMING_TOLERANCE_NS and (not is_holder_captured or self._has_unanswered_ping(wait))
+
+    def _has_unanswered_ping(self, wait: _TokenWait) -> bool:
+        """Return whether a ping or pong was lost during a wait, or within a token timeout before it."""
+        return any(wait.last.time_ns - self._token_ns < time_ns < wait.until_ns for time_ns in self._pings.values())
+
+    def was_paused(self, node: int, since_ns: int, until_ns: int) -> bool:
+        """Return whether a node resumed from a pause between two times, as its late pongs show."""
+        return any(since_ns < time_ns <= until_ns for time_ns in self._resume_times_ns[node])
+
+    def _find_node_silence(self, node: int, wait: _TokenWait) -> _SilentPeriod | None:
+        """Return the period in which a node was silent during a wait, preferring the node's own capture.
+
+        A capture is empty while its node is off or unplugged, and then only the other captures show the silence.
+        """
+        return self._find_silent_period((node, True), wait) or self._find_silent_period((node, False), wait)
 
     def _find_possible_holders(self, wait: _TokenWait, members: Sequence[int]) -> Sequence[int]:
         """Return the nodes that might have held the token during a wait.

@@ -14,7 +14,7 @@ from itertools import chain
 
 import msgspec
 
-from totemviz.fileio.streams import InputSource
+from totemviz.fileio.streams import InputSource, InputWarning
 from totemviz.logcatalog.matcher import (
     COROSYNC,
     PMXCFS,
@@ -157,7 +157,7 @@ class ParseStats(msgspec.Struct):
     is_empty_journal: bool = False
     programs: set[str] = msgspec.field(default_factory=set)
     samples: list[str] = msgspec.field(default_factory=list)
-    warnings: list[str] = msgspec.field(default_factory=list)
+    warnings: list[InputWarning] = msgspec.field(default_factory=list)
 
 
 class LogFileParser:

@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterator
 
 from totemviz.errors import UserError
-from totemviz.fileio.streams import DecompressionError, InputSource
+from totemviz.fileio.streams import DecompressionError, InputSource, InputWarning
 
 JOURNALCTL_COMMAND = "journalctl --since yesterday -o short-iso-precise"
 """The command that exports all boots and programs, with the year, time zone, and microseconds.
@@ -37,10 +37,10 @@ class LogError(UserError):
     """A file can't be used as a log. The one-line message names the file and the fix."""
 
 
-def read_numbered_lines(source: InputSource, warnings: list[str]) -> Iterator[tuple[int, str]]:
+def read_numbered_lines(source: InputSource, warnings: list[InputWarning]) -> Iterator[tuple[int, str]]:
     """Yield (line number, text) for each line of a file, which can be compressed.
 
-    If the compressed data is corrupt, reading stops and a message is appended to `warnings`.
+    If the compressed data is corrupt, reading stops and a warning is appended to `warnings`.
 
     Raises:
         OSError: The file can't be read.
@@ -55,8 +55,9 @@ def read_numbered_lines(source: InputSource, warnings: list[str]) -> Iterator[tu
                 if not number % PROGRESS_INTERVAL_LINES:
                     source.report_progress()
                 yield number, line.rstrip("\n")
-        except DecompressionError as error:
-            warnings.append(f"{source.name}: damaged behind line {number} ({error}); what was readable is used")
+        except DecompressionError:
+            source.record_decompression_error()
+    warnings += source.warnings
 
 
 def clean_line(line: str) -> str:
