@@ -126,6 +126,17 @@ def test_token_of_an_idle_ring_keeps_turning_during_playback():
     assert not any(node.stop for node in scenes[0].nodes.values()), "no card claims a token that is only symbolic"
 
 
+def test_cards_of_a_first_lesson_take_turns_during_playback():
+    session = get_context("idle").session
+    context = RenderContext(session, session.cursor_time_ns, playing=True)
+    canvases = [draw_scene(build_scene(context, frozenset(), phase), *LESSON) for phase in (0.2, 0.6, 1.0)]
+    columns = [
+        line.index("can send") for c in canvases for y in range(c.height) if "can send" in (line := c.get_text(y))
+    ]
+    assert len(columns) == 3
+    assert columns[0] < columns[1] < columns[2]
+
+
 def test_stalled_token_does_not_turn_during_playback():
     session = get_context("article").session
     (ring,) = build_scene(RenderContext(session, session.cursor_time_ns, playing=True), phase=1.0).rings

@@ -84,6 +84,19 @@ async def test_widgets_follow_steps_notices_and_resizes():
         assert app.find("seq 45")[0] < 40
 
 
+async def test_steps_taken_while_the_view_is_hidden_appear_when_it_is_shown():
+    app = Host(SITUATIONS["write"]())
+    async with app.run_test(size=(120, 30)) as pilot:
+        app.view.display = False
+        await pilot.pause()
+        app.session.step(StepSize.STAGE)
+        app.show()
+        await pilot.pause()
+        app.view.display = True
+        await pilot.pause()
+        assert app.find("seq 45")
+
+
 def test_sentences_are_dropped_whole():
     sentences = ["The first.", "The second.", "The third is too long."]
     assert fit_sentences(sentences, 30, 2) == [("The first.", True), ("The second.", False)]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from textual.geometry import Region
 
 from totemviz.state.rings import RingStatus
@@ -9,7 +11,7 @@ from totemviz.tui.cluster.canvas import Canvas
 from totemviz.tui.cluster.card import draw_card
 from totemviz.tui.cluster.layout import Row, lay_out_cards
 from totemviz.tui.cluster.network import draw_network, draw_qdevice
-from totemviz.tui.cluster.ring import draw_ring
+from totemviz.tui.cluster.ring import draw_ring, find_circled_nodes
 from totemviz.tui.cluster.rows import draw_rows
 from totemviz.tui.cluster.scene import Scene
 from totemviz.tui.cluster.tables import draw_legend, draw_tables
@@ -33,8 +35,11 @@ def draw_scene(scene: Scene, width: int, height: int, *, selected: int = 0, flat
         draw_rows(canvas, scene, selected)
         return canvas
     rows = layout.plan.rows
+    # The cards of a first lesson show only whose turn it is, so they follow the token even when it is only symbolic.
+    circled = set() if scene.layers else find_circled_nodes(scene, layout)
     for nodeid, x in layout.columns.items():
-        draw_card(canvas, scene, scene.nodes[nodeid], x, layout.plan, nodeid == selected)
+        node = replace(scene.nodes[nodeid], stop=1) if nodeid in circled else scene.nodes[nodeid]
+        draw_card(canvas, scene, node, x, layout.plan, nodeid == selected)
     if Row.QDEVICE in rows:
         draw_qdevice(canvas, scene, layout)
     draw_network(canvas, scene, layout)

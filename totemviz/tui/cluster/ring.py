@@ -145,15 +145,31 @@ def draw_captions(canvas: Canvas, captions: Sequence[tuple[Label, str]], x: int,
         x = canvas.put(x, y, f" {text} ", label.tone, bold=label.tone in (Tone.PROBLEM, Tone.SUCCESS)) + 2
 
 
+def _trace_ring(scene: Scene, ring: RingScene, layout: Layout) -> list[PathCell]:
+    plan, columns = layout.plan, layout.columns
+    # Two rings share the gap between two cards, so only the outermost sides keep a distance from the cards.
+    left = columns[ring.nodeids[0]] - (2 if ring is scene.rings[0] else 1)
+    right = columns[ring.nodeids[-1]] + plan.width + (1 if ring is scene.rings[-1] else 0)
+    return trace_loop(left, plan.rows[Row.RING], right, plan.rows[Row.RETURN])
+
+
+def find_circled_nodes(scene: Scene, layout: Layout) -> set[int]:
+    """Return the nodes through whose cards a circling token is passing."""
+    nodeids = set()
+    for ring in scene.rings:
+        if ring.token and ring.token.motion is TokenMotion.CIRCLING:
+            path = _trace_ring(scene, ring, layout)
+            x, y, _ = path[int(ring.token.progress * len(path))]
+            if y == path[0].y:
+                nodeids |= {nodeid for nodeid in ring.nodeids if 0 <= x - layout.columns[nodeid] < layout.plan.width}
+    return nodeids
+
+
 def draw_ring(canvas: Canvas, scene: Scene, ring: RingScene, layout: Layout) -> None:
     """Draw a ring through the cards of its nodes."""
-    plan, columns = layout.plan, layout.columns
-    first, last = ring.nodeids[0], ring.nodeids[-1]
-    # Two rings share the gap between two cards, so only the outermost sides keep a distance from the cards.
-    left = columns[first] - (2 if ring is scene.rings[0] else 1)
-    right = columns[last] + plan.width + (1 if ring is scene.rings[-1] else 0)
-    top, bottom = plan.rows[Row.RING], plan.rows[Row.RETURN]
-    path = trace_loop(left, top, right, bottom)
+    plan, columns, first = layout.plan, layout.columns, ring.nodeids[0]
+    path = _trace_ring(scene, ring, layout)
+    (left, top, _), (right, bottom, _) = path[0], path[len(path) // 2]
     index = _find_token_index(scene, ring, layout, left, len(path))
     draw_path(canvas, ring, path, index)
     color = choose_ring_color(ring)

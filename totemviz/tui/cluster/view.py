@@ -29,7 +29,7 @@ _RIGHT_BUTTON = 3
 class ClusterView(Widget):
     """Shows every node as a card with its layers, and the ring that runs through the cards.
 
-    The widget draws only when Textual paints it, so it costs nothing while it is hidden or nothing changes.
+    The widget has no timer and repaints only the rows that change, so it costs nothing while the simulation is paused.
 
     Attributes:
         render_context: The session and the playback state. Assign it again after the cursor has moved.
@@ -117,8 +117,19 @@ class ClusterView(Widget):
         self._request_redraw()
 
     def _request_redraw(self) -> None:
-        self._is_canvas_current = False
-        self.refresh()
+        """Redraw after the current message, so that setting several attributes draws only once."""
+        if self._is_canvas_current:
+            self._is_canvas_current = False
+            self.call_next(self._refresh_changed_rows)
+
+    def _refresh_changed_rows(self) -> None:
+        if not self.size:  # The widget is hidden, so it draws when it is shown again.
+            self.refresh()
+            return
+        if not self._is_canvas_current:
+            self._redraw()
+        if rows := [y for y in range(self._canvas.height) if y not in self._strips]:
+            self.refresh(*(Region(0, y, self._canvas.width, 1) for y in rows))
 
     def _redraw(self) -> None:
         """Draw the scene, and forget the rendered rows that now look different."""
