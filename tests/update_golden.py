@@ -18,12 +18,12 @@ GENERATORS = {
     "stories": (["-m", "tests.diagnosis.incident.test_golden_reports"], None),
     "screens": ([*PYTEST, "--snapshot-update", "tests/tui"], None),
     "pictures": (["-m", "tests.tui.pictures", "assets"], None),
-    "states": (["-m", "tests.totem.diagram"], "assets/states.svg"),
-    "ha": (["-m", "tests.ha.states"], "assets/ha-states.md"),
-    "paper": (["-m", "totemviz.web.paper_differences"], "assets/paper.md"),
-    "recipes": (["-m", "tests.interop.runbook_results"], "assets/recipes.md"),
-    "fidelity": (["-m", "tests.sim.fidelity"], None),
-    "shadowing": (["-m", "tests.conformance.table"], "assets/shadowing.md"),
+    "states": (["-m", "tests.totem.diagram"], "assets/docs/images/membership-states.svg"),
+    "ha": (["-m", "tests.ha.states"], "assets/docs/reference/ha-states.md"),
+    "paper": (["-m", "totemviz.web.paper_differences"], "assets/docs/accuracy/totem-paper.md"),
+    "runbook-tests": (["-m", "tests.interop.runbook_results"], "assets/docs/accuracy/runbook-tests.md"),
+    "timing": (["-m", "tests.sim.fidelity"], None),
+    "conformance": (["-m", "tests.conformance.table"], "assets/docs/accuracy/conformance.md"),
 }
 """The Python arguments and the output file (or None) of each generator. The last two take minutes."""
 

@@ -1,4 +1,4 @@
-"""Generation of the conformance table: `python -m tests.conformance.table > assets/shadowing.md`.
+"""Generation of the conformance table: `python -m tests.conformance.table > assets/docs/accuracy/conformance.md`.
 
 The table covers the complete captures in `tests/replay/data`, and every capture in the directory `shared/traces` next
 to the repository.
@@ -19,7 +19,7 @@ from totemviz.corosync.conf import load
 from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.loader import load_recording
 
-TABLE = Path(__file__).parents[2] / "assets" / "shadowing.md"
+TABLE = Path(__file__).parents[2] / "assets/docs/accuracy/conformance.md"
 RECORDINGS = (
     "coldboot-pve1",
     "coldboot-pve2",
@@ -38,24 +38,27 @@ and node 1 shuts down cleanly. In `loss-knet`, pmxcfs writes on every node while
 
 MESSAGE_TYPES = ("orf_token", "mcast", "memb_join", "memb_commit_token", "memb_merge_detect", "token_hold_cancel")
 
-TABLE_HEADER = """# Shadowing
+TABLE_HEADER = """# Conformance with recorded traffic
 
-Our machine in the place of each recorded node of real clusters (corosync 3.1.7, libknet 1.25): it is fed what the node
-received, and what it sends is compared with what the real node sent, datagram by datagram and field by field; a
-multicast counts once. The services above it (sync, CPG, votequorum, cmap) are compared message by message. Each cell
-is *matched / sent by the real node*. Written by `python -m tests.conformance.table`; a test keeps it true.
+This test puts a simulated node in the place of each node in our recordings of real clusters (corosync 3.1.7 and libknet
+1.25). The simulated node gets the packets that the real node received, and the packets that it sends are compared with
+those of the real node, field by field. A multicast counts as one packet. The services above Totem (sync, CPG,
+votequorum, and cmap) are compared message by message. Each cell shows *matched / sent by the real node*.
 
-Where knet loses much its links go down and come back, and datagrams between hosts without a link are neither sent nor
-heard. A capture has the pings and pongs from which that follows (`totemviz/replay/inference/link_state.py`).
+Under heavy packet loss, knet links go down, and no packets pass between the two nodes until the link is up again. The
+test derives the state of each link from the pings and pongs in the capture.
 
-Not everything can be told from a capture: a machine that is busy sends late, and when a timer and a datagram come
-within a millisecond, none tells which came first. Then both ways are tried, and what the node sent next decides. A
-wrong machine does not pass for all that: of eleven that differ from ours in one line each is found out (a test).
+A capture doesn't show everything. If a timer expires within a millisecond of a packet's arrival, the order is unknown,
+so the test tries both orders, and the next packet that the real node sent decides. This tolerance doesn't hide bugs.
+Another test changes one line of the implementation in 11 different ways, and the comparison detects every change.
 
-Not compared, because nothing determines it: `target` on UDPU (uninitialised memory), `backlog` (counts a queue that
-cannot be seen); in service messages the gaps between fields and the address of a client's connection.
+A few fields aren't compared, because their values are unpredictable: `target` with udpu (uninitialized memory),
+`backlog` (the length of a queue that a capture doesn't show), and the padding and connection pointers in service
+messages.
 
-| recording | node | datagrams | tokens | mcasts | joins | commit tokens | merge detects | hold cancels | services |
+To regenerate this page, run `python -m tests.update_golden conformance`.
+
+| Recording | Node | Packets | Tokens | Multicasts | Joins | Commit tokens | Merge detects | Hold cancels | Services |
 |---|---|---|---|---|---|---|---|---|---|
 """
 
@@ -113,11 +116,14 @@ def main() -> None:
         services.matched += service.matched
         unmatched = ring.outbound - ring.matched
         notes += [
-            f"- {name}: {unmatched}, from {mismatch.time_ns / 1e9:.3f} s on ({mismatch.type})"
+            f"- {name}: {unmatched} in total, starting at {mismatch.time_ns / 1e9:.3f} s with {mismatch.type}"
             for mismatch in ring.mismatches[:1]
         ]
-    total = f"All: {rings.matched} of {rings.outbound} datagrams, {services.matched} of {services.total} messages."
-    rest = "\n".join(["Where they differ:", "", *notes]) if notes else "Nothing differs."
+    total = (
+        f"In total, {rings.matched} of {rings.outbound} packets and "
+        f"{services.matched} of {services.total} service messages match."
+    )
+    rest = "\n".join(["These packets differ:", "", *notes]) if notes else "Nothing differs."
     print(TABLE_HEADER + "\n".join(rows) + f"\n\n{total}\n\n{rest}")
 
 

@@ -29,5 +29,5 @@ def test_log_difference_is_reported(tmp_path, capsys):
 
 
 def test_published_states_document_is_up_to_date():
-    published = Path(__file__).parents[2] / "assets" / "ha-states.md"
+    published = Path(__file__).parents[2] / "assets/docs/reference/ha-states.md"
     assert published.read_text(encoding="utf-8") == render_document(), "run: python -m tests.update_golden ha"

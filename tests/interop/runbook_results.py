@@ -38,8 +38,8 @@ def format_results_table() -> str:
         "",
         "Every command that a runbook recommends is tested on clusters that run the real corosync, pmxcfs, `pvecm`,",
         "`ha-manager`, and HA daemons, with running guests. To run one test, use `pytest tests/interop -k NAME`.",
-        "The expected outcomes are in [tests/interop/situations](../tests/interop/situations), and the runbooks are in",
-        "[totemviz/diagnosis/runbooks](../totemviz/diagnosis/runbooks).",
+        "The expected outcomes are in `tests/interop/situations`. A runbook *holds* if no command fails and the",
+        "cluster is healthy afterward, with no lost files and no guest that ran twice.",
         "",
         f"Tested with {', and '.join(sorted({result.versions for result in results.values()}))}.",
     ]

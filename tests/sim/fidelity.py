@@ -36,7 +36,7 @@ from totemviz.totem.effects import (
 )
 from totemviz.trace import events as ev
 
-TABLE_PATH = Path(__file__).parents[2] / "assets" / "fidelity.md"
+TABLE_PATH = Path(__file__).parents[2] / "assets/docs/accuracy/timing.md"
 MS = 1e6
 DETERMINISTIC, STATISTICAL = 0.02, 0.15
 

@@ -1,6 +1,6 @@
 """A generator of the SVG diagram of the Totem membership states.
 
-Usage: `python -m tests.totem.diagram assets/states.svg`
+Usage: `python -m tests.totem.diagram assets/docs/images/membership-states.svg`
 
 The arrows come from the transition table, so they always match the code. Each arrow is labeled with the inputs that can
 cause it.

@@ -82,8 +82,8 @@ COUNTER_KEYS = (
 class Quirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Switches for the ways in which corosync differs from the Totem paper, by design or by mistake.
 
-    With all switches on, the simulation behaves like real corosync. `assets/paper.md` compares a run with and without
-    each quirk.
+    With all switches on, the simulation behaves like real corosync. `assets/docs/accuracy/totem-paper.md` compares a
+    run with and without each quirk.
     """
 
     holds_idle_token: bool = True

@@ -1,6 +1,6 @@
 """Generates the page that lists the differences between corosync and the Totem paper.
 
-`python -m totemviz.web.paper_differences` prints the page as Markdown, for `assets/paper.md`.
+`python -m totemviz.web.paper_differences` prints the page as Markdown, for `assets/docs/accuracy/totem-paper.md`.
 """
 
 from __future__ import annotations

@@ -32,6 +32,6 @@ def test_every_runbook_command_is_exercised() -> None:
 
 
 def test_documented_results_table_is_current() -> None:
-    assert (ROOT / "assets/recipes.md").read_text(encoding="utf-8") == format_results_table(), (
-        "python -m tests.update_golden recipes"
+    assert (ROOT / "assets/docs/accuracy/runbook-tests.md").read_text(encoding="utf-8") == format_results_table(), (
+        "python -m tests.update_golden runbook-tests"
     )
