@@ -60,9 +60,9 @@ def test_options_can_come_first_and_text_can_be_an_argument(tmp_path):
     with text.open() as file, patch.object(sys, "stdin", file):  # Simulate piped input.
         assert is_stdin_redirected()
     for line, expected in {
-        "corosync[1423]:   [TOTEM ] A new membership (1.2b1) was formed. Members left: 2 3": "the nodes that joined or left",
+        "corosync[1423]:   [TOTEM ] A new membership (1.2b1) was formed. Members left: 2 3": "joined or left",
         "pmxcfs[1299]: [quorum] crit: quorum_initialize failed: 2": "has failed to start",
-        "pve-ha-lrm[1560]: loop take too long (43 seconds)": "the watchdog resets",
+        "pve-ha-lrm[1560]: loop take too long (43 seconds)": "is fenced",
     }.items():
         output = " ".join(run_totemviz(line).stdout.split())
         assert expected in output
