@@ -15,7 +15,7 @@ from functools import cache, cached_property
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 if TYPE_CHECKING:
-    from jinja2 import Environment, Template
+    from jinja2 import Environment, Template, nodes
 
 _LINE_BREAK = re.compile(r"\s*\n\s*")
 
@@ -39,6 +39,7 @@ class TemplateEngine:
         globals: Constants and functions that every template can use.
         finalize: Converts the result of each `{{ ... }}` expression. It receives the variables and the result.
         join_lines: Whether each line break in the source, with its indentation, counts as one space.
+        load_include: Returns the source of the template that `{% include "name" %}` inserts.
     """
 
     filters: Mapping[str, Callable[..., object]] = field(default_factory=dict)
@@ -46,6 +47,7 @@ class TemplateEngine:
     globals: Mapping[str, object] = field(default_factory=dict)
     finalize: Callable[[Any, Any], object] | None = None
     join_lines: bool = True
+    load_include: Callable[[str], str] | None = None
 
     def render(self, source: str, variables: Mapping[str, object] | None = None) -> str:
         """Render the template `source` with the given variables."""
@@ -61,7 +63,7 @@ class TemplateEngine:
         """Return the first argument of each call to `function` in the template `source`, in source order."""
         from jinja2 import nodes  # noqa: PLC0415
 
-        calls = self._environment.parse(source).find_all(nodes.Call)
+        calls = (call for tree in self._parse_with_includes(source) for call in tree.find_all(nodes.Call))
         return [
             call.args[0].as_const()
             for call in calls
@@ -77,20 +79,31 @@ class TemplateEngine:
         """
         from jinja2 import nodes  # noqa: PLC0415
 
-        tree = self._environment.parse(self._prepare(source))
-        names = list(tree.find_all(nodes.Name))
+        trees = self._parse_with_includes(source)
+        names = [name for tree in trees for name in tree.find_all(nodes.Name)]
         assigned = {name.name for name in names if name.ctx != "load"}
         variables = frozenset(name.name for name in names).difference(assigned, self.globals)
-        return CompiledTemplate(self._environment.from_string(tree), variables)
+        return CompiledTemplate(self._environment.from_string(trees[0]), variables)
+
+    def _parse_with_includes(self, source: str) -> list[nodes.Template]:
+        """Return the syntax tree of the template `source`, followed by those of the templates that it includes."""
+        from jinja2 import meta  # noqa: PLC0415
+
+        trees = [self._environment.parse(self._prepare(source))]
+        if self.load_include is not None:
+            for name in filter(None, meta.find_referenced_templates(trees[0])):
+                trees += self._parse_with_includes(self.load_include(name))
+        return trees
 
     def _prepare(self, source: str) -> str:
         return _LINE_BREAK.sub(" ", source.strip()) if self.join_lines else source
 
     @cached_property
     def _environment(self) -> Environment:
-        from jinja2 import Environment, StrictUndefined, pass_context  # noqa: PLC0415
+        from jinja2 import Environment, FunctionLoader, StrictUndefined, pass_context  # noqa: PLC0415
 
         environment = Environment(undefined=StrictUndefined, finalize=self.finalize and pass_context(self.finalize))
+        environment.loader = self.load_include and FunctionLoader(self.load_include)
         environment.filters.update(self.filters)
         environment.filters.update({name: pass_context(function) for name, function in self.context_filters.items()})
         environment.globals = dict(self.globals)

@@ -7,7 +7,6 @@ import pytest
 from tests.diagnosis import diagnose_logs
 from tests.diagnosis.random_incidents import check_incident, generate_incident
 from tests.ha.recorded import RECORDINGS_DIRECTORY, load_recording
-from totemviz.diagnosis.incident.report import build_incident_report
 from totemviz.replay.logs.guest_outages import find_guest_outages
 from totemviz.units import SECOND
 
@@ -24,7 +23,7 @@ def test_downtime_matches_recorded_incident(logs, sure):
         more_s = reported[guest].duration_ns / SECOND - off_s
         assert reported[guest].is_start_certain is sure
         assert abs(more_s) < 1 if sure else 0 < more_s < 72, "it may have run on until its watchdog's reset"
-    assert "a normal wait" in build_incident_report(diagnosis).headline
+    assert all(finding.values["is_normal"] for finding in diagnosis.findings if finding.kind == "guests_off")
 
 
 @pytest.mark.parametrize("seed", [10, 16, 44], ids=lambda seed: generate_incident(seed).cause)

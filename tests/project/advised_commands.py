@@ -52,6 +52,13 @@ ADVISED_COMMANDS = (
         "pve-docs: pvecm.adoc",
     ),
     AdvisedCommand("journalctl -b -u SERVICE", "Shows the messages of one service since boot", "journalctl(1)"),
+    AdvisedCommand("journalctl -b -1 -k", "Shows the kernel messages of the previous boot", "journalctl(1)"),
+    AdvisedCommand("journalctl -b -1 -u SERVICE", "Shows a service's messages from the previous boot", "journalctl(1)"),
+    AdvisedCommand("sha256sum FILE FILE", "Prints checksums for comparing files", "sha256sum(1)"),
+    AdvisedCommand("systemd-analyze critical-chain", "Shows what delayed the boot", "systemd-analyze(1)"),
+    AdvisedCommand("pvesm list STORAGE", "Lists the volumes on a storage", "pvesm(1)"),
+    AdvisedCommand("ipmitool sel list", "Shows the hardware event log", "ipmitool(1)"),
+    AdvisedCommand("sudo passwd root", "Sets the root password", "passwd(1)"),
     AdvisedCommand("pvecm status", "Shows this node's view of votes, quorum, and members", "pve-docs: pvecm.adoc"),
     AdvisedCommand("pvecm nodes", "Lists the members by name", "pve-docs: pvecm.adoc"),
     AdvisedCommand(

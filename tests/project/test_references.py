@@ -115,6 +115,9 @@ def iter_user_texts() -> Iterator[tuple[str, str]]:
         for name, entry in tomllib.loads(path.read_text(encoding="utf-8")).items():
             if isinstance(entry, dict):
                 yield f"{path}: {name}", JINJA_EXPRESSION.sub("X", str(entry).replace("\\n", " "))
+    snippets = ROOT / "totemviz/diagnosis/incident/snippets.toml"
+    for name, text in tomllib.loads(snippets.read_text(encoding="utf-8")).items():
+        yield f"{snippets}: {name}", JINJA_EXPRESSION.sub("X", text)
     for name, command in cli.commands.items():
         yield f"totemviz {name} --help", command.help or ""
     for path in (

@@ -38,6 +38,12 @@ def explain_all_posts() -> str:
     return "\n".join(reports)
 
 
+def list_findings(text: str) -> list[tuple[str, ...]]:
+    """Return the kind and the nodes of each finding in pasted text."""
+    findings = json.loads(run_totemviz(text, "--json").stdout)["findings"]
+    return [(finding["kind"], *finding["nodes"]) for finding in findings]
+
+
 def test_reports_match_golden_file_and_can_be_anonymized():
     assert explain_all_posts() == EXPECTED_REPORTS.read_text(encoding="utf-8")
     for post in sorted(POSTS.glob("*.txt")):
@@ -52,16 +58,14 @@ def test_options_can_come_first_and_text_can_be_an_argument(tmp_path):
     report = run_totemviz("--markdown", "--anonymous", post).stdout
     assert report == run_totemviz(post, "--anonymous", "--markdown").stdout
     disk_full_post = "root@pve:~# df\n/dev/sda 90 90 0 100% /\nroot@pve:~# ping 127.0.0.1"
-    assert (
-        "/ is full on node-a: nothing can be changed in /etc/pve" in run_totemviz(disk_full_post, "--anonymous").stdout
-    )
+    assert "`/` is full on node-a" in run_totemviz(disk_full_post, "--anonymous").stdout
     text = tmp_path / "text"
     text.write_text("A new membership (1.2b1) was formed. Members left: 2 3")
     with text.open() as file, patch.object(sys, "stdin", file):  # Simulate piped input.
         assert is_stdin_redirected()
     for line, expected in {
-        "corosync[1423]:   [TOTEM ] A new membership (1.2b1) was formed. Members left: 2 3": "joined or left",
-        "pmxcfs[1299]: [quorum] crit: quorum_initialize failed: 2": "has failed to start",
+        "corosync[1423]:   [TOTEM ] A new membership (1.2b1) was formed. Members left: 2 3": "nodes that joined",
+        "pmxcfs[1299]: [quorum] crit: quorum_initialize failed: 2": "isn't running yet",
         "pve-ha-lrm[1560]: loop take too long (43 seconds)": "is fenced",
     }.items():
         output = " ".join(run_totemviz(line).stdout.split())
@@ -102,13 +106,10 @@ def test_partial_conf_is_linted():
 
 def test_single_log_lines_are_explained():
     line = "Sep 11 17:40:03 pve3 pvestatd[1438]: ipcc_send_rec[1] failed: Connection refused"
-    assert run_totemviz(line).stdout.startswith("At 17:40:03 pmxcfs did not run on pve3.")
+    assert ("pmxcfs_missing", "pve3") in list_findings(line)
     down, up = (f"Jun 30 13:07:{second} rook2 corosync[14]: [KNET  ] {message}" for second, message in LINK_MESSAGES)
-    assert "one link to node 4 was down" in " ".join(run_totemviz(f"{down}\n{up}").stdout.split()), (
-        "the report names the remote node"
-    )
-    fragment_report = run_totemviz("client watchdog expired").stdout
-    assert fragment_report.startswith("This node was reset by its watchdog."), "a partial line is recognized"
+    assert ("link_down", "4") in list_findings(f"{down}\n{up}"), "the report names the remote node"
+    assert ("fenced_by_watchdog",) in list_findings("client watchdog expired"), "a partial line is recognized"
 
 
 def test_simulated_command_output_is_explained():
@@ -132,10 +133,8 @@ def test_simulated_command_output_is_explained():
         "the output matches the cursor time"
     )
     assert [report["findings"][-1]["kind"] for report in reports] == ["nothing_broke", "cause_outside_the_log"]
-    assert reports[0]["headline"].startswith("The cluster itself is well: all 3 nodes are there")
-    assert reports[1]["headline"].startswith(
-        "pve3 is cut off and has no quorum (1 of 3 votes, 2 are needed): the others have it"
-    )
+    assert reports[0]["headline"].startswith("The cluster has quorum, and all 3 nodes are online")
+    assert reports[1]["headline"].startswith("pve3 is isolated and has no quorum (1 of 3 votes, 2 needed)")
 
 
 def test_the_prose_of_a_post_does_not_change_the_report():
@@ -164,7 +163,7 @@ def test_prose_around_status_output_does_not_affect_advice():
         healthy_status.replace("Yes", "No").replace("Total votes: 3", "Total votes: 1").replace("Nodes: 3", "Nodes: 1")
     )
     question = "One of my VMs has an old second disk. How do I remove it from the node?"
-    healthy_headline = "The cluster itself is well: all 3 nodes are there, with quorum."
+    healthy_headline = "The cluster has quorum, and all 3 nodes are online."
     assert " ".join(run_totemviz(f"{question}\n\n{healthy_status}").stdout.split()).startswith(healthy_headline)
     reports = [
         run_totemviz(f"{prose}\n\n{isolated_status}").stdout
@@ -183,21 +182,21 @@ def test_command_output_in_a_post_is_explained():
         (
             "root@a:~# rm -rf /etc/pve/nodes/thor\nroot@a:~# qm start 112\n"
             "Configuration file 'nodes/a/qemu-server/112.conf' does not exist",
-            "deleted the configurations of thor's guests, on all nodes at once",
+            "deleted the guest configurations of thor",
         ),
         (
             "quorum OK\nlrm g2 (maintenance mode, Mon)\nservice vm:310 (g1, recovery)",
-            "node-maintenance disable g2`: then HA starts vm:310",
+            "node-maintenance disable g2`",
         ),
-        (f"The power supply of our switch died.\n\n{isolated_status}", "Is the other node on?"),
-        ("quorum OK\nservice vm:1 (a, queued)", "HA has no master."),
-        ("quorum OK\nlrm b (wait_for_agent_lock, Mon)\nservice vm:1 (b, starting)", "waits for its HA lock"),
+        (f"The power supply of our switch died.\n\n{isolated_status}", "If the other node is powered off"),
+        ("quorum OK\nservice vm:1 (a, queued)", "HA has no active master."),
+        ("quorum OK\nlrm b (wait_for_agent_lock, Mon)\nservice vm:1 (b, starting)", "waiting for the HA lock"),
         ("quorum OK\nservice vm:1 (---, not found)", "run `ha-manager remove vm:1`"),
-        ("quorum OK\nlrm b (active, Mon)\nservice vm:1 (b, request_stop)", "vm:1 does not obey, and HA waits"),
+        ("quorum OK\nlrm b (active, Mon)\nservice vm:1 (b, request_stop)", "waiting for vm:1 to shut down"),
         (
             "Dec 14 04:10:58 a pve-ha-lrm[1590]: lost lock 'ha_agent_a_lock - cfs lock update failed - Permission "
             "denied\nDec 14 04:11:50 a watchdog-mux[880]: client watchdog expired - disable watchdog updates",
-            "a had no quorum, so its watchdog reset it",
+            "a had no quorum and was fenced",
         ),
     ):
         report = " ".join(run_totemviz(post).stdout.split())
@@ -209,7 +208,7 @@ def test_node_without_qdevice_registration_is_reported():
     post = (POSTS / "quorum-device.txt").read_text(encoding="utf-8").replace("A,V,NMW", "     NR")
     report = json.loads(run_totemviz(post, "--json").stdout)
     assert ("qdevice_unreachable", ["2"]) in [(finding["kind"], finding["nodes"]) for finding in report["findings"]]
-    assert not any("more node may fail" in note for note in report["notes"])
+    assert not any("can lose" in note for note in report["notes"])
 
 
 def test_title_that_quotes_a_log_line_is_not_a_log_line():

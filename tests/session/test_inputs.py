@@ -109,13 +109,13 @@ def test_order_and_packaging_do_not_affect_the_result(tmp_path, monkeypatch):
         assert run.timeouts_ms["token"] == 7650, names
         assert session.format_report is not None
         report = "\n".join(session.format_report(80))
-        assert report.startswith("At 03:10:00 gamma was gone without a goodbye."), names
+        assert report.startswith("At 03:10:00, gamma dropped out"), names
         for command in ([], ["explain"]):
             assert run_totemviz(*command, *names).stdout.rstrip("\n") == report, (command, names)
     argument_lists = ("log", "c.conf"), ("c.conf", "log"), ("log", "--conf", "c.conf")
     (transcript,) = {run_totemviz("replay", *names, "--transcript").stdout for names in argument_lists}
     assert "token=7650" in transcript
-    assert "At 03:10:00 gamma was gone without a goodbye." in analyze_files(["c.conf", "log"])
+    assert "At 03:10:00, gamma dropped out" in analyze_files(["c.conf", "log"])
 
 
 def test_pipe_is_read_once_and_archive_size_is_limited(tmp_path, monkeypatch):
@@ -123,7 +123,7 @@ def test_pipe_is_read_once_and_archive_size_is_limited(tmp_path, monkeypatch):
     os.mkfifo(tmp_path / "pipe")
     writer = Thread(target=(tmp_path / "pipe").write_bytes, args=(LOG,))
     writer.start()
-    assert "gamma was gone" in run_totemviz("pipe", "c.conf", cwd=tmp_path).stdout
+    assert "gamma dropped out" in run_totemviz("pipe", "c.conf", cwd=tmp_path).stdout
     writer.join()
     with zipfile.ZipFile(tmp_path / "bomb", "w", zipfile.ZIP_DEFLATED) as archive:
         archive.writestr("zeros", bytes(3 << 20))

@@ -185,7 +185,7 @@ async def test_stories_and_files_open(tmp_path):
         assert app.session.cursor.state.run.timeouts_ms["token"] == 9000, "as the log has it"
         app.main_menu.open_file(str(NODE_DIES))
         await pilot.pause()
-        assert "node 3 was gone without a goodbye" in screen_text(app), "what happened is told first, in lines that fit"
+        assert "node 3 dropped out of the cluster" in screen_text(app), "what happened is told first, in lines that fit"
         await pilot.press("escape")
         assert len(app.session.cursor.state.nodes) == 3, "whose id no line tells is one of those that are named"
         capture = str(DATA / "delay-kill-pve1.pcap.gz")

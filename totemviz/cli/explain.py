@@ -65,8 +65,9 @@ def explain(
       findings    The findings in chronological order. Each one has the fields
                   kind, nodes, at (an ISO 8601 time), and text. If the log has
                   no year, the year is taken from the date of the file.
+      likely      Probable causes that the input doesn't prove.
       guests, not_shown, advice, notes
-                  Lists of sentences.
+                  Lists of texts. A line break starts a paragraph or a step.
       recipes     The names of the recommended runbooks.
       node_names  The host name for each node ID.
       lines       The number of read, known, and unknown lines in each file.

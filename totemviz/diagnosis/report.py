@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from enum import StrEnum
+from itertools import pairwise
 from textwrap import wrap
 from typing import Any
 
@@ -12,13 +13,14 @@ import msgspec
 
 DEFAULT_WIDTH = 80
 _NO_BREAK_SPACE = "\N{NO-BREAK SPACE}"
+_STEP_NUMBER = re.compile(r"\d+\. ")
 
 
 class ReportItem(msgspec.Struct, frozen=True):
     """One entry in a section of a report.
 
     Attributes:
-        text: One or more sentences.
+        text: One or more sentences. A line break starts a new paragraph or a numbered step.
         prefix: The text before the entry, such as a time, a severity, or `-` for a bullet.
         lines: Lines from the input that support the entry.
     """
@@ -105,20 +107,28 @@ def render_typed_lines(report: Report, width: int = DEFAULT_WIDTH) -> Iterator[t
         yield from ((LineType.TITLE, line) for line in (["", section.title] if section.title else [""]))
         for item in section.items:
             prefix = "" if section.is_prose else f"  {item.prefix} " if item.prefix else "  "
-            yield from ((LineType.BODY, line) for line in _wrap_text(item.text, width, prefix))
+            yield from ((LineType.BODY, line) for line in _wrap_item(item.text, width, prefix))
             yield from ((LineType.EVIDENCE, f"      {line}") for line in item.lines)
         yield from (
             (LineType.EVIDENCE if section.is_evidence else LineType.BODY, f"  {line}") for line in section.table
         )
 
 
-def _wrap_text(text: str, width: int, prefix: str = "") -> list[str]:
+def _wrap_item(text: str, width: int, prefix: str) -> Iterator[str]:
+    """Wrap each paragraph and numbered step of an item, with a hanging indent for steps."""
+    indent = "    " if prefix else ""
+    for index, block in enumerate(text.split("\n")):
+        number = _STEP_NUMBER.match(block)
+        yield from _wrap_text(block, width, indent if index else prefix, indent + " " * (number.end() if number else 0))
+
+
+def _wrap_text(text: str, width: int, prefix: str = "", indent: str = "") -> list[str]:
     """Wrap text without breaking host names or commands in backticks, so that they can be copied."""
     lines = wrap(
         re.sub("`[^`]+`", lambda command: command[0].replace(" ", _NO_BREAK_SPACE), text),
         width,
         initial_indent=prefix,
-        subsequent_indent="    " if prefix else "",
+        subsequent_indent=indent,
         break_long_words=False,
         break_on_hyphens=False,
     )
@@ -135,12 +145,22 @@ def render_markdown(report: Report) -> Iterator[str]:
             if follows_block:
                 yield ""
             bullet = "" if section.is_prose else f"- {item.prefix} " if item.prefix.strip("-") else "- "
-            yield f"{bullet}{item.text}"
+            yield from _render_markdown_item(item.text, bullet)
             if follows_block := bool(item.lines):
                 yield ""
                 yield from _render_code_block(item.lines, "  ")
         if section.table:
             yield from _render_code_block(section.table, "")
+
+
+def _render_markdown_item(text: str, bullet: str) -> Iterator[str]:
+    """Yield the paragraphs and steps of an item, with a blank line between any two that aren't both steps."""
+    blocks = text.split("\n")
+    yield f"{bullet}{blocks[0]}"
+    for previous, block in pairwise(blocks):
+        if not (_STEP_NUMBER.match(previous) and _STEP_NUMBER.match(block)):
+            yield ""
+        yield f"{'  ' if bullet else ''}{block}"
 
 
 def _render_code_block(lines: Iterable[str], indent: str) -> Iterator[str]:

@@ -111,8 +111,8 @@ def _render_report(report: Report, *, short: bool = False) -> Iterator[str]:
 
 
 def _render_inline(text: str) -> str:
-    """Escape text for HTML, and turn the parts in backticks into `<code>` elements."""
-    return re.sub("`([^`]+)`", r"<code>\1</code>", escape(text))
+    """Escape text for HTML, and turn the parts in backticks into `<code>` elements. Line breaks are kept."""
+    return re.sub("`([^`]+)`", r"<code>\1</code>", escape(text)).replace("\n", "<br>")
 
 
 def _render_preformatted(lines: Sequence[str]) -> str:

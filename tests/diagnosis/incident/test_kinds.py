@@ -9,13 +9,19 @@ from textwrap import wrap
 
 import pytest
 
-from tests.diagnosis import diagnose_logs
+from tests.diagnosis import diagnose_logs, get_finding
 from tests.sim.runs import run_cluster, seconds
 from totemviz.diagnosis.anonymize import Anonymizer
-from totemviz.diagnosis.incident.correlate import CANNOT_TELL, CAUSE_NOT_LOGGED, EVENT_CATEGORIES, NOTHING_BROKE
-from totemviz.diagnosis.incident.finding import FINDING_TYPES, rule
+from totemviz.diagnosis.incident.correlate import (
+    CANNOT_TELL,
+    CAUSE_NOT_LOGGED,
+    EVENT_CATEGORIES,
+    NOTHING_BROKE,
+    build_incident_chain,
+)
+from totemviz.diagnosis.incident.finding import FINDING_TYPES, Finding, rule
 from totemviz.diagnosis.incident.report import build_incident_report
-from totemviz.diagnosis.incident.templates import find_runbooks, load_finding_texts
+from totemviz.diagnosis.incident.templates import find_runbooks, format_time, load_finding_texts, render_finding
 from totemviz.diagnosis.runbooks import list_runbooks
 from totemviz.export.logfiles import write_logs
 from totemviz.logcatalog.command_errors import COMMAND_ERROR_PATTERNS
@@ -83,10 +89,10 @@ def test_log_produces_expected_kinds(tmp_path, name):
 def test_pacemaker_cluster_gets_no_advice(tmp_path):
     path = tmp_path / "log"
     path.write_text("\n".join((*CASES["crash"][2], "Apr 12 02:15:00 alpha crmd[3248]:   notice: State transition")))
-    result = build_incident_report(diagnose_logs(path))
-    assert "alpha crashed, lost power or was reset" in result.headline
-    assert "nothing but corosync's own lines is read here" in result.headline
-    assert not result.get_texts("advice")
+    diagnosis = diagnose_logs(path)
+    assert diagnosis.is_other_stack
+    assert get_finding(diagnosis, "node_crashed").nodes == ("alpha",)
+    assert not build_incident_report(diagnosis).get_texts("advice")
 
 
 def test_only_harmless_lines_are_called_harmless(tmp_path):
@@ -144,20 +150,20 @@ def test_anonymizer_replaces_addresses_but_not_times(tmp_path):
     assert anonymize("rhost=::ffff:10.0.0.6 -o 'HostKeyAlias=srv1'") == "rhost=2001:db8::3 -o 'HostKeyAlias=NAME'"
 
 
-@pytest.mark.parametrize(("status", "how"), [("6/ABRT", "crashed"), ("9/KILL", "was killed")])
-def test_corosync_exit_signal_is_described(tmp_path, status, how):
+@pytest.mark.parametrize(("status", "case"), [("6/ABRT", "crashed"), ("9/KILL", "killed")])
+def test_corosync_exit_signal_is_described(tmp_path, status, case):
     path = tmp_path / "log"
     path.write_text(f"systemd[1]: corosync.service: Main process exited, code=killed, status={status}\n")
-    finding, *_ = build_incident_report(diagnose_logs(path)).json_fields["findings"]
-    assert finding["text"] == f"corosync on this node {how} (code=killed, status={status})"
+    finding = get_finding(diagnose_logs(path), "corosync_gave_up")
+    assert (finding.case, finding.values["message"]) == (case, f"code=killed, status={status}")
 
 
 def test_summary_starts_with_root_cause(tmp_path):
     path = tmp_path / "log"
     damaged = "Apr 12 02:14:08 alpha kernel: EXT4-fs error (device dm-1): ext4_find_entry:1455: reading directory"
     path.write_text("\n".join((damaged, *CASES["a file system made read-only"][2])))
-    headline = build_incident_report(diagnose_logs(path)).headline
-    assert headline == "At 02:14:08 a disk of alpha failed or hung; then alpha lost quorum."
+    chain = build_incident_chain(diagnose_logs(path))
+    assert [group[0].kind for group in (*chain.causes, *chain.effects)] == ["disk_fault", "quorum_lost"]
 
 
 def test_pause_is_reported_at_its_start_time(tmp_path):
@@ -166,11 +172,9 @@ def test_pause_is_reported_at_its_start_time(tmp_path):
         "[ 100.5] alpha corosync[1400]:   [MAIN  ] Corosync main process was not scheduled (@1) for 9000.0 ms "
         "(threshold is 800.0 ms). Consider token timeout increase.\n"
     )
-    assert "At [91] corosync on alpha stood still for 9.0 s" in build_incident_report(diagnose_logs(path)).headline
+    assert re.match(r"At \[91\], .*alpha.* 9.0 s", build_incident_report(diagnose_logs(path)).headline)
     path.write_text("\n".join(line.replace("alpha", node) for node in "ab" for line in path.read_text().splitlines()))
-    assert build_incident_report(diagnose_logs(path)).headline.startswith(
-        "At [91] corosync on a and b stood still for 9.0 s. "
-    )
+    assert re.match(r"At \[91\], .* a and b .* 9.0 s", build_incident_report(diagnose_logs(path)).headline)
 
 
 CRASH_LOG = """\
@@ -187,28 +191,38 @@ Apr 12 02:16:39 beta corosync[1200]:   [QUORUM] Members[3]: 1 2 3
 """
 
 
-def test_vanished_node_is_explained_from_its_own_log(tmp_path):
+@pytest.mark.parametrize(
+    ("log", "since"),
+    [
+        (CRASH_LOG, "02:13:59"),
+        ("".join(line for line in CRASH_LOG.splitlines(keepends=True) if "alpha" not in line), "02:13:59"),
+        (
+            "Apr 12 02:14:10 beta corosync[1400]: [TOTEM ] A processor failed, forming new configuration.\n"
+            "-- Reboot --\n"
+            "Apr 12 02:16:10 beta kernel: Linux version 6.8.12-4-pve\n",
+            "02:14:10",
+        ),
+    ],
+    ids=["both logs", "own log", "reboot marker"],
+)
+def test_crash_is_timed_from_the_log_of_the_crashed_node(tmp_path, log, since):
     path = tmp_path / "log"
-    path.write_text(CRASH_LOG)
-    result = build_incident_report(diagnose_logs(path))
-    assert result.headline.startswith("beta crashed, lost power or was reset between 02:13:59 and 02:16:10.")
-    assert result.get_texts("advice")[0].startswith("The log of beta breaks off without a reason")
-    path.write_text(
-        "Apr 12 02:14:10 beta corosync[1400]: [TOTEM ] A processor failed, forming new configuration.\n"
-        "-- Reboot --\n"
-        "Apr 12 02:16:10 beta kernel: Linux version 6.8.12-4-pve\n"
-    )
-    result = build_incident_report(diagnose_logs(path))
-    assert result.headline.startswith("beta crashed, lost power or was reset between 02:14:10 and 02:16:10.")
+    path.write_text(log)
+    crash = build_incident_chain(diagnose_logs(path)).worst
+    assert (crash.kind, crash.nodes, crash.case) == ("node_crashed", ("beta",), "")
+    assert [format_time(crash.values[name]) for name in ("since", "until")] == [since, "02:16:10"]
+
+
+def test_qnetd_log_names_the_silent_client(tmp_path):
+    path = tmp_path / "log"
     path.write_text(
         "Apr 12 02:14:10 w corosync-qnetd[1]: Client 10.0.0.1:5 doesn't sent any message during 9ms. Disconnecting"
     )
-    result = build_incident_report(diagnose_logs(path))
-    assert result.headline.startswith("At 02:14:10 the quorum device on w did not hear from 10.0.0.1 any")
-    path.write_text("".join(line for line in CRASH_LOG.splitlines(keepends=True) if "beta" in line or "Boot" in line))
-    result = build_incident_report(diagnose_logs(path))
-    assert result.headline.startswith("beta crashed, lost power or was reset between 02:13:59 and 02:16:10.")
-    assert result.get_texts("advice")[0].startswith("The log of beta breaks off")
+    finding = get_finding(diagnose_logs(path), "qdevice_unreachable")
+    assert finding.values == {
+        "qnetd_host": ["w"],
+        "clients": "10.0.0.1",
+    }
 
 
 def test_node_id_is_inferred_from_own_shutdown_message(tmp_path):
@@ -236,7 +250,7 @@ def test_report_asks_only_for_missing_logs(tmp_path):
     logs = write_logs(run_cluster(20, KillProcess(at=seconds(5), node=3)).timeline, tmp_path, EPOCH_S)
     for inputs, asked in ((logs, False), (logs[:1], True)):
         limitations = build_incident_report(diagnose_logs(*inputs)).get_texts("not_shown")
-        assert any("log of pve3" in line or "logs of the other" in line for line in limitations) is asked
+        assert any("log from pve3" in line or "logs of the other" in line for line in limitations) is asked
 
 
 def test_boot_without_cluster_lines_is_inconclusive(tmp_path):
@@ -244,14 +258,14 @@ def test_boot_without_cluster_lines_is_inconclusive(tmp_path):
     path.write_text("-- Boot 5a7f0d0b1c2d4e5f --\nApr 12 02:14:09 alpha kernel: Linux version 6.8.12-4-pve\n")
     diagnosis = diagnose_logs(path)
     assert diagnosis.verdict == "cannot_tell"
-    assert "no line of corosync" in build_incident_report(diagnosis).headline
+    assert get_finding(diagnosis, "not_proven").case == "no_cluster"
 
 
 def test_late_token_at_end_of_log_is_not_reported_as_arrived(tmp_path):
     path = tmp_path / "log"
     path.write_text("Apr 12 02:14:09 alpha corosync[1400]:   [TOTEM ] Token has not been received in 2737 ms\n")
-    late, _ = build_incident_report(diagnose_logs(path)).json_fields["findings"]
-    assert late["text"] == "the token was late once on alpha (2737 ms), and these lines end before it came"
+    late = get_finding(diagnose_logs(path), "token_late")
+    assert (late.case, late.values["waited_ms"]) == ("at_end_of_log", 2737)
 
 
 def test_failed_guest_is_reported_first_with_its_fix(tmp_path):
@@ -264,8 +278,15 @@ def test_failed_guest_is_reported_first_with_its_fix(tmp_path):
         "node found\n"
     )
     result = build_incident_report(diagnose_logs(path))
-    assert "HA gave up on ct:107" in result.headline
+    assert "ct:107" in result.headline
     first, second = result.get_texts("advice")[:2]
-    assert first.startswith("The disk of ct:107 is not on the node")
     assert "ha-manager set ct:107 --state disabled" in first
-    assert "allows vm:8 only on nodes that are down" in second
+    assert "vm:8" in second
+
+
+def test_steps_are_numbered_across_runbooks_and_remarks(tmp_path):
+    path = tmp_path / "log"
+    path.write_text(CRASH_LOG)
+    source = 'Intro:\n7. First.\n7. Second.{{ runbook("expect-votes") }}\nThen:\n1. Only step.'
+    lines = render_finding(source, Finding((), []), diagnose_logs(path).history).split("\n")
+    assert [line.split()[0] for line in lines] == ["Intro:", "1.", "2.", "Warning:", "3.", "Note:", "Then:", "Only"]

@@ -52,7 +52,7 @@ def _find_cluster_gaps(history: LogHistory, explained_ids: set[int], *, is_healt
                 for end in history.find_unclean_reboots(host)[::-1]
             )
         for missed in (entry for entry in history.iter_entries(*catalog.HA_NODE_STATE) if entry.values[2] == "unknown"):
-            yield _make_gap("unseen_by_ha", missed.values[0], since=missed)
+            yield _make_gap("offline_for_ha", missed.values[0], since=missed)
         yield _make_gap("no_daemons" if any(entry.process in CLUSTER_DAEMONS for entry in entries) else "no_cluster")
         return
     is_complete = any(stats.is_unfiltered and stats.others > MAX_EXCERPT_LINES for stats in history.logs.file_stats)
@@ -61,23 +61,23 @@ def _find_cluster_gaps(history: LogHistory, explained_ids: set[int], *, is_healt
     for host in history.hosts:
         yield from _find_host_gaps(history, host, explained_ids)
     if history.is_excerpt and not is_healthy:
-        yield _make_gap("picked")
+        yield _make_gap("excerpt")
     known, unknown = history.logs.known_line_count, sum(stats.unknown for stats in history.logs.file_stats)
     if unknown > known:
         yield _make_gap("mostly_unknown", known=known, lines=known + unknown)
     yield from _find_silent_periods(history.logs)
     for capture_gap in history.iter_entries(CAPTURE_GAP):
-        yield _make_gap("not_recorded", since=capture_gap, lasted=float(capture_gap.values[0]))
+        yield _make_gap("not_recorded", since=capture_gap, duration=float(capture_gap.values[0]))
 
 
 def _make_unexplained_boot_gap(host: HostLog, end: UncleanReboot) -> Finding:
-    return _make_gap("how_down", host.name, last=end.last, boot=end.boot)
+    return _make_gap("unexplained_boot", host.name, last_line=end.last, boot=end.boot)
 
 
 def _find_host_gaps(history: LogHistory, host: HostLog, explained_ids: set[int]) -> Iterator[Finding]:
     """Yield the evidence gaps in one node's log."""
     if any(host.iter_entries(*catalog.NO_CLUSTER)):
-        yield _make_gap("in_no_cluster", host.name)
+        yield _make_gap("standalone", host.name)
     yield from (_make_unexplained_boot_gap(host, end) for end in history.find_unclean_reboots(host))
     if (
         history.is_excerpt
@@ -85,16 +85,16 @@ def _find_host_gaps(history: LogHistory, host: HostLog, explained_ids: set[int])
         and not host.stops
         and host.starts[0].time_ns - host.entries[0].time_ns < BOOT_NS
     ):
-        yield _make_gap("why_down", host.name, since=host.starts[0])
+        yield _make_gap("unexplained_start", host.name, since=host.starts[0])
     if host.starts and not host.rings and not host.select(*catalog.PMXCFS_HAS_QUORUM):
-        yield _make_gap("in_a_ring", host.name)
+        yield _make_gap("no_membership", host.name)
     if host.entries[-1].template in (*catalog.TOKEN_LATE, *catalog.LINK_DOWN) and host.entries[-1].time_ns != NO_TIME:
-        yield _make_gap("what_next", host.name, words=host.entries[-1].text)
+        yield _make_gap("ends_with_warning", host.name, message=host.entries[-1].text)
     if unread := [
         entry for entry in host.entries if id(entry) not in explained_ids and _is_unexpected_error(host, entry)
     ]:
         message = f"{unread[0].process}: {unread[0].text}"
-        yield _make_gap("an_error", host.name, words=message, more=len(unread) - 1 or None)
+        yield _make_gap("unexplained_error", host.name, message=message, more=len(unread) - 1 or None)
 
 
 def _is_unexpected_error(host: HostLog, entry: LogEntry) -> bool:

@@ -46,11 +46,11 @@ class NodeCondition(StrEnum):
     The values are the labels in the outage chart, and the names are its CSS classes.
     """
 
-    PAUSED = "stood still"
+    PAUSED = "paused"
     NO_QUORUM = "no quorum"
-    ISOLATED = "cut off"
-    OFFLINE = "away"
-    FENCED = "reset"
+    ISOLATED = "isolated"
+    OFFLINE = "offline"
+    FENCED = "fenced"
 
 
 FindingValue: TypeAlias = str | int | float | LogEntry | TimeBeforeEntry | Collection[str]
@@ -171,6 +171,7 @@ class FindingText(NamedTuple):
 
     template: str = ""
     summary: str = ""
+    likely: str = ""
     advice: str = ""
     next_lines: str = ""
     more_evidence: str = ""

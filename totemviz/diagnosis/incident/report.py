@@ -21,6 +21,7 @@ from totemviz.diagnosis.incident.finding import FINDING_TYPES, Finding, FindingC
 from totemviz.diagnosis.incident.rules.hosts import extract_storage_names
 from totemviz.diagnosis.incident.summary import (
     CLEARLY_LATER_NS,
+    describe_briefly,
     finish_sentence,
     merge_findings,
     spans_multiple_days,
@@ -39,7 +40,7 @@ from totemviz.diagnosis.lint.report import lint_conf
 from totemviz.diagnosis.lint.rules import Severity
 from totemviz.diagnosis.report import Report, ReportItem, ReportSection, make_bullet_section, make_json_finding
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog, match_line
-from totemviz.narration.formatting import format_count, format_sentence
+from totemviz.narration.formatting import format_count
 from totemviz.replay.logs import NO_TIME, SECOND, LogEntry
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, RECORD_CHANNEL, STATUS_CHANNEL, CommandErrorOutput
 from totemviz.replay.logs.history import LogHistory, find_candidate_ids
@@ -76,9 +77,9 @@ def build_incident_report(diagnosis: Diagnosis) -> Report:
     summary = single_message or summarize_incident(diagnosis)
     has_few_findings = diagnosis.verdict in (NOTHING_BROKE, CANNOT_TELL) and len(statements) < FEW_FINDINGS
     advice = tuple(dict.fromkeys(_collect_advice(diagnosis)))
-    look_for = make_bullet_section("What to look for", [format_sentence(follows)] if follows else (), "follows")
-    gaps = () if follows else dict.fromkeys(_list_limitations(diagnosis, key_groups))
-    not_shown = tuple(format_sentence(text.rstrip(".")) for text in gaps)
+    likely = tuple(dict.fromkeys(_collect_inferences(diagnosis)))
+    look_for = make_bullet_section("What to look for", [follows] if follows else (), "follows")
+    not_shown = () if follows else tuple(dict.fromkeys(_list_limitations(diagnosis, key_groups)))
     notes = tuple(
         dict.fromkeys(
             _describe_finding(diagnosis, finding) for finding in diagnosis.filter_by_category(FindingCategory.NOTE)
@@ -92,29 +93,31 @@ def build_incident_report(diagnosis: Diagnosis) -> Report:
     report = Report(
         headline=summary,
         sections=(
+            make_bullet_section("Likely, but not proven", likely, "likely"),
             make_bullet_section("What to do", advice, "advice"),
-            make_bullet_section("Guests that were off", guest_outages, "guests"),
+            make_bullet_section("Guest downtime", guest_outages, "guests"),
             _build_evidence_section(statements, summary),
             make_bullet_section(
                 "What these lines mean", _explain_other_lines(diagnosis) if has_few_findings and not follows else ()
             ),
             look_for,
-            make_bullet_section("What these files do not show", not_shown, "not_shown"),
-            make_bullet_section("Good to know", notes, "notes"),
+            make_bullet_section("Missing information", not_shown, "not_shown"),
+            make_bullet_section("Notes", notes, "notes"),
         ),
         short_sections=(
             ReportSection("", table=key_lines),
             look_for,
+            make_bullet_section("Likely, but not proven", likely[:2]),
             make_bullet_section("What to do", advice[:2]),
-            make_bullet_section("What this does not show", not_shown[:1]),
-            make_bullet_section("Good to know", notes),
+            make_bullet_section("Missing information", not_shown[:1]),
+            make_bullet_section("Notes", notes),
         ),
         json_fields=_build_json_fields(diagnosis, summary),
         pseudonyms=_collect_pseudonyms(diagnosis),
     )
     if not diagnosis.is_other_stack:
         return report
-    evidence_only = (ReportSection("How we know", table=key_lines, is_evidence=True),)
+    evidence_only = (ReportSection("Evidence", table=key_lines, is_evidence=True),)
     return replace(report, sections=evidence_only, short_sections=evidence_only)
 
 
@@ -186,7 +189,7 @@ def explain_single_message(diagnosis: Diagnosis) -> tuple[str, str]:
     follows = next((get_texts(finding).next_lines for finding in events if get_texts(finding).next_lines), "")
     if match is None or any(FINDING_TYPES[finding.kind].category is not FindingCategory.HARMLESS for finding in events):
         return "", follows if match is not None else ""
-    reassurance = " Alone it is harmless." if match.template.harmless else ""
+    reassurance = " On its own, this message is harmless." if match.template.harmless else ""
     return f"{match.template.text}{reassurance}", follows
 
 
@@ -269,14 +272,14 @@ def _explain_time_differences(diagnosis: Diagnosis, groups: Sequence[list[Findin
         later_ms = group[0].earlier_ms
         # Otherwise, the finding's text already mentions the delay.
         if later_ms >= TIME_RESOLUTION_MS and later_ms not in group[0].values.values():
-            explanation = f"corosync wrote this {format_duration_ms(later_ms)} later, after its timeouts"
-            if group[0].evidence[0].channel == CAPTURE_CHANNEL:
-                explanation = f"the packets show it {format_duration_ms(later_ms)} later, after corosync's timeouts"
-            notes[index] = f" The time is reckoned: {explanation}."
+            notes[index] = (
+                " The start time is an estimate. The evidence is from "
+                f"{format_duration_ms(later_ms)} later, when corosync's timeouts had expired."
+            )
             break
     for node, skew in _describe_clock_skews(diagnosis.history).items():
         if not _uses_local_times(diagnosis.history) and (first := _find_first_group_quoting(groups, node)) is not None:
-            notes[first] += f" {format_sentence(f'{skew}, and its lines are stamped so')}"
+            notes[first] += f" {skew} The quoted lines have their original timestamps."
     return notes
 
 
@@ -312,8 +315,8 @@ def _build_evidence_item(diagnosis: Diagnosis, group: list[Finding], dates: bool
 def _build_evidence_section(statements: tuple[ReportItem, ...], summary: str) -> ReportSection:
     """Build the evidence section. If the summary already states the only finding, list only its lines."""
     if len(statements) == 1 and statements[0].text in summary:
-        return ReportSection("How we know", table=statements[0].lines, is_evidence=True)
-    return ReportSection("How we know", statements)
+        return ReportSection("Evidence", table=statements[0].lines, is_evidence=True)
+    return ReportSection("Evidence", statements)
 
 
 def _select_forum_lines(groups: Sequence[list[Finding]]) -> Iterator[str]:
@@ -364,10 +367,25 @@ def _collect_advice(diagnosis: Diagnosis) -> Iterator[str]:
             f"In corosync.conf: {advice.text}" for advice in lint_conf(conf) if advice.severity is Severity.DANGER
         )
     for finding in _select_actionable(diagnosis):
-        yield render_finding(get_texts(finding).advice, finding, diagnosis.history)
+        yield _render_paragraphs(diagnosis, get_texts(finding).advice, finding)
     for node, ahead_ns in diagnosis.history.logs.ahead_ns.items():
         if abs(ahead_ns) > CLEARLY_LATER_NS and not to_time_zone_hours(ahead_ns):
-            yield f"`chronyc tracking` on {node} shows whether its clock follows a time server."
+            yield f"On {node}, run `chronyc tracking` to check whether its clock is synchronized."
+
+
+def _collect_inferences(diagnosis: Diagnosis) -> Iterator[str]:
+    """Yield what is likely but unproven about the findings that no other finding explains."""
+    for finding in _select_actionable(diagnosis):
+        if text := _render_paragraphs(diagnosis, get_texts(finding).likely, finding):
+            yield text
+
+
+def _render_paragraphs(diagnosis: Diagnosis, source: str, finding: Finding) -> str:
+    """Render a template that consists of complete sentences. Steps at its start get an introduction."""
+    text = render_finding(source, finding, diagnosis.history)
+    if text.startswith("1. "):
+        return f"{finish_sentence(diagnosis.history, describe_briefly(diagnosis, [finding]))} Do the following:\n{text}"
+    return f"{text[0].upper()}{text[1:]}" if re.match(r"this node|nodes? \d", text) else text
 
 
 def _select_actionable(diagnosis: Diagnosis) -> list[Finding]:
@@ -401,13 +419,13 @@ def _list_limitations(diagnosis: Diagnosis, groups: Sequence[list[Finding]]) -> 
     """Yield what the input files don't show, and which other file would show it."""
     history = diagnosis.history
     yield from (
-        render_finding(get_texts(finding).template, finding, history)
+        _describe_finding(diagnosis, finding)
         for finding in diagnosis.filter_by_category(FindingCategory.EVIDENCE_GAP)[1:]
     )
     failures = diagnosis.filter_by_category(FindingCategory.FAILURE)
     if without_log := _find_nodes_without_log(diagnosis, failures):
         nodes = format_nodes(history, without_log)
-        yield f"there is no log of {nodes}: journalctl --since DATE there tells the other side"
+        yield f"The input has no log from {nodes}. To see the other side, run `journalctl --since DATE` there."
     if diagnosis.verdict == CAUSE_NOT_LOGGED:
         logged = {host.name for host in history.hosts} | {host.local_id for host in history.hosts if host.local_id}
         has_all_logs = bool(history.hosts) and all(
@@ -417,26 +435,28 @@ def _list_limitations(diagnosis: Diagnosis, groups: Sequence[list[Finding]]) -> 
             finding for finding in failures if not finding.is_explained and diagnosis.find_superseding(finding) is None
         ]
         yield from (
-            render_finding(get_texts(finding).more_evidence, finding, history)
+            _render_paragraphs(diagnosis, get_texts(finding).more_evidence, finding)
             for finding in unexplained[:MAX_QUOTED_LINES]
             if get_texts(finding).more_evidence and not has_all_logs
         )
     for node, skew in _describe_clock_skews(history).items():
         if _uses_local_times(history):
-            yield f"{skew} of the others', or theirs is wrong: each time above is that of its own node"
+            yield f"{skew} The logs don't show which clock is correct, so each time is that of the node that logged it."
         elif _find_first_group_quoting(groups, node) is None:
-            yield f"{skew}; its times are set right above"
+            yield f"{skew} The times in this report are corrected for the difference."
     if unknown := sum(stats.unknown for stats in history.logs.file_stats):
-        yield f"{format_count(unknown, 'line')} of corosync and pmxcfs not understood, and not used"
+        yield f"totemviz ignored {format_count(unknown, 'unrecognized line')} from corosync and pmxcfs."
 
 
 def _describe_clock_skews(history: LogHistory) -> dict[str, str]:
     """Return a description of the clock skew of each node whose clock was off, by node name."""
     descriptions = {}
     for node, ahead_ns in history.logs.ahead_ns.items():
-        side, zone = "ahead" if ahead_ns > 0 else "behind", abs(to_time_zone_hours(ahead_ns))
-        zone_text = f"log of {node} is in another time zone, {zone:g} h" if zone else ""
-        descriptions[node] = f"the {zone_text or f'clock of {node} is {abs(ahead_ns) / SECOND:.1f} s'} {side}"
+        direction = "ahead of" if ahead_ns > 0 else "behind"
+        if hours := abs(to_time_zone_hours(ahead_ns)):
+            descriptions[node] = f"The log of {node} uses a time zone that is {hours:g} h {direction} the other logs."
+        else:
+            descriptions[node] = f"The clock of {node} is {abs(ahead_ns) / SECOND:.1f} s {direction} the other clocks."
     return descriptions
 
 

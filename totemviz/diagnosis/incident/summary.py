@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from totemviz.diagnosis.incident.correlate import (
     CANNOT_TELL,
@@ -19,7 +19,6 @@ from totemviz.diagnosis.incident.templates import (
     DAY_NS,
     format_date,
     format_duration_ms,
-    format_frequency,
     format_nodes,
     format_time,
     get_texts,
@@ -32,12 +31,13 @@ from totemviz.narration.formatting import join_with_and
 from totemviz.replay.logs import NO_TIME
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.history import LogHistory, TimeBeforeEntry
+from totemviz.replay.logs.ring_changes import RingChange
 from totemviz.units import SECOND
 
 CLEARLY_LATER_NS = 10 * SECOND
 SIMULTANEOUS_NS = 5 * SECOND
 OTHER_STACK_NOTICE = (
-    "This seems to be a cluster with Pacemaker, not Proxmox VE: nothing but corosync's own lines is read here."
+    "This looks like a Pacemaker cluster rather than Proxmox VE, so only the corosync messages were analyzed."
 )
 
 
@@ -56,7 +56,7 @@ def summarize_incident(diagnosis: Diagnosis) -> str:
         _describe_current_state(diagnosis, happened),
         OTHER_STACK_NOTICE if diagnosis.is_other_stack else "",
     ]
-    return " ".join(filter(None, sentences)) or "This status does not tell whether anything is wrong."
+    return " ".join(filter(None, sentences)) or "This output doesn't show whether anything is wrong."
 
 
 def spans_multiple_days(findings: Iterable[Finding]) -> bool:
@@ -108,7 +108,11 @@ def describe_briefly(diagnosis: Diagnosis, findings: Sequence[Finding]) -> str:
 def finish_sentence(history: LogHistory, text: str) -> str:
     """Capitalize text, unless it starts with a host or daemon name, and end it with a period."""
     first_word = text.split(" ", 1)[0].rstrip(",:").removesuffix("'s")
-    names = {host.name for host in history.hosts} | set(history.names.values()) | {"pmxcfs", "corosync"}
+    names = (
+        {host.name for host in history.hosts}
+        | set(history.names.values())
+        | {"pmxcfs", "corosync", "systemd", "totemviz"}
+    )
     names |= {node for output in history.outputs for node in [output.host]}
     capitalized = text if first_word in names or not first_word.isalpha() else f"{text[:1].upper()}{text[1:]}"
     return capitalized if capitalized.endswith((".", "?")) else f"{capitalized}."
@@ -121,31 +125,16 @@ def _describe_incident(diagnosis: Diagnosis) -> str:
     chain = build_incident_chain(diagnosis)
     if chain is None:
         return _describe_minor_events(diagnosis)
-    dates = spans_multiple_days(diagnosis.events)
     first = min((chain.causes or chain.effects)[0], key=lambda candidate: candidate.began_ns)
-    finding = merge_findings(diagnosis, (chain.causes or chain.effects)[0])
-    when = (
-        ""
-        if uses_variable(get_texts(finding).summary, "since") and "since" in finding.values
-        else _format_time(first, dates)
-    )
-    causes, rest = chain.causes, chain.effects
-    has_same_nodes = (
-        causes and rest and diagnosis.resolve_names(causes[0][0].nodes) == diagnosis.resolve_names(rest[0][0].nodes)
-    )
-    if has_same_nodes and FINDING_TYPES[causes[0][0].kind].category is FindingCategory.FAILURE:
-        causes, rest = [], [*causes, *rest]  # Report consecutive failures of the same nodes as one sequence.
-    effects = _join_clauses(diagnosis, rest, since=first) + _describe_recurrences(diagnosis, chain, dates)
+    sentences = [_describe_in_sequence(diagnosis, [*chain.causes, *chain.effects])]
     if chain.planned_offline:
-        away = format_nodes(diagnosis.history, chain.planned_offline)
-        effects += f", while {away} {'was' if len(chain.planned_offline) == 1 else 'were'} off on purpose"
-    text = "; then ".join(filter(None, [_join_clauses(diagnosis, causes), effects if rest else ""]))
-    unknown = "" if chain.is_explained else f" {_name_evidence(diagnosis.history)} do not say why."
-    return (
-        finish_sentence(diagnosis.history, f"{when}{text}")
-        + _describe_earlier_failure(diagnosis, chain, first)
-        + unknown
-    )
+        nodes = format_nodes(diagnosis.history, chain.planned_offline)
+        sentences.append(f"At that time, {nodes} had already been shut down on purpose.")
+    sentences += _describe_recurrences(diagnosis, chain)
+    sentences.append(_describe_earlier_failure(diagnosis, chain, first))
+    if not chain.is_explained:
+        sentences.append(f"{_name_evidence(diagnosis.history)} don't show the root cause.")
+    return " ".join(filter(None, sentences))
 
 
 def _describe_earlier_failure(diagnosis: Diagnosis, chain: IncidentChain, first: Finding) -> str:
@@ -173,15 +162,18 @@ def _describe_earlier_failure(diagnosis: Diagnosis, chain: IncidentChain, first:
         ring for host in history.hosts for ring in host.rings.iter_since(worst.time_ns) if ring.size == len(history.ids)
     )
     full_ring = next((ring for ring in rings if ring.time_ns < first.began_ns), None)
-    end = ""
-    if full_ring:
-        end = f"; at {format_time(full_ring.entries[0]).partition('.')[0]} all {full_ring.size} nodes had a ring again"
-    when = _format_time(worst, spans_multiple_days(diagnosis.events)).strip()
-    return " " + finish_sentence(history, f"before that, {when}, {describe_briefly(diagnosis, same)}{end}")
+    when = _format_time(worst, spans_multiple_days(diagnosis.events))
+    text = finish_sentence(history, f"Earlier, {when}{describe_briefly(diagnosis, same)}")
+    return f"{text} {_describe_full_membership(full_ring)}" if full_ring else text
+
+
+def _describe_full_membership(ring: RingChange) -> str:
+    nodes = "Both nodes" if ring.size == 2 else f"All {ring.size} nodes"
+    return f"{nodes} were in the membership again at {format_time(ring.entries[0])}."
 
 
 def _name_evidence(history: LogHistory) -> str:
-    return "The packets" if {entry.channel for entry in history.logs.entries} == {CAPTURE_CHANNEL} else "These lines"
+    return "The packets" if {entry.channel for entry in history.logs.entries} == {CAPTURE_CHANNEL} else "These logs"
 
 
 def _describe_minor_events(diagnosis: Diagnosis) -> str:
@@ -204,57 +196,37 @@ def _describe_minor_events(diagnosis: Diagnosis) -> str:
             for finding in minor
         )
         is_calm &= bool(minor) or all(entry.template in HARMLESS_TEMPLATES for entry in history.logs.entries)
-        lead_in = (
-            "None of these lines is a fault; they do not show" if is_calm else f"{_name_evidence(history)} do not show"
-        )
-        return f"{text} {lead_in} {render_finding(get_texts(gaps[0]).template, gaps[0], history)}.".strip()
+        reassurance = "None of these lines indicates a failure." if is_calm and history.logs.entries else ""
+        gap = finish_sentence(history, render_finding(get_texts(gaps[0]).template, gaps[0], history))
+        return " ".join(filter(None, [text, reassurance, gap]))
     if diagnosis.verdict == NOTHING_BROKE:
         return f"Nothing broke{_describe_log_end(history)}. {text}".strip()
     return text
 
 
 def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Finding]]) -> str:
-    """Return one sentence that lists groups of findings in order, each with its time."""
-    phases: list[list[Sequence[Finding]]] = []
-    for group in groups:
-        if not phases or group[0].time_ns - phases[-1][0][0].time_ns > SAME_EVENT_NS:
-            phases.append([])
-        phases[-1].append(group)
+    """Return a sentence for each group of findings. It has a time unless the previous one had about the same."""
     dates = spans_multiple_days(diagnosis.events)
-    clauses = (f"{_format_time_range(phase[0], dates)}{_join_clauses(diagnosis, phase)}" for phase in phases)
-    return finish_sentence(diagnosis.history, "; ".join(clauses)) if groups else ""
+    sentences: list[str] = []
+    stated_ns = None
+    for group in groups:
+        first, merged = min(group, key=lambda finding: finding.began_ns), merge_findings(diagnosis, group)
+        states_own_time = uses_variable(get_texts(merged).summary, "since") and "since" in merged.values
+        when = ""
+        if not states_own_time and (stated_ns is None or abs(first.began_ns - stated_ns) > SIMULTANEOUS_NS):
+            is_minor = FINDING_TYPES[first.kind].category is FindingCategory.HARMLESS
+            when = _format_time_range(group, dates) if is_minor else _format_time(first, dates)
+            stated_ns = first.began_ns
+        sentences.append(finish_sentence(diagnosis.history, f"{when}{describe_briefly(diagnosis, group)}"))
+    return " ".join(sentences)
 
 
 def _describe_log_end(history: LogHistory) -> str:
     """Return a phrase that says when the first log ends. A power failure after that would leave no line."""
     ends = [host.entries[-1] for host in history.hosts if host.entries and host.entries[-1].time_ns != NO_TIME]
-    return f" until {format_time(min(ends, key=lambda entry: entry.time_ns))}, the last line" if ends else ""
-
-
-def _join_clauses(diagnosis: Diagnosis, groups: Sequence[Sequence[Finding]], since: Finding | None = None) -> str:
-    """Describe groups of findings as clauses joined by "and", without repeating the same subject.
-
-    Groups that began noticeably later than `since` get their own time.
-    """
-    clauses: list[list[str]] = []
-    previous_subject = ""
-    for group in groups:
-        subject = f"{format_nodes(diagnosis.history, merge_findings(diagnosis, group).nodes)} "
-        text = describe_briefly(diagnosis, group)
-        first = min(group, key=lambda finding: finding.began_ns)
-        is_later = since is not None and first.began_ns - since.began_ns > SIMULTANEOUS_NS
-        when = _format_time(first, dates=False) if is_later else ""
-        if subject == previous_subject and text.startswith(subject):
-            clauses[-1].append(f"{when}{text.removeprefix(subject)}")
-        else:
-            clauses.append([f"{when}{text}"])
-        previous_subject = subject if text.startswith(subject) else ""
-    texts = [join_with_and(clause) for clause in clauses]
-    if not texts:
+    if not ends:
         return ""
-    if len(texts) > 1 and any(" and " in clause_text or "," in clause_text for clause_text in texts):
-        return f"{', '.join(texts[:-1])}, and {texts[-1]}"
-    return join_with_and(texts)
+    return f" in the period that the logs cover, which ends at {format_time(min(ends, key=lambda end: end.time_ns))}"
 
 
 def _format_time(finding: Finding, dates: bool) -> str:
@@ -262,7 +234,7 @@ def _format_time(finding: Finding, dates: bool) -> str:
     if first is None or first.time_ns == NO_TIME:
         return ""
     date = f"on {format_date(first)} " if dates and format_date(first) else ""
-    return f"{date}at {format_time(first, finding.earlier_ms).partition('.')[0]} "
+    return f"{date}at {format_time(first, finding.earlier_ms).partition('.')[0]}, "
 
 
 def _format_time_range(findings: Sequence[Finding], dates: bool) -> str:
@@ -270,11 +242,12 @@ def _format_time_range(findings: Sequence[Finding], dates: bool) -> str:
     first, last = findings[0].first_entry, findings[-1].first_entry
     if first is None or last is None or last.time_ns - first.time_ns <= SAME_EVENT_NS or dates:
         return _format_time(findings[0], dates)
-    return f"from {format_time(first).partition('.')[0]} to {format_time(last).partition('.')[0]} "
+    return f"from {format_time(first).partition('.')[0]} to {format_time(last).partition('.')[0]}, "
 
 
-def _describe_recurrences(diagnosis: Diagnosis, chain: IncidentChain, dates: bool) -> str:
-    """Return a phrase that says how often the worst failure recurred, and on which other nodes."""
+def _describe_recurrences(diagnosis: Diagnosis, chain: IncidentChain) -> Iterator[str]:
+    """Yield sentences that say how often the worst failure recurred, and on which other nodes."""
+    dates = spans_multiple_days(diagnosis.events)
     times, last, others = 0, chain.worst, dict[str, Finding]()
     for finding in diagnosis.filter_by_category(FindingCategory.FAILURE):
         if finding.kind != last.kind or finding.is_current or finding.time_ns - last.time_ns <= RECURRENCE_NS:
@@ -283,14 +256,16 @@ def _describe_recurrences(diagnosis: Diagnosis, chain: IncidentChain, dates: boo
             times, last = times + 1, finding
         else:
             others.setdefault(format_nodes(diagnosis.history, finding.nodes), finding)
-    until = (
-        ""
-        if dates or last.first_entry is None
-        else f" {'at' if times == 1 else 'until'} {format_time(last.first_entry)}"
-    )
-    more = f", and {format_frequency(times)} more{until}" if times else ""
-    other_nodes = (f"{name} {_format_time(finding, dates).strip()}" for name, finding in others.items())
-    return f"{more}; the same happened to {join_with_and(other_nodes)}" if others else more
+    if times:
+        when = _format_time(last, dates).rstrip(", ")
+        yield (
+            f"This happened again {when}".rstrip() + "."
+            if times == 1
+            else f"This happened {times} more times{f', most recently {when}' if when else ''}."
+        )
+    if others:
+        nodes = (f"{name} {_format_time(finding, dates)}".rstrip(", ") for name, finding in others.items())
+        yield f"The same thing happened to {join_with_and(nodes)}."
 
 
 # Consequences
@@ -326,8 +301,7 @@ def _describe_recovery(diagnosis: Diagnosis) -> str:
         return ""
     if ring.time_ns <= max(finding.time_ns for finding in failures):
         return ""
-    every = "both" if ring.size == 2 else f"all {ring.size}"
-    return f"From {format_time(ring.entries[0]).partition('.')[0]} on {every} nodes were together again."
+    return _describe_full_membership(ring)
 
 
 def _describe_current_state(diagnosis: Diagnosis, happened: str) -> str:
@@ -354,10 +328,10 @@ def _describe_current_state(diagnosis: Diagnosis, happened: str) -> str:
             diagnosis, [finding for finding in problems if (finding.kind, finding.case) == (worst.kind, worst.case)]
         )
         is_healthy = FINDING_TYPES[worst.kind].category is FindingCategory.HARMLESS and healthy
-        text = f"{healthy[0]}; but {text}" if is_healthy else text
+        text = f"{healthy[0]}. However, {text}" if is_healthy else text
         time = format_time(worst.first_entry) if worst.first_entry is not None and worst.time_ns != NO_TIME else ""
-        return finish_sentence(history, f"{f'at {time}' if time else 'now'} {text}" if happened else text)
-    if not healthy:
-        return ""
-    text = "; ".join(dict.fromkeys(healthy))
-    return finish_sentence(history, f"now {text}" if happened else text)
+        return finish_sentence(history, f"{f'as of {time}' if time else 'currently'}, {text}" if happened else text)
+    texts = list(dict.fromkeys(healthy))
+    if happened and texts:
+        texts[0] = f"currently, {texts[0]}"
+    return " ".join(finish_sentence(history, text) for text in texts)

@@ -3,9 +3,10 @@
 Each kind of finding has a table with these text keys. A subtable describes one case of that kind, and it overrides
 only the keys that differ.
 
-    template       The description: a complete sentence without a time or a final period.
+    template       What the lines show: a complete sentence without a time or a final period.
     summary        A shorter description for the first sentence of a report. If a case has a `summary` but no
                    `template`, the summary is used for both.
+    likely         What is probable but isn't shown by the lines, followed by the command that would settle it.
     advice         What the admin should do.
     next_lines     What the next lines of the log would show if the finding mattered.
     more_evidence  The log or file that would give more information.
@@ -14,31 +15,38 @@ only the keys that differ.
 Templates can use these variables, filters, and functions:
 
     nodes             The affected nodes.
-    many              Whether the finding is about several guests or, if it names no guests, about several nodes.
+    "was"|agree       A filter that makes a word plural if the finding is about several guests or, if it names no
+                      guests, about several nodes. `_PLURALS` lists the words.
     args              The variable parts of the log line or error message that matched, such as `args[0]`.
     journal_command   A `journalctl` command that shows the log around the time of the finding.
     any other name    The value with that name in `Finding.values`.
     quantity("vote")  A filter that formats a count as "2 votes".
     frequency         A filter that formats a count as "once" or "6 times".
-    runbook("name")   The steps of a runbook, as one paragraph.
+    runbook("name")   The steps of a runbook, as a numbered list.
+
+`{% include "name" %}` inserts the template with that name in `snippets.toml`.
 
 Logs are often incomplete, so a value that the rule couldn't determine is `none`, and is printed as "?". Other values
 are printed according to their type: a float as a duration in milliseconds, a log entry as its time of day, and a
 collection as a list of names. A value with an uppercase name, such as `VMID`, also replaces that word in runbooks.
 
-In the output, each run of whitespace becomes one space, and spaces before punctuation are removed.
+As in Markdown, a blank line starts a paragraph, and a line that starts with a number and a period starts a step. Each
+paragraph or step becomes one line of the output, and steps are renumbered. Any other run of whitespace becomes one
+space, and spaces before punctuation are removed.
 """
 
 from __future__ import annotations
 
 import re
 import time
+import tomllib
 from collections.abc import Collection, Iterable, Mapping
 from functools import cache
+from pathlib import Path
 from typing import Any
 
 from totemviz.diagnosis.incident.finding import FINDING_TABLES, Finding, FindingText, FindingValue
-from totemviz.diagnosis.runbooks import fill_placeholders, render_runbook
+from totemviz.diagnosis.runbooks import REMARK_LABELS, fill_placeholders, load_runbook
 from totemviz.narration.formatting import format_count, join_with_and
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.history import LogHistory, TimeBeforeEntry
@@ -53,6 +61,18 @@ _MAX_LISTED_NAMES = 5
 _MAX_ARGS = 9
 _JOURNAL_MARGIN_S = 300
 _SPACE_BEFORE_PUNCTUATION = re.compile(r" +([,.;:)])(?= |$)")
+_BLOCK_START = re.compile(r"\n\s*\n|\n(?=\d+\. )")
+_STEP_NUMBER = re.compile(r"\d+\. ")
+_UNNAMED_NODE = re.compile(r"(?<=[.?] )(?:this node|nodes? \d)")
+_PLURALS = {
+    "was": "were",
+    "is": "are",
+    "has": "have",
+    "its": "their",
+    "Its": "Their",
+    "it": "them",
+    "watchdog": "watchdogs",
+}
 
 
 @cache
@@ -70,7 +90,21 @@ def load_finding_texts() -> dict[tuple[str, str], FindingText]:
 
 
 def _build_texts(sources: Mapping[str, str]) -> FindingText:
-    return FindingText(**{key: " ".join(source.split()) for key, source in sources.items()})
+    return FindingText(**{key: _prepare_source(source) for key, source in sources.items()})
+
+
+@cache
+def _read_snippets() -> dict[str, str]:
+    return tomllib.loads(Path(__file__).with_name("snippets.toml").read_text(encoding="utf-8"))
+
+
+def _load_snippet(name: str) -> str:
+    return _prepare_source(_read_snippets()[name])
+
+
+def _prepare_source(source: str) -> str:
+    """Put each paragraph and step of a template on a line of its own."""
+    return "\n".join(" ".join(block.split()) for block in _BLOCK_START.split(f"\n{source}"))
 
 
 def get_texts(finding: Finding) -> FindingText:
@@ -93,7 +127,7 @@ def render_finding(source: str, finding: Finding, history: LogHistory, *, dates:
         **dict.fromkeys(ENGINE.find_variables(source)),
         **finding.values,
         "nodes": finding.nodes,
-        "many": not isinstance(subject, str | int | float | LogEntry | TimeBeforeEntry) and len(subject) > 1,
+        "_is_plural": not isinstance(subject, str | int | float | LogEntry | TimeBeforeEntry) and len(subject) > 1,
         "args": [finding.values.get(str(index)) for index in range(_MAX_ARGS)],
         "journal_command": _build_journal_command(finding),
         "_history": history,
@@ -101,7 +135,28 @@ def render_finding(source: str, finding: Finding, history: LogHistory, *, dates:
     }
     placeholders = {name: str(value) for name, value in finding.values.items() if name.isupper()}
     text = fill_placeholders(ENGINE.render(source, variables), placeholders)
-    return _SPACE_BEFORE_PUNCTUATION.sub(r"\1", " ".join(text.split()))
+    lines = (_SPACE_BEFORE_PUNCTUATION.sub(r"\1", " ".join(line.split())) for line in text.split("\n"))
+    text = "\n".join(_renumber_steps(filter(None, lines)))
+    return _UNNAMED_NODE.sub(lambda match: match[0].capitalize(), text)
+
+
+def _renumber_steps(lines: Iterable[str]) -> list[str]:
+    """Renumber each run of steps from 1, ignoring warnings and notes. A single step gets no number."""
+    result = list(lines)
+    runs: list[list[int]] = [[]]
+    for index, line in enumerate(result):
+        if _STEP_NUMBER.match(line):
+            runs[-1].append(index)
+        elif not line.startswith(REMARK_LABELS):
+            runs.append([])
+    for run in runs:
+        for number, index in enumerate(run, 1):
+            result[index] = _STEP_NUMBER.sub(f"{number}. " if len(run) > 1 else "", result[index], count=1)
+    return result
+
+
+def _format_runbook(name: str) -> str:
+    return "".join(f"\n{label} {text}" for label, text in load_runbook(name).number_steps()) + "\n"
 
 
 def uses_variable(source: str, name: str) -> bool:
@@ -202,6 +257,9 @@ ENGINE = TemplateEngine(
         "frequency": lambda count: None if count is None else format_frequency(count),
         "quantity": lambda count, noun: None if count is None else format_count(count, noun),
     },
-    globals={"runbook": render_runbook},
+    context_filters={"agree": lambda variables, word: _PLURALS[word] if variables["_is_plural"] else word},
+    globals={"runbook": _format_runbook},
     finalize=_format_value,
+    join_lines=False,
+    load_include=_load_snippet,
 )

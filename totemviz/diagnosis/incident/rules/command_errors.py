@@ -29,7 +29,7 @@ def _detect_command_errors(kind: str, history: LogHistory) -> Iterator[Finding]:
     if any(isinstance(output, _PREFERRED_OUTPUTS.get(kind, ())) for output in history.outputs):
         return
     has_network_cause = any(True for _ in _detect_join_on_wrong_network(history))
-    seen = {"join_refused.no_way"} if has_network_cause else set()
+    seen = {"join_refused.unreachable"} if has_network_cause else set()
     for output in sorted(history.get_outputs(CommandErrorOutput), key=lambda output: not output.host):
         name, _, case = output.error_name.partition(".")
         if name == kind and output.error_name not in seen:
@@ -46,7 +46,7 @@ for _kind in dict.fromkeys(name.partition(".")[0] for name in COMMAND_ERROR_PATT
 @rule("join_refused")
 def _detect_join_on_wrong_network(history: LogHistory) -> Iterator[Finding]:
     """Detect that a joining node can't reach the cluster because an address is in a different network."""
-    if not any(output.error_name == "join_refused.no_way" for output in history.get_outputs(CommandErrorOutput)):
+    if not any(output.error_name == "join_refused.unreachable" for output in history.get_outputs(CommandErrorOutput)):
         return
     for join in history.get_outputs(JoinOutput):
         link0_addresses = {name: addresses[0] for name, addresses in history.addresses.items() if addresses}
@@ -59,9 +59,11 @@ def _detect_join_on_wrong_network(history: LogHistory) -> Iterator[Finding]:
         if not (own_address and join.peer_address):
             continue
         if get_network_prefix(own_address) != get_network_prefix(join.peer_address):
-            yield make_finding([join.host], lines, "other_network", address=own_address, other=join.peer_address)
+            yield make_finding([join.host], lines, "different_network", address=own_address, other=join.peer_address)
         elif len(outliers) > 1:
-            yield make_finding([join.host], lines, "odd_one", address=own_address, other=next(iter(outliers)))
+            yield make_finding([join.host], lines, "new_node_address", address=own_address, other=next(iter(outliers)))
         elif outliers:
             address, name = outliers.popitem()
-            yield make_finding([join.host], lines, "odd_other", address=address, other=join.peer_address, member=[name])
+            yield make_finding(
+                [join.host], lines, "member_address", address=address, other=join.peer_address, member=[name]
+            )

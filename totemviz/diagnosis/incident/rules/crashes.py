@@ -58,13 +58,13 @@ def detect_node_crash(history: LogHistory) -> Iterator[Finding]:
         if has_ha and _had_lost_quorum(host, end, WATCHDOG_RESET_S):
             case = "without_quorum"
         elif host.select(*catalog.NO_ACTIVE_LINKS).has_any_within(end.last.time_ns, 86_400, 1):
-            case = "cut_off"
+            case = "links_lost"
         last_errors = host.select(*catalog.KERNEL_STUCK, *catalog.HARDWARE_ERROR, UNKNOWN_ERROR).find_within(
             end.last.time_ns, 300, 1
         )
         message = last_errors[-1].text if last_errors else None
         since = None if _is_end_unknown(end) else end.last
-        yield make_finding([host.name], [end.last, end.boot], case, since=since, until=end.boot, last_words=message)
+        yield make_finding([host.name], [end.last, end.boot], case, since=since, until=end.boot, last_error=message)
 
 
 @rule("power_lost")
@@ -72,7 +72,6 @@ def detect_power_failure(history: LogHistory) -> Iterator[Finding]:
     """Detect a shared power failure: all logs end at about the same time, without prior loss of quorum."""
     ends = sorted(_find_unexplained_reboots(history, include_uncertain=True), key=lambda reboot: reboot[1].boot.time_ns)
     count = max(len(history.hosts), len(history.ids))
-    counted: dict[str, int | None] = {"both": count == 2 or None, "count": count if count > 2 else None}
     for index, (_, first) in enumerate(ends):
         simultaneous = [
             reboot for reboot in ends[index:] if reboot[1].boot.time_ns - first.boot.time_ns < SIMULTANEOUS_CRASH_NS
@@ -88,6 +87,8 @@ def detect_power_failure(history: LogHistory) -> Iterator[Finding]:
             and 1 < count == len(nodes)
             and not any(_had_lost_quorum(host, end, QUORUM_LOSS_WINDOW_S) for host, end in simultaneous)
         ):
-            case = "came_back" if all(_is_end_unknown(end) for _, end in simultaneous) else ""
-            yield make_finding(sorted(nodes), [end.last for _, end in simultaneous], case, counted, is_explained=True)
+            case = "booted_together" if all(_is_end_unknown(end) for _, end in simultaneous) else ""
+            yield make_finding(
+                sorted(nodes), [end.last for _, end in simultaneous], case, is_explained=True, count=count
+            )
             return

@@ -73,7 +73,7 @@ def detect_guest_recovery(history: LogHistory) -> Iterator[Finding]:
     recovered = [*history.iter_entries(*catalog.GUEST_RECOVERED)]
     for node in dict.fromkeys(entry.values[1] for entry in recovered):
         lines = [entry for entry in recovered if entry.values[1] == node]
-        yield make_finding([], lines, guests=sorted({entry.values[0] for entry in lines}), home=[node])
+        yield make_finding([], lines, guests=sorted({entry.values[0] for entry in lines}), original_node=[node])
 
 
 # Guests that need manual intervention
@@ -101,8 +101,8 @@ def detect_guest_failure(history: LogHistory) -> Iterator[Finding]:
             chain(*lines_by_guest.values()), key=lambda entry: (entry.template in _TASK_MESSAGES, entry.time_ns)
         )
         reason = next((_extract_task_error(entry) for entry in lines if entry.template in _TASK_MESSAGES), None)
-        is_explained = reason is not None or case in ("by_hand", "no_node")
-        names = _make_id_placeholders(lines_by_guest) | {"why": reason or ""}
+        is_explained = reason is not None or case in ("moved_manually", "no_node")
+        names = _make_id_placeholders(lines_by_guest) | {"reason": reason or ""}
         restart = recoveries.get(restart_ns)
         yield make_finding(
             [],
@@ -112,7 +112,7 @@ def detect_guest_failure(history: LogHistory) -> Iterator[Finding]:
             is_explained=is_explained,
             is_resolved=restart is not None,
             guests=sorted(lines_by_guest),
-            back=restart,
+            until=restart,
         )
 
 
@@ -127,10 +127,10 @@ def _classify_guest_failure(history: LogHistory, guest: str, lines: Sequence[Log
     if manual_moves := [
         entry for entry in history.iter_entries(*catalog.GUEST_ON_WRONG_NODE) if entry.values[0] == guest
     ]:
-        return "by_hand", manual_moves
+        return "moved_manually", manual_moves
     tasks = _find_failed_tasks(history, guest, lines[0].time_ns)
     if any(_MISSING_DISK_ERROR.search(entry.text) for entry in tasks):
-        return "stranded", tasks
+        return "disk_missing", tasks
     return _FAILURE_CASES.get(lines[-1].template, "in_error"), tasks
 
 
@@ -200,7 +200,7 @@ def _detect_stuck_guests(history: LogHistory) -> Iterator[Finding]:
                     name,
                     _make_id_placeholders([guest]),
                     guests=[guest],
-                    away=in_maintenance[:1],
+                    maintenance_node=in_maintenance[:1],
                 )
         if frozen and not any(outage.until_ns != NO_TIME for outage in find_guest_outages(history)):
             homes = sorted({ha.services[guest][0] for guest in frozen})
@@ -227,8 +227,8 @@ def detect_hung_guest(history: LogHistory) -> Iterator[Finding]:
             for entry in host.iter_entries(*catalog.QMP_COMMAND_FAILED)
             if not re.search("'guest-|not running", entry.values[1])
         ]
-        if guests := sorted({entry.values[0] for entry in lines}):
-            yield make_finding([host.name], lines, guests=guests, VMID=guests[0])
+        if vmids := sorted({entry.values[0] for entry in lines}):
+            yield make_finding([host.name], lines, guests=[f"vm:{vmid}" for vmid in vmids], VMID=vmids[0])
 
 
 # Guests that HA moves or restarts
@@ -243,7 +243,7 @@ def detect_guest_moved_back(history: LogHistory) -> Iterator[Finding]:
             if entry.template in catalog.CRM_COMMAND:
                 commands |= dict.fromkeys(entry.text.split()[4:5], entry)
             elif (command := commands.get(entry.values[0])) and not command.text.endswith(f" {entry.values[1]}"):
-                yield make_finding([], [command, entry], guests=[entry.values[0]], home=[entry.values[1]])
+                yield make_finding([], [command, entry], guests=[entry.values[0]], preferred_node=[entry.values[1]])
                 del commands[entry.values[0]]
         for rejoin in (
             entry for entry in host.iter_entries(*catalog.HA_NODE_STATE) if entry.values[1:3] == ("unknown", "online")
@@ -252,7 +252,13 @@ def detect_guest_moved_back(history: LogHistory) -> Iterator[Finding]:
                 rejoin.time_ns, 0, 2 * LRM_INTERVAL_NS / SECOND
             )
             if home := {entry.values[0]: entry for entry in moves if entry.values[1].split("'")[0] == rejoin.values[0]}:
-                yield make_finding([], [rejoin, *home.values()], "home", guests=sorted(home), home=[rejoin.values[0]])
+                yield make_finding(
+                    [],
+                    [rejoin, *home.values()],
+                    "node_returned",
+                    guests=sorted(home),
+                    preferred_node=[rejoin.values[0]],
+                )
 
 
 @rule("guest_started_again")
@@ -307,7 +313,7 @@ def detect_guest_downtime(history: LogHistory) -> Iterator[Finding]:
         if group[0].cause is OutageCause.MOVED and group[0].until_ns == NO_TIME:
             continue  # The guest is already running. Its start just isn't in these logs.
         kept_running = group[0].original_node in split_brain_nodes and group[0].node
-        yield _make_downtime_finding(history, group, "twice" if kept_running else _classify_outage(group[0]))
+        yield _make_downtime_finding(history, group, "ran_twice" if kept_running else _classify_outage(group[0]))
 
 
 def _make_downtime_finding(history: LogHistory, group: Sequence[GuestOutage], case: str) -> Finding:
@@ -323,20 +329,20 @@ def _make_downtime_finding(history: LogHistory, group: Sequence[GuestOutage], ca
         list(chain(*(outage.evidence for outage in group))),
         case,
         guests=sorted({outage.guest for outage in group}),
-        home=[first.original_node],
-        by=sorted({outage.node for outage in group if outage.node}),
+        original_node=[first.original_node],
+        target=sorted({outage.node for outage in group if outage.node}),
         shortest=lengths[0] if lengths[-1] - lengths[0] >= 2000 else None,
         longest=lengths[-1],
-        at_most=(not first.is_start_certain and _is_start_logged(first)) or None,
-        about=not _is_start_logged(first) or None,
-        gone=fence_delay_ms if is_fenced and fence_delay_ms > 1000 else None,
+        is_upper_bound=(not first.is_start_certain and _is_start_logged(first)) or None,
+        is_approximate=not _is_start_logged(first) or None,
+        detection_time=fence_delay_ms if is_fenced and fence_delay_ms > 1000 else None,
         new_master=first.new_master or None,
-        lock=lock_ms if is_fenced and lock_ms > 1000 else None,
-        start=max(starts) if is_fenced and starts else None,
-        usual=_is_downtime_normal(history, group) or None,
-        unsure=(is_fenced and not first.is_start_certain) or None,
-        slow=any(start > MAX_FAILOVER_S * 1000 for start in starts) or None,
-        quorum=_find_delayed_quorum(history, first),
+        lock_wait=lock_ms if is_fenced and lock_ms > 1000 else None,
+        start_time=max(starts) if is_fenced and starts else None,
+        is_normal=_is_downtime_normal(history, group) or None,
+        might_have_kept_running=(is_fenced and not first.is_start_certain) or None,
+        is_start_slow=any(start > MAX_FAILOVER_S * 1000 for start in starts) or None,
+        quorate_at=_find_delayed_quorum(history, first),
     )
 
 
@@ -344,9 +350,9 @@ def _classify_outage(outage: GuestOutage) -> str:
     """Return the case of `guests_off` for an outage, based on its cause and whether it has ended."""
     if outage.until_ns == NO_TIME:
         is_abandoned = _has_evidence(outage, *catalog.GUEST_IN_ERROR, *catalog.NO_RECOVERY_NODE)
-        return "with_its_node" if outage.node else "given_up" if is_abandoned else "still"
+        return "end_unknown" if outage.node else "not_restarted" if is_abandoned else "ongoing"
     if outage.cause is OutageCause.NODE:
-        return "stopped" if _was_shut_down_cleanly(outage) else "lost"
+        return "stopped" if _was_shut_down_cleanly(outage) else "node_failed"
     return {OutageCause.MOVED: "moved", OutageCause.CRASHED: "crashed", OutageCause.FENCED: "fenced"}[outage.cause]
 
 

@@ -31,13 +31,17 @@ def detect_watchdog_reset(history: LogHistory) -> Iterator[Finding]:
         if lines := lines or ([] if killed else _find_reset_after_warning(host)):
             case = _classify_watchdog_expiry(host, lines[0])
             last = TimeBeforeEntry(lines[0], float(WATCHDOG_TIMEOUT_MS))
-            yield make_finding([host.name], lines, case, is_explained=case == "clock_jumped", last=last)
+            yield make_finding([host.name], lines, case, is_explained=case == "clock_jumped", last_update=last)
         for entry in host.iter_entries(*catalog.WATCHDOG_CLIENT_DIED):
             pid = int("".join(filter(str.isdecimal, "".join(entry.values))) or 0)
             daemon = next((entry.process for entry in host.entries if pid and entry.pid == pid), None)
             is_sure = any("code=killed" in entry.text for entry in host.iter_entries(*catalog.HA_EXITED))
             yield make_finding(
-                [host.name], [entry], "killed" if is_sure else "ended", is_explained=is_sure, daemon=daemon
+                [host.name],
+                [entry],
+                "daemon_killed" if is_sure else "daemon_exited",
+                is_explained=is_sure,
+                daemon=daemon,
             )
 
 
@@ -53,12 +57,12 @@ def _classify_watchdog_expiry(host: HostLog, expired: LogEntry) -> str:
         [*host.iter_entries(*catalog.NOT_QUORATE, *catalog.PMXCFS_LOST_QUORUM), *find_nic_failures(host), *refused]
     )
     if isolation_lines.has_any_within(expired.time_ns, 2 * WATCHDOG_S, 0):
-        return "without_quorum" if len(isolation_lines) == len(refused) else "cut_off"
+        return "without_quorum" if len(isolation_lines) == len(refused) else "isolated"
     stepped = host.select(*catalog.CLOCK_STEPPED).has_any_within(expired.time_ns, 120, 0)
     if host.rings.find_last_before(expired.time_ns) is None or stepped:
         return ""
     return (
-        "nobody_could_send"
+        "messaging_blocked"
         if host.select(*catalog.RETRY).has_any_within(expired.time_ns, 2 * WATCHDOG_S, 0)
         else "hung"
     )
@@ -103,11 +107,11 @@ def detect_fenced_node(history: LogHistory) -> Iterator[Finding]:
         confirmation = next((entry for entry in lines if entry.template in catalog.HA_TOOK_OVER), None)
         silent = silent_ms or None
         yield make_finding(
-            [node], lines[:3], earlier_ms=silent_ms, master=[first.node], silent=silent, sure=confirmation
+            [node], lines[:3], earlier_ms=silent_ms, master=[first.node], silence=silent, confirmed_at=confirmation
         )
     for ha in history.get_outputs(HaManagerStatus):
         if fenced := ha.fenced:
-            yield make_finding(fenced, ha.to_entries(*ha.find_services("fence")), "now", master=ha.master)
+            yield make_finding(fenced, ha.to_entries(*ha.find_services("fence")), "current", master=ha.master)
 
 
 def _has_ha_activity(history: LogHistory, ha: HaManagerStatus, node: str) -> bool:
@@ -152,7 +156,7 @@ def _detect_inactive_ha_service(history: LogHistory) -> Iterator[Finding]:
     """Detect that `pve-ha-lrm` or `pve-ha-crm` is inactive on a node."""
     for unit in history.get_outputs(SystemdUnitStatus):
         if unit.name in ("pve-ha-lrm", "pve-ha-crm") and unit.state.startswith("inactive"):
-            yield make_finding([unit.host], unit.to_entries("name", "Active"), "of_ha")
+            yield make_finding([unit.host], unit.to_entries("name", "Active"), "ha")
 
 
 @rule("ha_well")
@@ -168,7 +172,7 @@ def detect_healthy_ha(history: LogHistory) -> Iterator[Finding]:
             continue
         waiting = [node for node, state in ha.lrm_states.items() if state == "wait_for_agent_lock"]
         case = (
-            "waits"
+            "waiting_for_lock"
             if waiting
             else "disarmed"
             if "disarm" in ha.lines.get("fencing", "")
@@ -194,11 +198,11 @@ def detect_ha_waiting(history: LogHistory) -> Iterator[Finding]:
         stopping = ha.find_services("stopping", "request_stop")
         for case, nodes, guests in (
             ("stopping", [], stopping),
-            ("kept", in_maintenance, ha.find_services_on(in_maintenance, "started")),
+            ("on_maintenance_node", in_maintenance, ha.find_services_on(in_maintenance, "started")),
             ("maintenance", in_maintenance, []),
             ("restarting", restarting, ha.find_services_on(restarting, "freeze")),
             ("idle", idle, []),
-            ("off", [], ha.find_services("stopped", "disabled")),
+            ("stopped", [], ha.find_services("stopped", "disabled")),
             ("ignored", [], ha.find_services("ignored")),
         ):
             if guests or (nodes and case in ("maintenance", "idle")):

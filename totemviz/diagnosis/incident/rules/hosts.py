@@ -38,7 +38,7 @@ def detect_kernel_panic(history: LogHistory) -> Iterator[Finding]:
             if id(entry) in last or any(id(entry) in last for entry in host.select().find_within(entry.time_ns, 0, 60))
         ]
         if lines := list(host.iter_entries(*catalog.KERNEL_PANIC)) or oops:
-            yield make_finding([host.name], lines, why=lines[0].values[-1].lstrip(": "))
+            yield make_finding([host.name], lines, reason=lines[0].values[-1].lstrip(": "))
 
 
 @rule("disk_fault")
@@ -60,7 +60,7 @@ def _classify_disk_fault(lines: list[LogEntry]) -> str:
     if all(entry.template in catalog.HUNG_TASK for entry in lines):
         return "slow"
     if any("controller is down" in entry.text for entry in lines):
-        return "asleep"
+        return "nvme_lost"
     return "controller" if any("Found FW in FAULT state" in entry.text for entry in lines) else ""
 
 
@@ -70,7 +70,7 @@ def _classify_full_disk(history: LogHistory, node: str, entry: LogEntry) -> str:
         return "full"
     host = history.find_host(node)
     has_restarted = host is not None and host.starts.find_first_since(entry.time_ns) is not None
-    return "was_full" if has_restarted else "has_room"
+    return "was_full" if has_restarted else "space_freed"
 
 
 def _is_real_disk_error(entry: LogEntry) -> bool:
@@ -96,15 +96,19 @@ def _detect_full_file_system(history: LogHistory) -> Iterator[Finding]:
             yield make_finding(
                 [space.host],
                 space.to_entries(*pmxcfs_mounts),
-                "stranded",
-                at=pmxcfs_mounts[0],
-                folder=directory,
+                "unmounted_directory",
+                mount_point=pmxcfs_mounts[0],
+                directory=directory,
                 size=size,
             )
         elif pmxcfs_mounts:
-            yield make_finding([space.host], space.to_entries(*pmxcfs_mounts), "full_now", at=pmxcfs_mounts[0])
+            yield make_finding(
+                [space.host], space.to_entries(*pmxcfs_mounts), "currently_full", mount_point=pmxcfs_mounts[0]
+            )
         elif system_mounts:
-            yield make_finding([space.host], space.to_entries(*system_mounts), "in_memory", at=system_mounts[0])
+            yield make_finding(
+                [space.host], space.to_entries(*system_mounts), "other_mount_full", mount_point=system_mounts[0]
+            )
 
 
 def _list_ancestors(directory: str) -> Iterable[str]:
@@ -147,11 +151,13 @@ def detect_clock_skew(history: LogHistory) -> Iterator[Finding]:
             for node, state in ha.lrm_states.items()
             if "old" in state
         ]
-        yield make_finding(unsynchronized, clocks[0].to_entries("time"), "apart", apart=1000.0 * apart_s, silent=silent)
+        yield make_finding(
+            unsynchronized, clocks[0].to_entries("time"), "skewed", skew=1000.0 * apart_s, stale_nodes=silent
+        )
     elif unsynchronized:
-        yield make_finding(unsynchronized, clocks[0].to_entries(*clocks[0].lines), "not_set")
+        yield make_finding(unsynchronized, clocks[0].to_entries(*clocks[0].lines), "unsynchronized")
     for node, ahead_ns in history.logs.ahead_ns.items():
         if abs(ahead_ns) > MAX_CLOCK_SKEW_S * SECOND and not to_time_zone_hours(ahead_ns):
             host = history.find_host(node)
             lines = host.entries[:1] if host is not None else []
-            yield make_finding([node], lines, "ahead" if ahead_ns > 0 else "behind", apart=abs(ahead_ns) / 1e6)
+            yield make_finding([node], lines, "ahead" if ahead_ns > 0 else "behind", skew=abs(ahead_ns) / 1e6)

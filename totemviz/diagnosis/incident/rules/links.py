@@ -134,9 +134,11 @@ def detect_unreachable_node(history: LogHistory) -> Iterator[Finding]:
         dead = [node for node, links in links_to.items() if not any(links.values())]
         if dead and not check_own_addresses(history, output):
             keys = [f"{link} {node}" for node in dead for link in links_to[node]]
-            case = "answers_ping" if history.get_outputs(PingOutput) else "of_all" if len(dead) > 1 else "of_one"
+            case = (
+                "answers_ping" if history.get_outputs(PingOutput) else "several_peers" if len(dead) > 1 else "one_peer"
+            )
             own = [output.local_id or output.host]
-            yield make_finding(dead, output.to_entries(*keys), case, by=own, networks=", ".join(output.addresses))
+            yield make_finding(dead, output.to_entries(*keys), case, observer=own, networks=", ".join(output.addresses))
 
 
 def _make_unreachable_finding(
@@ -153,18 +155,18 @@ def _make_unreachable_finding(
         for entry in host.iter_entries(*catalog.LINK_DOWN)
         if host.select(*catalog.NO_ACTIVE_LINKS).has_any_within(entry.time_ns, 1, 1)
     ]
-    case = "heard" if all(entry.template in catalog.NOT_REACHABLE_YET for entry in lines) else ""
+    case = "packets_ignored" if all(entry.template in catalog.NOT_REACHABLE_YET for entry in lines) else ""
     longest = max(filter(None, outages_ms)) if all(outages_ms) else None
     return make_finding(
         _select_affected_nodes(history, host, lost),
         lines,
-        "outlasted" if longest is not None else case,
+        "brief" if longest is not None else case,
         is_explained=longest is not None,
-        by=[host.name],
+        observer=[host.name],
         others=sorted(lost),
         longest=longest,
         times=len(drops),
-        all_links=[host.name] if len({entry.values[1] for entry in downs}) > 1 else (),
+        all_links_host=[host.name] if len({entry.values[1] for entry in downs}) > 1 else (),
     )
 
 
@@ -207,10 +209,10 @@ def detect_link_down(history: LogHistory) -> Iterator[Finding]:
                 _select_affected_nodes(history, host, peers),
                 downs,
                 link=link,
-                by=[host.name],
+                observer=[host.name],
                 others=sorted(peers),
-                back=_find_link_recovery(host, downs[0], link, first),
-                carried_on=best if best != link else None,
+                until=_find_link_recovery(host, downs[0], link, first),
+                active_link=best if best != link else None,
             )
         yield from _detect_faulty_rings(host, repeated=False)
     for output in history.get_outputs(LinkStatus):
@@ -227,15 +229,15 @@ def _detect_links_down_in_status(history: LogHistory, output: LinkStatus) -> Ite
             continue
         lines = output.to_entries(*(f"{link} {node}" for node in disconnected))
         outlier_address = find_outlier_address(history, disconnected[0], index) if len(disconnected) == 1 else ""
-        case = "now"
+        case = "current"
         if outlier_address:
-            case = "other_network"
+            case = "different_network"
         elif any("FAULTY" in line.text for line in lines):
             case = "marked_faulty"
         elif len(disconnected) == len(links_to) > 1:
-            case = "own_end"
+            case = "all_peers"
         yield make_finding(
-            disconnected, lines, case, link=link, by=[output.local_id or output.host], address=outlier_address
+            disconnected, lines, case, link=link, observer=[output.local_id or output.host], address=outlier_address
         )
 
 
@@ -247,7 +249,9 @@ def _detect_faulty_rings(host: HostLog, *, repeated: bool) -> Iterator[Finding]:
     for ring, lines in by_ring.items():
         if (len(lines) > 1) == repeated:
             held = not host.select(*TOKEN_LOSS_MESSAGES).has_any_within(lines[-1].time_ns, 0, 30)
-            yield make_finding([], lines, "faulty", link=ring, by=[host.name], times=len(lines), held=held or None)
+            yield make_finding(
+                [], lines, "faulty", link=ring, observer=[host.name], times=len(lines), ring_survived=held or None
+            )
 
 
 def _find_link_recovery(host: HostLog, down: LogEntry, link: str, peer: str) -> LogEntry | None:
@@ -285,7 +289,7 @@ def detect_link_flapping(history: LogHistory) -> Iterator[Finding]:
                 _select_affected_nodes(history, host, peers),
                 sorted(downs, key=lambda entry: entry.time_ns),
                 link=link,
-                by=[host.name],
+                observer=[host.name],
                 others=sorted(peers),
                 times=most,
                 one_way=one_way or None,
@@ -315,13 +319,13 @@ def detect_mtu_decrease(history: LogHistory) -> Iterator[Finding]:
     for entry in history.iter_entries(*catalog.LINK_MTU):
         peer, link, before, now = entry.values
         if INITIAL_MTU < parse_number(now) < parse_number(before):
-            yield make_finding([peer], [entry], link=link, by=[entry.node], bytes=now, before=before)
+            yield make_finding([peer], [entry], link=link, observer=[entry.node], bytes=now, before=before)
     for output in history.get_outputs(LinkStatus):
         for link in sorted({link for link, _ in output.mtu}):
             sizes = {node: size for (other_link, node), size in output.mtu.items() if other_link == link}
             if small := [node for node, size in sizes.items() if size < max(sizes.values())]:
                 lines = output.to_entries(*(f"{link} {node}" for node in small))
-                yield make_finding(small, lines, "now", link=link, by=[output.local_id or output.host])
+                yield make_finding(small, lines, "current", link=link, observer=[output.local_id or output.host])
 
 
 @rule("mtu_discovery_failed")
@@ -334,7 +338,7 @@ def detect_mtu_discovery_failure(history: LogHistory) -> Iterator[Finding]:
     peers = {match[2] for match in mtu_errors.values()}
     for name, lines in failed.items():
         if (match := mtu_errors.get(name)) is not None:
-            case = "from_all" if len(peers) == 1 < len(mtu_errors) else "too_big"
+            case = "several_senders" if len(peers) == 1 < len(mtu_errors) else "one_sender"
             yield make_finding([name], lines, case, is_explained=True, bytes=match[1], other=[match[2]], link=match[3])
         elif lines:
             yield make_finding([name], lines)

@@ -172,15 +172,15 @@ def _make_shutdown_finding(host: HostLog) -> Finding:
     command = next((entry.values[0] for entry in host.stops if " ; COMMAND=" in entry.template), "")
     case = ""
     if restart is not None and restart.time_ns - last.time_ns < MAX_DAEMON_RESTART_S * SECOND:
-        case = "only_corosync"
+        case = "corosync_restart"
     elif command:
-        case = "typed"
+        case = "command"
     elif any(entry.text.startswith("Power key pressed") for entry in host.stops):
         case = "power_key"
     is_off = restart is None and any(
         entry.template in catalog.STOPPED_BY_SYSTEMD and "owering" in entry.text for entry in host.stops
     )
-    return make_finding([host.name], host.stops[:6], case, by=command, off=[host.name] if is_off else ())
+    return make_finding([host.name], host.stops[:6], case, command=command, powered_off=[host.name] if is_off else ())
 
 
 @rule("configurations_deleted")
@@ -198,11 +198,11 @@ def _classify_vanished_node(
     start = host.starts.find_first_since(ring.time_ns) if host is not None and ring.time_ns != NO_TIME else None
     if host is not None and start is not None:
         before = host.entries.find_last_before(start.time_ns)
-        return "crashed", {"again": start, "last": before}
+        return "crashed", {"restarted_at": start, "last_line": before}
     rejoin = history.find_rejoin(node, ring.time_ns)
     if rejoin is None:
         return "", {}
-    return "crashed" if rejoin.has_restarted else "ran_on", {"back": rejoin.entry}
+    return "crashed" if rejoin.has_restarted else "kept_running", {"until": rejoin.entry}
 
 
 def _make_vanished_finding(history: LogHistory, host: HostLog, ring: RingChange, dead: frozenset[str]) -> Finding:
@@ -218,10 +218,10 @@ def _make_vanished_finding(history: LogHistory, host: HostLog, ring: RingChange,
         ring.entries,
         cases.pop() if len(cases) == 1 else "",
         outcomes[0][1] if len(outcomes) == 1 else {},
-        by=[host.name],
+        observer=[host.name],
         earlier_ms=_estimate_detection_delay_ms(history, host, ring, dead),
-        unnoticed=unnoticed or None,
-        others_together=(len(dead) == 1 and others) or None,
+        no_token_loss=unnoticed or None,
+        others_stayed_connected=(len(dead) == 1 and others) or None,
     )
 
 
@@ -239,7 +239,7 @@ def detect_vanished_node(history: LogHistory) -> Iterator[Finding]:
                 yield _make_vanished_finding(history, host, ring, dead)
         for ring in host.rings:
             if len(ring.returned) == 1 and not host.select(*PAUSE_MESSAGES).has_any_within(ring.time_ns, 30, 5):
-                yield make_finding(sorted(ring.returned), ring.entries, "back_at_once")
+                yield make_finding(sorted(ring.returned), ring.entries, "rejoined_immediately")
 
 
 @rule("node_vanished")
@@ -254,7 +254,7 @@ def _detect_silent_node_in_capture(history: LogHistory) -> Iterator[Finding]:
             )
             if entry.values[0] in ("ended", "gone", "silent") and not any(host.local_id in ring.gone for ring in rings):
                 case = "new_process" if entry.values[0] == "ended" else ""
-                yield make_finding([host.name], [entry], case, lasted=float(entry.values[2]))
+                yield make_finding([host.name], [entry], case, duration=float(entry.values[2]))
 
 
 @rule("split")
@@ -276,29 +276,29 @@ def _make_partition_finding(
 ) -> Finding:
     """Create the finding for a partition. It names the smaller side, or no nodes if the sides are equal."""
     values: dict[str, FindingValue | None] = (
-        {"left": ring.size, "of": ring.size + len(gone)} if ring.size is not None else {}
+        {"remaining": ring.size, "total": ring.size + len(gone)} if ring.size is not None else {}
     )
     since_ms = _estimate_detection_delay_ms(history, host, ring, gone)
     stalls = [entry for node in sorted(alive) for entry in _find_token_stalls(history, node, ring)]
     if stalls:
-        values |= {"since": stalls[0], "back": TimeBeforeEntry(stalls[0], -float(stalls[0].values[3]))}
+        values |= {"since": stalls[0], "until": TimeBeforeEntry(stalls[0], -float(stalls[0].values[3]))}
     if is_in_minority(history, host, ring, gone):
         alone = [host.name] if ring.size in (None, 1) else sorted(ring.members or ())
         # Without logs from the other nodes, it is unknown whether they kept running.
-        case = "each_alone" if _are_all_isolated(history, ring) else "smaller" if alive else "unheard"
+        case = "all_isolated" if _are_all_isolated(history, ring) else "smaller" if alive else "lost_all_peers"
         is_single_node = case == "smaller" and ring.size == 1 and len(gone) > 1
         values |= _locate_fault(alone if is_single_node else ())
         return make_finding(alone, ring.entries, case, values, earlier_ms=since_ms, others=gone)
     if ring.size == len(gone) or (ring.size is None and not alive):
-        return make_finding([], ring.entries, "halves_live" if alive else "halves", earlier_ms=since_ms, others=gone)
+        return make_finding([], ring.entries, "halves_running" if alive else "halves", earlier_ms=since_ms, others=gone)
     is_single_node = len(alive) == 1 and ring.size not in (None, 1)
     values |= _locate_fault(sorted(alive) if is_single_node else ())
-    return make_finding(sorted(alive), ring.entries, "went_on", values, earlier_ms=since_ms)
+    return make_finding(sorted(alive), ring.entries, "majority_continued", values, earlier_ms=since_ms)
 
 
 def _locate_fault(alone: Sequence[str]) -> dict[str, FindingValue]:
     """Return values that place the fault at a single isolated node, or else between the partitions."""
-    return {"alone": alone} if alone else {"parts": True}
+    return {"isolated_node": alone} if alone else {"is_partition": True}
 
 
 @rule("quorum_twice")
@@ -344,7 +344,11 @@ def _detect_node_stuck_outside_ring(history: LogHistory) -> Iterator[Finding]:
                     and failed_commits.has_any_within(ring.time_ns, 30, 60)
                 ):
                     yield make_finding(
-                        [], [*ring.entries, failed_commits[0]], "seeks", has_ring=[host.name], seeks=[other.name]
+                        [],
+                        [*ring.entries, failed_commits[0]],
+                        "stuck_outside",
+                        member=[host.name],
+                        outsider=[other.name],
                     )
                     return
 

@@ -63,9 +63,15 @@ def detect_nic_failure(history: LogHistory) -> Iterator[Finding]:
         hung = [entry for entry in lines if entry.template in catalog.NIC_HANGS]
         nic = next((match[1] for entry in hung if (match := _E1000E.search(entry.text))), None)
         case = (
-            "e1000e" if nic else "hung" if hung else "at_once" if len(simultaneous) > 1 and name in simultaneous else ""
+            "e1000e"
+            if nic
+            else "hung"
+            if hung
+            else "simultaneous"
+            if len(simultaneous) > 1 and name in simultaneous
+            else ""
         )
-        yield make_finding([name], lines, case, card=nic)
+        yield make_finding([name], lines, case, nic=nic)
     cluster_addresses = {address for output in history.get_outputs(LinkStatus) for address in output.addresses}
     cluster_addresses = cluster_addresses.union(
         *(output.members.values() for output in history.get_outputs(QuorumStatus))
@@ -74,7 +80,7 @@ def detect_nic_failure(history: LogHistory) -> Iterator[Finding]:
     for nics in history.get_outputs(NicStatus):
         for address, nic in nics.by_address.items():
             if nic in nics.without_link and get_network_prefix(address) in networks:
-                yield make_finding([nics.host], nics.to_entries(nic), "now", card=nic, address=address)
+                yield make_finding([nics.host], nics.to_entries(nic), "current", nic=nic, address=address)
 
 
 @rule("port_missing")
@@ -82,7 +88,7 @@ def detect_missing_bridge_port(history: LogHistory) -> Iterator[Finding]:
     """Detect that a bridge or /etc/network/interfaces refers to a NIC that doesn't exist."""
     for host in history.hosts:
         if lines := list(host.iter_entries(*catalog.PORT_MISSING)):
-            yield make_finding([host.name], lines, card=lines[0].values[1])
+            yield make_finding([host.name], lines, nic=lines[0].values[1])
     port_lists = (
         fields["ports"].split()
         for output in history.get_outputs(InterfacesFile)
@@ -96,7 +102,12 @@ def detect_missing_bridge_port(history: LogHistory) -> Iterator[Finding]:
                 similar = [nic for nic in idle if nic.startswith(port)] or idle
                 new = similar[0] if len(similar) == 1 else None
                 yield make_finding(
-                    [nics.host], nics.to_entries(*similar), "now", card=port, idle=", ".join(similar), new=new
+                    [nics.host],
+                    nics.to_entries(*similar),
+                    "current",
+                    nic=port,
+                    unused_nics=", ".join(similar),
+                    new_nic=new,
                 )
 
 
@@ -114,9 +125,9 @@ def _find_unassigned_addresses(nics: NicStatus, addresses: list[str]) -> Iterato
         if IP_ADDRESS_PATTERN.fullmatch(address) and "127.0.0.1" in nics.by_address and address not in nics.by_address:
             idle = sorted(nics.without_link - {*nics.by_address.values()})
             lines = nics.to_entries(*(idle or sorted({*nics.by_address.values()} - {"lo"})))
-            case = "idle_card" if idle else ""
+            case = "unused_nic" if idle else ""
             yield make_finding(
-                [nics.host], lines, case, address=address, idle=", ".join(idle), card=next(iter(idle), None)
+                [nics.host], lines, case, address=address, unused_nics=", ".join(idle), nic=next(iter(idle), None)
             )
 
 

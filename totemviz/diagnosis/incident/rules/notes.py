@@ -33,7 +33,7 @@ def detect_long_timeouts(history: LogHistory) -> Iterator[Finding]:
     """Detect unusually long token and consensus timeouts in corosync's token loss message."""
     lost = history.iter_entries(*catalog.TOKEN_LOST)
     if (timeouts_ms := max((sum(map(parse_number, entry.values)) for entry in lost), default=0.0)) > LONG_TIMEOUTS_MS:
-        yield make_finding([], [], still=timeouts_ms)
+        yield make_finding([], [], timeouts=timeouts_ms)
 
 
 @rule("few_left")
@@ -59,13 +59,13 @@ def report_configured_timeouts(history: LogHistory) -> Iterator[Finding]:
         timeouts = {
             "token_ms": totem.token_ms,
             "consensus_ms": totem.consensus_ms,
-            "silent_ms": totem.failure_detection_ms,
+            "detection_ms": totem.failure_detection_ms,
         }
         yield make_finding([], [], "", timeouts, quorum=votes.quorum, expected=votes.expected, may_fail=votes.may_fail)
     yield from _compare_pauses_with_timeout(history, conf)
     if any(history.iter_entries(*IMMINENT_RESET_TEMPLATES)):
         left_ms = float(max(0, WATCHDOG_MS - totem.failure_detection_ms))
-        yield make_finding([], [], "watchdog", silent=float(totem.failure_detection_ms), left=left_ms)
+        yield make_finding([], [], "watchdog", detection_time=float(totem.failure_detection_ms), remaining=left_ms)
     if len(conf.links) == 1 and any(True for _ in detect_unreachable_node(history)):
         yield make_finding([], [], "one_link")
 
@@ -78,7 +78,13 @@ def _compare_pauses_with_timeout(history: LogHistory, conf: CorosyncConf) -> Ite
         needed_token_ms = -(-round(pause_ms) // 1000) * 1000 + 1000
         dead_ms = 2.2 * needed_token_ms
         yield make_finding(
-            [], [], "pause", stood=pause_ms, token_ms=conf.totem.token_ms, wanted_ms=needed_token_ms, dead=dead_ms
+            [],
+            [],
+            "pause",
+            pause=pause_ms,
+            token_ms=conf.totem.token_ms,
+            needed_token_ms=needed_token_ms,
+            detection_time=dead_ms,
         )
 
 

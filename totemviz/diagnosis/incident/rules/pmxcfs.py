@@ -42,7 +42,7 @@ def detect_incomplete_sync(history: LogHistory) -> Iterator[Finding]:
             waits = [wait] if wait is not None and wait.time_ns <= end_ns else []
             if (waits and duration_s > 2) or (complete_log and NOT_SYNCED_AFTER_S < duration_s < DAY_S):
                 last = ring.joined if len(ring.joined) < (ring.size or 0) else ()
-                yield make_finding([host.name], [*ring.entries, *waits], lasted=duration_s * 1000, last=last)
+                yield make_finding([host.name], [*ring.entries, *waits], duration=duration_s * 1000, newcomer=last)
 
 
 @rule("pmxcfs_blocked")
@@ -72,7 +72,7 @@ def _iter_blocking_symptoms(host: HostLog) -> Iterator[tuple[str, Sequence[LogEn
     lines = unsent + [entry for entry in others if not host.is_stopping(entry.time_ns)]
     templates = {entry.template for entry in lines}
     if templates & {*catalog.CLUSTER_CONNECTION_STOPPED}:
-        yield "out_of_the_group", lines
+        yield "disconnected", lines
     for case, only in (("no_lock", catalog.NO_LOCK), ("at_start", catalog.NO_CERTIFICATES), ("no_quorum", no_quorum)):
         if templates and templates <= {*only, *catalog.NO_CERTIFICATES}:
             yield case, lines
@@ -82,7 +82,7 @@ def _iter_blocking_symptoms(host: HostLog) -> Iterator[tuple[str, Sequence[LogEn
     is_inquorate = any("Permission denied" in entry.text for entry in refused)
     yield "no_quorum" if is_inquorate else "no_ha_lock", refused
     yield "no_corosync", _find_failed_connects(host)
-    yield "no_states", _find_stalled_sync(host)
+    yield "sync_stalled", _find_stalled_sync(host)
 
 
 def _find_stalled_sync(host: HostLog) -> list[LogEntry]:
@@ -126,10 +126,8 @@ def detect_missing_pmxcfs(history: LogHistory) -> Iterator[Finding]:
             restart = next(answers, None)
             killed = KILLED in ended[0].text
             no_memory = host.select(*catalog.OUT_OF_MEMORY).has_any_within(ended[0].time_ns, 5, 5)
-            case = "ended" if restart is None else "for_want_of_memory" if no_memory else "ran_again"
-            yield make_finding(
-                [host.name], ended, case, again=restart, killed=killed or None, crashed=not killed or None
-            )
+            case = "exited" if restart is None else "out_of_memory" if no_memory else "restarted"
+            yield make_finding([host.name], ended, case, restarted_at=restart, killed=killed or None)
             continue
         tries = sorted(host.iter_entries(*catalog.NO_PMXCFS), key=lambda entry: entry.time_ns)
         answered = [entry for entry in host.entries if entry.process == PMXCFS]
@@ -153,4 +151,4 @@ def _detect_member_without_pmxcfs(history: LogHistory) -> Iterator[Finding]:
     for files in history.get_outputs(ClusterMembersFile):
         for member in files.matches:
             if member["online"] == "0" and member["id"] in in_ring:
-                yield make_finding([member["name"]], files.to_entries(member["name"]), "takes_no_part")
+                yield make_finding([member["name"]], files.to_entries(member["name"]), "not_a_member")

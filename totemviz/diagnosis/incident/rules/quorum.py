@@ -58,7 +58,7 @@ def detect_quorum_loss(history: LogHistory) -> Iterator[Finding]:
                 is_planned = (
                     ring is not None and bool(ring.gone) and ring.gone <= find_clean_leavers(history, host, ring)
                 )
-                case = "planned" if is_planned else "over" if has_recovered else ""
+                case = "planned" if is_planned else "recovered" if has_recovered else ""
                 spared = _escaped_fencing(history, host, entry)
                 yield make_finding(
                     [host.name],
@@ -66,7 +66,7 @@ def detect_quorum_loss(history: LogHistory) -> Iterator[Finding]:
                     case,
                     _count_remaining_nodes(history, host, entry),
                     until=regained,
-                    spared=spared,
+                    was_not_fenced=spared,
                 )
 
 
@@ -81,7 +81,7 @@ def _detect_no_quorum_in_status(history: LogHistory) -> Iterator[Finding]:
             yield _make_no_quorum_finding(history, output)
     for ha in history.get_outputs(HaManagerStatus):
         if ha.node_without_quorum and not outputs:
-            yield make_finding([ha.node_without_quorum], ha.to_entries("quorum"), "of_ha")
+            yield make_finding([ha.node_without_quorum], ha.to_entries("quorum"), "ha_status")
 
 
 def _escaped_fencing(history: LogHistory, host: HostLog, entry: LogEntry) -> bool | None:
@@ -108,12 +108,12 @@ def _has_quorum_again(history: LogHistory, host: HostLog, lost_ns: int) -> bool:
 
 
 def _count_remaining_nodes(history: LogHistory, host: HostLog, entry: LogEntry) -> dict[str, FindingValue]:
-    """Return the values `left` and `of` for the remaining and total nodes, or {} if they are unknown."""
+    """Return the values `remaining` and `total` for the remaining and total nodes, or {} if they are unknown."""
     ring = host.get_ring_change(entry)
     if ring is None or ring.size is None or not ring.gone:
         return {}
     known = max(ring.size + len(ring.gone), len(history.get_peer_ids(host)) + bool(host.local_id), len(history.names))
-    return {"left": ring.size, "of": known}
+    return {"remaining": ring.size, "total": known}
 
 
 def _is_cluster_shutdown(history: LogHistory, host: HostLog, entry: LogEntry) -> bool:
@@ -159,22 +159,22 @@ def _make_no_quorum_finding(history: LogHistory, output: QuorumStatus) -> Findin
     """Create the finding for a node whose status shows no quorum."""
     count, missing = _count_expected_nodes(history, output), _find_missing_nodes(history, output)
     no_vote = output.device_votes > 0 and not output.has_device_vote
-    alone = "alone_of_two" if count == 2 else "alone"
+    alone = "two_nodes" if count == 2 else "isolated"
     # `pvecm expected` counts the QDevice's votes even if it is offline (`votequorum.c: get_total_votes`).
     is_enough = output.total_votes >= majority(output.total_votes + output.device_votes)
     return make_finding(
         [output.local_id or output.host],
         output.to_entries(*_VOTE_FIELDS),
-        "now" if output.node_count > 1 else alone,
+        "current" if output.node_count > 1 else alone,
         votes=output.total_votes or None,
         expected=output.expected or None,
         needed=output.quorum_votes or None,
-        enough=(is_enough and output.total_votes) or None,
-        there=output.node_count,
+        remaining_votes=(is_enough and output.total_votes) or None,
+        online=output.node_count,
         count=count,
         missing=missing,
-        no_device_vote=(no_vote and not _is_qdevice_connected(history)) or None,
-        device_chose=(no_vote and _is_qdevice_connected(history)) or None,
+        no_qdevice_vote=(no_vote and not _is_qdevice_connected(history)) or None,
+        qdevice_voted_for_other_side=(no_vote and _is_qdevice_connected(history)) or None,
     )
 
 
@@ -189,7 +189,12 @@ def detect_missing_node(history: LogHistory) -> Iterator[Finding]:
             half = 2 * output.node_count <= count and not output.device_votes
             lines = output.to_entries("Nodes", "Expected votes", "Total votes")
             yield make_finding(
-                missing, lines, "" if missing else "unnamed", there=output.node_count, count=count, half=half or None
+                missing,
+                lines,
+                "" if missing else "unnamed",
+                online=output.node_count,
+                count=count,
+                is_half=half or None,
             )
     in_ring = {node for output in outputs for node in output.members}
     for files in history.get_outputs(ClusterMembersFile):
@@ -219,15 +224,17 @@ def _detect_partition_in_status(history: LogHistory) -> Iterator[Finding]:
         lines = [line for status in inquorate for line in status.to_entries("Nodes", "Quorate")]
         sides = [sorted({*status.members, status.local_id}) for status in inquorate]
         is_each_alone = all(len(side) == 1 for side in sides)
-        case = "each_alone_now" if is_each_alone else "parts_now"
-        yield make_finding([status.local_id for status in inquorate], lines, case, one=sides[0], other=sides[1])
+        case = "currently_all_isolated" if is_each_alone else "currently_partitioned"
+        yield make_finding(
+            [status.local_id for status in inquorate], lines, case, first_side=sides[0], second_side=sides[1]
+        )
     for output in inquorate if quorate else ():
         own = output.members.get(output.local_id, "")
         votes = {"votes": output.total_votes, "expected": output.expected, "needed": output.quorum_votes}
         yield make_finding(
             [output.local_id],
             output.to_entries(*_VOTE_FIELDS),
-            "cut_off_now",
+            "currently_isolated",
             votes,
             address=own if "." in own else None,
         )
@@ -239,7 +246,7 @@ def detect_healthy_quorum(history: LogHistory) -> Iterator[Finding]:
     for output in history.get_outputs(QuorumStatus):
         count, lines = _count_expected_nodes(history, output), output.to_entries("Quorate", "Nodes", "Total votes")
         if output.quorate and output.expected == count == 1:
-            yield make_finding([output.local_id or output.host], lines, "alone")
+            yield make_finding([output.local_id or output.host], lines, "single_node")
         elif output.quorate and not 0 < output.node_count < count:
             proves = output.total_votes >= output.expected > 0
             case = "" if proves else "quorum"
@@ -247,7 +254,7 @@ def detect_healthy_quorum(history: LogHistory) -> Iterator[Finding]:
                 [], lines, case, is_explained=proves, count=output.node_count or count, votes=output.total_votes or None
             )
         elif output.quorate is None and output.members:
-            yield make_finding(sorted(output.members), output.to_entries(*output.lines), "ring")
+            yield make_finding(sorted(output.members), output.to_entries(*output.lines), "members")
 
 
 @rule("votes_to_spare")
@@ -257,7 +264,7 @@ def report_spare_votes(history: LogHistory) -> Iterator[Finding]:
         spare = output.total_votes - (output.quorum_votes or output.expected // 2 + 1)
         if output.quorate and output.total_votes and output.expected > 1 and output.node_count != 1:
             has_all_votes = output.total_votes >= output.expected
-            case = ("" if has_all_votes else "less") if spare > 0 else "none"
+            case = ("" if has_all_votes else "reduced") if spare > 0 else "none"
             if spare > 0 or not has_all_votes:
                 yield make_finding([], output.to_entries("Total votes"), case, spare=spare, votes=output.total_votes)
         members = [output.votes.get(node) for node in output.members]
@@ -301,7 +308,7 @@ def detect_delayed_quorum(history: LogHistory) -> Iterator[Finding]:
             if host.select(*catalog.QUORATE).find_first_since(start.time_ns) is entry:
                 yield make_finding([host.name], [start, entry], is_explained=True, since=start, until=entry)
         if lines := _find_start_without_majority(history, host):
-            yield make_finding([host.name], lines, "still", is_explained=True)
+            yield make_finding([host.name], lines, "ongoing", is_explained=True)
 
 
 def _find_start_without_majority(history: LogHistory, host: HostLog) -> Sequence[LogEntry]:
@@ -331,7 +338,7 @@ def detect_unreachable_qdevice(history: LogHistory) -> Iterator[Finding]:
             yield _make_qdevice_lost_finding(host, lines)
         if lines := list(host.iter_entries(*catalog.QNETD_LOST_CLIENT)):
             clients = sorted({entry.values[0].rpartition(":")[0].removeprefix("::ffff:") for entry in lines})
-            yield make_finding([], lines, "client_silent", device=[host.name], clients=", ".join(clients))
+            yield make_finding([], lines, "client_silent", qnetd_host=[host.name], clients=", ".join(clients))
     for output in history.get_outputs(QuorumStatus):
         without = [node for node in output.members if _NO_QDEVICE_VOTE_FLAGS.search(output.lines[f"member {node}"])]
         if output.members_without_qdevice:
@@ -341,10 +348,10 @@ def detect_unreachable_qdevice(history: LogHistory) -> Iterator[Finding]:
                 "not_registered",
             )
         if without and output.has_device_vote:
-            yield make_finding(without, output.to_entries(*(f"member {node}" for node in without)), "not_for_all")
+            yield make_finding(without, output.to_entries(*(f"member {node}" for node in without)), "no_vote_for_some")
         elif (without or output.device_votes) and not output.has_device_vote and not _is_qdevice_connected(history):
             odd = output.node_count % 2 == 1 or None
-            yield make_finding([], output.to_entries("Qdevice", f"member {output.local_id}"), "no_vote", odd=odd)
+            yield make_finding([], output.to_entries("Qdevice", f"member {output.local_id}"), "no_vote", is_odd=odd)
     for device in history.get_outputs(QdeviceToolStatus):
         if (
             device.state
@@ -366,7 +373,7 @@ def _make_qdevice_lost_finding(host: HostLog, lines: list[LogEntry]) -> Finding:
     if any("ertificate" in entry.text for entry in lines):
         return make_finding([host.name], lines, "certificate", is_explained=True)
     if waited_ms > QDEVICE_TIMEOUT_MS:
-        return make_finding([host.name], [*asked[-1:], *lines], "in_vain", is_explained=True, waited=waited_ms)
+        return make_finding([host.name], [*asked[-1:], *lines], "vote_timeout", is_explained=True, waited=waited_ms)
     return make_finding([host.name], lines, "timeout" if lines[0].text == "Connect timeout" else "")
 
 

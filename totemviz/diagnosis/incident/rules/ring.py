@@ -30,6 +30,7 @@ MAX_RETRANSMIT_GAP_NS = 2 * SECOND
 """A longer gap between retransmit requests starts a new series."""
 RETRANSMIT_WINDOW_S = 600.0
 """Retransmissions within this time before a ring failure might have the same cause."""
+_LATE_TOKEN_CASES = {"kept": "held", "one of them": "holder_unknown", "lost": "lost"}
 
 
 def find_next_ring(host: HostLog, entry: LogEntry, within_s: float) -> RingChange | None:
@@ -57,7 +58,7 @@ def detect_late_token(history: LogHistory) -> Iterator[Finding]:
             is_last = late[-1] is host.entries[-1] and late[-1].time_ns != NO_TIME
             waited_ms = max(round(parse_number(entry.values[0])) for entry in late)
             yield make_finding(
-                [host.name], late, "and_no_more" if is_last else "", times=len(late), waited_ms=waited_ms
+                [host.name], late, "at_end_of_log" if is_last else "", times=len(late), waited_ms=waited_ms
             )
 
 
@@ -72,12 +73,12 @@ def detect_token_loss(history: LogHistory) -> Iterator[Finding]:
             token_ms, consensus_ms = (
                 map(parse_number, entry.values) if entry.template in catalog.TOKEN_LOST else (0.0, 0.0)
             )
-            case = "as_said" if token_ms and consensus_ms else ""
+            case = "with_timeouts" if token_ms and consensus_ms else ""
             if host.select(*catalog.NOT_SCHEDULED).has_any_within(entry.time_ns, 2, 2):
-                case = "on_waking"
+                case = "after_pause"
             ring = find_next_ring(host, entry, 120)
             later_ms = (ring.time_ns - entry.time_ns) / 1e6 if ring is not None else None
-            is_usual = case == "as_said" and abs((later_ms or 0.0) - consensus_ms) < 0.1 * consensus_ms + 200
+            is_usual = case == "with_timeouts" and abs((later_ms or 0.0) - consensus_ms) < 0.1 * consensus_ms + 200
             yield make_finding(
                 [host.name],
                 [entry],
@@ -85,22 +86,22 @@ def detect_token_loss(history: LogHistory) -> Iterator[Finding]:
                 summarize_retransmits(host, entry),
                 token_ms=round(token_ms),
                 consensus_ms=round(consensus_ms),
-                later=later_ms,
-                together=token_ms + consensus_ms if is_usual else None,
+                delay=later_ms,
+                total_timeout=token_ms + consensus_ms if is_usual else None,
             )
 
 
 def summarize_retransmits(host: HostLog, entry: LogEntry) -> dict[str, FindingValue]:
     """Return finding values that describe the retransmissions in the minutes before an entry.
 
-    The values are `message` and `times` if only one message was requested, or `resent` for the number of different
-    messages. The dict is empty if there were none.
+    The values are `message` and `times` if only one message was requested, or `retransmitted` for the number of
+    different messages. The dict is empty if there were none.
     """
     retransmits = host.select(*catalog.RETRANSMIT).find_within(entry.time_ns, RETRANSMIT_WINDOW_S, 0)
     numbers = {number for retransmit in retransmits for number in retransmit.values[0].split()}
     if len(numbers) == 1:
         return {"message": numbers.pop(), "times": sum(retransmit.count for retransmit in retransmits)}
-    return {"resent": len(numbers)} if numbers else {}
+    return {"retransmitted": len(numbers)} if numbers else {}
 
 
 @rule("process_not_scheduled")
@@ -114,21 +115,21 @@ def detect_scheduling_pause(history: LogHistory) -> Iterator[Finding]:
                 [entry],
                 _classify_pause(pause_ms, threshold_ms / 0.8),
                 earlier_ms=pause_ms,
-                stood=pause_ms,
+                pause=pause_ms,
                 token_ms=round(threshold_ms / 0.8),
-                began=TimeBeforeEntry(entry, pause_ms) if entry.time_ns != NO_TIME else None,
-                back=entry,
+                since=TimeBeforeEntry(entry, pause_ms) if entry.time_ns != NO_TIME else None,
+                until=entry,
             )
         for entry in host.iter_entries(*catalog.PAUSED):
             known = host.select(*catalog.NOT_SCHEDULED).has_any_within(entry.time_ns, 2, 2)
             if host.rings and not known and not _formed_ring_during_pause(host, entry):
-                yield make_finding([host.name], [entry], stood=parse_number(entry.values[0]))
+                yield make_finding([host.name], [entry], pause=parse_number(entry.values[0]))
         pauses = host.select(*PAUSE_MESSAGES)
         for ring in host.rings:
             # Rings also merge at a cold start.
             known = pauses.has_any_within(ring.time_ns, 30, 5) or host.is_starting(ring.time_ns, 120)
             if len(ring.returned) > 1 and ring.returned == ring.left and not known:
-                yield make_finding([host.name], ring.entries, "others_in_one_moment", others=ring.returned)
+                yield make_finding([host.name], ring.entries, "inferred", others=ring.returned)
 
 
 @rule("process_not_scheduled")
@@ -138,7 +139,7 @@ def _detect_pause_in_capture(history: LogHistory) -> Iterator[Finding]:
         cause, _, lasted_ms, until_ms = entry.values
         if cause == "stood still":
             back = TimeBeforeEntry(entry, -float(until_ms))
-            yield make_finding([entry.node], [entry], "had_token", stood=float(lasted_ms), began=entry, back=back)
+            yield make_finding([entry.node], [entry], "held_token", pause=float(lasted_ms), since=entry, until=back)
 
 
 @rule("token_late")
@@ -146,8 +147,8 @@ def _detect_late_token_in_capture(history: LogHistory) -> Iterator[Finding]:
     """Detect in a capture that the token was late although no node went silent."""
     for entry in history.iter_entries(TOKEN_DELAYED):
         cause, nodes, lasted_ms, _ = entry.values
-        if cause in ("kept", "one of them", "lost"):
-            yield make_finding(nodes.split(), [entry], cause.replace(" ", "_"), lasted=float(lasted_ms))
+        if case := _LATE_TOKEN_CASES.get(cause):
+            yield make_finding(nodes.split(), [entry], case, duration=float(lasted_ms))
 
 
 def _formed_ring_during_pause(host: HostLog, pause: LogEntry) -> bool:
@@ -166,14 +167,14 @@ def detect_unverified_pause(history: LogHistory) -> Iterator[Finding]:
     for host in history.hosts:
         if not host.rings:
             for entry in host.iter_entries(*catalog.PAUSED):
-                yield make_finding([host.name], [entry], stood=parse_number(entry.values[0]))
+                yield make_finding([host.name], [entry], pause=parse_number(entry.values[0]))
 
 
 def _classify_pause(pause_ms: float, token_ms: float) -> str:
     """Return the case for a pause, by comparing it with the token timeout and with token plus consensus."""
     if not (pause_ms and token_ms):
         return ""
-    return "short" if pause_ms < token_ms else "given_up" if pause_ms > 2.2 * token_ms else "long"
+    return "short" if pause_ms < token_ms else "removed" if pause_ms > 2.2 * token_ms else "long"
 
 
 def find_ring_failures(host: HostLog) -> list[LogEntry]:
@@ -226,7 +227,7 @@ def detect_stuck_retransmit(history: LogHistory) -> Iterator[Finding]:
     for host in history.hosts:
         if lines := find_stuck_retransmit(host):
             lasted_ms = (lines[1].time_ns - lines[0].time_ns) / 1e6
-            yield make_finding([], lines, message=lines[0].values[0].split()[0], lasted=lasted_ms)
+            yield make_finding([], lines, message=lines[0].values[0].split()[0], duration=lasted_ms)
 
 
 @rule("failed_to_receive")
@@ -246,16 +247,21 @@ def detect_unstable_membership(history: LogHistory) -> Iterator[Finding]:
         if run := _find_longest_burst(tries):
             yield make_finding([host.name], run, "no_commit", summarize_retransmits(host, run[0]), rings=len(run))
         elif run := _find_longest_burst([ring.entries[0] for ring in unchanged]):
-            yield make_finding([host.name], run, "one_after_the_other", rings=len(run))
+            yield make_finding([host.name], run, "repeated", rings=len(run))
         elif skipped := next(filter(None, (_count_skipped_rings(*pair) for pair in pairwise(unchanged))), None):
             before, ring, rings = skipped
             took_ms = (ring.time_ns - before.time_ns) / 1e6
             lines = [*before.entries, *ring.entries]
             yield make_finding(
-                [host.name], lines, "numbered_on", summarize_retransmits(host, lines[0]), rings=rings, took=took_ms
+                [host.name],
+                lines,
+                "ring_id_jumped",
+                summarize_retransmits(host, lines[0]),
+                rings=rings,
+                duration=took_ms,
             )
         elif entries := list(host.iter_entries(*catalog.CANNOT_FORM_CLUSTER)):
-            yield make_finding([host.name], entries, "none_at_all", why=next(iter(entries[0].values), None))
+            yield make_finding([host.name], entries, "no_membership", reason=next(iter(entries[0].values), None))
 
 
 def _count_skipped_rings(before: RingChange, ring: RingChange) -> tuple[RingChange, RingChange, int] | None:

@@ -16,11 +16,11 @@ from totemviz.units import SECOND
 EXIT_CODE_CASES = {
     "8": "conf",
     "9": "log_file",
-    "16": "folder",
+    "16": "state_directory",
     "17": "lock_file",
-    "18": "runs_already",
+    "18": "already_running",
     "20": "service",
-    "21": "ring_number",
+    "21": "ring_id",
 }
 """The case of `daemon_refuses` for each corosync exit code that identifies a cause (`exec/util.h`)."""
 CRASHED = re.compile(r"status=[0-9]+/(?:ABRT|BUS|FPE|ILL|SEGV)")
@@ -42,7 +42,7 @@ def detect_crypto_mismatch(history: LogHistory) -> Iterator[Finding]:
             members = {address for output in history.get_outputs(QuorumStatus) for address in output.members.values()}
             is_non_member = bool(senders and members) and members.isdisjoint(senders)
             is_known = len(senders) == 1 or is_non_member
-            case = "stranger" if is_non_member else ""
+            case = "non_member" if is_non_member else ""
             yield make_finding([host.name], lines, case, is_explained=is_known, senders=", ".join(senders))
 
 
@@ -56,14 +56,14 @@ def detect_missing_nodeid(history: LogHistory) -> Iterator[Finding]:
 
 _CONF_ERROR_CASES = {
     "parse node address": "name_unresolved",
-    "Line is not opening": "not_readable",
-    "same number of links": "unlike_links",
+    "Line is not opening": "syntax_error",
+    "same number of links": "inconsistent_links",
     "No valid name found": "not_in_list",
     "authkey": "no_key",
     "open configuration file": "no_file",
     "multicast": "no_address",
     "No interfaces": "no_address",
-    "only valid for the Knet": "only_knet",
+    "only valid for the Knet": "knet_required",
 }
 """The case of `corosync_refuses` for each phrase in corosync's error message."""
 
@@ -75,7 +75,7 @@ def detect_corosync_config_error(history: LogHistory) -> Iterator[Finding]:
         if lines := list(host.iter_entries(*catalog.COROSYNC_CONFIG_ERROR)):
             message = lines[0].text.removeprefix("parse error in config: ").rstrip(".")
             case = next((case for phrase, case in _CONF_ERROR_CASES.items() if phrase in lines[0].text), "")
-            yield make_finding([host.name], lines, case, words=message)
+            yield make_finding([host.name], lines, case, message=message)
 
 
 @rule("corosync_gave_up")
@@ -84,19 +84,21 @@ def detect_corosync_exit(history: LogHistory) -> Iterator[Finding]:
     for host in history.hosts:
         lines = _find_corosync_exits(host)
         if failed := list(host.iter_entries(*catalog.ASSERTION_FAILED)):
-            yield make_finding([host.name], failed, "own_fault")
+            yield make_finding([host.name], failed, "assertion_failed")
         elif lost := _find_lost_corosync(host):
-            yield make_finding([host.name], lost, "gone")
+            yield make_finding([host.name], lost, "connection_lost")
         elif lines and _extract_exit_code(lines) not in EXIT_CODE_CASES:
             message = _describe_exit(lines)
             crashed = CRASHED.search(message) or any(entry.template in catalog.SEGFAULT for entry in lines)
             case = "crashed" if crashed else "killed" if KILLED in message else ""
             is_still_down = host.starts.find_first_since(lines[0].time_ns) is None or None
-            yield make_finding([host.name], lines, case, words=message, still=is_still_down)
+            yield make_finding([host.name], lines, case, message=message, is_down=is_still_down)
         elif not (lines or _has_known_exit_reason(host)) and (restarts := list(_find_unplanned_restarts(host))):
             last, restart = restarts[0]
             times = len(restarts) if len(restarts) > 1 else None
-            yield make_finding([host.name], [*chain(*restarts)], "new_process", last=last, again=restart, times=times)
+            yield make_finding(
+                [host.name], [*chain(*restarts)], "new_process", last_line=last, restarted_at=restart, times=times
+            )
 
 
 def _find_unplanned_restarts(host: HostLog) -> Iterator[tuple[LogEntry, LogEntry]]:
@@ -191,13 +193,15 @@ def detect_daemon_start_failure(history: LogHistory) -> Iterator[Finding]:
             before = [entry for entry in host.entries[: host.entries.index(ended[0])] if entry.level == "crit"][-1:]
             is_held = bool(before) and before[0].template in catalog.LOCK_HELD
             message = before[0].text if before else None
-            yield make_finding([host.name], [*before, *ended], "two_pmxcfs" if is_held else "pmxcfs", words=message)
+            yield make_finding(
+                [host.name], [*before, *ended], "pmxcfs_already_running" if is_held else "pmxcfs", message=message
+            )
         elif not any(entry.process == PMXCFS for entry in host.entries):
             failed = [
                 entry for entry in host.iter_entries(*catalog.PMXCFS_FAILED) if not host.is_stopping(entry.time_ns)
             ]
             if failed:
-                yield make_finding([host.name], failed, "no_pve")
+                yield make_finding([host.name], failed, "pve_cluster")
 
 
 _DAEMONS = {"corosync", "pve-cluster", "pve-ha-lrm", "pve-ha-crm", "watchdog-mux", "corosync-qdevice"}
@@ -212,7 +216,9 @@ def _detect_failed_unit(history: LogHistory) -> Iterator[Finding]:
         status_text = " ".join(unit.lines.values())
         code, signal = re.search(r"code=exited, status=(\d+)", status_text), _SIGNAL.search(status_text)
         exit_case = EXIT_CODE_CASES.get(code[1], "") if code is not None and unit.name == "corosync" else ""
-        case = "signal" if signal is not None else exit_case or ("no_pve" if unit.name == "pve-cluster" else "failed")
+        case = (
+            "signal" if signal is not None else exit_case or ("pve_cluster" if unit.name == "pve-cluster" else "failed")
+        )
         lines = unit.to_entries("name", "Active")
         yield make_finding([unit.host], lines, case, daemon=unit.name, signal=signal[1] if signal is not None else None)
 
@@ -234,6 +240,6 @@ def detect_mount_failure(history: LogHistory) -> Iterator[Finding]:
     for host in history.hosts:
         if lines := list(host.iter_entries(*catalog.PVE_NOT_MOUNTED)):
             is_full = any("File exists" in entry.text for entry in lines)
-            yield make_finding([host.name], lines, files=is_full or None)
+            yield make_finding([host.name], lines, has_files=is_full or None)
         elif lines := list(host.iter_entries(*catalog.PMXCFS_ORDERING_CYCLE)):
-            yield make_finding([host.name], lines, "left_out")
+            yield make_finding([host.name], lines, "ordering_cycle")
