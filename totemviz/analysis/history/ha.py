@@ -17,12 +17,14 @@ from totemviz.analysis.history.lanes import (
 )
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, DEVICE_TIMEOUT_S
 from totemviz.pmxcfs.effects import LockExpired
-from totemviz.state.watchdog import MISSED_UPDATE_NS
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
 UPDATE_INTERVAL_NS = 10 * SECOND
 """The time between two watchdog updates of a healthy LRM."""
+
+OVERDUE_NS = 2 * UPDATE_INTERVAL_NS + 2 * SECOND
+"""A countdown is shown only after two missed updates, because every membership change can delay one."""
 
 EXPIRY_NS = (CLIENT_TIMEOUT_S + 1) * SECOND
 """The time from the last update to the expiry. The limit must be exceeded, in whole seconds."""
@@ -88,7 +90,7 @@ class HaTracker:
 
         if chronicle.is_simulation:  # A recording doesn't show every update.
             self._fed_ns[node], self._expiry_ns[node] = time_ns, time_ns + EXPIRY_NS
-            chronicle.call_at(time_ns + MISSED_UPDATE_NS, check_next_update)
+            chronicle.call_at(time_ns + OVERDUE_NS, check_next_update)
 
     def _on_watchdog_disarmed(self, event: ev.Event, body: ev.WatchdogDisarmed) -> None:
         if self._chronicle.get_state(event.node, Component.WATCHDOG).severity is not Severity.FAULT:

@@ -156,7 +156,6 @@ class NetworkTracker:
         ]
         if not reports:
             return None
-        witnesses = self._chronicle.format_nodes({witness for witness, _ in reports})
         numbers = {link for _, link in reports}
         link = f"link {min(numbers)}" if len(numbers) == 1 and ALL_LINKS not in numbers else "link"
-        return make_state(Severity.WARNING, f"{link} down, as seen by {witnesses}", f"{link} down", "down")
+        return make_state(Severity.WARNING, f"knet {link} down", f"{link} down", "down")

@@ -158,9 +158,12 @@ class MembershipTracker:
             lane.append(forming_ns, _FORMING)
         self._memberships = {node: ring for node, ring in self._memberships.items() if members.isdisjoint(ring)}
         self._memberships |= dict.fromkeys(body.members, body.members)
-        self._add_membership_dominoes(event, body)
         state = self._describe_memberships(set(self._memberships.values()))
-        if state.is_problem and not self._departed and event.time_ns < STARTUP_NS and chronicle.is_simulation:
+        # Memberships come and go while a cluster starts.
+        is_starting = chronicle.is_simulation and event.time_ns < STARTUP_NS and not chronicle.chain.dominoes
+        if not is_starting:
+            self._add_membership_dominoes(event, body)
+        elif state.is_problem:
             state = make_state(Severity.HEALTHY, "starting")
             self._check_startup_at(STARTUP_NS)
         was_brief = lane.current == _FORMING and event.time_ns - lane.times_ns[-1] < BRIEF_NS
@@ -248,10 +251,12 @@ class MembershipTracker:
             if chronicle.get_state(node, Component.QUORUM) == _NO_QUORUM:
                 chronicle.chain.add("quorum_regained", event, [node])
             chronicle.set_state(node, Component.QUORUM, event.time_ns)
-        elif was_quorate or (was_quorate is None and node not in self._started_ns):
-            self._report_quorum_loss(event)
-        elif was_quorate is None:
-            chronicle.call_at(self._started_ns[node] + STARTUP_NS, lambda: self._report_quorum_loss(event))
+        elif was_quorate is not False:
+            started_ns = self._started_ns.get(node, -STARTUP_NS)
+            if event.time_ns < started_ns + STARTUP_NS and not (was_quorate and chronicle.chain.dominoes):
+                chronicle.call_at(started_ns + STARTUP_NS, lambda: self._report_quorum_loss(event))
+            else:
+                self._report_quorum_loss(event)
 
     def _report_quorum_loss(self, event: ev.Event) -> None:
         chronicle, node = self._chronicle, event.node

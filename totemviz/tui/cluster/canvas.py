@@ -96,6 +96,12 @@ class Canvas:
         """Return the hotspots at a position, with the topmost one first."""
         return [hotspot for hotspot in reversed(self.hotspots) if hotspot.region.contains(x, y)]
 
+    def get_cell(self, x: int, y: int) -> tuple[str, Paint]:
+        """Return the character and the background of a cell. Cells outside the grid are empty."""
+        if 0 <= x < self.width and 0 <= y < self.height:
+            return self._characters[y][x], self._backgrounds[y][x]
+        return " ", Tone.PAGE
+
     def get_text(self, y: int) -> str:
         """Return a row as plain text."""
         return "".join(self._characters[y])

@@ -1,0 +1,10 @@
+"""The Timeline view: a chain of dominoes, state lanes, and plots on one time axis.
+
+`scene` says what to draw, and `picture` draws it without a running app. `view` is the Textual widget. The drawing
+follows these rules:
+
+- A healthy state is a thin line, a problem is a bar, an offline node is a gray block, and an unknown state is empty.
+- Nodes or guests with the same lanes share their rows, and all healthy nodes share one row.
+- An arrow between two cards claims a cause. Dots mean only that something happened later.
+- Whatever lies after the cursor is faded. The only future that is shown is a deadline that is already running.
+"""

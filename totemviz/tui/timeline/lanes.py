@@ -1,0 +1,133 @@
+"""The drawing of state lanes."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+from typing import NamedTuple
+
+from textual.geometry import Region
+
+from totemviz.analysis.history.ha import EXPIRY_NS, UPDATE_INTERVAL_NS
+from totemviz.analysis.history.lanes import BEGINNING_NS, Component, LaneKey, Mark, Severity
+from totemviz.tui.palette import Blend, Paint, Tone
+from totemviz.tui.timeline.rows import Row, Span
+from totemviz.tui.timeline.surface import Surface, Target, choose_label
+
+_FLAT_FILLS = {Severity.FAULT: "█", Severity.WARNING: "▒"}
+"""The characters that replace the shaded backgrounds if the terminal can't show them. Offline is the lightest."""
+
+_GLOSSARY_TERMS = {Component.HOST: "fencing", Component.GUEST: "guests"}
+"""The glossary entries of the lanes whose entry doesn't have the same name."""
+
+
+class _Label(NamedTuple):
+    """The text of a span, which is placed after the badges of the dominoes so that it can avoid them."""
+
+    span: Span
+    y: int
+    choices: tuple[str, ...]
+    color: Paint
+
+
+class LanePainter:
+    """Draws rows of lanes.
+
+    Attributes:
+        positions: The canvas row of each lane that has been drawn.
+    """
+
+    def __init__(self, surface: Surface) -> None:
+        self._surface = surface
+        self._labels: list[_Label] = []
+        self._row_count = 0
+        self.positions: dict[LaneKey, int] = {}
+
+    def draw_row(self, y: int, row: Row, *, fill_above: bool = False) -> None:
+        """Draw a row without its labels. If `fill_above` is true, an offline block also covers the line above."""
+        surface, canvas = self._surface, self._surface.canvas
+        canvas.put(1, y, row.owners, Tone.HEAD if row.keys else Tone.DIM, bold=bool(row.keys))
+        surface.put_name(y, row.name, Tone.TEXT if row.has_problem else Tone.DIM)
+        if row.keys:
+            component = row.keys[0].component
+            canvas.explain(0, y, surface.left, _GLOSSARY_TERMS.get(component, component))
+        self.positions |= dict.fromkeys(row.keys, y)
+        self._row_count += 1
+        for index, span in enumerate(row.spans):
+            state = span.state
+            if state.is_problem or state.mark is Mark.HOST_OFFLINE:
+                self._draw_bar(y, row, span)
+                if fill_above and state.mark is Mark.HOST_OFFLINE:
+                    self._fill(y - 1, span, Tone.DIM, 0.16)
+            elif state.severity is Severity.HEALTHY:
+                self._draw_line(y, row, span, row.spans[index - 1] if index else None)
+            else:
+                self._labels.append(_Label(span, y, state.labels, Tone.FAINT))
+            if state.labels and span.since_ns != BEGINNING_NS:
+                since = surface.scene.format_time(span.since_ns - surface.run.origin_ns)
+                region = Region(surface.left + span.start, y, span.end - span.start, 1)
+                surface.targets.append(Target(region, f"{row.name}: {state.labels[0]}\nsince {since}"))
+
+    def _draw_line(self, y: int, row: Row, span: Span, previous: Span | None) -> None:
+        surface = self._surface
+        for start, end in surface.split_at_cursor(span.start, span.end):
+            surface.put(start, y, "─" * (end - start), surface.shade(Tone.SUCCESS, 0.4, start))
+        labels = ("running",) if span.state.mark is Mark.RUNNING and len(row.keys) > 1 else span.state.labels
+        color: Paint = surface.shade(Tone.SUCCESS, 0.8, span.start)
+        if (
+            previous
+            and previous.state.is_problem
+            and not choose_label(previous.state.labels, previous.end - previous.start - 1)
+        ):
+            # The bar before this line is too short for its label.
+            labels = tuple(f"◂ {label}" for label in previous.state.labels if len(label) <= 16)
+            color = surface.shade(self._get_tone(row, previous), 1, previous.start)
+        self._labels.append(_Label(span, y, labels, color))
+
+    @staticmethod
+    def _get_tone(row: Row, span: Span) -> Tone:
+        if span.state.severity <= Severity.OFFLINE:
+            return Tone.DIM
+        is_membership_change = row.keys[0].component is Component.MEMBERSHIP and span.state.severity is Severity.WARNING
+        return Tone.MEMBERSHIP if is_membership_change else Tone.PROBLEM
+
+    def _draw_bar(self, y: int, row: Row, span: Span) -> None:
+        surface, state, tone = self._surface, span.state, self._get_tone(row, span)
+        if state.mark is Mark.COUNTDOWN:  # The bar gets stronger as the deadline approaches.
+            for column in range(span.start, span.end):
+                progress = (surface.edges_ns[column] - span.since_ns) / (EXPIRY_NS - UPDATE_INTERVAL_NS)
+                share = 0.1 + 0.2 * round(min(1, max(0, progress)), 1)
+                self._fill(y, span._replace(start=column, end=column + 1), tone, share)
+        elif state.severity <= Severity.OFFLINE:
+            self._fill(y, span, tone, 0.16)
+        else:
+            share = 0.4 if state.severity is Severity.FAULT or state.mark is Mark.FORMING else 0.22
+            self._fill(y, span, tone, share - 0.05 * (self._row_count % 2))  # Alternate, to tell adjacent bars apart.
+        if state.severity > Severity.OFFLINE and not surface.canvas.flat and span.since_ns >= surface.edges_ns[0]:
+            surface.put(span.start, y, "▏", surface.shade(tone, 1, span.start))
+        if state.severity is not Severity.INACTIVE or row.is_last:
+            labels = tuple(f"≈ {label}" for label in state.labels) if state.inferred else state.labels
+            color: Paint = Tone.HEAD if state.severity is Severity.FAULT else Blend(Tone.HEAD, tone, 0.45)
+            self._labels.append(_Label(span, y, labels, Tone.FAINT if span.start > surface.cursor_column else color))
+
+    def _fill(self, y: int, span: Span, tone: Tone, share: float) -> None:
+        surface = self._surface
+        character = _FLAT_FILLS.get(span.state.severity, "░") if surface.canvas.flat else " "
+        for start, end in surface.split_at_cursor(span.start, span.end):
+            surface.put(start, y, character * (end - start), tone, surface.shade(tone, share, start))
+
+    def draw_labels(self, badges: set[tuple[int, int]]) -> None:
+        """Draw each label in the widest part of its span that has no badge. Badges are (column, canvas row) pairs."""
+        surface = self._surface
+        for span, y, choices, color in self._labels:
+            stops = sorted(column for column, row in badges if row == y and span.start < column < span.end)
+            start, end = max(pairwise([span.start, *stops, span.end]), key=lambda part: part[1] - part[0])
+            is_line = span.state.severity is Severity.HEALTHY
+            text = choose_label(choices, end - start - 3)
+            if text.startswith("◂"):
+                surface.put(start + ((start, y) in badges), y, f"{text} ", color)
+            elif text and (is_line or surface.canvas.flat):
+                surface.put(start + 1, y, f" {text} ", color)
+            elif text:
+                surface.put(start + 2, y, text, color)
+            elif not is_line:
+                surface.put(start + 1, y, choose_label(choices, end - start - 1), color)

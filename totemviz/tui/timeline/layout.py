@@ -1,0 +1,84 @@
+"""The level of detail, which grows in a fixed order while rows remain."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import Any
+
+
+@dataclass(frozen=True)
+class Detail:
+    """The parts of a run that are drawn, and their heights in rows. Stacked runs get the same level of detail.
+
+    Attributes:
+        plot_count: The maximum number of plots other than that of the token.
+        show_context: Show the healthy lanes that put a problem in context.
+        show_healthy: Show a row for the healthy nodes.
+        show_cluster: Show the membership and the QDevice even if they are healthy.
+        top_padding: The empty rows above the cards.
+        section_gap: The empty rows between nodes and plots.
+        lane_gap: The empty rows between any two lanes.
+    """
+
+    card_height: int = 1
+    leader_height: int = 0
+    token_height: int = 1
+    plot_height: int = 1
+    plot_count: int = 0
+    show_guests: bool = False
+    show_context: bool = False
+    show_healthy: bool = False
+    show_cluster: bool = False
+    show_legend: bool = False
+    top_padding: int = 0
+    section_gap: int = 0
+    lane_gap: int = 0
+
+
+_UPGRADES: tuple[dict[str, Any], ...] = (
+    {"token_height": 2},
+    {"card_height": 2},
+    {"token_height": 3},
+    {"show_guests": True},
+    {"show_cluster": True},
+    {"card_height": 3},
+    {"show_context": True},
+    {"leader_height": 1},
+    {"token_height": 4},
+    {"plot_count": 1},
+    {"leader_height": 2},
+    {"plot_height": 2},
+    {"plot_count": 2},
+    {"token_height": 5},
+    {"show_healthy": True},
+    {"show_legend": True},
+    {"top_padding": 1},
+    {"section_gap": 1},
+    {"plot_count": 4},
+    {"token_height": 6},
+    {"plot_height": 3},
+    {"leader_height": 3},
+    {"token_height": 8},
+    {"lane_gap": 1},
+    {"plot_height": 4},
+    {"token_height": 10},
+    {"token_height": 12},
+)
+"""The improvements of the smallest picture, from the most to the least useful."""
+
+COMFORTABLE_UPGRADES = _UPGRADES.index({"token_height": 8}) + 1
+"""The number of upgrades after which more rows only add white space."""
+
+
+def choose_detail(measure: Callable[[Detail], int], height: int | None) -> Detail:
+    """Return the richest level of detail for which `measure` returns at most `height` rows.
+
+    If `height` is None, return a level that shows everything.
+    """
+    detail = Detail()
+    for upgrade in _UPGRADES[: COMFORTABLE_UPGRADES if height is None else None]:
+        candidate = replace(detail, **upgrade)
+        if height is None or measure(candidate) <= height:
+            detail = candidate
+    return detail

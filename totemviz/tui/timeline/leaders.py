@@ -1,0 +1,77 @@
+"""The drawing of the lines that lead from each card to its time, and down to its lane."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from enum import IntFlag
+from itertools import pairwise
+from typing import NamedTuple
+
+from totemviz.tui.cluster.canvas import Canvas
+from totemviz.tui.palette import Tone
+from totemviz.tui.timeline.surface import tint
+
+
+class Leader(NamedTuple):
+    """A line from the canvas column `card_x` below a card to the badge at (`time_x`, `badge_y`)."""
+
+    card_x: int
+    time_x: int
+    badge_y: int
+    tone: Tone
+
+
+class _Side(IntFlag):
+    UP = 1
+    DOWN = 2
+    LEFT = 4
+    RIGHT = 8
+
+
+_BOX_CHARACTERS = " │││─╯╮┤─╰╭├─┴┬┼"
+"""The character that connects each combination of `_Side` flags."""
+
+_SIDES = {(0, 1): (_Side.DOWN, _Side.UP), (1, 0): (_Side.RIGHT, _Side.LEFT), (-1, 0): (_Side.LEFT, _Side.RIGHT)}
+"""For each step of a path, the side on which it leaves a cell and the side on which it enters the next."""
+
+
+def draw_leaders(canvas: Canvas, top: int, height: int, leaders: list[Leader]) -> None:
+    """Draw lines that bend within `height` rows, and that continue as dotted lines through empty cells."""
+    sides: defaultdict[tuple[int, int], int] = defaultdict(int)
+    tones: dict[tuple[int, int], Tone] = {}
+    levels = _assign_levels(leaders, height)
+    for leader in leaders:
+        start, end, y = leader.card_x, leader.time_x, top + levels.get(leader, 0)
+        path = [(start, row) for row in range(top - 1, y)]
+        path += [(x, y) for x in range(start, end, 1 if end > start else -1)]
+        path += [(end, row) for row in range(y, top + height + 1)]
+        for here, there in pairwise(path):
+            leaving, entering = _SIDES[there[0] - here[0], there[1] - here[1]]
+            sides[here] |= leaving
+            sides[there] |= entering
+            tones[there] = leader.tone
+        for row in range(top + height, leader.badge_y):
+            if canvas.get_cell(end, row) == (" ", Tone.CARD) and not is_next_to_text(canvas, end, row):
+                canvas.put(end, row, "┊", tint(leader.tone, 0.3))
+    for (x, y), connected in sides.items():
+        if top <= y < top + height:
+            canvas.put(x, y, _BOX_CHARACTERS[connected], tint(tones[x, y], 0.55))
+
+
+def is_next_to_text(canvas: Canvas, x: int, y: int) -> bool:
+    """Return whether a cell is between two words, where a line would make the text hard to read."""
+    return all(canvas.get_cell(neighbor, y)[0] not in " ─╌┊█▒░" for neighbor in (x - 1, x + 1))
+
+
+def _assign_levels(leaders: list[Leader], height: int) -> dict[Leader, int]:
+    """Choose the row in which each line runs sideways, so that lines don't cross if there are enough rows."""
+    levels: dict[Leader, int] = {}
+    for direction in (1, -1):
+        bent = [leader for leader in leaders[::-direction] if (leader.time_x - leader.card_x) * direction > 0]
+        for previous, leader in pairwise([None, *bent]):
+            assert leader is not None
+            if previous is None or (leader.time_x - previous.card_x) * direction < 0:
+                levels[leader] = 0
+            else:
+                levels[leader] = min(height - 1, levels[previous] + (leader.time_x != previous.time_x))
+    return levels

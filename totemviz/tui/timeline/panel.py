@@ -1,0 +1,218 @@
+"""The drawing of one run: its title, cards, lanes, and plots."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+
+from rich.cells import cell_len
+from textual.geometry import Region
+
+from totemviz.analysis.history.chronicle import Source
+from totemviz.analysis.history.dominoes import Domino
+from totemviz.analysis.history.lanes import Component
+from totemviz.tui.palette import Tone
+from totemviz.tui.timeline.cards import Card, arrange_cards, draw_badge, draw_cards
+from totemviz.tui.timeline.lanes import LanePainter
+from totemviz.tui.timeline.layout import Detail
+from totemviz.tui.timeline.leaders import Leader, draw_leaders, is_next_to_text
+from totemviz.tui.timeline.plots import Plot, TokenPlot, choose_plots, draw_plot
+from totemviz.tui.timeline.rows import LaneRows, Row
+from totemviz.tui.timeline.surface import Surface, choose_label
+from totemviz.units import SECOND
+
+_RECORDING_CHIPS = {Source.CAPTURE: "REAL CAPTURE", Source.LOG: "REAL LOGS"}
+_EXPECTED_COMPONENTS = (Component.NETWORK, Component.DISK, Component.PMXCFS, Component.QUORUM, Component.WATCHDOG)
+"""The components that the legend of a recording lists if nothing is known about them."""
+
+
+class RunPanel:
+    """One run, which can be measured at any level of detail and then drawn.
+
+    Attributes:
+        hidden_row_count: The number of lanes that didn't fit when the panel was drawn.
+    """
+
+    def __init__(self, surface: Surface, dominoes: list[Domino], owner_width: int) -> None:
+        self.surface, self._dominoes = surface, dominoes
+        self.hidden_row_count = 0
+        self._rows = LaneRows(surface.chronicle, surface.edges_ns, owner_width)
+        self._row_cache: dict[tuple[bool, ...], tuple[list[Row], list[Row]]] = {}
+        self._plots = choose_plots(surface, dominoes)
+        is_log, edges_ns = surface.chronicle.source is Source.LOG, surface.edges_ns
+        self._has_token_plot = not is_log or bool(surface.chronicle.token_waits.get_peak(edges_ns[0], edges_ns[-1]))
+        self._painter = LanePainter(surface)
+        self._token_plot: TokenPlot | None = None
+        self._plot_rows: dict[str, int] = {}
+
+    def _list_rows(self, detail: Detail) -> tuple[list[Row], list[Row]]:
+        """Return the rows above the plots and the rows below them."""
+        key = detail.show_context, detail.show_healthy, detail.show_guests, detail.show_cluster
+        if key not in self._row_cache:
+            self._row_cache[key] = (
+                self._rows.list_node_rows(show_context=detail.show_context, show_healthy=detail.show_healthy),
+                self._rows.list_cluster_rows(show_guests=detail.show_guests, show_healthy=detail.show_cluster),
+            )
+        return self._row_cache[key]
+
+    def _list_plots(self, detail: Detail) -> list[Plot]:
+        return self._plots[: detail.plot_count]
+
+    def count_lanes(self, detail: Detail) -> int:
+        return sum(map(len, self._list_rows(detail)))
+
+    def measure(self, detail: Detail) -> int:
+        """Return the number of rows that the panel needs."""
+        (above, below), plot_count = self._list_rows(detail), len(self._list_plots(detail))
+        heights = [detail.token_height] * self._has_token_plot + [detail.plot_height] * plot_count
+        sections = sum(bool(row.owners) for row in above) + len(heights) + bool(below) + self._has_legend(detail)
+        height = len(above) + len(below) + sum(heights) + detail.top_padding
+        height += detail.section_gap * max(0, sections - 1)
+        height += detail.lane_gap * (sum(not row.owners for row in above) + max(0, len(below) - 1))
+        if self._dominoes:
+            height += detail.card_height + detail.leader_height
+        return height + (not self.surface.scene.is_compact) + self._has_legend(detail)
+
+    def _has_legend(self, detail: Detail) -> bool:
+        return detail.show_legend and not self.surface.chronicle.is_simulation and not self.surface.scene.is_compact
+
+    def draw(self, top: int, height: int, detail: Detail) -> None:
+        """Draw the panel in some rows. If it needs more of them, some lanes are scrolled out of view."""
+        surface, bottom = self.surface, top + height
+        surface.canvas.fill(Region(0, top, surface.canvas.width, height), Tone.CARD)
+        if not surface.scene.is_compact:
+            self._draw_title(top)
+        cards_top = top + (not surface.scene.is_compact) + detail.top_padding
+        cards = arrange_cards(surface, self._dominoes, detail.card_height) if self._dominoes else []
+        lanes_top = cards_top + (detail.card_height + detail.leader_height if self._dominoes else 0)
+        above, below = self._scroll_rows(*self._list_rows(detail), self.measure(detail) - height)
+        y = self._draw_rows(lanes_top, above, detail)
+        y = self._draw_plots(y + (detail.section_gap if above else 0), detail)
+        self._draw_rows(y, below, detail)
+        if self._has_legend(detail):
+            self._draw_legend(bottom - 1)
+        draw_cards(surface, cards_top, detail.card_height, cards)
+        self._mark_dominoes(cards, cards_top + detail.card_height, detail.leader_height)
+        self._draw_cursor(lanes_top, bottom)
+
+    def _scroll_rows(self, above: list[Row], below: list[Row], excess: int) -> tuple[list[Row], list[Row]]:
+        """Remove `excess` rows. One more gives way to a row that says how many are hidden."""
+        rows = [*above, *below]
+        if excess <= 0 or not rows:
+            return above, below
+        self.hidden_row_count = hidden = min(len(rows), excess + 1)
+        first = min(self.surface.scene.scroll, hidden)
+        hint = Row([], [], name=f"{'↕' if 0 < first < hidden else '↑' if first else '↓'} {hidden} more")
+        return [*rows[first : first + len(rows) - hidden], *([hint] if excess < len(rows) else [])], []
+
+    def _draw_rows(self, y: int, rows: list[Row], detail: Detail) -> int:
+        for index, row in enumerate(rows):
+            gap = (detail.section_gap if row.owners else detail.lane_gap) if index else 0
+            self._painter.draw_row(y + gap, row, fill_above=bool(gap) and not row.owners)
+            y += gap + 1
+        return y
+
+    def _draw_plots(self, y: int, detail: Detail) -> int:
+        if self._has_token_plot:
+            self._token_plot = TokenPlot(self.surface, y, detail.token_height)
+            self._token_plot.draw()
+            y += detail.token_height + detail.section_gap
+        for plot in self._list_plots(detail):
+            draw_plot(self.surface, y, detail.plot_height, plot)
+            self._plot_rows[plot.place] = y + detail.plot_height - 1
+            y += detail.plot_height + detail.section_gap
+        return y
+
+    def _draw_title(self, y: int) -> None:
+        surface, canvas, start = self.surface, self.surface.canvas, self.surface.chronicle.start
+        canvas.fill(Region(0, y, canvas.width, 1), Tone.BLOCK)
+        chip = _RECORDING_CHIPS.get(surface.chronicle.source, f"{start.host_model.upper()} MODEL")
+        x = canvas.put_chip(0, y, chip, Tone.DIM if surface.chronicle.is_simulation else Tone.HEAD) + 1
+        titles = [start.title]
+        if surface.run.label:
+            titles = [surface.run.label, f"{surface.run.label[: max(0, canvas.width - x - 3)]}…"]
+        elif not surface.chronicle.is_simulation:
+            day = f"{datetime.fromtimestamp(start.epoch_ns // SECOND, UTC):%Y-%m-%d}"
+            titles = [f"{day} · {start.title}", day]
+        reserved = cell_len(surface.run.label) + 2  # The label says what is being compared, so it comes first.
+        summary = choose_label(self._summarize(), canvas.width - x - 1 - reserved)
+        canvas.put_right(canvas.width - 1, y, summary, Tone.HEAD, bold=True)
+        canvas.put(x, y, choose_label(titles, canvas.width - x - cell_len(summary) - 2), Tone.DIM)
+
+    def _summarize(self) -> list[str]:
+        """Return summaries of the first and the last outcome up to the cursor, from the longest to the shortest."""
+        surface = self.surface
+        if surface.scene.explanation is not None and surface.run is surface.scene.runs[0]:
+            return ["Only the causes of one event are shown", "Causes only"]
+        outcomes = [
+            f"{' '.join(surface.run.history.describe(domino))} at "
+            f"{surface.scene.format_domino_time(domino.time_ns - surface.run.origin_ns).removeprefix('at ')}"
+            for domino in self._dominoes
+            if domino.type.is_outcome and domino.time_ns <= surface.cursor_ns
+        ]
+        if not self._dominoes and len(surface.scene.runs) > 1:
+            return ["Nothing has gone wrong"]
+        return [" · ".join(outcomes[:1] + outcomes[1:][-1:]), *outcomes[:1]]
+
+    def _draw_legend(self, y: int) -> None:
+        chronicle = self.surface.chronicle
+        unknown = [component for component in _EXPECTED_COMPONENTS if component not in self._rows.components]
+        parts = [f"Not recorded: {', '.join(unknown)}."] if unknown else []
+        if self.surface.run.note:
+            parts.append(f"“{self.surface.run.note}” isn't in the recording.")
+        if chronicle.source is Source.LOG:
+            parts.append("≈ means inferred.")
+        texts = ("  ".join(parts[:count]) for count in range(len(parts), 0, -1))
+        self.surface.canvas.put(1, y, choose_label(texts, self.surface.canvas.width - 2), Tone.FAINT)
+
+    # Dominoes and the cursor
+
+    def _find_row(self, domino: Domino, column: int) -> int | None:
+        """Return the canvas row of the lane or plot in which a domino is marked, or None if it isn't shown."""
+        place = domino.type.place
+        if place in self._plot_rows:
+            return self._plot_rows[place]
+        if place in ("token", "tokens_resent") and self._token_plot is not None:
+            return self._token_plot.find_y(column, is_timeout=domino.kind == "token_timeout")
+        owners = {*domino.guests} if place == Component.GUEST else {*domino.nodes}
+        places = (domino.process or place, place, Component.HOST if domino.nodes and place else "")
+        return next(
+            (
+                y
+                for wanted in places
+                for key, y in self._painter.positions.items()
+                if key.component == wanted and (not owners or not key.owner or key.owner in owners)
+            ),
+            None,
+        )
+
+    def _mark_dominoes(self, cards: list[Card], leaders_top: int, leader_height: int) -> None:
+        """Put the number of each card in its lane, and connect the two with a line."""
+        surface = self.surface
+        badges: dict[tuple[int, int], Card] = {}
+        leaders = []
+        for card in cards:
+            column = surface.to_column(card.domino.time_ns)
+            if not 0 <= column < surface.axis.width or card.domino.kind == "no_timeout":
+                continue
+            y, time_x = self._find_row(card.domino, column), surface.left + column
+            leaders.append(Leader(min(max(time_x, card.x), card.x + card.width - 1), time_x, y or 0, card.tone))
+            if y is not None:
+                while (column, y) in badges:
+                    column += 1
+                badges[column, y] = card
+        self._painter.draw_labels(set(badges))
+        if leader_height:
+            draw_leaders(surface.canvas, leaders_top, leader_height, leaders)
+        for (column, y), card in badges.items():
+            draw_badge(surface, surface.left + column, y, card)
+
+    def _draw_cursor(self, top: int, bottom: int) -> None:
+        """Draw a vertical line that gives way to text."""
+        surface, canvas = self.surface, self.surface.canvas
+        if not 0 <= surface.cursor_column < surface.axis.width:
+            return
+        x = surface.left + surface.cursor_column
+        for y in range(top, bottom):
+            character = canvas.get_cell(x, y)[0]
+            if character in "─╌┊▏▁▂▒░" or (character == " " and not is_next_to_text(canvas, x, y)):
+                canvas.put(x, y, "│", Tone.HEAD)

@@ -1,0 +1,142 @@
+"""The complete picture of one or more runs on a shared axis. Drawing it needs no running app."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from rich.cells import cell_len
+from rich.segment import Segment
+
+from totemviz.analysis.history import History
+from totemviz.trace.timeline import Timeline
+from totemviz.tui.cluster.canvas import Canvas
+from totemviz.tui.palette import Palette
+from totemviz.tui.timeline.axis import Axis, fit_incident
+from totemviz.tui.timeline.layout import Detail, choose_detail
+from totemviz.tui.timeline.panel import RunPanel
+from totemviz.tui.timeline.ruler import draw_ruler, draw_steps, list_log_lines
+from totemviz.tui.timeline.scene import Run, Scene
+from totemviz.tui.timeline.surface import Surface, Target
+
+NAME_WIDTH = 11
+"""The columns for the name of a lane or a plot, with its margins."""
+
+TALL_ROWS = 26
+"""From this height on, the ruler has two rows and stacked runs have a gap."""
+
+LOG_ROWS = 5
+"""The rows that a tall picture of one recording reserves for its log lines."""
+
+
+class Picture(NamedTuple):
+    """A drawn scene.
+
+    Attributes:
+        left: The canvas column at which the axis begins.
+        targets: The areas that react to the mouse. Later ones cover earlier ones.
+        max_scroll: The largest value of `Scene.scroll` that changes the picture.
+    """
+
+    canvas: Canvas
+    axis: Axis
+    left: int
+    targets: list[Target]
+    max_scroll: int
+
+
+def _measure_owner_width(scene: Scene, width: int) -> int:
+    """Return the columns for the names of the nodes."""
+    names = [name for run in scene.runs for name in run.history.chronicle.names.values()]
+    longest = max(map(cell_len, names), default=1)
+    if width < 70:
+        return min(longest, 6)
+    if longest > 1:
+        return min(max(longest, 9 if width >= 100 else 5), 16)
+    return 3 if width < 100 else 5 if len(names) <= 5 * len(scene.runs) else 8
+
+
+def measure_axis_width(scene: Scene, width: int) -> int:
+    """Return the number of columns that the axis gets in a picture of a given width."""
+    return max(1, width - _measure_owner_width(scene, width) - NAME_WIDTH - 1)
+
+
+def draw_timeline(
+    scene: Scene, width: int, height: int | None, *, flat: bool = False, axis: Axis | None = None
+) -> Picture:
+    """Draw a scene.
+
+    Args:
+        scene: What to draw.
+        width: The number of columns.
+        height: The number of rows, or None for as many as the content needs.
+        flat: Whether the terminal can't show shaded backgrounds.
+        axis: The axis, whose width must be that of `measure_axis_width`. By default, it is fitted to the incident.
+    """
+    owner_width = _measure_owner_width(scene, width)
+    axis = axis or fit_incident(scene, measure_axis_width(scene, width))
+    surfaces = [Surface(Canvas(width, 0), scene, run, axis, owner_width + NAME_WIDTH) for run in scene.runs]
+    panels = [RunPanel(*pair, owner_width) for pair in zip(surfaces, scene.dominoes, strict=True)]
+    is_tall = height is None or height >= TALL_ROWS
+    ruler_height, gap = (2, 1) if is_tall else (1, 0)
+
+    def measure(detail: Detail) -> int:
+        return sum(panel.measure(detail) + gap for panel in panels) - gap + ruler_height
+
+    text_height = _reserve_text_rows(scene, height, measure(Detail(card_height=3, token_height=2)))
+    detail = choose_detail(measure, None if height is None else height - text_height)
+    height = measure(detail) + text_height if height is None else height
+    canvas = Canvas(width, height, flat=flat)
+    y, excess = 0, max(0, measure(detail) + text_height - height)
+    for index, panel in enumerate(panels):
+        panel.surface.canvas = canvas
+        cut = min(-(-excess // (len(panels) - index)), panel.count_lanes(detail))
+        # The strip has no text below the ruler, so it gives its spare rows to the panel.
+        panel_height = height - ruler_height if scene.is_compact else panel.measure(detail) - cut
+        panel.draw(y, panel_height, detail)
+        y, excess = y + panel_height + gap, excess - cut
+    draw_ruler(surfaces[0], y - gap, ruler_height)
+    hidden_steps = _draw_text(surfaces[0], y - gap + ruler_height, height)
+    max_scroll = max(hidden_steps, *(panel.hidden_row_count for panel in panels))
+    targets = [target for surface in surfaces for target in surface.targets]
+    return Picture(canvas, axis, surfaces[0].left, targets, max_scroll)
+
+
+def _reserve_text_rows(scene: Scene, height: int | None, essential_height: int) -> int:
+    if scene.explanation is not None:
+        wanted = len(scene.explanation.steps)
+        return wanted if height is None else max(0, min(wanted, max(height // 3, height - essential_height - 4)))
+    has_log = len(scene.runs) == 1 and scene.runs[0].history.chronicle.log_event_ids
+    return LOG_ROWS if has_log and height is not None and height - LOG_ROWS >= max(TALL_ROWS, essential_height) else 0
+
+
+def _draw_text(surface: Surface, top: int, bottom: int) -> int:
+    """Fill the remaining rows with the explanation or with log lines, and return how many steps didn't fit."""
+    scene, count = surface.scene, bottom - top
+    if count <= 0:
+        return 0
+    if scene.explanation is None:
+        draw_steps(surface, top + 1, list_log_lines(surface, count - 1))
+        return 0
+    steps = scene.explanation.steps
+    hidden = max(0, len(steps) - count)
+    first = min(scene.scroll, hidden)
+    draw_steps(surface, top, steps[first : first + count])
+    return hidden
+
+
+def render_timeline(
+    timelines: Sequence[Timeline], width: int, height: int | None, palette: Palette
+) -> list[list[Segment]]:
+    """Return the styled lines of the first incident in one or more complete timelines, which share their time 0.
+
+    If `height` is None, the picture has as many lines as it needs.
+    """
+    histories = [History(timeline) for timeline in timelines]
+    for history in histories:
+        history.update()
+    incidents = [history.find_incident(0) for history in histories]
+    ends_ns = [incident[-1].last_ns for incident in incidents if incident] or [histories[0].end_ns]
+    scene = Scene(tuple(map(Run, histories)), max(ends_ns))
+    canvas = draw_timeline(scene, width, height, flat=palette.flat).canvas
+    return [canvas.render_row(y, palette) for y in range(canvas.height)]

@@ -1,0 +1,246 @@
+"""The drawing of plots: the time since the last token, and the latencies, rates, and queues that matter."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Sequence
+from enum import StrEnum
+from itertools import groupby, pairwise
+from typing import NamedTuple
+
+from totemviz.analysis.history.chronicle import Chronicle, Source
+from totemviz.analysis.history.dominoes import Domino
+from totemviz.analysis.history.lanes import MEMBERSHIP_LANE, Lane, Severity
+from totemviz.analysis.history.series import CountSeries, PeakSeries
+from totemviz.narration.formatting import format_duration
+from totemviz.tui.palette import Blend, Paint, Tone
+from totemviz.tui.timeline.surface import Surface, choose_label, tint
+from totemviz.units import MS, SECOND
+
+SLOW_FSYNC_NS = 50 * MS
+LONG_QUEUE = 50
+"""From these values on, a plot is part of the story."""
+
+_EIGHTHS = " ▁▂▃▄▅▆▇█"
+
+
+class Plot(NamedTuple):
+    """A plot other than that of the token.
+
+    Attributes:
+        place: The name by which dominoes refer to the plot.
+        name: The two lines of its label. `short_name` is used if there is only one row.
+        term: The glossary entry that explains it.
+    """
+
+    place: str
+    name: tuple[str, str]
+    short_name: str
+    term: str
+    tone: Tone
+    get_series: Callable[[Chronicle], PeakSeries | CountSeries]
+    format_value: Callable[[float], str]
+
+
+def _format_latency(value_ns: float) -> str:
+    return format_duration(round(value_ns))
+
+
+def _format_rate(per_second: float) -> str:
+    return f"{per_second:.0f}/s" if per_second >= 1 else f"{per_second:.1g}/s"
+
+
+FSYNC = Plot("fsync", ("fsync", "latency"), "fsync time", "fsync", Tone.DATA, lambda c: c.fsync_waits, _format_latency)
+WRITES = Plot(
+    "write_latency", ("write", "latency"), "write time", "client", Tone.DATA, lambda c: c.write_latency, _format_latency
+)
+QUEUE = Plot("queue", ("queued", "messages"), "send queue", "send queue", Tone.DATA, lambda c: c.queue_depth, str)
+TOKENS_RESENT = Plot(
+    "tokens_resent", ("tokens", "resent"), "token resent", "token", Tone.TOKEN, lambda c: c.tokens_resent, _format_rate
+)
+MESSAGES_RESENT = Plot(
+    "messages_resent",
+    ("messages", "resent"),
+    "retransmits",
+    "rtr",
+    Tone.DATA,
+    lambda c: c.messages_resent,
+    _format_rate,
+)
+MESSAGES = Plot(
+    "messages", ("messages", "sent"), "messages", "multicast", Tone.DATA, lambda c: c.messages_sent, _format_rate
+)
+
+
+def _summarize(series: PeakSeries | CountSeries, start_ns: int, end_ns: int) -> float:
+    """Return the peak of a series in a period, or its rate per second over at least the last second."""
+    if isinstance(series, PeakSeries):
+        return series.get_peak(start_ns, end_ns)
+    start_ns = min(start_ns, end_ns - SECOND)
+    return series.get_count(start_ns, end_ns) * SECOND / (end_ns - start_ns)
+
+
+def choose_plots(surface: Surface, dominoes: Sequence[Domino]) -> list[Plot]:
+    """Return the plots that matter in the visible period, with the most important one first."""
+
+    def measure(plot: Plot) -> float:
+        return _summarize(plot.get_series(surface.chronicle), surface.edges_ns[0], surface.edges_ns[-1])
+
+    repeated = {domino.type.place for domino in dominoes if len(domino.repeats_ns) > 2}
+    plots = [FSYNC] if measure(FSYNC) >= SLOW_FSYNC_NS else []
+    plots += [plot for plot in (MESSAGES_RESENT, TOKENS_RESENT) if plot.place in repeated and measure(plot)]
+    is_lossy = MESSAGES_RESENT in plots or TOKENS_RESENT in plots
+    if any(domino.kind == "write_slow" for domino in dominoes) or (is_lossy and measure(WRITES)):
+        plots.append(WRITES)
+    if measure(QUEUE) >= LONG_QUEUE:
+        plots.append(QUEUE)
+    if not dominoes:
+        plots += [plot for plot in (WRITES, MESSAGES) if plot not in plots and measure(plot)]
+    return plots
+
+
+def draw_plot(surface: Surface, top: int, height: int, plot: Plot) -> None:
+    """Draw a plot that is scaled to its highest visible value."""
+    series = plot.get_series(surface.chronicle)
+    values = [_summarize(series, start_ns, end_ns) for start_ns, end_ns in pairwise(surface.edges_ns)]
+    peak = max(values, default=0) or 1
+    colors = [surface.shade(plot.tone, 0.5, column) for column in range(len(values))]
+    _draw_bars(surface, top, height, [value / peak * height for value in values], colors)
+    names = plot.name if height > 1 else (choose_label((plot.short_name, plot.name[0]), surface.left - 2),)
+    for y, name in enumerate(names, top + height - len(names)):
+        surface.put_name(y, name)
+        surface.canvas.explain(0, y, surface.left, plot.term)
+    label = f"max {plot.format_value(peak)}"
+    if height > 2:
+        surface.put_name(top, label, Tone.FAINT)
+    else:
+        _annotate(surface, top, [True] * surface.axis.width, [label], Tone.FAINT)
+
+
+def _draw_bars(surface: Surface, top: int, height: int, heights: list[float], colors: Sequence[Blend]) -> None:
+    """Draw a bar in each column. `heights` is in rows, and any value above 0 is visible."""
+    eighths = [max(round(rows * 8), rows > 0) for rows in heights]
+    for level in range(height):
+        cells = [(min(8, max(0, count - 8 * level)), color) for count, color in zip(eighths, colors, strict=True)]
+        column = 0
+        for (filled, color), same in groupby(cells):
+            count = len(list(same))
+            if filled:
+                background = color if filled == 8 else None  # A full block leaves gaps in some fonts.
+                surface.put(column, top + height - 1 - level, _EIGHTHS[filled] * count, color, background)
+            column += count
+
+
+def _annotate(surface: Surface, y: int, allowed: list[bool], labels: Sequence[str], color: Paint) -> None:
+    """Write the first label that fits in the middle of the longest empty stretch of the allowed columns."""
+    free = [ok and surface.canvas.get_cell(surface.left + x, y)[0] in " ╌" for x, ok in enumerate(allowed)]
+    column, length, start = 0, 0, 0
+    for is_free, cells in groupby(free):
+        count = len(list(cells))
+        if is_free and count > length:
+            length, start = count, column
+        column += count
+    text = choose_label((f" {label} " for label in labels), length)
+    surface.put(start + (length - len(text)) // 2, y, text, color)
+
+
+class _Wait(StrEnum):
+    """How the wait for the token in a column is to be judged."""
+
+    NORMAL = "normal"
+    LATE = "late"
+    TIMED_OUT = "timed out"
+
+
+_WAIT_COLORS = {_Wait.NORMAL: (Tone.TOKEN, 0.3), _Wait.LATE: (Tone.TOKEN, 0.75), _Wait.TIMED_OUT: (Tone.PROBLEM, 0.7)}
+
+
+class TokenPlot:
+    """The longest time that any running node has waited for the token, against the token timeout.
+
+    The timeout is always at the same height, so that the scale doesn't change when it first expires.
+    """
+
+    def __init__(self, surface: Surface, top: int, height: int) -> None:
+        self._surface, self._top, self._height = surface, top, height
+        chronicle = surface.chronicle
+        self._columns = list(pairwise(surface.edges_ns))
+        self._waits_ns = [chronicle.token_waits.get_peak(start, end) for start, end in self._columns]
+        self._timeout_ns = chronicle.get_timeout_ns("token", surface.cursor_ns) or SECOND
+        self._normal_ns = chronicle.get_timeout_ns("hold", surface.cursor_ns) * 1.2 or self._timeout_ns / 4
+        level = max(int(height * 0.45 - 0.5), 1 if height > 1 else 0)
+        self._row_ns = self._timeout_ns / (level + 0.5)
+        self._timeout_y = top + height - 1 - level
+
+    def find_y(self, column: int, *, is_timeout: bool) -> int:
+        """Return the canvas row of the timeout, or of the top of the bar in a column."""
+        if is_timeout:
+            return self._timeout_y
+        wait_ns = self._waits_ns[column] if column < len(self._waits_ns) else 0
+        return max(self._top, self._top + self._height - 1 - int(wait_ns / self._row_ns))
+
+    def draw(self) -> None:
+        surface, verdicts = self._surface, self._judge_waits()
+        is_calm = all(verdict is _Wait.NORMAL for verdict in verdicts)
+        tone = Tone.DIM if is_calm else Tone.PROBLEM
+        surface.put(0, self._timeout_y, "╌" * surface.axis.width, tint(tone, 0.55))
+        colors = [surface.shade(*_WAIT_COLORS[verdict], column) for column, verdict in enumerate(verdicts)]
+        _draw_bars(surface, self._top, self._height, [wait_ns / self._row_ns for wait_ns in self._waits_ns], colors)
+        names = ("time since", "last token") if self._height > 1 else ("token wait",)
+        for y, name in enumerate(names, min(self._timeout_y, self._top + self._height - len(names))):
+            surface.put_name(y, name)
+            surface.canvas.explain(0, y, surface.left, "token timeout")
+        limit = f"{self._timeout_ns / SECOND:g} s"
+        labels = (f"token timeout {limit}", f"timeout {limit}", "timeout")
+        self._label_peak(verdicts)
+        _annotate(surface, self._timeout_y, [True] * surface.axis.width, labels, tone)
+        self._describe_calm_periods(verdicts)
+
+    def _judge_waits(self) -> list[_Wait]:
+        timeouts, verdicts, late_since_ns = self._surface.chronicle.token_timeouts, [], math.inf
+        # Go backward, so that a wait that turns out to be late is marked from its beginning.
+        for wait_ns, (start_ns, end_ns) in zip(self._waits_ns[::-1], self._columns[::-1], strict=True):
+            if wait_ns > self._normal_ns:
+                late_since_ns = min(late_since_ns, end_ns - wait_ns)
+            if wait_ns >= self._timeout_ns and timeouts.get_count(start_ns - wait_ns, end_ns):
+                verdicts.append(_Wait.TIMED_OUT)
+            else:
+                verdicts.append(_Wait.LATE if wait_ns and end_ns > late_since_ns else _Wait.NORMAL)
+        return verdicts[::-1]
+
+    def _label_peak(self, verdicts: list[_Wait]) -> None:
+        if not self._waits_ns:
+            return
+        surface, peak_ns = self._surface, max(self._waits_ns)
+        column = self._waits_ns.index(peak_ns)
+        y = max(self._top, self._top + self._height - math.ceil(peak_ns / self._row_ns))
+        text = format_duration(round(peak_ns, -8))
+        cells = range(column + 1, column + len(text) + 3)
+        is_free = all(surface.canvas.get_cell(surface.left + x, y)[0] in " ╌" for x in cells)
+        if verdicts[column] is not _Wait.NORMAL and is_free and cells.stop <= surface.axis.width:
+            surface.put(column + 1, y, f" {text} ", surface.shade(_WAIT_COLORS[verdicts[column]][0], 1, column))
+
+    def _describe_calm_periods(self, verdicts: list[_Wait]) -> None:
+        surface, bottom = self._surface, self._top + self._height - 1
+        if surface.chronicle.source is Source.LOG:
+            labels = ["logs show only the waits that time out"]
+            _annotate(surface, bottom, [not wait_ns for wait_ns in self._waits_ns], labels, Tone.FAINT)
+            return
+        y = bottom - math.ceil(self._normal_ns / 1.2 / self._row_ns - 0.06)
+        if y == self._timeout_y:
+            y -= 1
+        y = max(y, self._top)
+        membership = surface.chronicle.lanes.get(MEMBERSHIP_LANE) or Lane()
+        severities = [
+            membership.get_state(start_ns).severity if wait_ns and verdict is _Wait.NORMAL else None
+            for wait_ns, verdict, (start_ns, _) in zip(self._waits_ns, verdicts, self._columns, strict=True)
+        ]
+        whole = [severity in (Severity.HEALTHY, Severity.UNKNOWN) for severity in severities]
+        longest_ns = max((wait_ns for wait_ns, ok in zip(self._waits_ns, whole, strict=True) if ok), default=0)
+        text = "the token keeps circulating"
+        labels = [f"{text}: no node waits longer than {format_duration(longest_ns)}", text]
+        _annotate(surface, y, whole, labels, tint(Tone.TOKEN, 0.8))
+        reduced = [severity is Severity.WARNING for severity in severities]
+        _annotate(surface, y, reduced, ["the new membership has its own token", "a new token"], Tone.DIM)
+        split = [severity is Severity.FAULT for severity in severities]
+        _annotate(surface, y, split, ["a token circulates without a majority"], Tone.DIM)

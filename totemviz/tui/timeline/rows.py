@@ -1,0 +1,195 @@
+"""The choice of which lanes get a row. Nodes or guests whose lanes look the same share their rows."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from dataclasses import dataclass, field, replace
+from itertools import groupby
+from typing import NamedTuple, TypeAlias
+
+from totemviz.analysis.history.chronicle import Chronicle, Source
+from totemviz.analysis.history.lanes import (
+    BEGINNING_NS,
+    MEMBERSHIP_LANE,
+    NODE_COMPONENTS,
+    QDEVICE_LANE,
+    Component,
+    Lane,
+    LaneKey,
+    LaneState,
+    Severity,
+    make_state,
+)
+from totemviz.narration.formatting import format_count, format_guest
+
+_STORAGE_STACK = frozenset({Component.DISK, Component.PMXCFS, Component.COROSYNC})
+"""If one of these has a problem, it is instructive to see whether the others have one too."""
+
+_HEALTHY_LABELS = {Source.SIMULATION: "healthy", Source.CAPTURE: "no problem captured", Source.LOG: "no change logged"}
+
+_Shape: TypeAlias = list[tuple[tuple[object, ...], int]]
+"""The appearance of a lane, as (what is wrong, first column) pairs."""
+
+
+class Span(NamedTuple):
+    """The columns from `start` up to `end` that show one state, which began at `since_ns`."""
+
+    start: int
+    end: int
+    state: LaneState
+    since_ns: int
+
+
+@dataclass
+class Row:
+    """One line of the picture, for one lane or for several that look the same.
+
+    Attributes:
+        owners: The names of the nodes, on the first row of a group, and otherwise "".
+        is_last: Whether the row is the last one of its group.
+    """
+
+    keys: list[LaneKey]
+    spans: list[Span]
+    name: str = ""
+    owners: str = ""
+    is_last: bool = True
+
+    @property
+    def has_problem(self) -> bool:
+        return any(span.state.is_problem for span in self.spans)
+
+
+@dataclass
+class _Group:
+    """The nodes or guests whose problems look the same. `shapes` has only the lanes that show a problem."""
+
+    shapes: dict[Component, _Shape]
+    owners: list[int | str]
+    rows: dict[Component, Row] = field(default_factory=dict)
+
+    @property
+    def first_problem_column(self) -> int:
+        return min((column for shape in self.shapes.values() for problem, column in shape if problem), default=10**6)
+
+
+def sample_lane(lane: Lane, edges_ns: list[int]) -> list[Span]:
+    """Return the states of a lane in the columns between some edges. A column shows the worst state in it."""
+    spans: list[Span] = []
+    column, count = 0, len(edges_ns) - 1
+    while column < count:
+        index, end = lane.find_worst_index(edges_ns[column], edges_ns[column + 1]), column + 1
+        if index == len(lane.states) - 1:
+            end = count
+        elif (next_ns := lane.times_ns[index + 1]) >= edges_ns[end]:
+            end = min(count, bisect_right(edges_ns, next_ns) - 1)
+        if spans and spans[-1].state == lane.states[index] and spans[-1].since_ns == lane.times_ns[index]:
+            spans[-1] = spans[-1]._replace(end=end)
+        else:
+            spans.append(Span(column, end, lane.states[index], lane.times_ns[index]))
+        column = end
+    return spans
+
+
+class LaneRows:
+    """The lanes of one run that have something to show between some edges.
+
+    Attributes:
+        membership: The row of the membership lane, or None.
+        components: The components for which any lane is known.
+    """
+
+    def __init__(self, chronicle: Chronicle, edges_ns: list[int], owner_width: int) -> None:
+        self._chronicle, self._owner_width, self._edges_ns = chronicle, owner_width, edges_ns
+        rows: dict[LaneKey, Row] = {}
+        for key, lane in chronicle.lanes.items():
+            spans = sample_lane(lane, edges_ns)
+            if any(span.state.severity > Severity.INACTIVE for span in spans):
+                rows[key] = Row([key], spans, key.component)
+        self.membership, self._qdevice = rows.get(MEMBERSHIP_LANE), rows.get(QDEVICE_LANE)
+        self.components = {key.component for key in rows}
+        guests = sorted(str(key.owner) for key in rows if key.component is Component.GUEST)
+        self._node_groups = _group_owners([*chronicle.names], NODE_COMPONENTS, rows)
+        self._guest_groups = _group_owners([*guests], (Component.GUEST,), rows)
+
+    def list_node_rows(self, *, show_context: bool, show_healthy: bool) -> list[Row]:
+        """Return the rows of the nodes that have a problem.
+
+        Args:
+            show_context: Also show healthy lanes that put a problem in context, or all lanes if there is no problem.
+            show_healthy: Add one row for all healthy nodes.
+        """
+        is_calm = not any(group.shapes for group in self._node_groups)
+        result: list[Row] = []
+        healthy: list[int] = []
+        for group in self._node_groups:
+            nodes = [int(owner) for owner in group.owners]
+            if not group.shapes and not (is_calm and show_context):
+                healthy += nodes
+                continue
+            wanted = set(group.shapes)
+            if is_calm:
+                wanted = set(NODE_COMPONENTS)
+            elif show_context and wanted & _STORAGE_STACK:
+                wanted |= _STORAGE_STACK
+            rows = [replace(row, is_last=False) for component, row in group.rows.items() if component in wanted]
+            if len(rows) > 1 and rows[-1].name == Component.HOST:  # The other rows show that the node is offline.
+                host = rows.pop()
+                rows[-1].keys = rows[-1].keys + host.keys
+            rows[0].owners, rows[-1].is_last = self._chronicle.format_nodes(nodes, self._owner_width), True
+            result += rows
+        if healthy and (show_healthy or is_calm):
+            result.append(self._summarize_healthy(healthy))
+        return result
+
+    def _summarize_healthy(self, nodes: list[int]) -> Row:
+        label = _HEALTHY_LABELS[self._chronicle.source]
+        guests = sum(len(group.owners) for group in self._guest_groups if not group.shapes)
+        labels = (f"{label} · {format_count(guests, 'guest')} running", label) if guests else (label,)
+        lane = Lane()
+        lane.append(0, make_state(Severity.HEALTHY, *labels))
+        spans = [span._replace(since_ns=BEGINNING_NS) for span in sample_lane(lane, self._edges_ns)]
+        return Row([], spans, owners=self._chronicle.format_nodes(nodes, self._owner_width + 8))
+
+    def list_cluster_rows(self, *, show_guests: bool, show_healthy: bool) -> list[Row]:
+        """Return the rows of the membership, the QDevice, and the guests that have a problem."""
+        rows = [row for row in (self.membership, self._qdevice) if row and (show_healthy or row.has_problem)]
+        for group in self._guest_groups if show_guests else ():
+            if group.shapes:
+                name = format_guest(str(group.owners[0])) if len(group.owners) == 1 else f"{len(group.owners)} guests"
+                rows.append(replace(group.rows[Component.GUEST], name=name))
+        return rows
+
+
+def _group_owners(owners: list[int | str], components: tuple[Component, ...], rows: dict[LaneKey, Row]) -> list[_Group]:
+    """Group nodes or guests by the appearance of their problems, in the order in which the problems began."""
+    groups: list[_Group] = []
+    for owner in owners:
+        own = {component: rows[key] for component in components if (key := LaneKey(owner, component)) in rows}
+        if not own:
+            continue
+        shapes = {component: _get_shape(row) for component, row in own.items() if row.has_problem}
+        group = next((group for group in groups if _look_alike(group.shapes, shapes)), None)
+        if group is None:
+            groups.append(_Group(shapes, [owner], own))
+            continue
+        group.owners.append(owner)
+        for component in group.rows.keys() & own.keys():
+            group.rows[component].keys += own[component].keys
+    return sorted(groups, key=lambda group: group.first_problem_column)
+
+
+def _get_shape(row: Row) -> _Shape:
+    def get_problem(span: Span) -> tuple[object, ...]:
+        return span.state.labels if span.state.is_problem else ()
+
+    return [(problem, next(spans).start) for problem, spans in groupby(row.spans, get_problem)]
+
+
+def _look_alike(one: dict[Component, _Shape], other: dict[Component, _Shape]) -> bool:
+    """Return whether the same lanes have the same problems, at most one column apart."""
+    return one.keys() == other.keys() and all(
+        len(shape) == len(other[component])
+        and all(a[0] == b[0] and abs(a[1] - b[1]) <= 1 for a, b in zip(shape, other[component], strict=True))
+        for component, shape in one.items()
+    )

@@ -1,0 +1,123 @@
+"""The description of what the Timeline view shows, independent of its size."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import cached_property
+from typing import NamedTuple
+
+from totemviz.analysis.history import History
+from totemviz.analysis.history.dominoes import Domino
+from totemviz.analysis.history.index import INCIDENT_GAP_NS
+from totemviz.narration.formatting import format_time_of_day
+from totemviz.units import SECOND
+
+
+@dataclass(frozen=True)
+class Run:
+    """One run on the time axis.
+
+    Attributes:
+        origin_ns: The run's own time at time 0 of the axis.
+        label: The text that distinguishes the run from the other one. By default, the run's title is shown.
+        note: A fact that the recording doesn't show, such as `pve3 disk hangs`, or "".
+        note_ns: The run's own time at which that happened.
+    """
+
+    history: History
+    origin_ns: int = 0
+    label: str = ""
+    note: str = ""
+    note_ns: int = 0
+
+    @property
+    def end_ns(self) -> int:
+        """The time on the axis up to which the run is known."""
+        return self.history.end_ns - self.origin_ns
+
+    def find_dominoes(self, axis_ns: int) -> list[Domino]:
+        """Return the incident around a time on the axis, with the note and with a deadline that is running."""
+        history = self.history
+        dominoes = history.find_incident(axis_ns + self.origin_ns)
+        while dominoes[1:] and dominoes[-1].kind == "left" and dominoes[-1].time_ns > axis_ns + self.origin_ns:
+            dominoes.pop()  # A later clean shutdown isn't part of the incident.
+        if self.note:
+            subject, _, verb = self.note.partition(" ")
+            dominoes.append(Domino("note", self.note_ns, process=subject, detail=verb))
+            dominoes.sort(key=lambda domino: domino.order)
+        deadline = history.find_deadline()
+        if deadline is not None and (not dominoes or history.end_ns - dominoes[-1].last_ns < INCIDENT_GAP_NS):
+            dominoes.append(deadline)
+        return dominoes
+
+
+class Step(NamedTuple):
+    """A line of text below the axis. If it belongs to no event, `event_id` is -1."""
+
+    text: str
+    event_id: int = -1
+    time_ns: int = 0
+
+
+class Explanation(NamedTuple):
+    """The answer to why an event happened, as dominoes and as detailed steps. Both end with the event itself."""
+
+    dominoes: list[Domino]
+    steps: list[Step]
+
+
+@dataclass(frozen=True)
+class Scene:
+    """The runs on the axis, and the user's position in them.
+
+    Attributes:
+        runs: The runs from top to bottom. The axis is labeled with the clock of the first one.
+        cursor_ns: The time of the cursor on the axis.
+        can_grow: Whether the runs might continue, so that the axis should leave room for that.
+        is_compact: Whether to omit titles and text, as in the history strip.
+        explanation: If set, the first run shows only the dominoes that explain one event.
+        scroll: The number of lanes or steps to skip if not all of them fit.
+    """
+
+    runs: tuple[Run, ...]
+    cursor_ns: int
+    can_grow: bool = False
+    is_compact: bool = False
+    explanation: Explanation | None = None
+    scroll: int = 0
+
+    @cached_property
+    def dominoes(self) -> tuple[list[Domino], ...]:
+        """The dominoes to show for each run."""
+        found = [run.find_dominoes(self.cursor_ns) for run in self.runs]
+        return tuple(found) if self.explanation is None else (self.explanation.dominoes, *found[1:])
+
+    @cached_property
+    def fault_ns(self) -> int:
+        """The time on the axis of the first domino in any run, from which the cards count."""
+        firsts = zip(self.runs, self.dominoes, strict=True)
+        return min((dominoes[0].time_ns - run.origin_ns for run, dominoes in firsts if dominoes), default=0)
+
+    @property
+    def clock_offset_ns(self) -> int:
+        """The Unix time at time 0 of the axis, or the first run's own time there if the run has no date."""
+        return self.runs[0].history.chronicle.start.epoch_ns + self.runs[0].origin_ns
+
+    @property
+    def has_date(self) -> bool:
+        return bool(self.runs[0].history.chronicle.start.epoch_ns)
+
+    def format_time(self, axis_ns: int, decimals: int = 1) -> str:
+        """Format a time on the axis like the clock of the first run, as `03:04:05` or as `12.5 s`."""
+        if not self.has_date:
+            return f"{(axis_ns + self.clock_offset_ns) / SECOND:.{decimals}f} s"
+        return format_time_of_day(axis_ns + self.clock_offset_ns)[: 9 + decimals].removesuffix(".")
+
+    def format_domino_time(self, axis_ns: int) -> str:
+        """Format the time on a card: the time of day in a single recording, and otherwise the time since the fault."""
+        if self.has_date and len(self.runs) == 1:
+            return self.format_time(axis_ns, 0)
+        if axis_ns == self.fault_ns and not self.has_date:
+            return f"at {self.format_time(axis_ns)}"
+        elapsed_s = (axis_ns - self.fault_ns) / SECOND
+        return f"+{elapsed_s:.{1 if elapsed_s < 99.95 else 0}f} s"

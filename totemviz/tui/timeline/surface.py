@@ -1,0 +1,97 @@
+"""The drawing surface of one run, with its colors and the helpers that all parts of the picture use."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from rich.cells import cell_len
+from textual.geometry import Region
+
+from totemviz.analysis.history.dominoes import Role
+from totemviz.tui.cluster.canvas import Canvas
+from totemviz.tui.palette import Blend, Paint, Tone
+from totemviz.tui.timeline.axis import Axis
+from totemviz.tui.timeline.scene import Run, Scene
+
+FADED_SHARE = 0.4
+"""The share of its color that something keeps if it lies after the cursor."""
+
+ROLE_TONES = {
+    Role.ACTION: Tone.HEAD,
+    Role.TOKEN: Tone.TOKEN,
+    Role.DATA: Tone.DATA,
+    Role.MEMBERSHIP: Tone.MEMBERSHIP,
+    Role.WARNING: Tone.PROBLEM,
+    Role.PROBLEM: Tone.PROBLEM,
+    Role.SUCCESS: Tone.SUCCESS,
+    Role.NEUTRAL: Tone.DIM,
+}
+
+
+class Target(NamedTuple):
+    """An area that reacts to the mouse.
+
+    Attributes:
+        tooltip: The text to show on hover, or "".
+        axis_ns: The time that a click goes to, or None for the time under the pointer.
+        event_id: The event of the first run that a click goes to, or -1.
+    """
+
+    region: Region
+    tooltip: str = ""
+    axis_ns: int | None = None
+    event_id: int = -1
+
+
+def tint(tone: Tone, share: float, *, is_faded: bool = False) -> Blend:
+    """Return a tone mixed into the background of the view."""
+    return Blend(Tone.CARD, tone, round(share * FADED_SHARE if is_faded else share, 2))
+
+
+def choose_label(labels: Iterable[str], width: int) -> str:
+    """Return the first label that fits, or "" if none does."""
+    return next((label for label in labels if cell_len(label) <= width), "")
+
+
+class Surface:
+    """A canvas together with the axis, as one run sees them. Times are the run's own.
+
+    Attributes:
+        left: The canvas column at which the axis begins.
+        edges_ns: The edges of the columns for which the run is known. The last one is the end of the run.
+        cursor_column: The column of the cursor on the axis, which can be outside it.
+        targets: The areas that react to the mouse.
+    """
+
+    def __init__(self, canvas: Canvas, scene: Scene, run: Run, axis: Axis, left: int) -> None:
+        self.canvas, self.scene, self.run, self.axis, self.left = canvas, scene, run, axis, left
+        self.chronicle = run.history.chronicle
+        self.cursor_ns = scene.cursor_ns + run.origin_ns
+        self.cursor_column = axis.to_column(scene.cursor_ns)
+        self.targets: list[Target] = []
+        count = bisect_right(axis.edges_ns, run.end_ns, hi=axis.width)
+        self.edges_ns = [edge_ns + run.origin_ns for edge_ns in axis.edges_ns[: count + 1]]
+        self.edges_ns[-1] = min(self.edges_ns[-1], run.history.end_ns + 1)
+
+    def to_column(self, time_ns: int) -> int:
+        """Return the column on the axis that contains a time. It is outside the axis if the time is."""
+        return self.axis.to_column(time_ns - self.run.origin_ns)
+
+    def shade(self, tone: Tone, share: float, column: int) -> Blend:
+        """Return a tint for a column of the axis, faded if the column is after the cursor."""
+        return tint(tone, share, is_faded=column > self.cursor_column)
+
+    def put(self, column: int, y: int, text: str, color: Paint, background: Paint | None = None) -> None:
+        """Draw text at a column of the axis."""
+        self.canvas.put(self.left + column, y, text, color, background)
+
+    def put_name(self, y: int, text: str, color: Paint = Tone.TEXT) -> None:
+        """Draw the name of a row to the left of the axis."""
+        self.canvas.put_right(self.left - 1, y, text, color)
+
+    def split_at_cursor(self, start: int, end: int) -> list[tuple[int, int]]:
+        """Split a range of columns into the part up to the cursor and the part after it."""
+        middle = min(max(self.cursor_column + 1, start), end)
+        return [(first, last) for first, last in ((start, middle), (middle, end)) if first < last]

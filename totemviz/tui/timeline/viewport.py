@@ -1,0 +1,78 @@
+"""The part of time that the Timeline view shows, and the rules for when it changes."""
+
+from __future__ import annotations
+
+from totemviz.tui.timeline.axis import Axis, fit_incident, fit_whole_run
+from totemviz.tui.timeline.scene import Scene
+
+ZOOM_FACTOR = 4
+ZOOM_STEPS = 2
+"""The zoom key magnifies this many times. Then it shows the whole run, and then the incident again."""
+
+
+class Viewport:
+    """Chooses the axis for each picture, and changes it as rarely as possible.
+
+    During playback, the scale never changes. The axis only scrolls when the cursor reaches its edge. While the
+    simulation is paused, the axis is fitted again if the cursor or a domino lies outside it, unless the user has zoomed
+    or scrolled.
+    """
+
+    def __init__(self) -> None:
+        self._axis: Axis | None = None
+        self._is_manual = False
+        self._zoom_step = 0
+        self._cursor_ns = 0
+
+    def reset(self) -> None:
+        """Fit the axis to the incident in the next picture."""
+        self._axis, self._is_manual, self._zoom_step = None, False, 0
+
+    def choose_axis(self, scene: Scene, width: int, *, is_playing: bool) -> Axis:
+        """Return the axis for a picture of a scene."""
+        axis, has_moved, self._cursor_ns = self._axis, scene.cursor_ns != self._cursor_ns, scene.cursor_ns
+        if axis is None or axis.width != width:
+            self.reset()
+            axis = fit_incident(scene, width)
+        elif is_playing or (self._is_manual and has_moved and not axis.contains(scene.cursor_ns)):
+            axis = axis.follow(scene.cursor_ns)
+        elif not self._is_manual and not _shows_everything(axis, scene):
+            axis = fit_incident(scene, width)
+        self._axis = axis
+        return axis
+
+    def zoom(self, factor: float, anchor_ns: int) -> None:
+        """Magnify the axis around a time."""
+        if self._axis is not None:
+            self._axis, self._is_manual = self._axis.zoom(factor, anchor_ns), True
+
+    def scroll(self, columns: int, scene: Scene) -> None:
+        """Scroll the axis, unless that would move all runs out of view."""
+        if self._axis is None:
+            return
+        axis = self._axis.scroll(columns)
+        first_ns, last_ns = min(-run.origin_ns for run in scene.runs), max(run.end_ns for run in scene.runs)
+        if axis.edges_ns[-1] > first_ns and axis.edges_ns[0] < last_ns:
+            self._axis, self._is_manual = axis, True
+
+    def cycle_zoom(self, scene: Scene) -> None:
+        """Switch to the next zoom level."""
+        if self._axis is None or self._zoom_step > ZOOM_STEPS:
+            self.reset()
+            return
+        self._zoom_step += 1
+        axis = self._axis
+        if self._zoom_step > ZOOM_STEPS:
+            axis = fit_whole_run(scene, axis.width)
+        else:
+            axis = axis.zoom(ZOOM_FACTOR, scene.cursor_ns)
+            axis = axis.scroll(axis.to_column(scene.cursor_ns) - axis.width // 2)
+        self._axis, self._is_manual = axis, True
+
+
+def _shows_everything(axis: Axis, scene: Scene) -> bool:
+    return axis.contains(scene.cursor_ns) and all(
+        axis.contains(domino.time_ns - run.origin_ns)
+        for run, dominoes in zip(scene.runs, scene.dominoes, strict=True)
+        for domino in dominoes
+    )
