@@ -27,6 +27,7 @@ from totemviz.corosync.conf import load
 from totemviz.replay.capture.pcap import CaptureError
 from totemviz.replay.loader import Recording, load_recording
 from totemviz.replay.logs import read_logs
+from totemviz.replay.logs.events import LogEvents
 from totemviz.replay.logs.history import build_history
 from totemviz.replay.logs.reader import LogError
 from totemviz.replay.logs.to_timeline import find_first_anomaly, merge_capture_with_logs
@@ -150,7 +151,8 @@ def test_causal_chain_leads_from_late_token_to_new_membership() -> None:
 
 def test_logs_are_merged_into_a_capture_of_the_same_period(tmp_path: Path) -> None:
     """The logs use local time, and the shared memberships reveal the offset."""
-    capture = load_recording([KILL]).timeline
+    recording = load_recording([KILL])
+    capture = recording.timeline
     rings = [(event.time_ns, event.body.ring_id) for event in capture if isinstance(event.body, MembershipInstalled)]
     epoch_ns = capture[0].body.epoch_ns + 2 * 3600 * 1000 * MS
     lines = []
@@ -162,15 +164,15 @@ def test_logs_are_merged_into_a_capture_of_the_same_period(tmp_path: Path) -> No
         ]
     (tmp_path / "log").write_text("".join(lines))
     log_history = build_history(read_logs([tmp_path / "log"]), {"1": "alpha"})
-    timeline = merge_capture_with_logs(capture, log_history)
+    timeline = merge_capture_with_logs(capture, recording.notable_events, LogEvents(log_history))
     logged_ns = [event.time_ns for event in timeline if isinstance(event.body, Log) and "membership" in event.body.text]
     assert [round(time_ns / MS) for time_ns in logged_ns] == [round(time_ns / MS) for time_ns, _ in rings]
     assert timeline[0].body.nodes[0].name == "alpha"
     assert [event.id for event in timeline] == list(range(len(timeline)))
     (tmp_path / "log").write_text(re.sub(r"T(\d\d)", "T00", "".join(lines)).replace("(1.", "(7."))
     unrelated = build_history(read_logs([tmp_path / "log"]), {"1": "alpha"})
-    with pytest.raises(LogError, match="no line of these logs is from the minutes"):
-        merge_capture_with_logs(capture, unrelated)
+    with pytest.raises(LogError, match="are from different times"):
+        merge_capture_with_logs(capture, recording.notable_events, LogEvents(unrelated))
 
 
 def test_three_files_become_one_timeline() -> None:

@@ -25,6 +25,7 @@ from totemviz.lessons.recordings import list_recordings
 from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.loader import Recording, load_recording
 from totemviz.replay.logs import read_logs
+from totemviz.replay.logs.events import LogEvents
 from totemviz.replay.logs.history import build_history
 from totemviz.replay.logs.to_timeline import build_log_timeline
 from totemviz.totem.effects import MembershipInstalled, TokenPassed, TokenReceived
@@ -154,7 +155,10 @@ def test_logs_and_captures_agree_on_memberships_and_retransmits(lab: LabRecordin
     if not lab.find_logs():
         pytest.skip("a healthy cluster logs nothing")
     logs, timeline = read_logs(lab.find_logs()), lab.merged.timeline
-    logged, captured = get_membership_times(build_log_timeline(build_history(logs))), get_membership_times(timeline)
+    logged, captured = (
+        get_membership_times(build_log_timeline(LogEvents(build_history(logs)))),
+        get_membership_times(timeline),
+    )
     if lab.starts_in_a_ring:
         first_ring_id = next(iter(captured))[1]
         captured = {ring: ns for ring, ns in captured.items() if ring[1] != first_ring_id}

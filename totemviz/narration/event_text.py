@@ -222,6 +222,8 @@ def _describe_watchdog_expired(body: ev.WatchdogExpired, node: str, state: Clust
 def _describe_lock_expired(body: pmxcfs.LockExpired, node: str, state: ClusterState) -> str:
     owner = re.fullmatch(r"priv/lock/ha_agent_(.+)_lock", body.path)
     lock = f"{format_host(state, owner[1])}'s HA lock" if owner else f"the lock {body.path}"
+    if body.age_s == ev.UNKNOWN:
+        return f"{lock} has expired, so {node} can take it"
     return f"{node}, the lowest node, finds {lock} {body.age_s} s old by its own clock: after 120 s anybody may have it"
 
 

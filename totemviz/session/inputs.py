@@ -22,6 +22,7 @@ from typing import Any, Self, TypeAlias
 
 from msgspec import to_builtins
 
+from totemviz.diagnosis.incident.timeline_events import derive_events
 from totemviz.diagnosis.inputs import DiagnosisInputs
 from totemviz.diagnosis.report import render_json
 from totemviz.errors import UserError
@@ -37,7 +38,7 @@ from totemviz.session.partial_capture import PartialCaptureSession, read_to_firs
 from totemviz.session.serialize import restore_session
 from totemviz.session.session import Session
 from totemviz.sim.scenario import load_scenario, make_default_scenario
-from totemviz.trace.events import RunStarted
+from totemviz.trace.events import Event, RunStarted
 from totemviz.trace.timeline import Timeline
 from totemviz.units import US
 
@@ -220,14 +221,15 @@ class Inputs(DiagnosisInputs):
         """The timeline that is built from the captures, the logs, or a saved trace."""
         if self.primary_type is FileType.RUN:
             return Timeline.load(self.sources[FileType.RUN][0], self.sources[FileType.RUN][0].warnings)
-        if self.primary_type is FileType.STATUS:
+        # Of all command output, only a list of boots has events.
+        if self.primary_type is FileType.STATUS and not self.diagnosis.history.logs.entries:
             self._raise_unsupported()
         if self.primary_type is not FileType.CAPTURE:
-            return build_log_timeline(
-                self.diagnosis.history, self.conf.totem.timeouts_ms if self.conf is not None else None
-            )
+            return build_log_timeline(derive_events(self.diagnosis))
         captured = self.recording.timeline
-        return merge_capture_with_logs(captured, self.diagnosis.history) if self.sources[FileType.LOG] else captured
+        if self._is_capture_only:
+            return captured
+        return merge_capture_with_logs(captured, self.recording.notable_events, derive_events(self.diagnosis))
 
     def build_json_summary(self, within: range) -> dict[str, Any]:
         """Return the start time, statistics, memberships, and findings for JSON output.
@@ -280,14 +282,21 @@ class Inputs(DiagnosisInputs):
             self.recording = recorder.finish()
         return self._open_recorded_session()
 
+    def _iter_events_to_search(self) -> Iterable[Event]:
+        """Return the events among which the cursor starts. Log lines from before a capture don't count."""
+        if self._is_capture_only:
+            return self.recording.notable_events
+        if self.primary_type is not FileType.CAPTURE:
+            return self.timeline
+        lead_ns = self.recording.timeline[0].body.epoch_ns - self.timeline[0].body.epoch_ns
+        return (event for event in self.timeline if event.id == 0 or event.time_ns >= lead_ns)
+
     def _open_recorded_session(self, recording: Recording | None = None) -> Session:
         """Open a session on the timeline, with the cursor at the first anomaly."""
         if recording is not None:
             self.recording = recording
         session = Session(self.timeline)
-        session.cursor.move_to(
-            find_first_anomaly(self.recording.notable_events if self._is_capture_only else self.timeline)[0]
-        )
+        session.cursor.move_to(find_first_anomaly(self._iter_events_to_search())[0])
         if self.primary_type is not FileType.RUN:
             session.format_report = self.format_report
         return session

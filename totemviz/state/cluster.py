@@ -322,7 +322,7 @@ class ClusterState:
     def _on_node_silent(self, event: ev.Event, body: ev.NodeSilent) -> None:
         self.silence_event = event
         for node in self.nodes.values():
-            if node.info.nodeid in body.nodes and body.breaks_ring(node.token_ms):
+            if node.info.nodeid in body.nodes and body.breaks_ring(node.token_ms) and not node.is_powered_off:
                 node.state, node.state_text, node.state_since_ns = "SILENT", body.silence_kind, event.time_ns
                 node.token_deadline_ns = -1
 
@@ -477,12 +477,24 @@ class ClusterState:
 
         Separate events for each process and guest follow with the same timestamp.
         """
+        self._get_or_add_node(event).fenced_ns = event.time_ns
+        self._stop_host(event)
+
+    def _on_node_powered_off(self, event: ev.Event, body: ev.NodePoweredOff) -> None:
+        if not self.is_simulated:  # A simulation has an event for each process and guest.
+            self._stop_host(event)
+
+    def _on_node_booted(self, event: ev.Event, body: ev.NodeBooted) -> None:
+        node = self._get_or_add_node(event)
+        if not self.is_simulated and node.state == "DOWN":  # The logs might not show the start of corosync.
+            node.state, node.state_text, node.state_since_ns, node.is_powered_off = "", "", event.time_ns, False
+
+    def _stop_host(self, event: ev.Event) -> None:
         node = self._get_or_add_node(event)
         node.lrm_state, node.watchdog_fed_ns, node.loaded_until_ns = "", -1, -1
-        node.fenced_ns = event.time_ns
         node.is_powered_off, node.cached_changes = True, 0
         self.milestone_event_id = event.id
-        for process in ("corosync", "pmxcfs") if node.corosync_alive else ("pmxcfs",):
+        for process in ("corosync", "pmxcfs") if node.corosync_alive or not self.is_simulated else ("pmxcfs",):
             self._on_process_killed(event, ev.ProcessKilled(process))
         for guest in [guest.name for guest in self.guests.values() if event.node in guest.runs_on]:
             self._on_guest_stopped(event, ev.GuestStopped(guest, "host"))

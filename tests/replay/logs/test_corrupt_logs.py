@@ -9,12 +9,15 @@ import pytest
 
 from tests.diagnosis import diagnose_logs
 from tests.sim.runs import run_file
+from totemviz.analysis.history import History
 from totemviz.diagnosis.incident.report import build_incident_report
+from totemviz.diagnosis.incident.timeline_events import derive_events
 from totemviz.diagnosis.report import render_text
 from totemviz.errors import UserError
 from totemviz.export.logfiles import write_logs
 from totemviz.pmxcfs.context import EPOCH_S
 from totemviz.replay.logs import read_logs
+from totemviz.replay.logs.events import LogEvents
 from totemviz.replay.logs.history import build_history
 from totemviz.replay.logs.to_timeline import build_log_timeline
 from totemviz.totem.effects import MembershipInstalled
@@ -53,7 +56,7 @@ def test_corrupt_log_is_analyzed_or_rejected_cleanly(tmp_path):
         except UserError:
             continue
         assert list(render_text(build_incident_report(diagnosis)))
-        assert len(build_log_timeline(diagnosis.history))
+        History(build_log_timeline(derive_events(diagnosis))).update()
         used += 1
     assert used > 66
 
@@ -67,5 +70,5 @@ def list_memberships(timeline: Timeline) -> list[object]:
 def test_exported_logs_reproduce_memberships(tmp_path, name):
     run = run_file(name).timeline
     assert list_memberships(
-        build_log_timeline(build_history(read_logs(write_logs(run, tmp_path, EPOCH_S))))
+        build_log_timeline(LogEvents(build_history(read_logs(write_logs(run, tmp_path, EPOCH_S)))))
     ) == list_memberships(run)

@@ -77,6 +77,7 @@ class Domino:
         repeats_ns: The times of the later repetitions.
         causes: The earlier dominoes that led to this one.
         ends: The domino whose condition this one ends, such as a block, or None.
+        custom_type: The type of a domino that stands for a finding, and whose kind isn't in `DOMINO_TYPES`.
     """
 
     kind: str
@@ -89,11 +90,12 @@ class Domino:
     repeats_ns: list[int] = field(default_factory=list)
     causes: list[Domino] = field(default_factory=list, repr=False)
     ends: Domino | None = field(default=None, repr=False)
+    custom_type: DominoType | None = field(default=None, repr=False)
     _serial_number: int = field(default_factory=_serial_numbers.__next__, repr=False)
 
     @property
     def type(self) -> DominoType:
-        return DOMINO_TYPES[self.kind]
+        return self.custom_type or DOMINO_TYPES[self.kind]
 
     @property
     def last_ns(self) -> int:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from totemviz.analysis.history.chronicle import Chronicle, Handlers, Source
-from totemviz.analysis.history.dominoes import DOMINO_TYPES, Domino, Role
+from totemviz.analysis.history.dominoes import DOMINO_TYPES, Domino, DominoType, Role
 from totemviz.analysis.history.lanes import (
     BRIEF_NS,
     NODE_COMPONENTS,
@@ -58,6 +58,7 @@ class HostTracker:
             ev.NodePoweredOff: self._on_powered_off,
             ev.NodeFenced: self._on_fenced,
             ev.NodeBooted: self._on_booted,
+            ev.ProblemReported: self._on_problem_reported,
             ev.BootStalled: self._on_boot_stalled,
             ev.ProcessStarted: self._on_process_started,
             ev.ProcessKilled: self._on_process_killed,
@@ -98,10 +99,18 @@ class HostTracker:
             offset = f"{format_round_duration(abs(body.ahead_ns))} {'ahead' if body.ahead_ns > 0 else 'behind'}"
             action.detail = offset if body.ahead_ns else "corrected"
 
+    def _on_problem_reported(self, event: ev.Event, body: ev.ProblemReported) -> None:
+        domino = self._chronicle.chain.add(f"finding:{body.finding}", event, [event.node] if event.node else [])
+        subject = body.subject.replace("{", "{{").replace("}", "}}").replace("{{node}}", "{nodes}")
+        role, weight = (Role.WARNING, 4) if body.is_harmless else (Role.PROBLEM, 7)
+        domino.custom_type = DominoType(subject, "{detail}", role, weight, body.lane, body.summary)
+
     # Power
 
     def _on_powered_off(self, event: ev.Event, body: ev.NodePoweredOff) -> None:
-        if not self._chronicle.is_simulation:
+        cause = self._chronicle.chain.by_event.get(event.cause)
+        is_planned = cause is not None and cause.type.role is Role.WARNING
+        if not (self._chronicle.is_simulation or is_planned):
             self._chronicle.chain.add("powered_off", event, [event.node])
         self._go_offline(event, *(("powered off", "off") if self._chronicle.is_simulation else ("offline",)))
 
@@ -129,7 +138,8 @@ class HostTracker:
 
     def _on_booted(self, event: ev.Event, body: object) -> None:
         chronicle, node = self._chronicle, event.node
-        if find_action(chronicle, event) is None or not chronicle.is_simulation:
+        # A log also has routine boots, which are no step of an incident.
+        if node in chronicle.offline and find_action(chronicle, event) is None:
             chronicle.chain.add("booted", event, [node])
         chronicle.offline.discard(node)
         for component in NODE_COMPONENTS:

@@ -94,7 +94,11 @@ class NetworkTracker:
             kind, state = "node_stalled", make_state(Severity.FAULT, "stalled")
         else:
             kind, state = "node_silent", make_state(Severity.FAULT, "silent")
-        chronicle.chain.add(kind, event, body.nodes, causes=[])
+        cause = chronicle.chain.by_event.get(event.cause)  # The walk through earlier token visits would prove nothing.
+        if cause is not None and chronicle.offline.issuperset(body.nodes):
+            chronicle.chain.by_event[event.id] = cause  # It goes without saying that a node that is offline is silent.
+            return
+        chronicle.chain.add(kind, event, body.nodes, causes=[] if cause is None else [cause])
         for node in body.nodes:
             chronicle.set_state(node, Component.COROSYNC, event.time_ns, state)
 

@@ -38,7 +38,6 @@ class TokenTracker:
 
     def __init__(self, chronicle: Chronicle) -> None:
         self._chronicle = chronicle
-        self._is_log = chronicle.source is Source.LOG
         self._submitted: dict[int, int] = {}
         self._queued: dict[int, int] = {}
         self.handlers: Handlers = {
@@ -69,8 +68,8 @@ class TokenTracker:
             self._chronicle.chain.add("token_resent", event, causes=causes)
 
     def _on_retransmit_checked(self, event: ev.Event, body: totem.RetransmitChecked) -> None:
-        # A log shows only the requests.
-        if resent := body.requested if self._is_log else body.resent:
+        is_logged = not (self._chronicle.is_simulation or event.inferred)  # A log shows only the requests.
+        if resent := body.requested if is_logged else body.resent:
             self._chronicle.messages_resent.add(event.time_ns, len(resent))
             self._chronicle.chain.add("messages_resent", event)
 
@@ -133,6 +132,8 @@ class MembershipTracker:
             totem.StateEntered: self._on_state_entered,
             totem.MembershipInstalled: self._on_membership_installed,
             QuorumChanged: self._on_quorum_changed,
+            # An excerpt of a log can omit that a node rejoined before it failed again.
+            ev.NodeSilent: lambda event, body: self._departed.difference_update(body.nodes),
             ev.QdeviceVoted: self._on_qdevice_voted,
             ev.QnetdConnectionsChanged: self._on_qnetd_changed,
             ev.ProcessStarted: self._on_process_started,
@@ -181,8 +182,11 @@ class MembershipTracker:
         is_majority = 2 * len(body.members) > len(chronicle.names)
         # A minority reports that all the others have failed, but it is the minority that was removed.
         is_outcast = not is_majority and self._is_outnumbered(body)
-        removed = [node for node in (body.members if is_outcast else body.unannounced) if node not in self._departed]
-        if left := [node for node in body.left if node not in body.unannounced and node not in self._departed]:
+        # A node that resumes after a pause lists its peers as both failed and joined.
+        gone = [node for node in body.left if node not in body.members and node not in self._departed]
+        failed = [node for node in gone if node in body.unannounced]
+        removed = [node for node in body.members if node not in self._departed] if is_outcast else failed
+        if left := [node for node in gone if node not in failed]:
             chain.add("left", event, left)
             for node in left if chronicle.source is Source.CAPTURE else ():
                 stopped = make_state(Severity.OFFLINE, "stopped", inferred=True)

@@ -9,7 +9,9 @@
 - `command_output` parses the output of status commands, and `combine` adds it to the history.
 - `mixed_text` finds the logs, configuration, and command output in a forum post.
 - `guest_outages` finds the periods in which HA-managed guests were down (`outage_model`).
-- `to_timeline` converts a history to a timeline, and `from_capture` converts a capture to log entries.
+- `watchdog_resets` dates the resets of a node, and `cluster_facts` infers node IDs and timeouts.
+- `events` converts log entries to events, and `to_timeline` puts those into a timeline, with or without a capture.
+- `from_capture` converts a capture to log entries.
 """
 
 from totemviz.replay.logs.merge import MergedLogs, read_logs

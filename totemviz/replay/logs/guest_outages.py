@@ -15,12 +15,11 @@ import msgspec
 from totemviz.ha.node_status import FENCE_DELAY_S
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import BOOT_TEMPLATES, NO_TIME, LogEntry
-from totemviz.replay.logs.history import IMMINENT_RESET_TEMPLATES, MASTER_TAKEOVER_S, HostLog, LogHistory, parse_number
+from totemviz.replay.logs.history import MASTER_TAKEOVER_S, HostLog, LogHistory, parse_number
 from totemviz.replay.logs.outage_model import GuestOutage, OutageCause
+from totemviz.replay.logs.watchdog_resets import find_watchdog_resets
 from totemviz.units import SECOND
 
-WATCHDOG_RESET_DELAY_NS = 11 * SECOND
-"""Time from watchdog-mux's last message to the reset: 1 s until it exits, plus the device's 10 s."""
 LRM_INTERVAL_NS = 10 * SECOND
 """How often an LRM checks its guests, which is the longest time before it restarts a crashed guest."""
 _SAME_BOOT_WINDOW_NS = 300 * SECOND
@@ -256,12 +255,8 @@ def find_node_down_time(history: LogHistory, name: str, after_ns: int, before_ns
     missed_ns = find_last_contact_ns(history, name, after_ns, before_ns)
     if host is None:
         return _DownTime(missed_ns, False) if missed_ns != NO_TIME else None
-    if (
-        last := host.select(*IMMINENT_RESET_TEMPLATES).find_last_before(before_ns)
-    ) is not None and last.time_ns > after_ns:
-        return _DownTime(
-            last.time_ns + (0 if last.template in catalog.WATCHDOG_FIRES else WATCHDOG_RESET_DELAY_NS), True
-        )
+    if resets := [reset for reset in find_watchdog_resets(host) if after_ns < reset.entries[0].time_ns < before_ns]:
+        return _DownTime(resets[-1].time_ns, True)
     boot_ns = _find_last_boot_ns(host, after_ns, before_ns)
     last = host.entries.find_last_before(boot_ns if boot_ns != NO_TIME else before_ns)
     if missed_ns != NO_TIME and (last is None or last.time_ns < missed_ns + _STILL_LOGGING_THRESHOLD_NS):

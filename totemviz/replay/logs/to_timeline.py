@@ -1,129 +1,224 @@
-"""Conversion of logs to a timeline that the simulator's views can display.
+"""Conversion of the events in logs to a timeline, with or without a capture.
 
-Each log entry becomes a `Log` event. The events that it implies, such as a membership, a Totem state, quorum, or a
-pmxcfs mode, precede it and are marked as inferred. Logs can't show the token or individual messages, so the views
-display those as `?`. An entry without a timestamp gets the time of the previous entry.
+Logs can't show the token or individual messages, so the views display those as `?`.
 """
 
 from __future__ import annotations
 
 from array import array
-from collections.abc import Iterable, Iterator, Mapping
+from bisect import bisect_left
+from collections import defaultdict
+from collections.abc import Hashable, Iterable, Sequence
+from operator import attrgetter
 from pathlib import Path
 from statistics import median
 
-import msgspec
+from msgspec.structs import replace
 
-from totemviz.corosync.effects import DaemonExited, QuorumChanged, SyncCompleted
-from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
-from totemviz.pmxcfs.effects import DfsmModeChanged
-from totemviz.pmxcfs.modes import DfsmMode
-from totemviz.replay.logs import NO_TIME, TOKEN_DELAYED, LogEntry
-from totemviz.replay.logs.history import (
-    IMMINENT_RESET_TEMPLATES,
-    WATCHDOG_TIMEOUT_MS,
-    HostLog,
-    LogHistory,
-    find_candidate_ids,
-    parse_number,
-)
+from totemviz.corosync.effects import DaemonExited
+from totemviz.replay.logs import NO_TIME
+from totemviz.replay.logs.cluster_facts import assign_node_ids, infer_timeouts_ms
+from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
+from totemviz.replay.logs.events import DraftEvent, LogEvents, to_ring_id
+from totemviz.replay.logs.history import LogHistory
 from totemviz.replay.logs.merge import explain_missing_entries
 from totemviz.replay.logs.reader import LogError
-from totemviz.replay.logs.ring_changes import RingChange
-from totemviz.totem.config import TotemConfig
-from totemviz.totem.effects import Log, LogLevel, MembershipInstalled, RingId, StateEntered
+from totemviz.totem.effects import MembershipInstalled, RetransmitChecked, StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import CompressedTimeline, Timeline
-from totemviz.units import MS, SECOND
+from totemviz.units import SECOND
 
-NO_RING = RingId(0, 0)
+UNNAMED_NODE = "this node"
+"""The name of the node whose log has no host name."""
+
 _TIME_ZONE_STEP_NS, _CLOCK_TOLERANCE_NS = 900 * SECOND, 1_500_000_000
-_STATES: dict[str, str] = {line: line.split()[1] for line in catalog.STATE_ENTERED}
-_MODES = {mode.text: mode.name for mode in DfsmMode}
-_LEVELS = {"err": LogLevel.ERROR, "critical": LogLevel.CRITICAL, "warn": LogLevel.WARNING} | {
-    str(level): level for level in LogLevel
-}
+_MAX_DISTANCE_TO_CAPTURE_NS = 600 * SECOND
+"""Logs whose lines are all further from a capture than this belong to another incident."""
+_SAME_EVENT_NS = 3 * SECOND
+"""The time by which a log and a capture can disagree about the same event."""
 
 
-def build_log_timeline(history: LogHistory, timeouts_ms: Mapping[str, int] | None = None) -> Timeline:
+def build_log_timeline(events: LogEvents) -> Timeline:
     """Build one timeline from the logs of all nodes.
-
-    `timeouts_ms` holds the timeouts from the cluster's corosync.conf, if it is known.
 
     Raises:
         LogError: The logs contain no relevant lines.
     """
+    history, file_stats = events.history, events.history.logs.file_stats
     if not history.logs.entries:
-        file_stats = history.logs.file_stats
         raise LogError(f"{', '.join(stats.path for stats in file_stats)}: {explain_missing_entries(file_stats)}")
-    nodes = _assign_node_ids(history)
-    nodeids = set(nodes.values())
-    times = [entry.time_ns for entry in history.logs.entries if entry.time_ns != NO_TIME]
-    epoch_ns = times[0] if times else 0
-    effective = dict(timeouts_ms or TotemConfig.derive(len(nodeids)).timeouts_ms)
-    for entry in history.iter_entries(*catalog.TOKEN_LOST):
-        logged_timeouts = zip(("token", "consensus"), entry.values, strict=True)
-        effective |= {key: round(parse_number(value)) for key, value in logged_timeouts if parse_number(value)}
-    timeline = Timeline()
-    names = {number: name for name, number in nodes.items()}
+    names = {number: name or UNNAMED_NODE for name, number in events.node_ids.items()}
+    drafts = sorted(events.drafts, key=attrgetter("order"))
+    has_times = any(entry.time_ns != NO_TIME for entry in history.logs.entries)
     started = ev.RunStarted(
         world="recorded",
-        title=", ".join(Path(stats.path).name for stats in history.logs.file_stats),
-        nodes=tuple(ev.NodeInfo(number, names[number]) for number in sorted(nodeids)),
-        timeouts_ms=effective,
-        epoch_ns=epoch_ns,
+        title=", ".join(Path(stats.path).name for stats in file_stats),
+        nodes=tuple(ev.NodeInfo(number, names[number]) for number in sorted(names)),
+        timeouts_ms=infer_timeouts_ms(history, len(names)),
+        epoch_ns=drafts[0].time_ns if has_times else 0,
     )
-    timeline.append(0, ev.WORLD, ev.NO_CAUSE, started, inferred=timeouts_ms is None)
-    builder = _LogEventBuilder(history, nodes)
-    now_ns = 0
-    for entry in history.logs.entries:
-        if entry.time_ns != NO_TIME:
-            now_ns = max(now_ns, entry.time_ns - epoch_ns)
-        builder.append_entry(timeline, now_ns, entry)
-    return timeline
+    writer = _DraftWriter(Timeline(), drafts[0].time_ns)
+    writer.timeline.append(0, ev.WORLD, ev.NO_CAUSE, started, inferred=history.conf is None)
+    for draft in drafts:
+        writer.write(draft)
+    return writer.timeline
 
 
-def merge_capture_with_logs(capture: Timeline, history: LogHistory) -> Timeline:
-    """Return a capture's timeline with the log lines from the same period added.
+class _DraftWriter:
+    """Appends drafts to a timeline whose time 0 is `origin_ns` by the clock of the logs."""
 
-    Events that the lines imply are added too, unless the capture already shows them.
+    def __init__(self, timeline: Timeline, origin_ns: int) -> None:
+        self.timeline = timeline
+        self.event_ids: dict[DraftEvent | None, int] = {}
+        self._origin_ns = origin_ns
+
+    def write(self, draft: DraftEvent) -> None:
+        body, cause = _shift_times(draft.body, -self._origin_ns), self.event_ids.get(draft.cause, ev.NO_CAUSE)
+        time_ns = draft.time_ns - self._origin_ns
+        self.event_ids[draft] = self.timeline.append(time_ns, draft.node, cause, body, draft.inferred)
+
+
+def _shift_times(body: ev.Body, by_ns: int) -> ev.Body:
+    """Return a body in which the points in time have moved by `by_ns`."""
+    if not isinstance(body, ev.NodeSilent):
+        return body
+    heard_ns, since_ns, until_ns = (
+        time_ns if time_ns == ev.UNKNOWN else time_ns + by_ns
+        for time_ns in (body.heard_ns, body.since_ns, body.until_ns)
+    )
+    return replace(body, heard_ns=heard_ns, since_ns=since_ns, until_ns=until_ns)
+
+
+def merge_capture_with_logs(capture: Timeline, notable_events: Sequence[ev.Event], events: LogEvents) -> Timeline:
+    """Return a timeline that covers both a capture and the logs.
+
+    If both show an event, the timeline has the capture's version, which is more precise.
+
+    Args:
+        capture: The timeline of the capture.
+        notable_events: The events in the capture that the daemons would have logged.
+        events: The events in the logs.
 
     Raises:
-        LogError: No log line falls within the period of the capture.
+        LogError: The logs are from another time than the capture.
     """
     started = capture[0].body
     assert isinstance(started, ev.RunStarted)
-    nodes = _assign_node_ids(history)
-    builder = _LogEventBuilder(history, nodes)
-    names = {number: name for name, number in nodes.items()}
-    infos = tuple(msgspec.structs.replace(info, name=names.get(info.nodeid, info.name)) for info in started.nodes)
-    begin_ns = started.epoch_ns + estimate_log_offset_ns(capture, started.epoch_ns, history)
-    merged, new_ids = CompressedTimeline(), array("q")
-
-    def add_lines_until(until_ns: int) -> None:
-        while lines and lines[-1].time_ns - begin_ns <= until_ns:
-            entry = lines.pop()
-            builder.append_entry(merged, entry.time_ns - begin_ns, entry, has_capture=True)
-
-    logged = (entry for entry in history.logs.entries if entry.template != TOKEN_DELAYED)
-    lines = [entry for entry in logged if 0 <= entry.time_ns - begin_ns <= capture[-1].time_ns][::-1]
-    if not lines:
-        raise LogError("no line of these logs is from the minutes of the capture; give logs of the same time")
-    for event in capture:
-        if event.id:
-            add_lines_until(event.time_ns - 1)
-        body = msgspec.structs.replace(started, nodes=infos) if event.id == 0 else event.body
-        cause = new_ids[event.cause] if event.cause >= 0 else event.cause
+    begin_ns = started.epoch_ns + estimate_log_offset_ns(notable_events, started.epoch_ns, events.history)
+    end_ns = begin_ns + capture[-1].time_ns
+    _check_same_period(events.history, begin_ns, end_ns)
+    twins = _match_captured_events(notable_events, events.drafts, begin_ns)
+    pending = _select_uncaptured_drafts(events.drafts, twins, begin_ns, end_ns)[::-1]
+    lead_ns = max(0, begin_ns - pending[-1].time_ns) if pending else 0
+    writer = _DraftWriter(CompressedTimeline(), begin_ns - lead_ns)
+    merged, new_ids = writer.timeline, array("q", [0])
+    first = replace(started, nodes=_merge_nodes(started, events), epoch_ns=started.epoch_ns - lead_ns)
+    merged.append(0, ev.WORLD, ev.NO_CAUSE, first, capture[0].inferred)
+    drafts_by_id: defaultdict[int, list[DraftEvent]] = defaultdict(list)
+    for draft, event in twins.items():
+        drafts_by_id[event.id].append(draft)
+    capturing_nodes, failures = set[int](), dict[int, DraftEvent]()
+    for event in capture.iter_range(1, len(capture)):
+        while pending and pending[-1].time_ns < begin_ns + event.time_ns:
+            draft = pending.pop()
+            if not (isinstance(draft.body, RetransmitChecked) and draft.node in capturing_nodes):
+                writer.write(draft)
+            if isinstance(draft.body, ev.NodeFenced | ev.NodePoweredOff | DaemonExited):
+                failures[draft.node] = draft
+        body, cause = _shift_times(event.body, lead_ns), new_ids[event.cause] if event.cause >= 0 else event.cause
+        drafts = drafts_by_id.get(event.id, [])
         if isinstance(body, ev.DatagramReceived):
-            body = msgspec.structs.replace(body, sent=cause)
-        new_ids.append(merged.append(event.time_ns, event.node, cause, body, event.inferred))
-    add_lines_until(capture[-1].time_ns)
+            body = replace(body, sent=cause)
+            capturing_nodes.add(event.node)
+        elif isinstance(body, ev.NodeSilent):  # Only the logs can show why a node fell silent.
+            failure = failures.pop(event.node, None)
+            is_recent = failure is not None and begin_ns + event.time_ns - failure.time_ns < _SAME_EVENT_NS
+            reason = failure if is_recent else next((draft.cause for draft in drafts), None)
+            cause = writer.event_ids.get(reason, cause)
+        new_ids.append(merged.append(event.time_ns + lead_ns, event.node, cause, body, event.inferred))
+        for draft in drafts:
+            writer.event_ids[draft] = new_ids[-1]
+    if pending:
+        merged.append(merged[-1].time_ns, ev.WORLD, ev.NO_CAUSE, ev.CaptureGap(ev.UNKNOWN))
+    for draft in reversed(pending):
+        writer.write(draft)
     return merged
 
 
-_CAPTURED_TYPES = (MembershipInstalled, StateEntered)
-"""The event types that a capture shows more accurately than a log."""
+def _select_uncaptured_drafts(
+    drafts: Iterable[DraftEvent], twins: dict[DraftEvent, ev.Event], begin_ns: int, end_ns: int
+) -> list[DraftEvent]:
+    """Return the drafts that add something to a capture, in time order.
+
+    A log with timestamps in whole seconds dates its lines too early. The lines that follow a captured event are
+    therefore moved behind it.
+    """
+    selected, earliest_ns = [], dict[int, int]()
+    for draft in sorted(drafts, key=attrgetter("order")):
+        is_passing_state = isinstance(draft.body, StateEntered) and _get_identity(draft.node, draft.body) is None
+        if draft in twins:
+            if (captured_ns := begin_ns + twins[draft].time_ns) - draft.time_ns < SECOND:
+                earliest_ns[draft.node] = max(captured_ns, earliest_ns.get(draft.node, 0))
+        elif not (is_passing_state and begin_ns <= draft.time_ns <= end_ns):
+            draft.time_ns = max(draft.time_ns, earliest_ns.get(draft.node, draft.time_ns))
+            selected.append(draft)
+    return sorted(selected, key=attrgetter("order"))
+
+
+def _check_same_period(history: LogHistory, begin_ns: int, end_ns: int) -> None:
+    """Raise `LogError` if all log lines are long before or long after a capture."""
+    times_ns = [entry.time_ns for entry in history.logs.entries if entry.channel != CAPTURE_CHANNEL]
+    times_ns += [time_ns for stats in history.logs.file_stats for time_ns in (stats.first_ns, stats.last_ns)]
+    times_ns = [time_ns for time_ns in times_ns if time_ns != NO_TIME]
+    if not times_ns or max(min(times_ns) - end_ns, begin_ns - max(times_ns)) > _MAX_DISTANCE_TO_CAPTURE_NS:
+        raise LogError("The logs and the capture are from different times. Use logs that cover the capture.")
+
+
+def _merge_nodes(started: ev.RunStarted, events: LogEvents) -> tuple[ev.NodeInfo, ...]:
+    """Return the nodes of the capture and of the logs, with the names that the logs give them."""
+    nodes = {info.nodeid: info for info in started.nodes}
+    for name, nodeid in events.node_ids.items():
+        info = nodes.get(nodeid, ev.NodeInfo(nodeid, UNNAMED_NODE))
+        nodes[nodeid] = replace(info, name=name or info.name)
+    return tuple(nodes[nodeid] for nodeid in sorted(nodes))
+
+
+def _get_identity(node: int, body: ev.Body) -> Hashable | None:
+    """Return a key that is the same for a log's and a capture's version of an event, or None if there is none."""
+    match body:
+        case MembershipInstalled() | StateEntered(state="OPERATIONAL"):
+            return type(body), node, body.ring_id
+        case StateEntered(reason=GatherReason.TOKEN_LOST_OPERATIONAL):
+            return StateEntered, node
+        case ev.NodeSilent():
+            return ev.NodeSilent, body.nodes
+        case ev.HostLinkChanged():
+            return ev.HostLinkChanged, node, body.host, body.link, body.change
+        case ev.ProcessStarted() | ev.ProcessBlocked():
+            return type(body), node, getattr(body, "process", "")
+    return None
+
+
+def _match_captured_events(
+    notable_events: Sequence[ev.Event], drafts: Iterable[DraftEvent], begin_ns: int
+) -> dict[DraftEvent, ev.Event]:
+    """Return the capture's version of each draft that the capture shows too."""
+    captured: defaultdict[Hashable, list[ev.Event]] = defaultdict(list)
+    for event in notable_events:
+        captured[_get_identity(event.node, event.body)].append(event)
+        if isinstance(event.body, MembershipInstalled):  # The node becomes operational at the same moment.
+            captured[StateEntered, event.node, event.body.ring_id].append(event)
+    captured.pop(None, None)
+    twins = {}
+    for draft in drafts:
+        if candidates := captured.get(_get_identity(draft.node, draft.body)):
+            time_ns = draft.time_ns - begin_ns
+            index = bisect_left(candidates, time_ns, key=attrgetter("time_ns"))
+            nearest = min(candidates[max(0, index - 1) : index + 1], key=lambda event: abs(event.time_ns - time_ns))
+            if abs(nearest.time_ns - time_ns) <= _SAME_EVENT_NS:
+                twins[draft] = nearest
+    return twins
 
 
 def estimate_log_offset_ns(capture_events: Iterable[ev.Event], epoch_ns: int, history: LogHistory) -> int:
@@ -136,7 +231,7 @@ def estimate_log_offset_ns(capture_events: Iterable[ev.Event], epoch_ns: int, hi
         for event in capture_events
         if isinstance(event.body, MembershipInstalled)
     }
-    nodes = _assign_node_ids(history)
+    nodes = assign_node_ids(history)
     differences_ns = [
         ring.time_ns - epoch_ns - time_ns
         for host in history.hosts
@@ -183,124 +278,3 @@ def find_first_anomaly(events: Iterable[ev.Event]) -> tuple[int, bool]:
         elif isinstance(body, ev.CaptureGap) or (isinstance(body, ev.HostLinkChanged) and body.change == "down"):
             changed = changed or event.id
     return 0 if is_log else changed, False
-
-
-def _assign_node_ids(history: LogHistory) -> dict[str, int]:
-    """Return an ID for each node name, using an unused ID if the real one is unknown.
-
-    Nodes whose names are unknown are called `node ID`.
-    """
-    ids = {node for host in history.hosts for node in (*history.get_peer_ids(host), host.local_id) if node.isdecimal()}
-    numbers = {
-        history.names.get(node, f"node {node}"): int(node) for node in ids | set(history.names) if node.isdecimal()
-    }
-    spare = max(numbers.values(), default=0)
-    for host in history.hosts:
-        if host.name in numbers:
-            continue
-        digits = host.name[len(host.name.rstrip("0123456789")) :]
-        free = [node for node in find_candidate_ids(host) if f"node {node}" in numbers]
-        if free:  # The host has one of these IDs. pve2 is usually node 2, and no diagnosis depends on this guess.
-            numbers[host.name] = numbers.pop(f"node {min(free, key=lambda node: (node != digits, int(node)))}")
-        else:
-            spare += 1
-            numbers[host.name] = spare
-    return numbers
-
-
-class _LogEventBuilder:
-    """A converter from log entries to the events that they imply."""
-
-    def __init__(self, history: LogHistory, nodes: dict[str, int]) -> None:
-        self._history = history
-        self._nodes = nodes
-        self._hosts = {host.name: host for host in history.hosts}
-        self._pids: dict[tuple[str, str], int] = {}
-        self._ring_ids: dict[str, RingId] = {}
-        self._members: dict[str, tuple[int, ...]] = {}
-
-    def append_entry(self, timeline: Timeline, time_ns: int, entry: LogEntry, *, has_capture: bool = False) -> None:
-        """Append the events that an entry implies, followed by the entry itself.
-
-        If `has_capture` is true, omit the events that the capture already shows.
-        """
-        node, cause = self._nodes[entry.node], ev.NO_CAUSE
-        for body in self._infer_events(entry):
-            if not has_capture or not (isinstance(body, _CAPTURED_TYPES) or getattr(body, "process", "") == COROSYNC):
-                cause = timeline.append(time_ns, node, cause, body, inferred=True)
-        level = _LEVELS.get(entry.level, LogLevel.NOTICE)
-        timeline.append(time_ns, node, cause, Log(level, entry.tag or entry.process, entry.text))
-
-    def _infer_events(self, entry: LogEntry) -> Iterator[ev.Body]:
-        """Yield the event bodies that a log entry implies."""
-        key = entry.node, entry.process
-        started = entry.template in catalog.COROSYNC_STARTS
-        if entry.process in (COROSYNC, PMXCFS) and (started or entry.pid):
-            # A process that appears for the first time didn't necessarily just start.
-            before = self._pids.get(key, entry.pid)
-            if started or before != entry.pid:
-                yield ev.ProcessStarted(entry.process, entry.pid)
-            self._pids[key] = entry.pid
-        if entry.process == COROSYNC:
-            yield from self._infer_corosync_events(entry, self._hosts[entry.node])
-        elif entry.process == PMXCFS:
-            if (mode := _MODES.get(entry.template)) is not None and entry.tag in ("dcdb", "status"):
-                yield DfsmModeChanged(entry.tag, mode)
-        elif entry.template in IMMINENT_RESET_TEMPLATES:
-            yield ev.WatchdogExpired(WATCHDOG_TIMEOUT_MS // 1000)
-        elif entry.template in catalog.HA_STATUS and entry.process == "pve-ha-lrm":
-            yield ev.LrmStateChanged(*entry.values)
-
-    def _infer_corosync_events(self, entry: LogEntry, host: HostLog) -> Iterator[ev.Body]:
-        template, ring_id = entry.template, self._ring_ids.get(host.name, NO_RING)
-        ring = host.get_ring_change(entry)
-        if template in catalog.NEW_RING and ring is not None:
-            yield from self._infer_membership_events(host, ring)
-        elif template in (*catalog.TOKEN_LOST, *catalog.TOKEN_LOST_BEFORE_31):
-            lost = GatherReason.TOKEN_LOST_OPERATIONAL
-            yield StateEntered("GATHER", lost.value, lost.text, ring_id, (), ())
-        elif template in catalog.GATHER and entry.values[0].isdecimal():
-            yield StateEntered("GATHER", int(entry.values[0]), entry.values[1], ring_id, (), ())
-        elif template in _STATES:
-            yield StateEntered(_STATES[template], ev.UNKNOWN, "", ring_id, (), ())
-        elif template in (*catalog.QUORATE, *catalog.NOT_QUORATE):
-            members = self._members.get(host.name, ())
-            yield QuorumChanged(template in catalog.QUORATE, ev.UNKNOWN, ev.UNKNOWN, ev.UNKNOWN, ring_id, members)
-        elif template in catalog.SYNC_COMPLETED:
-            yield SyncCompleted(ring_id)
-        elif template in catalog.EXITS_NORMALLY:
-            yield DaemonExited("stopped")
-        elif template in catalog.NOT_SCHEDULED:
-            yield ev.ProcessResumed((COROSYNC,), round(parse_number(entry.values[-2]) * MS), ev.UNKNOWN)
-        elif template in catalog.NO_ACTIVE_LINKS or template in catalog.LINK_UP:
-            peer = self._resolve_node_id(entry.values[0])
-            yield ev.LinkChanged(self._nodes[host.name], peer, template in catalog.NO_ACTIVE_LINKS, 0.0, 0)
-
-    def _infer_membership_events(self, host: HostLog, ring: RingChange) -> Iterator[ev.Body]:
-        """Yield the events of a new membership. If no line lists the members, derive them from the last one."""
-        ring_id = to_ring_id(ring)
-        before = self._members.get(host.name, (self._nodes[host.name],))
-        members = tuple(sorted(map(self._resolve_node_id, ring.members or ())))
-        if ring.members is None:
-            gone = set(map(self._resolve_node_id, ring.gone))
-            members = tuple(sorted((set(before) - gone) | set(map(self._resolve_node_id, ring.joined))))
-        self._ring_ids[host.name], self._members[host.name] = ring_id, members
-        yield MembershipInstalled(
-            ring_id,
-            members,
-            tuple(sorted(map(self._resolve_node_id, ring.joined))),
-            tuple(sorted(map(self._resolve_node_id, ring.left))),
-            tuple(sorted(map(self._resolve_node_id, ring.unannounced or ()))),
-        )
-        yield StateEntered("OPERATIONAL", ev.UNKNOWN, "", ring_id, members, ())
-
-    def _resolve_node_id(self, node: str) -> int:
-        return int(node) if node.isdecimal() else self._nodes.get(self._history.names.get(node, node), ev.UNKNOWN)
-
-
-def to_ring_id(ring: RingChange) -> RingId:
-    """Return the `RingId` of a membership change.
-
-    The representative is 0 for corosync 2, which logs an address instead of a node ID.
-    """
-    return RingId(int(ring.representative) if ring.representative.isdecimal() else 0, ring.seq)

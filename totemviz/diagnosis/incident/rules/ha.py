@@ -80,7 +80,7 @@ def _find_reset_after_warning(host: HostLog) -> list[LogEntry]:
     return []
 
 
-def _was_shutdown_planned(history: LogHistory, node: str, time_ns: int) -> bool:
+def was_shutdown_planned(history: LogHistory, node: str, time_ns: int) -> bool:
     """Return whether a node was shut down on purpose in the 10 minutes before the given time."""
     host = history.find_host(node)
     if host is not None and host.is_stopping(time_ns, 600, 0):
@@ -100,7 +100,7 @@ def detect_fenced_node(history: LogHistory) -> Iterator[Finding]:
     for node, lines in by_node.items():
         lines.sort(key=lambda entry: entry.time_ns)
         first = lines[0]
-        if _was_shutdown_planned(history, node, first.time_ns):
+        if was_shutdown_planned(history, node, first.time_ns):
             continue
         since_ns = find_last_contact_ns(history, node, NO_TIME, first.time_ns)
         silent_ms = (first.time_ns - since_ns) / 1e6 if since_ns != NO_TIME else 0.0

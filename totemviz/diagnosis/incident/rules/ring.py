@@ -8,6 +8,7 @@ from itertools import pairwise
 from totemviz.diagnosis.incident.finding import Finding, FindingValue, make_finding, rule
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, TOKEN_DELAYED, LogEntry
+from totemviz.replay.logs.cluster_facts import PAUSE_THRESHOLD_FRACTION, TOKEN_WARNING_FRACTION
 from totemviz.replay.logs.history import HostLog, LogHistory, TimeBeforeEntry, parse_number
 from totemviz.replay.logs.ring_changes import SEQ_STEP, RingChange
 from totemviz.replay.logs.time_index import TimeIndex
@@ -18,8 +19,6 @@ PAUSE_MESSAGES = (*catalog.NOT_SCHEDULED, *catalog.PAUSED)
 """Messages in which corosync reports that it wasn't scheduled."""
 RESUME_MARGIN_NS = 100_000_000
 """A ring that precedes a pause message by more than this wasn't formed when corosync resumed."""
-TOKEN_WARNING_FRACTION = 0.75
-"""The fraction of the token timeout after which corosync warns about a late token (`token_warning`)."""
 WARNING_TO_RING_FACTOR = 2.2 / TOKEN_WARNING_FRACTION
 """The time from the last token to a new ring (2.2 token timeouts), as a multiple of the warning time."""
 MIN_REPEATS, MAX_REPEAT_GAP_NS = 3, 60 * SECOND
@@ -113,10 +112,10 @@ def detect_scheduling_pause(history: LogHistory) -> Iterator[Finding]:
             yield make_finding(
                 [host.name],
                 [entry],
-                _classify_pause(pause_ms, threshold_ms / 0.8),
+                _classify_pause(pause_ms, threshold_ms / PAUSE_THRESHOLD_FRACTION),
                 earlier_ms=pause_ms,
                 pause=pause_ms,
-                token_ms=round(threshold_ms / 0.8),
+                token_ms=round(threshold_ms / PAUSE_THRESHOLD_FRACTION),
                 since=TimeBeforeEntry(entry, pause_ms) if entry.time_ns != NO_TIME else None,
                 until=entry,
             )

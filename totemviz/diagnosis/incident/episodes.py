@@ -1,0 +1,220 @@
+"""Episodes, the form in which findings appear in a timeline, and the links from causes to effects.
+
+An *episode* is a short chain of events, such as a node that goes silent and is then removed from the membership. The
+first event of an episode gets a cause only if the type of its finding lists the kind of an earlier episode in
+`caused_by`. The report uses the same relation, so the picture agrees with the report. A finding that has no event of
+its own becomes a `ProblemReported`, whose text is in `episodes.toml`.
+"""
+
+from __future__ import annotations
+
+import tomllib
+from bisect import bisect_left, insort
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from itertools import pairwise
+from operator import attrgetter
+from pathlib import Path
+
+import msgspec
+
+from totemviz.corosync.effects import QuorumChanged
+from totemviz.diagnosis.incident.correlate import Diagnosis
+from totemviz.diagnosis.incident.finding import FINDING_TYPES, Finding, FindingCategory
+from totemviz.replay.logs import NO_TIME, LogEntry
+from totemviz.replay.logs.events import DraftEvent, LogEvents
+from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
+from totemviz.totem.states import GatherReason
+from totemviz.trace import events as ev
+from totemviz.units import MS, SECOND
+
+SAME_ONSET_NS = 30 * SECOND
+"""Findings about the same nodes that begin within this time describe the same failure."""
+DETECTION_NS = 5 * SECOND
+"""The time that the kernel can need to notice that a NIC has failed."""
+
+BY_ORDER = attrgetter("order")
+
+
+class EpisodeType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """How one kind of finding appears in a timeline. See `episodes.toml` for the keys."""
+
+    subject: str = "{node}"
+    summary: str = ""
+    lane: str = ""
+    affects_peers: bool = False
+    max_delay_s: int = 150
+
+
+EPISODE_TYPES = defaultdict(
+    EpisodeType,
+    msgspec.convert(
+        tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8")), dict[str, EpisodeType]
+    ),
+)
+
+
+class Episodes:
+    """The events of a cluster's logs, and the episodes that have been added to them."""
+
+    def __init__(self, diagnosis: Diagnosis) -> None:
+        self.diagnosis, self.history = diagnosis, diagnosis.history
+        self.events = LogEvents(diagnosis.history)
+        self.by_kind: defaultdict[str, list[DraftEvent]] = defaultdict(list)
+        """The events that can be a cause, in time order, by the kind of their finding."""
+        self._first_events: list[tuple[str, DraftEvent]] = []
+        self.onsets: defaultdict[int, list[DraftEvent]] = defaultdict(list)
+        """For each node, the events with which it stopped taking part in the cluster, in time order."""
+        stated = sorted((draft for draft in self.events.drafts if not isinstance(draft.body, Log)), key=BY_ORDER)
+        self._memberships = [draft for draft in stated if isinstance(draft.body, MembershipInstalled)]
+        self._links = [draft for draft in stated if isinstance(draft.body, ev.HostLinkChanged)]
+        self._timeouts = [draft for draft in stated if _is_token_timeout(draft.body)]
+
+    def add_episode(self, kind: str, steps: Iterable[DraftEvent | None]) -> None:
+        """Register events of which each led to the next. Steps that are None are left out."""
+        drafts = [step for step in steps if step is not None]
+        for cause, effect in pairwise(drafts):
+            if cause.order <= effect.order:
+                effect.cause = effect.cause or cause
+        self._first_events += [(kind, draft) for draft in drafts[:1]]
+        for draft in drafts:
+            if draft not in select_between(self.by_kind[kind], draft.time_ns, draft.time_ns):
+                insort(self.by_kind[kind], draft, key=BY_ORDER)
+
+    def link_causes(self) -> None:
+        """Give the first event of each episode its cause. Call this after all episodes have been added."""
+        for kind, first in self._first_events:
+            first.cause = first.cause or self._find_cause(kind, first)
+
+    def _find_cause(self, kind: str, effect: DraftEvent) -> DraftEvent | None:
+        """Return the latest event that can explain the first event of an episode, preferring one on the same node."""
+        finding_type, nodes = FINDING_TYPES[kind], _get_nodes(effect)
+        since_ns = effect.time_ns - (EPISODE_TYPES[kind].max_delay_s + finding_type.extra_delay_s) * SECOND
+        if _is_token_timeout(effect.body) or isinstance(effect.body, ev.NodeSilent):
+            # A new membership shows that any earlier failure was over.
+            earlier = select_between(self._memberships, since_ns, effect.time_ns - SECOND)
+            since_ns = earlier[-1].time_ns if earlier else since_ns
+        candidates = []
+        for cause_kind in finding_type.caused_by:
+            cause_type, drafts = FINDING_TYPES[cause_kind], self.by_kind[cause_kind]
+            is_lasting = cause_type.category is FindingCategory.CAUSE and not cause_type.is_harmless_alone
+            for cause in select_between(drafts, NO_TIME if is_lasting else since_ns, effect.time_ns):
+                is_same_node = not nodes.isdisjoint(_get_nodes(cause))
+                is_nearby_peer = EPISODE_TYPES[cause_kind].affects_peers and cause.time_ns >= since_ns
+                if cause.order < effect.order and (is_same_node or is_nearby_peer) and _can_cause(cause, effect):
+                    candidates.append((is_same_node, cause.order, cause))
+        return max(candidates, key=lambda candidate: candidate[:2])[2] if candidates else None
+
+    def find_node_ids(self, finding: Finding) -> tuple[int, ...]:
+        """Return the IDs of a finding's nodes. In a log without host names, that is the node that wrote it."""
+        names = finding.nodes or [entry.node for entry in finding.evidence[:1] if not entry.node]
+        return tuple(sorted({*map(self.events.find_node_id, names)} - {ev.UNKNOWN}))
+
+    def note_onset(self, draft: DraftEvent) -> DraftEvent:
+        """Register an event with which its nodes stopped taking part in the cluster, and return it."""
+        for node in _get_nodes(draft):
+            insort(self.onsets[node], draft, key=BY_ORDER)
+        return draft
+
+    def find_onset(self, node: int, since_ns: int, until_ns: int) -> DraftEvent | None:
+        """Return the last event in a period with which a node dropped out, unless the node rejoined afterward."""
+        onsets = select_between(self.onsets[node], since_ns, until_ns)
+        if not onsets:
+            return None
+        later = select_between(self._memberships, onsets[-1].time_ns + 1, until_ns - 1)
+        return None if any(node in get_membership(draft).joined for draft in later) else onsets[-1]
+
+    def add_silence(self, finding: Finding, nodes: tuple[int, ...], kind: ev.SilenceKind) -> DraftEvent:
+        """Add the moment at which some nodes fell silent, which is before the line that reports it."""
+        logged_ns, position = self.events.locate(finding.first_entry)
+        since_ns, until_ns = logged_ns - round(finding.earlier_ms * MS), ev.UNKNOWN
+        if not finding.earlier_ms and (symptom := self._find_first_symptom(nodes, logged_ns)) is not None:
+            since_ns, position = symptom.order
+        # The estimate can be slightly earlier than the line with the cause, because a driver needs time to notice.
+        for cause_kind in FINDING_TYPES[finding.kind].caused_by:
+            for cause in select_between(self.by_kind[cause_kind], since_ns, min(logged_ns, since_ns + DETECTION_NS)):
+                if cause.node in nodes:
+                    since_ns, position = cause.time_ns, cause.position + 0.75
+                    break
+        if kind == "stood still" and finding.earlier_ms:
+            until_ns = logged_ns
+        elif (rejoin := self._find_rejoin(nodes, logged_ns + 1)) is not None:
+            until_ns = rejoin.time_ns
+        body = ev.NodeSilent(nodes, kind, ev.UNKNOWN, since_ns, until_ns)
+        node = nodes[0] if len(nodes) == 1 else ev.WORLD
+        return self.note_onset(self.events.add_at(since_ns, position - 0.5, node, body))
+
+    def _find_first_symptom(self, nodes: Sequence[int], membership_ns: int) -> DraftEvent | None:
+        """Return the first failed link or token timeout that led to the removal of some nodes, or None."""
+        symptoms = [self.find_token_timeout(membership_ns)]
+        failed_links: dict[tuple[int, int], DraftEvent] = {}
+        for draft in select_between(self._links, membership_ns - SAME_ONSET_NS, membership_ns):
+            assert isinstance(draft.body, ev.HostLinkChanged)
+            if draft.body.change == "up":
+                failed_links.pop((draft.node, draft.body.host), None)
+            elif draft.node in nodes or draft.body.host in nodes:
+                failed_links[draft.node, draft.body.host] = draft
+        return min(filter(None, (*symptoms, *failed_links.values())), key=BY_ORDER, default=None)
+
+    def _find_rejoin(self, nodes: Sequence[int], since_ns: int) -> DraftEvent | None:
+        """Return the first membership since a time that unites any of the nodes with other nodes."""
+        for index in range(bisect_left(self._memberships, (since_ns, -1), key=BY_ORDER), len(self._memberships)):
+            body = get_membership(self._memberships[index])
+            if body.joined and {*body.members} & {*nodes} and {*body.members} - {*nodes}:
+                return self._memberships[index]
+        return None
+
+    def find_token_timeout(self, membership_ns: int) -> DraftEvent | None:
+        """Return the first token timeout, on any node, that led to the membership of the given time."""
+        earlier = select_between(self._memberships, membership_ns - 120 * SECOND, membership_ns - SECOND - 1)
+        since_ns = earlier[-1].time_ns + 1 if earlier else membership_ns - 120 * SECOND
+        return next(iter(select_between(self._timeouts, since_ns, membership_ns)), None)
+
+    # Findings without events of their own
+
+    def create_cards(self, finding: Finding, entry: LogEntry | None = None) -> list[DraftEvent]:
+        """Add a `ProblemReported` for each node of a finding, at `entry` or else at the finding's first line."""
+        card, finding_type = EPISODE_TYPES[finding.kind], FINDING_TYPES[finding.kind]
+        if not card.summary:
+            return []
+        is_harmless = finding_type.category is FindingCategory.HARMLESS or finding_type.is_planned_absence
+        body = ev.ProblemReported(finding.kind, card.subject, card.summary, card.lane, is_harmless)
+        entry = entry or finding.first_entry
+        nodes = self.find_node_ids(finding) or (ev.WORLD,)
+        return [self.events.add(entry, node, body, inferred=entry is None) for node in nodes]
+
+    def add_card(self, finding: Finding) -> None:
+        """Add a finding as an episode that consists only of its card, unless another finding supersedes it."""
+        if self.diagnosis.find_superseding(finding) is None:
+            for card in self.create_cards(finding):
+                self.add_episode(finding.kind, [card])
+
+
+def select_between(drafts: list[DraftEvent], since_ns: int, until_ns: int) -> list[DraftEvent]:
+    """Return the drafts from `since_ns` up to and including `until_ns`, from a list that is in time order."""
+    get_time = attrgetter("time_ns")
+    return drafts[bisect_left(drafts, since_ns, key=get_time) : bisect_left(drafts, until_ns + 1, key=get_time)]
+
+
+def _get_nodes(draft: DraftEvent) -> set[int]:
+    return set(draft.body.nodes) if isinstance(draft.body, ev.NodeSilent) else {draft.node}
+
+
+def get_membership(draft: DraftEvent) -> MembershipInstalled:
+    """Return the body of a draft that is known to be a membership."""
+    assert isinstance(draft.body, MembershipInstalled)
+    return draft.body
+
+
+def _is_token_timeout(body: ev.Body) -> bool:
+    return isinstance(body, StateEntered) and body.reason == GatherReason.TOKEN_LOST_OPERATIONAL
+
+
+def _can_cause(cause: DraftEvent, effect: DraftEvent) -> bool:
+    """Return whether an event of a related finding can be the cause, given what the two events are."""
+    if isinstance(effect.body, ev.WatchdogExpired) and not effect.body.silent_s:
+        return False  # An HA daemon died, which has nothing to do with the cluster.
+    if _is_token_timeout(effect.body) or isinstance(effect.body, ev.NodeSilent):
+        # These events are effects of a failure, even if they belong to the episode of its finding.
+        return not isinstance(cause.body, MembershipInstalled | StateEntered | QuorumChanged)
+    return True

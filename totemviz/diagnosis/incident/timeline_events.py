@@ -1,0 +1,319 @@
+"""The events that follow from the findings of a diagnosis, which complete the timeline of a recording."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from functools import partial
+
+from msgspec.structs import replace
+
+from totemviz.corosync.effects import DaemonExited, QuorumChanged
+from totemviz.diagnosis.incident.correlate import SAME_INCIDENT_S, Diagnosis
+from totemviz.diagnosis.incident.episodes import BY_ORDER, SAME_ONSET_NS, Episodes, get_membership, select_between
+from totemviz.diagnosis.incident.finding import Finding
+from totemviz.diagnosis.incident.rules.ha import was_shutdown_planned
+from totemviz.diagnosis.incident.rules.membership import find_unclean_leavers
+from totemviz.logcatalog.matcher import catalog
+from totemviz.pmxcfs.effects import LockExpired
+from totemviz.replay.logs import NO_TIME, TOKEN_DELAYED, LogEntry
+from totemviz.replay.logs.events import DraftEvent, LogEvents
+from totemviz.replay.logs.guest_outages import find_guest_outages, find_last_contact_ns
+from totemviz.replay.logs.history import HostLog
+from totemviz.replay.logs.outage_model import OutageCause
+from totemviz.replay.logs.watchdog_resets import find_watchdog_resets
+from totemviz.totem.effects import MembershipInstalled, StateEntered
+from totemviz.trace import events as ev
+from totemviz.units import MS, SECOND
+
+WATCHDOG_EPISODE_NS = 90 * SECOND
+"""The longest time from a lost HA lock to the reset."""
+
+_INTERFACE_NAME = re.compile(
+    r"port \d+\((\S+)\)|WATCHDOG: (\S+) |\(slave (\S+)\)"
+    r"|([a-z][\w.-]*):? (?:NIC |Link |Det|TX|now|car)"
+)
+"""The name of the interface in a kernel message from a bridge, the network core, a bond, or a driver."""
+
+
+def derive_events(diagnosis: Diagnosis) -> LogEvents:
+    """Return the events that the logs state and that the findings imply, with their causes."""
+    episodes = Episodes(diagnosis)
+    for host in diagnosis.history.hosts:
+        _add_watchdog_episodes(episodes, host)
+        _mark_unclean_leavers(episodes, host)
+    # A finding comes before those that it can explain or supersede, because those reuse its first event.
+    handlers: dict[str, Callable[[Episodes, Finding], None]] = {
+        "nic_down": _add_nic_failures,
+        "disk_fault": _add_disk_fault,
+        "node_left_in_order": _add_shutdown,
+        "corosync_gave_up": _add_corosync_exit,
+        "power_lost": _add_power_failure,
+        "node_crashed": _add_crash,
+        "process_not_scheduled": _add_pause,
+        "split": _add_removal,
+        "node_vanished": _add_removal,
+        "node_fenced": _add_lock_takeover,
+        "node_unreachable": _add_unreachable_node,
+        "token_lost": partial(_add_stated, body_type=StateEntered),
+        "quorum_lost": partial(_add_stated, body_type=QuorumChanged),
+    }
+    ranks = {kind: rank for rank, kind in enumerate(handlers)}
+    findings = [finding for finding in diagnosis.events if not finding.is_current]
+    for finding in sorted(findings, key=lambda finding: (ranks.get(finding.kind, len(ranks)), finding.began_ns)):
+        handlers.get(finding.kind, Episodes.add_card)(episodes, finding)
+    episodes.link_causes()
+    _add_guest_outages(episodes)
+    _add_missing_recoveries(episodes)
+    return episodes.events
+
+
+def _add_stated(episodes: Episodes, finding: Finding, body_type: type[ev.Body]) -> None:
+    drafts = episodes.events.find_stated(finding.evidence, body_type)
+    for draft in drafts:
+        episodes.add_episode(finding.kind, [draft])
+    if not drafts:
+        episodes.add_card(finding)
+
+
+# Hosts
+
+
+def _add_nic_failures(episodes: Episodes, finding: Finding) -> None:
+    host = episodes.history.find_host(finding.evidence[0].node)
+    assert host is not None
+    node, failed = episodes.events.node_ids[host.name], set[str]()
+    ups = host.iter_entries(*catalog.NIC_UP, *catalog.NIC_SLOW)
+    for entry in sorted((*finding.evidence, *ups), key=episodes.events.locate):
+        match = _INTERFACE_NAME.search(entry.text)
+        interface = match[match.lastindex or 0] if match is not None else "?"
+        if entry.template in (*catalog.NIC_UP, *catalog.NIC_SLOW):
+            # A bond works again as soon as one of its NICs does.
+            for name in sorted(name for name in failed if name in (interface, "?") or name.startswith("bond")):
+                episodes.events.add(entry, node, ev.NicChanged(name, "up"), inferred=name != interface)
+                failed.remove(name)
+        else:
+            failed.add(interface)
+            body = ev.NicChanged(interface, "hung" if entry.template in catalog.NIC_HANGS else "down")
+            episodes.add_episode(finding.kind, [episodes.events.add(entry, node, body)])
+
+
+def _add_disk_fault(episodes: Episodes, finding: Finding) -> None:
+    errors = [entry for entry in finding.evidence if entry.template not in catalog.HUNG_TASK]
+    if not errors:  # A task can hang for other reasons than its disk.
+        episodes.add_card(finding)
+        return
+    is_full = errors[0].template in catalog.DISK_FULL or "disk is full" in errors[0].text
+    body = ev.DiskFaulted("full" if is_full else "io_error")
+    episodes.add_episode(finding.kind, [episodes.events.add(errors[0], episodes.events.node_ids[errors[0].node], body)])
+
+
+def _add_shutdown(episodes: Episodes, finding: Finding) -> None:
+    host = episodes.history.find_host(finding.evidence[0].node)
+    if host is None or not any(entry is finding.evidence[0] for entry in host.stops):
+        for membership in episodes.events.find_stated(finding.evidence, MembershipInstalled):
+            episodes.add_episode(finding.kind, [membership])
+        return
+    node, card = episodes.events.node_ids[host.name], None
+    previous_ns = NO_TIME
+    for entry in sorted(host.stops, key=episodes.events.locate):
+        has_restarted = host.starts.find_first_since(previous_ns + 1) is not host.starts.find_first_since(
+            entry.time_ns + 1
+        )
+        is_new_stop = card is None or has_restarted or entry.time_ns - previous_ns > SAME_INCIDENT_S * SECOND
+        previous_ns = entry.time_ns
+        if is_new_stop:
+            card = episodes.note_onset(episodes.create_cards(replace(finding, nodes=(host.name,)), entry)[0])
+            episodes.add_episode(finding.kind, [card])
+        if entry.template in catalog.JOURNAL_STOPPED:
+            time_ns, position = episodes.events.locate(entry)
+            episodes.events.add_at(time_ns, position + 0.5, node, ev.NodePoweredOff()).cause = card
+
+
+def _add_corosync_exit(episodes: Episodes, finding: Finding) -> None:
+    for node in episodes.find_node_ids(finding):
+        time_ns, position = episodes.events.locate(finding.first_entry)
+        exited = episodes.events.add_at(time_ns, position + 0.25, node, DaemonExited("unexpectedly"))
+        episodes.add_episode(finding.kind, [episodes.note_onset(exited)])
+
+
+def _add_power_off(episodes: Episodes, last: LogEntry, boot: LogEntry | None) -> DraftEvent:
+    """Add the moment at which a node went down: after its last line, and when its peers last heard it."""
+    node, (time_ns, position) = episodes.events.node_ids[last.node], episodes.events.locate(last)
+    if boot is not None:
+        boot_ns = episodes.events.locate(boot)[0]
+        time_ns = max(time_ns, find_last_contact_ns(episodes.history, last.node, time_ns, boot_ns))
+    return episodes.note_onset(episodes.events.add_at(time_ns, position + 0.25, node, ev.NodePoweredOff()))
+
+
+def _add_crash(episodes: Episodes, finding: Finding) -> None:
+    last, boot = finding.evidence[:2]
+    since_ns, until_ns = episodes.events.locate(last)[0] - SAME_ONSET_NS, episodes.events.locate(boot)[0]
+    onsets = select_between(episodes.onsets[episodes.events.node_ids[last.node]], since_ns, until_ns)
+    if not any(isinstance(onset.body, ev.NodeFenced | ev.NodePoweredOff) for onset in onsets):
+        episodes.add_episode(finding.kind, [_add_power_off(episodes, last, boot)])
+
+
+def _add_power_failure(episodes: Episodes, finding: Finding) -> None:
+    first = min(finding.evidence, key=episodes.events.locate)
+    cards = episodes.create_cards(replace(finding, nodes=()), first)
+    for last in finding.evidence:
+        episodes.add_episode(finding.kind, [*cards, _add_power_off(episodes, last, None)])
+
+
+# The membership
+
+
+def _mark_unclean_leavers(episodes: Episodes, host: HostLog) -> None:
+    """Correct the memberships for which the line about missing leave messages isn't in the log."""
+    for ring in host.rings:
+        if ring.unannounced is None and (gone := find_unclean_leavers(episodes.history, host, ring)):
+            for draft in episodes.events.find_stated(ring.entries, MembershipInstalled):
+                unannounced = tuple(sorted(map(episodes.events.find_node_id, gone)))
+                draft.body = replace(get_membership(draft), unannounced=unannounced)
+
+
+def _add_pause(episodes: Episodes, finding: Finding) -> None:
+    nodes = episodes.find_node_ids(finding)
+    if not nodes or not (finding.earlier_ms or finding.evidence[0].template == TOKEN_DELAYED):
+        episodes.add_card(finding)  # The log doesn't show when the pause began.
+        return
+    began_ns = episodes.events.locate(finding.first_entry)[0] - round(finding.earlier_ms * MS)
+    onset = episodes.find_onset(nodes[0], began_ns - 2 * SECOND, began_ns + 2 * SECOND)
+    episodes.add_episode(finding.kind, [onset or episodes.add_silence(finding, nodes, "stood still")])
+
+
+def _add_removal(episodes: Episodes, finding: Finding) -> None:
+    """Add the episode of nodes that fell silent or were isolated: the onset, the timeout, and the membership."""
+    memberships = episodes.events.find_stated(finding.evidence, MembershipInstalled)
+    nodes = episodes.find_node_ids(finding)
+    if not memberships and not (nodes and finding.evidence[0].template == TOKEN_DELAYED):
+        episodes.add_card(finding)
+        return
+    logged_ns = episodes.events.locate(finding.first_entry)[0]
+    since_ns = logged_ns - round(finding.earlier_ms * MS) - SAME_ONSET_NS
+    onsets = {node: episodes.find_onset(node, since_ns, logged_ns) for node in nodes}
+    causes = [onset for onset in dict.fromkeys(onsets.values()) if onset is not None]
+    unexplained = tuple(node for node, onset in onsets.items() if onset is None)
+    if unexplained and (finding.kind == "split" or not _is_superseded_by_split(episodes, finding)):
+        causes.append(episodes.add_silence(finding, unexplained, "cut off" if finding.kind == "split" else "gone"))
+    timeout = episodes.find_token_timeout(logged_ns) if memberships else None
+    for cause in causes:
+        episodes.add_episode(finding.kind, [cause, timeout, *memberships])
+    if not causes:
+        episodes.add_episode(finding.kind, [timeout, *memberships])
+
+
+def _is_superseded_by_split(episodes: Episodes, finding: Finding) -> bool:
+    superseding = episodes.diagnosis.find_superseding(finding)
+    return superseding is not None and superseding.kind == "split"
+
+
+def _add_unreachable_node(episodes: Episodes, finding: Finding) -> None:
+    time_ns = episodes.events.locate(finding.first_entry)[0]
+    since_ns, until_ns = time_ns - SAME_ONSET_NS, time_ns + SAME_ONSET_NS
+    nodes = episodes.find_node_ids(finding)
+    if not any(select_between(episodes.onsets[node], since_ns, until_ns) for node in nodes):
+        episodes.add_card(finding)
+
+
+# High availability
+
+
+def _add_watchdog_episodes(episodes: Episodes, host: HostLog) -> None:
+    """Add each countdown of a node's watchdog, and the reset in which it ended."""
+    node = episodes.events.node_ids[host.name]
+    lost_locks = [entry for entry in host.iter_entries(*catalog.HA_STATUS) if entry.values[1] == "lost_agent_lock"]
+    steps = episodes.events.find_stated(lost_locks, ev.LrmStateChanged)
+    steps += episodes.events.find_stated(host.iter_entries(*catalog.WATCHDOG_ABOUT_TO_EXPIRE), ev.WatchdogWarned)
+    for reset in find_watchdog_resets(host):
+        steps += episodes.events.find_stated(reset.entries, ev.WatchdogExpired)
+        if not (fenced := episodes.events.find_stated(reset.entries, ev.NodeFenced)):
+            logged_ns, position = episodes.events.locate(reset.entries[0])
+            fenced = [episodes.events.add_at(logged_ns + reset.delay_ns, position + 0.25, node, ev.NodeFenced())]
+        steps.append(episodes.note_onset(fenced[0]))
+    countdowns: list[list[DraftEvent]] = []
+    for step in sorted(steps, key=BY_ORDER):
+        if not countdowns or not _continues_countdown(countdowns[-1], step):
+            countdowns.append([])
+        countdowns[-1].append(step)
+    for countdown in countdowns:
+        episodes.add_episode("fenced_by_watchdog", countdown)
+
+
+def _add_lock_takeover(episodes: Episodes, finding: Finding) -> None:
+    """Add the expiry of a failed node's HA lock, and the failure if nothing else shows it."""
+    name = finding.nodes[0]
+    node = episodes.events.find_node_id(name)
+    logged_ns = episodes.events.locate(finding.first_entry)[0]
+    if finding.earlier_ms and episodes.find_onset(node, logged_ns - SAME_INCIDENT_S * SECOND, logged_ns) is None:
+        episodes.add_episode(finding.kind, [episodes.add_silence(finding, (node,), "gone")])
+    for entry in episodes.history.iter_entries(*catalog.HA_TOOK_OVER):
+        if entry.values[0] == name and not was_shutdown_planned(episodes.history, name, entry.time_ns):
+            body = LockExpired(f"priv/lock/ha_agent_{name}_lock", ev.UNKNOWN)
+            expired = episodes.events.add(entry, episodes.events.node_ids[entry.node], body, inferred=True)
+            onset = episodes.find_onset(node, expired.time_ns - SAME_INCIDENT_S * SECOND, expired.time_ns)
+            episodes.add_episode(finding.kind, [onset, expired])
+
+
+def _add_guest_outages(episodes: Episodes) -> None:
+    """Add the ends of each guest outage that no line states, which are the times that the report uses."""
+    events = episodes.events
+    for outage in find_guest_outages(episodes.history):
+        node = events.find_node_id(outage.original_node)
+        stops = events.find_stated(outage.evidence, ev.GuestStopped)
+        onset = episodes.find_onset(node, outage.since_ns - SAME_ONSET_NS, outage.since_ns + SAME_ONSET_NS)
+        if not stops and node != ev.UNKNOWN and outage.since_ns != NO_TIME:
+            reason = {OutageCause.CRASHED: "crashed", OutageCause.MOVED: "moved"}.get(outage.cause, "host")
+            time_ns, position = (outage.since_ns, 0) if onset is None else onset.order
+            events.add_at(time_ns, position + 0.1, node, ev.GuestStopped(outage.guest, reason)).cause = onset
+        for change in events.find_stated(outage.evidence, ev.HaStateChanged):
+            if isinstance(change.body, ev.HaStateChanged) and change.body.new == "recovery":
+                takeovers = select_between(episodes.by_kind["node_fenced"], outage.since_ns, change.time_ns)
+                locks = [draft for draft in takeovers if isinstance(draft.body, LockExpired)]
+                change.cause = locks[-1] if locks else onset
+        target = events.find_node_id(outage.node)
+        is_start_logged = bool(events.find_stated(outage.evidence, ev.GuestStarted))
+        if outage.until_ns != NO_TIME and target != ev.UNKNOWN and not is_start_logged:
+            events.add_at(outage.until_ns, len(events.drafts), target, ev.GuestStarted(outage.guest))
+
+
+def _add_missing_recoveries(episodes: Episodes) -> None:
+    """Add the boots and repairs that aren't logged, but that must have happened before a node rejoined."""
+    offline: set[int] = set()
+    hung_nics: defaultdict[int, set[str]] = defaultdict(set)
+    for draft in sorted(episodes.events.drafts, key=BY_ORDER):
+        body, recovered = draft.body, list[int]()
+        if isinstance(body, ev.NodeFenced | ev.NodePoweredOff):
+            offline.add(draft.node)
+            hung_nics.pop(draft.node, None)
+        elif isinstance(body, ev.NodeBooted):
+            offline.discard(draft.node)
+            hung_nics.pop(draft.node, None)
+        elif isinstance(body, ev.NicChanged):
+            hung_nics[draft.node].discard(body.interface)
+            if body.change == "hung":
+                hung_nics[draft.node].add(body.interface)
+        elif isinstance(body, ev.ProcessStarted) and draft.node in offline:
+            recovered = [draft.node]
+        elif isinstance(body, MembershipInstalled) and body.joined and len(body.members) > 1:
+            recovered = [*dict.fromkeys((draft.node, *body.joined))]
+        for node in recovered:
+            for recovery in _iter_recoveries(node in offline, hung_nics.pop(node, set())):
+                episodes.events.add_at(draft.time_ns, draft.position - 0.5, node, recovery)
+            offline.discard(node)
+
+
+def _iter_recoveries(is_offline: bool, hung_nics: set[str]) -> Iterator[ev.Body]:
+    if is_offline:
+        yield ev.NodeBooted()
+    yield from (ev.NicChanged(interface, "up") for interface in sorted(hung_nics))
+
+
+def _continues_countdown(episode: list[DraftEvent], step: DraftEvent) -> bool:
+    """Return whether a watchdog event is a later stage of the countdown in an episode."""
+    stages = [ev.LrmStateChanged, ev.WatchdogWarned, ev.WatchdogExpired, ev.NodeFenced]
+    is_later_stage = stages.index(type(step.body)) >= stages.index(type(episode[-1].body))
+    is_daemon_death = isinstance(step.body, ev.WatchdogExpired) and not step.body.silent_s
+    return is_later_stage and not is_daemon_death and step.time_ns - episode[0].time_ns <= WATCHDOG_EPISODE_NS

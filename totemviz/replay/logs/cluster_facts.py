@@ -1,0 +1,113 @@
+"""The node IDs and timeouts that a timeline needs, as far as logs reveal them."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+
+from totemviz.logcatalog.matcher import catalog
+from totemviz.replay.logs.history import HostLog, LogHistory, find_candidate_ids, parse_number
+from totemviz.totem.config import TotemConfig
+
+TOKEN_WARNING_FRACTION = 0.75
+"""The fraction of the token timeout after which corosync warns about a late token (`token_warning`)."""
+PAUSE_THRESHOLD_FRACTION = 0.8
+"""The fraction of the token timeout after which corosync reports that it wasn't scheduled."""
+
+_TOKEN_STEP_MS, _WARNING_JITTER_MS, _MIN_TOKEN_MS = 25, 1.5, 1000
+
+
+def assign_node_ids(history: LogHistory) -> dict[str, int]:
+    """Return a node ID for each host name and for each ID in the logs.
+
+    The name of a node that is known only by its ID is `node ID`. If the logs don't prove the ID of a host, the host
+    gets the most likely ID, so that one node doesn't appear twice, or else an unused ID. No finding depends on that
+    choice.
+    """
+    known = {*history.ids, *history.names, *(host.local_id for host in history.hosts)}
+    ids = sorted((node for node in known if node.isdecimal()), key=int)
+    numbers = {history.names[node]: int(node) for node in ids if node in history.names}
+    unnamed = [node for node in ids if node not in history.names]
+    offsets = {suffix - number for name, number in numbers.items() if (suffix := _parse_suffix(name)) is not None}
+    hosts: dict[str, HostLog | None] = {host.name: host for host in history.hosts}
+    hosts |= {name: None for name in _iter_names_in_ha_lines(history) if name not in hosts}
+    candidates = {name: _list_possible_ids(host, unnamed) for name, host in hosts.items()}
+
+    def assign(name: str, node: str) -> None:
+        if name not in numbers and node in unnamed and node in candidates[name]:
+            numbers[name] = int(node)
+            unnamed.remove(node)
+
+    for name, host in hosts.items():
+        if host is not None and host.local_id.isdecimal():
+            numbers.setdefault(name, int(host.local_id))
+            unnamed = [node for node in unnamed if node != host.local_id]
+    # Most admins number their hosts in the order in which they join, such as pve1 or pve11 for node 1.
+    for name in hosts:
+        if (suffix := _parse_suffix(name)) is not None and len(offsets) <= 1:
+            assign(name, str(suffix - min(offsets, default=0)))
+    for name, host in hosts.items():
+        if host is not None and find_candidate_ids(host):  # The host is certainly one of its memberships' nodes.
+            for node in candidates[name]:
+                assign(name, node)
+    numbers |= {f"node {node}": int(node) for node in unnamed}
+    for name in hosts:
+        numbers.setdefault(name, max(numbers.values(), default=0) + 1)
+    return numbers
+
+
+def _parse_suffix(name: str) -> int | None:
+    """Return the number at the end of a host name, or None if there is none."""
+    digits = name[len(name.rstrip("0123456789")) :]
+    return int(digits[-9:]) if digits else None
+
+
+def _iter_names_in_ha_lines(history: LogHistory) -> Iterator[str]:
+    yield from (entry.values[0] for entry in history.iter_entries(*catalog.HA_NODE_STATE, *catalog.HA_TOOK_OVER))
+    yield from (name for entry in history.iter_entries(*catalog.GUEST_RECOVERED) for name in entry.values[1:3])
+
+
+def _list_possible_ids(host: HostLog | None, unnamed: list[str]) -> list[str]:
+    """Return the IDs in `unnamed` that a host's own log doesn't rule out."""
+    if host is None:
+        return [*unnamed]
+    if members := find_candidate_ids(host):
+        return [node for node in unnamed if node in members]
+    return [node for node in unnamed if node not in host.mentioned_ids]
+
+
+def infer_timeouts_ms(history: LogHistory, node_count: int) -> dict[str, int]:
+    """Return the timeouts by corosync.conf key.
+
+    What the logs state outranks the corosync.conf, which might have changed since. Without either, the result is the
+    default for the number of nodes. The timeouts that depend on the token timeout are always consistent with it.
+    """
+    config = history.conf.totem if history.conf is not None else TotemConfig.derive(node_count)
+    logged = _find_logged_timeouts_ms(history)
+    if all(config.timeouts_ms[key] == value for key, value in logged.items()):
+        return dict(config.timeouts_ms)
+    try:
+        return dict(TotemConfig.derive(2, logged).timeouts_ms)  # With two nodes, the coefficient adds nothing.
+    except ValueError:  # The line is corrupt.
+        return dict(config.timeouts_ms)
+
+
+def _find_logged_timeouts_ms(history: LogHistory) -> dict[str, int]:
+    """Return the token timeout, and possibly the consensus timeout, if a log line reveals them."""
+    for entry in sorted(history.iter_entries(*catalog.TOKEN_LOST), key=lambda entry: -entry.time_ns):
+        token_ms, consensus_ms = (round(parse_number(value)) for value in entry.values)
+        if token_ms:
+            return {"token": token_ms} | ({"consensus": consensus_ms} if consensus_ms else {})
+    for entry in history.iter_entries(*catalog.NOT_SCHEDULED):
+        if threshold_ms := parse_number(entry.values[-1]):
+            return {"token": round(threshold_ms / PAUSE_THRESHOLD_FRACTION)}
+    if history.conf is not None:
+        return {}  # A warning is weaker evidence, because `token_warning` can be changed.
+    estimates: Counter[int] = Counter()
+    for entry in history.iter_entries(*catalog.TOKEN_LATE):
+        waited_ms = parse_number(entry.values[0])
+        token_ms = round(waited_ms / TOKEN_WARNING_FRACTION / _TOKEN_STEP_MS) * _TOKEN_STEP_MS
+        # The warning states the measured time, so only a punctual warning reveals the timeout.
+        if token_ms >= _MIN_TOKEN_MS and abs(token_ms * TOKEN_WARNING_FRACTION - waited_ms) <= _WARNING_JITTER_MS:
+            estimates[token_ms] += 1
+    return {"token": min(estimates, key=lambda token_ms: (-estimates[token_ms], token_ms))} if estimates else {}

@@ -1,0 +1,299 @@
+"""The events that individual log lines state, in the form in which the simulator emits them.
+
+The events are drafts, so that the diagnosis can add what follows only from several lines, and link causes to effects.
+`to_timeline` then puts them in order.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+
+from totemviz.corosync.effects import DaemonExited, QuorumChanged, SyncCompleted
+from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, CLIENT_WARNING_S
+from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
+from totemviz.pmxcfs.effects import DfsmModeChanged
+from totemviz.pmxcfs.modes import DfsmMode
+from totemviz.replay.logs import BOOT_MARKER, BOOT_TEMPLATES, NO_TIME, LogEntry
+from totemviz.replay.logs.cluster_facts import assign_node_ids
+from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
+from totemviz.replay.logs.history import HostLog, LogHistory, parse_number
+from totemviz.replay.logs.ring_changes import RingChange
+from totemviz.totem.effects import Log, LogLevel, MembershipInstalled, RetransmitChecked, RingId, StateEntered
+from totemviz.totem.states import GatherReason
+from totemviz.trace import events as ev
+from totemviz.units import MS
+
+NO_RING = RingId(0, 0)
+UNLOGGED_RING = RingId(0, 1)
+"""Stands for a membership that isn't in the log, unlike `NO_RING`, which a membership without a logged ID has too."""
+
+_STATES: dict[str, str] = {line: line.split()[1] for line in catalog.STATE_ENTERED}
+_MODES = {mode.text: mode.name for mode in DfsmMode}
+_LEVELS = {"err": LogLevel.ERROR, "critical": LogLevel.CRITICAL, "warn": LogLevel.WARNING} | {
+    str(level): level for level in LogLevel
+}
+_QUORUM_STATES = dict.fromkeys((*catalog.QUORATE, *catalog.PMXCFS_HAS_QUORUM), True) | dict.fromkeys(
+    (*catalog.NOT_QUORATE, *catalog.PMXCFS_LOST_QUORUM), False
+)
+
+
+@dataclass(eq=False, slots=True)
+class DraftEvent:
+    """An event that has no ID yet.
+
+    Attributes:
+        time_ns: The time by the clock of the logs.
+        position: The index of the log entry next to which the event belongs, if the times are equal.
+        inferred: True if no line states the event at this time.
+        cause: The event that led to this one. It is ignored unless it comes earlier.
+    """
+
+    time_ns: int
+    position: float
+    node: int
+    body: ev.Body
+    inferred: bool = False
+    cause: DraftEvent | None = None
+
+    @property
+    def order(self) -> tuple[int, float]:
+        """The sort key that puts events in the order of the timeline."""
+        return self.time_ns, self.position
+
+
+class LogEvents:
+    """The draft events of a cluster's logs. An entry without a timestamp gets the time of the previous entry.
+
+    Attributes:
+        history: The logs.
+        node_ids: The ID of each node, by its name.
+        drafts: All events, in the order in which they were added.
+    """
+
+    def __init__(self, history: LogHistory) -> None:
+        self.history = history
+        self.node_ids = assign_node_ids(history)
+        self.drafts: list[DraftEvent] = []
+        self._by_entry: dict[int, list[DraftEvent]] = {}
+        self._places: dict[int, tuple[int, int]] = {}
+        entries, reader = history.logs.entries, _LineReader(self)
+        now_ns = next((entry.time_ns for entry in entries if entry.time_ns != NO_TIME), 0)
+        boot_times_ns = _find_boot_marker_times_ns(history)
+        for position, entry in enumerate(entries):
+            now_ns = max(now_ns, entry.time_ns)
+            time_ns = max(now_ns, boot_times_ns.get(id(entry), NO_TIME))
+            self._places[id(entry)] = time_ns, position
+            if entry.channel == CAPTURE_CHANNEL:
+                continue  # The capture has its own events.
+            node, stated = self.node_ids[entry.node], [*reader.read(entry)]
+            drafts = [DraftEvent(time_ns, position, node, body, inferred) for body, inferred in stated]
+            line = Log(_LEVELS.get(entry.level, LogLevel.NOTICE), entry.tag or entry.process, entry.text)
+            self._by_entry[id(entry)] = drafts
+            self.drafts += [*drafts, DraftEvent(time_ns, position, node, line, cause=drafts[-1] if drafts else None)]
+
+    def find_node_id(self, node: str) -> int:
+        """Return the ID of a node that is given by its ID or name, or `UNKNOWN`."""
+        return int(node) if node.isdecimal() else self.node_ids.get(self.history.names.get(node, node), ev.UNKNOWN)
+
+    def find_stated(self, entries: Iterable[LogEntry], body_type: type[ev.Body]) -> list[DraftEvent]:
+        """Return the events of a type that some log entries state."""
+        drafts = (draft for entry in entries for draft in self._by_entry.get(id(entry), ()))
+        return [draft for draft in drafts if isinstance(draft.body, body_type)]
+
+    def locate(self, entry: LogEntry | None) -> tuple[int, float]:
+        """Return the time and the position of an entry. Anything that isn't in the logs comes last."""
+        if id(entry) in self._places or not self._places:
+            return self._places.get(id(entry), (0, 0))
+        return next(reversed(self._places.values()))[0], len(self._places)
+
+    def add(self, entry: LogEntry | None, node: int, body: ev.Body, *, inferred: bool = False) -> DraftEvent:
+        """Add an event just before a log entry and the events that the entry states."""
+        time_ns, position = self.locate(entry)
+        return self.add_at(time_ns, position - 0.5, node, body, inferred=inferred)
+
+    def add_at(self, time_ns: int, position: float, node: int, body: ev.Body, *, inferred: bool = True) -> DraftEvent:
+        """Add an event at any time. See `DraftEvent` for the arguments."""
+        self.drafts.append(DraftEvent(time_ns, position, node, body, inferred))
+        return self.drafts[-1]
+
+
+def _find_boot_marker_times_ns(history: LogHistory) -> dict[int, int]:
+    """Return the time of the first line after each of the journal's boot markers, by the `id` of the marker."""
+    times_ns = {}
+    for host in history.hosts:
+        next_ns = NO_TIME
+        for entry in reversed(host.entries if BOOT_MARKER in host.entries_by_template else ()):
+            if entry.template == BOOT_MARKER:
+                times_ns[id(entry)] = next_ns
+            elif entry.time_ns != NO_TIME:
+                next_ns = entry.time_ns
+    return times_ns
+
+
+class _LineReader:
+    """A converter from log entries to event bodies, which remembers what earlier lines said about each node."""
+
+    def __init__(self, events: LogEvents) -> None:
+        self._events = events
+        self._hosts = {host.name: host for host in events.history.hosts}
+        self._pids: dict[tuple[str, str], int] = {}
+        self._ring_ids: dict[str, RingId] = {}
+        self._members: dict[str, tuple[int, ...]] = {}
+        self._quorum: dict[str, bool] = {}
+        self._unreachable: defaultdict[str, set[int]] = defaultdict(set)
+        self._links_down: defaultdict[str, set[tuple[int, int]]] = defaultdict(set)
+        self._last_templates: dict[str, str] = {}
+        self._guest_states: dict[str, str] = {}
+
+    def read(self, entry: LogEntry) -> Iterator[tuple[ev.Body, bool]]:
+        """Yield (body, whether it is inferred) for each event that a log entry states or implies."""
+        # The kernel's first line follows the journal's marker for the same boot.
+        if entry.template in BOOT_TEMPLATES and self._last_templates.get(entry.node) != BOOT_MARKER:
+            yield ev.NodeBooted(), False
+        self._last_templates[entry.node] = entry.template
+        yield from self._read_process_start(entry)
+        if entry.template in _QUORUM_STATES:
+            yield from self._read_quorum(entry)
+        elif entry.process == COROSYNC:
+            yield from self._read_totem_line(entry, self._hosts[entry.node])
+            yield from self._read_link_line(entry)
+        elif entry.process == PMXCFS:
+            if (mode := _MODES.get(entry.template)) is not None and entry.tag in ("dcdb", "status"):
+                yield DfsmModeChanged(entry.tag, mode), False
+        elif entry.template in catalog.GUEST_RECOVERED:
+            if self._guest_states.get(entry.values[0]) != "recovery":  # An excerpt can omit the state change.
+                yield ev.HaStateChanged("service", entry.values[0], "fence", "recovery"), True
+        elif (body := _read_ha_line(entry)) is not None:
+            if isinstance(body, ev.HaStateChanged) and body.subject == "service":
+                self._guest_states[body.name] = body.new
+            yield body, False
+
+    def _read_process_start(self, entry: LogEntry) -> Iterator[tuple[ev.Body, bool]]:
+        key, is_stated = (entry.node, entry.process), entry.template in catalog.COROSYNC_STARTS
+        if entry.process in (COROSYNC, PMXCFS) and (is_stated or entry.pid):
+            # A process that appears for the first time didn't necessarily just start.
+            if is_stated or self._pids.get(key, entry.pid) != entry.pid:
+                self._quorum.pop(entry.node, None)
+                yield ev.ProcessStarted(entry.process, entry.pid), not is_stated
+            self._pids[key] = entry.pid
+
+    def _read_quorum(self, entry: LogEntry) -> Iterator[tuple[ev.Body, bool]]:
+        """Yield a change of quorum. pmxcfs repeats what corosync says, so its line counts only if that is missing."""
+        quorate, host = _QUORUM_STATES[entry.template], self._hosts[entry.node]
+        is_news = self._quorum.get(host.name) != quorate and (quorate or not host.is_stopping(entry.time_ns, 30, 2))
+        if entry.process == COROSYNC or is_news:
+            self._quorum[host.name] = quorate
+            ring_id, members = self._ring_ids.get(host.name, NO_RING), self._members.get(host.name, ())
+            if quorate and entry.process != COROSYNC:  # The lines about the new membership are missing too.
+                ring_id, members = UNLOGGED_RING, ()
+            yield QuorumChanged(quorate, ev.UNKNOWN, ev.UNKNOWN, ev.UNKNOWN, ring_id, members), False
+
+    def _read_totem_line(self, entry: LogEntry, host: HostLog) -> Iterator[tuple[ev.Body, bool]]:
+        template, ring_id = entry.template, self._ring_ids.get(host.name, NO_RING)
+        if (ring := host.get_ring_change(entry)) is not None and entry is self._find_defining_entry(ring):
+            yield from self._read_membership(host, ring)
+        elif template in (*catalog.TOKEN_LOST, *catalog.TOKEN_LOST_BEFORE_31):
+            lost = GatherReason.TOKEN_LOST_OPERATIONAL
+            yield StateEntered("GATHER", lost.value, lost.text, ring_id, (), ()), False
+        elif template in catalog.GATHER and entry.values[0].isdecimal():
+            yield StateEntered("GATHER", round(parse_number(entry.values[0])), entry.values[1], ring_id, (), ()), False
+        elif template in _STATES:
+            yield StateEntered(_STATES[template], ev.UNKNOWN, "", ring_id, (), ()), False
+        elif template in catalog.SYNC_COMPLETED:
+            yield SyncCompleted(ring_id), False
+        elif template in catalog.EXITS_NORMALLY:
+            yield DaemonExited("stopped"), False
+        elif template in catalog.NOT_SCHEDULED:
+            yield ev.ProcessResumed((COROSYNC,), round(parse_number(entry.values[-2]) * MS), ev.UNKNOWN), False
+        elif template in catalog.RETRANSMIT:
+            words = entry.values[0].split()
+            seqs = tuple(int(word, 16) for word in words if len(word) <= 8 and not word.strip("0123456789abcdef"))
+            yield RetransmitChecked((), seqs, (), ev.UNKNOWN), False
+
+    def _read_link_line(self, entry: LogEntry) -> Iterator[tuple[ev.Body, bool]]:
+        template, host, node = entry.template, self._hosts[entry.node], self._events.node_ids[entry.node]
+        if template in catalog.NO_ACTIVE_LINKS:
+            # Every link is down for a moment when corosync starts.
+            if not host.is_starting(entry.time_ns, 5):
+                peer = self._events.find_node_id(entry.values[0])
+                self._unreachable[host.name].add(peer)
+                yield ev.LinkChanged(node, peer, True, 0.0, 0), False
+        elif template in (*catalog.LINK_DOWN, *catalog.LINK_UP, *catalog.LINK_UP_AGAIN):
+            peer_text, link_text = entry.values[::-1] if template in catalog.LINK_UP_AGAIN else entry.values
+            peer, link = self._events.find_node_id(peer_text), round(parse_number(link_text))
+            if template in catalog.LINK_DOWN:
+                self._links_down[host.name].add((peer, link))
+                yield ev.HostLinkChanged(peer, link, "down", ev.UNKNOWN), False
+                return
+            if template in catalog.LINK_UP or (peer, link) in self._links_down[host.name]:
+                self._links_down[host.name].discard((peer, link))
+                yield ev.HostLinkChanged(peer, link, "up", ev.UNKNOWN), False
+            if peer in self._unreachable[host.name]:
+                self._unreachable[host.name].remove(peer)
+                yield ev.LinkChanged(node, peer, False, 0.0, 0), False
+
+    def _read_membership(self, host: HostLog, ring: RingChange) -> Iterator[tuple[ev.Body, bool]]:
+        """Yield the events of a new membership. If no line lists the members, derive them from the last one."""
+        node, ring_id = self._events.node_ids[host.name], to_ring_id(ring)
+        joined, left, members = map(self._find_node_ids, (ring.joined, ring.left, ring.members or ()))
+        if ring.ring_id is None:
+            joined = joined or self._find_new_members(ring)
+        if ring.members is None:
+            before = self._members.get(host.name, self._events.node_ids.values() if left else (node,))
+            members = tuple(sorted((set(before) - set(left)) | set(joined)))
+        self._ring_ids[host.name], self._members[host.name] = ring_id, members
+        for peer in sorted(self._unreachable[host.name].intersection(joined)):  # The line about the link is missing.
+            self._unreachable[host.name].remove(peer)
+            yield ev.LinkChanged(node, peer, False, 0.0, 0), True
+        unannounced = self._find_node_ids(ring.unannounced or ())
+        yield MembershipInstalled(ring_id, members, joined, left, unannounced), ring.members is None
+        yield StateEntered("OPERATIONAL", ev.UNKNOWN, "", ring_id, members, ()), False
+
+    def _find_node_ids(self, nodes: Iterable[str]) -> tuple[int, ...]:
+        return tuple(sorted(map(self._events.find_node_id, nodes)))
+
+    def _find_defining_entry(self, ring: RingChange) -> LogEntry | None:
+        """Return the line that announces a membership, or else its first line if an excerpt shows a change."""
+        announcement = next((entry for entry in ring.entries if entry.template in catalog.NEW_RING), None)
+        is_change = ring.left or ring.joined or self._find_new_members(ring)
+        return announcement or (ring.entries[0] if is_change else None)
+
+    def _find_new_members(self, ring: RingChange) -> tuple[int, ...]:
+        """Return the members that weren't in the previous membership that the same node logged."""
+        members = self._find_node_ids(ring.members or ())
+        return tuple(node for node in members if node not in self._members.get(ring.host, members))
+
+
+def _read_ha_line(entry: LogEntry) -> ev.Body | None:
+    """Return the event that a line of the HA daemons or the watchdog states, or None."""
+    template, values = entry.template, entry.values
+    if template in catalog.HA_STATUS:
+        is_lrm = entry.process == "pve-ha-lrm"
+        return ev.LrmStateChanged(*values) if is_lrm else ev.HaStateChanged("crm", entry.node, *values)
+    if template in catalog.HA_NODE_STATE or template in catalog.GUEST_STATE:
+        return ev.HaStateChanged("node" if template in catalog.HA_NODE_STATE else "service", *values[:3])
+    if template in catalog.GUEST_STARTED:
+        return ev.GuestStarted(values[0])
+    if template in catalog.GUEST_STOPPED:
+        return ev.GuestStopped(values[0], "stopped")
+    if template in catalog.WATCHDOG_CLOSED:
+        return ev.WatchdogDisarmed() if entry.process == "pve-ha-lrm" else None
+    return _WATCHDOG_EVENTS.get(template)
+
+
+_WATCHDOG_EVENTS: dict[str, ev.Body] = {
+    **dict.fromkeys(catalog.WATCHDOG_ABOUT_TO_EXPIRE, ev.WatchdogWarned(CLIENT_WARNING_S)),
+    **dict.fromkeys(catalog.WATCHDOG_EXPIRED, ev.WatchdogExpired(CLIENT_TIMEOUT_S)),
+    **dict.fromkeys(catalog.WATCHDOG_CLIENT_DIED, ev.WatchdogExpired(0)),
+    **dict.fromkeys(catalog.WATCHDOG_FIRES, ev.NodeFenced()),
+}
+
+
+def to_ring_id(ring: RingChange) -> RingId:
+    """Return the `RingId` of a membership change.
+
+    The representative is 0 for corosync 2, which logs an address instead of a node ID.
+    """
+    return RingId(int(ring.representative) if ring.representative.isdecimal() else 0, ring.seq)

@@ -1,0 +1,78 @@
+"""The times at which a node's watchdog reset it.
+
+The reset itself is rarely logged, because the last lines don't reach the disk. It follows watchdog-mux's messages after
+a fixed delay.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, CLIENT_WARNING_S, DEVICE_TIMEOUT_S
+from totemviz.logcatalog.matcher import catalog
+from totemviz.replay.logs import BOOT_TEMPLATES, NO_TIME, TOKEN_DELAYED, LogEntry
+from totemviz.replay.logs.history import IMMINENT_RESET_TEMPLATES, HostLog
+from totemviz.units import SECOND
+
+EXPIRY_TO_RESET_NS = (1 + DEVICE_TIMEOUT_S) * SECOND
+"""The time from an expiry to the reset. watchdog-mux exits after 1 s, and then the device's timeout runs."""
+WARNING_TO_RESET_NS = (CLIENT_TIMEOUT_S - CLIENT_WARNING_S) * SECOND + EXPIRY_TO_RESET_NS
+_TOLERANCE_NS = 4 * SECOND
+
+
+class WatchdogReset(NamedTuple):
+    """One reset of a node.
+
+    Attributes:
+        entries: The lines that show the reset: the expiry and the kernel's message, or the warning and the next boot.
+        delay_ns: The time from the first of these lines to the reset.
+    """
+
+    entries: list[LogEntry]
+    delay_ns: int
+
+    @property
+    def time_ns(self) -> int:
+        """The time of the reset, or `NO_TIME`."""
+        return NO_TIME if self.entries[0].time_ns == NO_TIME else self.entries[0].time_ns + self.delay_ns
+
+
+def find_watchdog_resets(host: HostLog) -> list[WatchdogReset]:
+    """Return the resets of a node, in time order."""
+    groups: list[list[LogEntry]] = []
+    for entry in sorted(host.iter_entries(*IMMINENT_RESET_TEMPLATES), key=lambda entry: (entry.time_ns, entry.line)):
+        if not groups or entry.time_ns - groups[-1][0].time_ns > EXPIRY_TO_RESET_NS + 30 * SECOND:
+            groups.append([])
+        groups[-1].append(entry)
+    expiries = host.select(*IMMINENT_RESET_TEMPLATES)
+    for warning in host.iter_entries(*catalog.WATCHDOG_ABOUT_TO_EXPIRE):
+        is_known = expiries.has_any_within(warning.time_ns, 0, 30) or any(
+            0 <= warning.time_ns - group[0].time_ns <= WARNING_TO_RESET_NS for group in groups[-1:]
+        )
+        if not is_known and (boot := _find_boot_after_warning(host, warning)) is not None:
+            groups.append([warning, boot])
+    resets = [WatchdogReset(entries, _estimate_delay_ns(host, entries)) for entries in groups]
+    return sorted(resets, key=lambda reset: reset.time_ns)
+
+
+def _find_boot_after_warning(host: HostLog, warning: LogEntry) -> LogEntry | None:
+    """Return the boot that follows a warning, if the log ends before the reset was due."""
+    index = next(index for index, entry in enumerate(host.entries) if entry is warning)
+    for entry in host.entries[index + 1 :]:
+        if entry.template in BOOT_TEMPLATES:
+            return entry
+        if entry.time_ns > warning.time_ns + WARNING_TO_RESET_NS + _TOLERANCE_NS:
+            break
+    return None
+
+
+def _estimate_delay_ns(host: HostLog, entries: list[LogEntry]) -> int:
+    """Return the time from the first line to the reset, preferring the kernel's message and then a capture."""
+    first = entries[0]
+    if fired := next((entry for entry in entries if entry.template in catalog.WATCHDOG_FIRES), None):
+        return fired.time_ns - first.time_ns
+    delay_ns = WARNING_TO_RESET_NS if first.template in catalog.WATCHDOG_ABOUT_TO_EXPIRE else EXPIRY_TO_RESET_NS
+    if first.time_ns != NO_TIME:
+        for silence in host.select(TOKEN_DELAYED).find_within(first.time_ns + delay_ns, 2, 2):
+            return silence.time_ns - first.time_ns - 1  # The reset precedes the silence that it causes.
+    return delay_ns
