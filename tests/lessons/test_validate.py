@@ -167,7 +167,7 @@ def test_validation_finds_an_order_dependent_dead_end() -> None:
         ("{fault:melt}", "there is no such fault"),
         ("press `x`", "keys can be changed; write {key:fault}"),
         ("look for `state_entered`", "in sentences"),
-        ("why (tab 4)", "tabs can move"),
+        ("why (tab 4)", "Pages don't have numbers"),
     ],
 )
 def test_text_cannot_refer_to_unknown_ui_elements(new: str, fragment: str, tmp_path: Path) -> None:

@@ -39,21 +39,20 @@ def main(mode: str, ready_file: Path) -> int:
     app = TotemvizApp(session, settings=Settings())
 
     def make_change() -> None:
-        if signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:
-            return  # The shutdown handlers aren't installed yet.
+        if signal.getsignal(signal.SIGTERM) is signal.SIG_DFL or app.workspace.autosaver is None:
+            return  # The app is still starting.
         if ready_file.exists() and mode != "autosave":
             return
         session.intervene(WriteFile(node=1, content=f"change {len(session.world.applied)}\n"))
         session.advance(MS)
-        app.refresh_panels()
+        app.workspace.refresh()
         if len(session.world.applied) == CHANGE_COUNT:
             ready_file.touch()
             while mode == "blocked":
                 app._driver.write(" " * 4096)
 
     app.call_later(app.set_interval, 0.05, make_change)
-    app.start_autosave(session)
-    return asyncio.run(shutdown.run_with_shutdown_guard(app)).code
+    return asyncio.run(shutdown.run_with_shutdown_guard(app, app.workspace)).code
 
 
 if __name__ == "__main__":

@@ -16,7 +16,7 @@ from tests.untrusted_input import editing_app
 from tests.untrusted_input.pty_process import LEAVE_ALTERNATE_SCREEN, PtyProcess, PtyShell
 from totemviz.session.autosave import list_autosaves
 from totemviz.session.serialize import load_share_string
-from totemviz.tui.controllers.playback import BOOTING_NOTICE
+from totemviz.tui.workspace import BOOTING_NOTICE
 
 
 class EditingAppProcess(PtyProcess):
@@ -107,7 +107,7 @@ def test_failed_autosave_warns_and_prints_share_string(tmp_path, options):
             terminal.press("w")
             terminal.wait_until_shown("tab next field")
             terminal.press("\r")
-            terminal.wait_for_output("not kept!")
+            terminal.wait_for_output("being saved")
             assert terminal.quit() == 0
         string = re.search(rb"totemviz1\.[\w-]+", terminal.output)
         assert string is not None

@@ -16,12 +16,14 @@ from xml.etree import ElementTree as ET
 import pytest
 from click.testing import CliRunner
 
-from tests.tui.conftest import cockpit_at
+from tests.tui.harness import drive
+from tests.tui.pictures import started
 from tests.web.browser import SITE_URL, serve
 from totemviz.lessons.catalog import find_lesson, load_all_lessons
 from totemviz.session.session import Simulation
 from totemviz.sim.interventions import WriteFile
 from totemviz.sim.scenario import Scenario, build_cluster_conf
+from totemviz.tui.app import TotemvizApp
 from totemviz.tui.terminal.frame_throttle import FrameThrottle
 from totemviz.units import SECOND, Duration
 from totemviz.web import bundler
@@ -110,16 +112,25 @@ def test_importing_a_partly_unpacked_package_fetches_its_bundle(
     assert importlib.import_module("partly_unpacked").bundle == "later"
 
 
-async def test_narrow_screen_gets_a_headline_and_a_ring() -> None:
-    app = cockpit_at("late")
-    async with app.run_test(size=(60, 40)):
-        state = render_page_state(app)
-        assert state["headline"] and state["ring"] and not state["lesson"]
+async def test_dialog_is_mirrored_as_buttons_that_work() -> None:
+    async with drive(TotemvizApp(started()), (50, 40)) as user:
+        driver = BrowserDriver(user.app)
+        state = render_page_state(user.app)
+        assert state["headline"] and not state["lesson"] and not state["dialog"]
+        driver.run_command("fault")
+        await user.settle()
+        driver.fill_field("search", "isolate")
+        driver.select_node(3)
+        await user.settle()
+        option = re.search(r'data-option="(\d+)"[^>]*>Isolate C<', render_page_state(user.app)["dialog"])
+        driver.select_option(int(option[1]))
+        await user.settle()
+        assert user.workspace.simulation.world.applied[0].intervention.nodes == (3,)
 
 
 async def test_app_exits_while_it_waits_for_the_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
     """The app waits like this after a resize. The worker calls the driver outside of the app's context."""
-    app = cockpit_at("late")
+    app = TotemvizApp()
     async with app.run_test():
         monkeypatch.setattr(BrowserDriver, "active", BrowserDriver(app))
         monkeypatch.setattr(FrameThrottle, "_is_awaiting_reply", True)

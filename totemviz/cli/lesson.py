@@ -56,13 +56,7 @@ def _print_lesson_list() -> None:
 def _start_lesson(selected: Lesson) -> Coroutine[None, None, int]:
     """Return the coroutine that runs a lesson or a challenge in the terminal UI."""
     require_terminal()
-    from totemviz.lessons.challenges import is_challenge
-
-    if is_challenge(selected):
-        from totemviz.tui.controllers.main_menu import run_challenge
-
-        return wait_for_tui(run_challenge(selected))
-    from totemviz.tui.controllers.lesson import run_lesson
+    from totemviz.tui.app import run_lesson
 
     return wait_for_tui(run_lesson(selected))
 

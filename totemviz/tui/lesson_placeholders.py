@@ -3,44 +3,82 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from itertools import chain
 
 import msgspec
 
+from totemviz.debugger.steps import StepSize
 from totemviz.errors import suggest_names
 from totemviz.lessons.placeholders import PLACEHOLDER_PATTERN, UI_PLACEHOLDERS
 from totemviz.lessons.schema import Lesson, LessonError
 from totemviz.sim.legacy_names import resolve_action
 from totemviz.trace.events import BODY_BY_KIND
-from totemviz.tui.keymap import KEY_BINDINGS, KeyBinding
-from totemviz.tui.screens.fault_menu import ALL_FAULTS
-from totemviz.tui.tabs import TABS
+from totemviz.tui.cluster.layers import SHOW_NAMES
+from totemviz.tui.commands import COMMANDS, Keymap, resolve_command_id
+from totemviz.tui.faults import ALL_FAULTS
+from totemviz.tui.pages import PAGES_BY_NAME
 
-SHOWABLE_PANELS = ("ring", "order", "stages", "visit", "writes", "nodes", "states", *TABS)
-"""The names that a step's `show` list can contain: panels, simplified panels (`visit`, `states`), and tabs."""
+SHOWABLE_NAMES = (*SHOW_NAMES, *PAGES_BY_NAME)
+"""The names that a step's `show` list can contain: layers of the Cluster view, other views, and pages."""
+
+_STEP_SIZES = {
+    "event": StepSize.EVENT,
+    "stage": StepSize.STAGE,
+    "hop": StepSize.HOP,
+    "rotation": StepSize.LAP,
+    "lap": StepSize.LAP,
+    "delivered": StepSize.MESSAGE,
+    "message": StepSize.MESSAGE,
+    "eventful": StepSize.ACTIVITY,
+    "activity": StepSize.ACTIVITY,
+    "membership": StepSize.MEMBERSHIP,
+    "time": StepSize.TENTH_OF_A_SECOND,
+    "second": StepSize.SECOND,
+}
+STEP_KEYS = {f"{name}.{way}": (f"step.{way}", size) for name, size in _STEP_SIZES.items() for way in ("next", "back")}
+"""The names such as `hop.next`, which stand for an arrow key and make the lesson choose a step size."""
 
 _INLINE_CODE = re.compile(r"`([^`\n]+)`")
 _TAB_NUMBER = re.compile(r"\btabs?\s+`?\d")
 
 
 def get_fault_labels() -> dict[str, str]:
-    """Map each action name to its first label in the fault menu, such as "stall the disk of …"."""
+    """Map each action name to its first label in the fault menu, such as "Stall the disk of …"."""
     labels: dict[str, str] = {}
     for fault in ALL_FAULTS:
         if fault.kind is not None:
-            label = fault.label.partition(":")[0].replace("{node}", "…")
+            label = fault.label.replace("{node}", "…")
             labels.setdefault(str(fault.kind.__struct_config__.tag), label)
     return labels
 
 
-def fill_ui_placeholders(text: str, keys: Mapping[str, KeyBinding]) -> str:
+def _resolve_key(name: str) -> str:
+    """Return the ID of the command that `{key:NAME}` stands for."""
+    return STEP_KEYS[name][0] if name in STEP_KEYS else resolve_command_id(name)
+
+
+def _list_key_names(text: str) -> list[str]:
+    return [name for kind, name in PLACEHOLDER_PATTERN.findall(text) if kind == "key"]
+
+
+def find_commands(text: str) -> list[str]:
+    """Return the IDs of the commands whose keys a lesson text mentions."""
+    return [*dict.fromkeys(map(_resolve_key, _list_key_names(text)))]
+
+
+def find_step_size(text: str) -> StepSize | None:
+    """Return the size of the first step key that a lesson text mentions, or None."""
+    return next((STEP_KEYS[name][1] for name in _list_key_names(text) if name in STEP_KEYS), None)
+
+
+def fill_ui_placeholders(text: str, keymap: Keymap) -> str:
     """Replace the `{key:...}`, `{fault:...}`, and `{see:...}` placeholders in a lesson text."""
 
     def substitute(match: re.Match[str]) -> str:
         kind, name = match.groups()
-        if kind == "key":
-            return f"`{keys[name].prose_label}`"
+        if kind == "key" and _resolve_key(name) in keymap:
+            return f"`{keymap.describe(_resolve_key(name))}`"
         if kind == "fault":
             return get_fault_labels()[resolve_action(name)]
         return name if kind == "see" else match[0]
@@ -49,15 +87,13 @@ def fill_ui_placeholders(text: str, keys: Mapping[str, KeyBinding]) -> str:
 
 
 def validate_ui_references(lesson: Lesson) -> None:
-    """Check that a lesson refers only to panels, keys, and faults that exist.
+    """Check that a lesson refers only to layers, pages, keys, and faults that exist.
 
     Raises:
         LessonError: A reference is invalid. The message gives the file and line.
     """
-    unknown = (name for step in lesson.steps for name in step.show if name not in SHOWABLE_PANELS)
-    panel_problems = (
-        (f"there is no such part of the screen; {suggest_names(SHOWABLE_PANELS, name)}", name) for name in unknown
-    )
+    unknown = (name for step in lesson.steps for name in step.show if name not in SHOWABLE_NAMES)
+    panel_problems = ((f"unknown layer or page; {suggest_names(SHOWABLE_NAMES, name)}", name) for name in unknown)
     problem = next(chain(panel_problems, _find_problems(msgspec.to_builtins(lesson.steps, enc_hook=str))), None)
     if problem is None:
         return
@@ -75,18 +111,17 @@ def _find_problems(tree: object) -> Iterator[tuple[str, str]]:
             yield from _find_problems(child)
     if not isinstance(tree, str):
         return
-    known = {"key": [key.id for key in KEY_BINDINGS], "fault": [*get_fault_labels()]}
+    known = {"key": [command.id for command in COMMANDS], "fault": [*get_fault_labels()]}
     for match in PLACEHOLDER_PATTERN.finditer(tree):
         kind, name = match.groups()
-        if kind == "fault":
-            name = resolve_action(name)
+        name = resolve_action(name) if kind == "fault" else _resolve_key(name)
         if kind in UI_PLACEHOLDERS and kind in known and name not in known[kind]:
-            yield f"there is no such {kind}; {suggest_names(known[kind], name)}", match[0]
-    id_by_label = {key.label: key.id for key in KEY_BINDINGS}
+            yield f"unknown {kind}; {suggest_names(known[kind], name)}", match[0]
+    id_by_label = {command.key_label: command.id for command in COMMANDS if command.keys}
     for match in _INLINE_CODE.finditer(tree):
         if match[1] in id_by_label:
-            yield f"keys can be changed; write {{key:{id_by_label[match[1]]}}}", match[0]
+            yield f"Users can change keys, so write {{key:{id_by_label[match[1]]}}} instead.", match[0]
         if match[1] in BODY_BY_KIND and "_" in match[1]:
-            yield "the screen tells events in sentences, not by their kinds; say what happens", match[0]
+            yield "The screen doesn't show the names of events. Describe what happens instead.", match[0]
     for match in _TAB_NUMBER.finditer(tree):
-        yield "tabs can move; write {key:tab.…} with the name of one", match[0]
+        yield "Pages don't have numbers. Write {key:tab.NAME} instead.", match[0]

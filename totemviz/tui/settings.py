@@ -20,7 +20,7 @@ from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.streams import read_small_text
 from totemviz.session.paths import get_settings_path
 from totemviz.sim.strict_toml import TomlError, parse_toml, parse_validation_error
-from totemviz.tui.keymap import KEY_BINDINGS, KeyBinding
+from totemviz.tui.commands import COMMANDS, Keymap, resolve_command_id
 
 MIN_SPEED, MAX_SPEED = 0.0001, 1000.0
 MAX_WARNINGS = 20
@@ -33,9 +33,9 @@ class Settings(msgspec.Struct, frozen=True):
     Attributes:
         theme: The name of the color theme.
         speed: The playback speed, in virtual seconds per real second.
-        tour: Whether to start with the first lesson or the main menu, instead of a cluster.
+        tour: Whether to begin with the start screen instead of the sandbox.
         page: The URL of the web version, which share links point to, or "".
-        keys: Custom keys, by binding ID.
+        keys: Custom keys, by command ID.
         ignored: One warning for each invalid setting, with its source and a fix.
     """
 
@@ -48,10 +48,10 @@ class Settings(msgspec.Struct, frozen=True):
 
 
 SETTING_DESCRIPTIONS = {
-    "theme": "any theme of the palette",
-    "speed": "virtual seconds per second when a run plays",
-    "tour": "begin with the first lesson, later on the start screen",
-    "page": "where this program is a web page: what is shared is a link to it",
+    "theme": "The color theme.",
+    "speed": "The playback speed, in virtual seconds per real second.",
+    "tour": "Whether to begin with the start screen instead of the sandbox.",
+    "page": "The URL of the web version. If it is set, a shared run is a link.",
 }
 
 
@@ -71,7 +71,7 @@ def load_settings(path: Path | None = None, environment: Mapping[str, str] = os.
     except OSError as error:
         ignored.append(f"{path}: {error.strerror}")
     except TomlError as error:
-        ignored.append(f"{path}:{error}; until then nothing in this file counts")
+        ignored.append(f"{path}:{error} (the whole file is ignored)")
     except UserError as error:
         ignored.append(str(error))
     candidates = [(f"{path}: {name}", name, value) for name, value in file.items() if name != "keys"]
@@ -86,6 +86,10 @@ def load_settings(path: Path | None = None, environment: Mapping[str, str] = os.
     keys: dict[str, Any] = {}
     for name, value in _as_table(file.get("keys")).items():  # TOML parses an unquoted stage.next as a nested table.
         keys |= {f"{name}.{suffix}": key for suffix, key in _as_table(value).items()} or {name: value}
+    # An earlier name must not replace the keys of a command that is also listed under its current name.
+    keys = {resolve_command_id(name): key for name, key in keys.items()} | {
+        name: key for name, key in keys.items() if resolve_command_id(name) == name
+    }
     for name in [*keys]:
         if problem := _check_custom_key(keys, name):
             del keys[name]
@@ -100,7 +104,7 @@ def _as_table(value: object) -> dict[str, Any]:
 def _validate_setting(name: str, value: object) -> dict[str, Any]:
     """Return `{name: value}` with the value converted to its type, or raise `ValueError`."""
     if name not in SETTING_DESCRIPTIONS:
-        raise ValueError(f"there is no such setting; {suggest_names((*SETTING_DESCRIPTIONS, 'keys'))}")
+        raise ValueError(f"unknown setting; {suggest_names((*SETTING_DESCRIPTIONS, 'keys'))}")
     value = getattr(msgspec.convert({name: value}, Settings, strict=False), name)
     if name == "theme" and value != Settings().theme:
         from textual.theme import BUILTIN_THEMES  # noqa: PLC0415 - needed only for a custom theme
@@ -109,35 +113,28 @@ def _validate_setting(name: str, value: object) -> dict[str, Any]:
 
         names = [*(theme.name for theme in THEMES), *BUILTIN_THEMES]
         if value not in names:
-            raise ValueError(f"there is no such theme; {suggest_names(names, str(value))}")
+            raise ValueError(f"unknown theme; {suggest_names(names, str(value))}")
     return {name: value}
 
 
-def apply_keymap(keymap: Mapping[str, str]) -> tuple[KeyBinding, ...]:
-    """Return all key bindings, with the user's custom keys and labels in place of the defaults."""
-    return tuple(
-        key._replace(keys=keymap[key.id], label=keymap[key.id].split(",")[0].strip()) if key.id in keymap else key
-        for key in KEY_BINDINGS
-    )
-
-
-def _check_custom_key(keymap: Mapping[str, Any], key_id: str) -> str:
-    """Return why the custom key for `key_id` is invalid, or "" if it is valid."""
-    if all(key.id != key_id for key in KEY_BINDINGS):
-        return f"there is no command {key_id!r}; totemviz settings lists them"
-    if not isinstance(keymap[key_id], str):
-        return f"{key_id!r} has no key; write keys as 'right,l', or leave the line out"
-    requested = [key_name.strip() for key_name in keymap[key_id].split(",")]
+def _check_custom_key(keys: Mapping[str, Any], command_id: str) -> str:
+    """Return why the custom keys of a command are invalid, or "" if they are valid."""
+    defaults = {command.id: command.keys for command in COMMANDS}
+    if command_id not in defaults:
+        return f"There is no command {command_id!r}. Run `totemviz settings` to list the commands."
+    if keys[command_id] == defaults[command_id] == "":
+        return ""
+    requested = [name.strip() for name in keys[command_id].split(",")] if isinstance(keys[command_id], str) else [""]
     if not all(requested):
-        return f"{key_id!r} has an empty key; write keys as 'right,l', or leave the line out"
+        return f'The keys of {command_id!r} are invalid. Write them as in "right,l", or remove the line.'
     in_use = {
-        key_name.strip(): other.id
-        for other in KEY_BINDINGS
-        if other.id != key_id
-        for key_name in str(keymap.get(other.id, other.keys)).split(",")
+        name.strip(): other
+        for other, default in defaults.items()
+        if other != command_id
+        for name in str(keys.get(other, default)).split(",")
     }
-    conflict = next((key_name for key_name in requested if key_name in in_use), "")
-    return f"{conflict!r} is already the key of {in_use[conflict]!r}; give that another key too" if conflict else ""
+    conflict = next((name for name in requested if name in in_use), "")
+    return f"{conflict!r} is already the key of {in_use[conflict]!r}. Change one of the two keys." if conflict else ""
 
 
 def format_settings(settings: Settings, prefix: str = "") -> str:
@@ -149,5 +146,5 @@ def format_settings(settings: Settings, prefix: str = "") -> str:
     lines = [
         format_line(name, getattr(settings, name), description) for name, description in SETTING_DESCRIPTIONS.items()
     ]
-    keys = [format_line(f'"{key.id}"', key.keys, key.help) for key in apply_keymap(settings.keys)]
+    keys = [format_line(f'"{command.id}"', command.keys, command.title) for command in Keymap(settings.keys).values()]
     return "\n".join([*lines, "", "[keys]", *keys, ""])

@@ -17,6 +17,7 @@ from rich.style import Style
 from textual.color import Color
 from textual.theme import Theme
 
+from totemviz.tui.palette import Tone, create_palette
 from totemviz.tui.render import spans
 
 _COLORS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
@@ -97,6 +98,7 @@ def _build_styles(theme: Theme) -> dict[str, Style]:
         spans.TOKEN: _make_style(token) + bold,
         spans.ERROR: _make_style(error) + bold,
         spans.ALARM: (_make_style(error) + reverse if theme.ansi else _make_style(background, error)) + bold,
+        spans.MEMBERSHIP: _make_style(create_palette(theme).color(Tone.MEMBERSHIP)),
         spans.USER: _make_style(user),
         spans.SUCCESS: _make_style(success),
         spans.CHANGED: highlight + bold + underline,

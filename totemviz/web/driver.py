@@ -22,6 +22,8 @@ from textual.geometry import Size
 from textual.keys import key_to_character
 from textual.widgets import Input, OptionList
 
+from totemviz.tui.messages import CommandRequested
+from totemviz.tui.screens.fault_menu import NodeButton
 from totemviz.web.html_mirror import render_page_state
 
 if TYPE_CHECKING:
@@ -117,15 +119,23 @@ class BrowserDriver(Driver):
 
     def select_option(self, index: int) -> None:
         """Select an entry of the list in the open dialog."""
-        options = self._app.screen.query_one(OptionList)
-        options.highlighted = index
-        options.action_select()
+        for options in self._app.screen.query(OptionList):  # The dialog might have closed in the meantime.
+            options.highlighted = index
+            options.action_select()
+
+    def select_node(self, nodeid: int) -> None:
+        """Choose a node in the fault menu."""
+        self._app.screen.post_message(NodeButton.Pressed(nodeid))
+
+    def run_command(self, command_id: str) -> None:
+        """Run a command from `totemviz.tui.commands`."""
+        self._app.post_message(CommandRequested(command_id))
 
     def fill_field(self, field_id: str, text: str) -> None:
         """Set the text of an input field on the current screen, and focus the field."""
-        field = self._app.screen.query_one(f"#{field_id}", Input)
-        field.value = text
-        field.focus()
+        for field in self._app.screen.query(f"#{field_id}").results(Input):
+            field.value = text
+            field.focus()
 
     def exit_app(self) -> None:
         """Exit the application, so that another command can start."""

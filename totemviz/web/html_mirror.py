@@ -1,13 +1,12 @@
-"""Renders the lesson panel, dialogs, and status line of the terminal UI as HTML.
+"""Renders the lesson, the dialogs, and the narration of the terminal UI as HTML.
 
-The conversion works widget by widget, so it needs no knowledge of specific lessons or dialogs. Each action becomes a
-button with a `data-key` attribute (the Textual name of a key) or a `data-option` attribute (an index into a list).
+Each action becomes a button with a `data-key` attribute (the Textual name of a key), a `data-command` attribute (the ID
+of a command), a `data-option` attribute (an index into a list), or a `data-node` attribute (a node in the fault menu).
 """
 
 from __future__ import annotations
 
-import re
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from html import escape
 from typing import TYPE_CHECKING, Any
 
@@ -15,144 +14,110 @@ from textual.content import Content
 from textual.widget import Widget
 from textual.widgets import Input, OptionList, Static
 
-from totemviz.tui.controllers.layout import PAGED
-from totemviz.tui.widgets.footer import KeyFooter
-from totemviz.tui.widgets.header import Headline
-from totemviz.tui.widgets.lesson import LessonPanel
-from totemviz.web.ring_svg import render_ring
+from totemviz.tui.commands import Keymap
+from totemviz.tui.lesson_text import Paragraph
+from totemviz.tui.screens.dialogs import Dialog, KeyButton
+from totemviz.tui.screens.fault_menu import NodeButton
+from totemviz.tui.widgets.lesson import CODE_STYLE, render_inline_markup
 
 if TYPE_CHECKING:
-    from totemviz.lessons.runner import LessonRun
     from totemviz.tui.app import TotemvizApp
+    from totemviz.tui.screens.simulator import SimulatorScreen
 
-KEYS_SHOWN_ELSEWHERE = ("stage.back", "stage.next", "play", "write", "fault", "course", "lesson.next")
-"""The IDs of the keys that need no button below the lesson, because the toolbar or the lesson text has one."""
-
-KEY_NAMES_BY_LABEL = {"←": "left", "→": "right", "enter": "enter", "esc": "escape"}
-"""The Textual name of each special key that the border of a dialog can mention."""
-
-MIN_TERMINAL_COLUMNS = 80
-"""On a narrower screen, an SVG of the ring replaces the terminal, unless a tab or a full-screen view is open."""
+COMMANDS_SHOWN_ELSEWHERE = ("step.back", "step.next", "play", "write", "fault", "back", "lesson.next", "page.down")
+"""The commands that need no button below the lesson, because the toolbar or the lesson text has one."""
 
 
 def render_page_state(app: TotemvizApp) -> dict[str, Any]:
-    """Return everything that the page shows around the terminal, or {} while the widgets are still being composed.
+    """Return everything that the page shows around the terminal, or {} until the app is ready for input.
 
     Each key is the name of a handler in `site/app.js`. An empty value hides that part of the page.
     """
-    headline = _find_child(app.screen_stack[0], lambda widget: widget.id == "headline") if app.screen_stack else None
-    if not isinstance(headline, Headline):
+    if not (app.screen_stack and app.input_queue.is_open):
         return {}
-    run, context = app.lesson.run, headline.context
-    key_names = {
-        label: key.keys.partition(",")[0] for key in app.keys.values() for label in (key.label, key.prose_label)
-    }
-    lesson_html = _render_lesson(app, run, key_names) if run is not None else ""
-    if lesson_html is None:
-        return {}
-    dialog = _find_child(app.screen, lambda widget: widget.has_class("box"))
-    needs_terminal = app.main_screen.has_class(PAGED) or (app.screen is not app.main_screen and dialog is None)
-    ring_svg = ""
-    if context is not None and not context.hides_cause and app.size.width < MIN_TERMINAL_COLUMNS and not needs_terminal:
-        ring_svg = render_ring(context.state, context.now_ns)
+    screen, run = app.screen, app.workspace.lesson
+    is_lesson_visible = run is not None and (screen is app.simulator or screen.is_modal)
     return {
         "colorScheme": "dark" if app.current_theme.dark else "light",
-        "headline": headline.accessible_text,
+        "headline": "" if app.workspace.clock.playing else app.simulator.narration.text,
         "lessonInfo": {"name": run.lesson.name, "summary": run.lesson.summary} if run is not None else {},
-        "lesson": lesson_html,
-        "ring": ring_svg,
-        "dialog": "".join(_render_box(dialog, key_names)) if dialog is not None else "",
+        "lesson": _render_lesson(app.simulator) if is_lesson_visible else "",
+        "dialog": "".join(_render_widget(screen)) if isinstance(screen, Dialog) else "",
     }
 
 
-def _find_child(parent: Widget, predicate: Callable[[Widget], bool]) -> Widget | None:
-    """Return the first matching direct child. A query would visit every widget, which is too slow for polling."""
-    return next(filter(predicate, parent.children), None)
+def _render_lesson(simulator: SimulatorScreen) -> str:
+    """Return the lesson and its buttons. In free play, only the button that returns to the lesson is rendered."""
+    if simulator.workspace.guiding_lesson is None:
+        return f"<p>{_render_button('command', 'lesson.free', 'Back to the lesson')}</p>"
+    text, keymap, footer = simulator.lessons.text, simulator.workspace.keymap, simulator.footer
+    body, prompt = ("".join(_render_paragraph(each, keymap) for each in part) for part in (text.body, text.prompt))
+    if text.asks_for_time:
+        prompt += '<input id="field-time" placeholder="For example, 5 s or 20 ms" autocapitalize="off">'
+    hints = [hint for hint in footer.hints if hint.command_id not in COMMANDS_SHOWN_ELSEWHERE]
+    buttons = "".join(_render_command(keymap, hint.command_id, footer.get_caption(hint)) for hint in hints)
+    heading = f"<h2><small>{text.position}</small> {escape(text.title)}</h2>"
+    return f"{heading}<div>{body}</div><div>{prompt}</div><p>{buttons}</p>"
 
 
-def _render_lesson(app: TotemvizApp, run: LessonRun, key_names: dict[str, str]) -> str | None:
-    """Return the lesson panel and its buttons, or None while the panel is being composed.
-
-    In free play, only the button that returns to the lesson is rendered.
-    """
-    panel = app.main_screen.query_one("#lesson", LessonPanel)
-    if not (panel.children and all(child.is_mounted for child in panel.children)):
-        return None
-    footer = app.main_screen.query_one("#footer", KeyFooter)
-    key_ids = (footer.custom_keys or ())[: 1 if run.in_free_play else None]
-    buttons = "".join(
-        _render_button(key_names[app.keys[key_id].label], footer.describe_entry(key_id))
-        for key_id in key_ids
-        if key_id not in KEYS_SHOWN_ELSEWHERE
-    )
-    return f"{'' if run.in_free_play else ''.join(_render_box(panel, key_names))}<p>{buttons}</p>"
+def _render_paragraph(paragraph: Paragraph, keymap: Keymap) -> str:
+    content = render_inline_markup(paragraph.text)
+    is_choice = paragraph.kind == "choice"
+    mark = f'<span class="mark">{paragraph.mark}</span>' if paragraph.mark else ""
+    html = f'{mark}<span class="words">{"".join(_render_text(content, None if is_choice else keymap))}</span>'
+    if is_choice:
+        return f'<button data-key="{paragraph.mark}" class="choice">{html}</button>'
+    return f'<div class="{paragraph.kind}{" apart" if paragraph.has_gap else ""}">{html}</div>'
 
 
-def _render_box(box: Widget, key_names: dict[str, str]) -> Iterator[str]:
-    """Yield the HTML of a bordered container: its title, its children, and a button for each key in its subtitle.
-
-    `key_names` maps the label of each key to its Textual name.
-    """
-    title, subtitle = (
-        Content.from_text(text or "", markup=False).plain for text in (box.border_title, box.border_subtitle)
-    )
-    name = title.lstrip("✓▸· ")
-    yield f"<h2><small>{title.removesuffix(name)}</small> {escape(name)}</h2>"
-    for widget in box.children:
-        yield from _render_widget(widget, key_names)
-    for hint in subtitle.split(" · "):
-        keys = [word for word in hint.split() if word in KEY_NAMES_BY_LABEL or (len(word) == 1 and word.isalpha())]
-        action = " ".join(word for word in hint.split() if word not in keys)
-        for key in keys:
-            label = (action or key) if len(keys) == 1 else f"{key} {action}"
-            yield _render_button(KEY_NAMES_BY_LABEL.get(key, key), label)
-
-
-def _render_widget(widget: Widget, key_names: dict[str, str]) -> Iterator[str]:
-    """Yield the HTML of a visible widget and its descendants."""
-    if widget.styles.display != "block":
+def _render_widget(widget: Widget) -> Iterator[str]:
+    """Yield the HTML of a visible widget of a dialog, and of its descendants."""
+    if not widget.display:
         return
-    if isinstance(widget, Input):
-        yield f'<input id="field-{widget.id}" value="{escape(widget.value)}" autocapitalize="off" spellcheck="false">'
+    if isinstance(widget, KeyButton):
+        yield _render_button("key", widget.key, widget.caption)
+    elif isinstance(widget, NodeButton):
+        yield _render_button("node", str(widget.nodeid), str(widget.visual), selected=widget.has_class("selected"))
+    elif isinstance(widget, Input):
+        attributes = f'value="{escape(widget.value)}" placeholder="{escape(widget.placeholder)}"'
+        yield f'<input id="field-{widget.id}" {attributes} autocapitalize="off" spellcheck="false">'
     elif isinstance(widget, OptionList):
         for index, option in enumerate(widget.options):
-            columns = re.split(r"\s{2,}", str(option.prompt).strip())
-            html = " ".join(f"<span>{escape(column)}</span>" for column in columns)
+            html = "".join(_render_text(option.prompt))
             selected = ' class="selected"' if index == widget.highlighted else ""
             yield f"<h3>{html}</h3>" if option.disabled else f'<button data-option="{index}"{selected}>{html}</button>'
     elif isinstance(widget, Static):
-        html = "".join(_render_text(widget.visual, key_names))
-        if widget.id == "who":  # The node selector of the fault menu, which shows the selected nodes in brackets.
-            html = re.sub(
-                r"\[?\b([A-Z])\b\]?", lambda match: _render_button(match[1], match[1], selected="[" in match[0]), html
-            )
-        if html:
-            yield f"<span{_class_attribute(widget)}>{html}</span>"
+        tag = "h2" if widget.has_class("heading") else "span"
+        yield f"<{tag}>{''.join(_render_text(widget.visual))}</{tag}>"
     else:
-        html = "".join(fragment for child in widget.children for fragment in _render_widget(child, key_names))
-        if widget.has_class("choice"):  # The first child of a quiz answer is the letter that selects it.
-            yield f'<button data-key="{widget.query(Static).first().visual}"{_class_attribute(widget)}>{html}</button>'
-        else:
-            yield f"<div{_class_attribute(widget)}>{html}</div>"
+        html = "".join(fragment for child in widget.children for fragment in _render_widget(child))
+        yield html if isinstance(widget, Dialog) or widget.has_class("box") else f"<div>{html}</div>"
 
 
-def _class_attribute(widget: Widget) -> str:
-    return f' class="{" ".join(widget.classes)}"' if widget.classes else ""
-
-
-def _render_text(content: object, key_names: dict[str, str]) -> Iterator[str]:
-    """Yield the HTML of styled text. Key labels become buttons, and all other styled spans become bold."""
+def _render_text(content: object, keymap: Keymap | None = None) -> Iterator[str]:
+    """Yield the HTML of styled text. The keys of `keymap` become buttons, and other spans become bold or small."""
     assert isinstance(content, Content)
+    command_ids = {keymap.describe(command_id): command_id for command_id in keymap} if keymap else {}
     position = 0
     for start, end, style in content.spans:
-        text = content.plain[start:end]
+        if start < position:
+            continue
+        text, tag = content.plain[start:end], "small" if "dim" in str(style) else "b"
         yield escape(content.plain[position:start])
-        key = key_names.get(text) or (text[0] if text[:1].isdecimal() else "")  # Tab labels start with their key.
-        yield _render_button(key, text) if style == "$secondary" and key else f"<b>{escape(text)}</b>"
+        if keymap and style == CODE_STYLE and text in command_ids:
+            command = keymap[command_ids[text]]
+            yield _render_command(keymap, command.id, text if command.keys else command.title)
+        else:
+            yield f"<{tag}>{escape(text)}</{tag}>"
         position = end
     yield escape(content.plain[position:])
 
 
-def _render_button(key: str, label: str, *, selected: bool = False) -> str:
+def _render_command(keymap: Keymap, command_id: str, label: str) -> str:
+    keys = keymap[command_id].key_names
+    return _render_button("key", keys[0], label) if keys else _render_button("command", command_id, label)
+
+
+def _render_button(kind: str, value: str, label: str, *, selected: bool = False) -> str:
     class_attribute = ' class="selected"' if selected else ""
-    return f'<button data-key="{escape(key)}"{class_attribute}>{escape(label)}</button>'
+    return f'<button data-{kind}="{escape(value)}"{class_attribute}>{escape(label)}</button>'

@@ -1,4 +1,4 @@
-"""Draws the cluster as an SVG, for the front page and for screens that are too narrow for the terminal UI.
+"""Draws the cluster as an SVG, for the front page and the log analyzer.
 
 The colors come from the `.ring` rules in `site/page.css`.
 """
@@ -16,7 +16,6 @@ from totemviz.state.cluster import ClusterState
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.watchdog import WATCHDOG_RESET_NS, get_watchdog_countdown
 from totemviz.state.writes import WriteProgress
-from totemviz.tui.widgets.ring.geometry import rings
 from totemviz.units import SECOND
 
 WIDTH, HEIGHT = 420, 262
@@ -44,9 +43,22 @@ def _position(index: float, count: int, radius: float = RING_RADIUS) -> tuple[fl
     return round(CENTER_X + radius * math.cos(angle), 1), round(CENTER_Y + radius * math.sin(angle), 1)
 
 
+def _list_rings(state: ClusterState) -> list[list[int]]:
+    """Return the node IDs in each ring that is operational or in recovery."""
+    rings: dict[object, list[int]] = {}
+    for nodeid, node in state.nodes.items():
+        if (
+            node.ring_id is not None
+            and node.state in ("OPERATIONAL", "RECOVERY")
+            and nodeid in (node.members or (nodeid,))
+        ):
+            rings.setdefault(node.ring_id, []).append(nodeid)
+    return [*rings.values()]
+
+
 def _draw_arcs(state: ClusterState, nodeids: list[int]) -> Iterator[str]:
     """Yield an arc between each pair of adjacent nodes that are in the same ring."""
-    for members in rings([*state.nodes.values()]).values():
+    for members in _list_rings(state):
         for first, second in pairwise(map(nodeids.index, [*members, members[0]])):
             if (second - first) % len(nodeids) == 1:
                 (x1, y1), (x2, y2) = _position(first, len(nodeids)), _position(second, len(nodeids))
@@ -68,7 +80,7 @@ def _draw_link_faults(state: ClusterState, nodeids: list[int]) -> Iterator[str]:
 
 def _draw_tokens(state: ClusterState, nodeids: list[int]) -> Iterator[str]:
     """Yield a diamond for the token of each ring."""
-    for members in rings([*state.nodes.values()]).values():
+    for members in _list_rings(state):
         ring_id = state.nodes[members[0]].ring_id
         token = state.token if ring_id is None else state.tokens.get(ring_id, state.token)
         if token.node in nodeids and token.status in ("at", "held", "flying", "waiting"):

@@ -1,1 +1,1 @@
-"""Controllers that carry out the actions of the user."""
+"""The logic behind the commands. Controllers change the `Workspace` and open dialogs, but they never touch a widget."""

@@ -1,363 +1,183 @@
-"""The controller for undo, redo, what-if branches, comparisons, saving, and sharing."""
+"""The controller for undo, redo, what-if branches, and comparisons."""
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable
 from functools import partial
-from itertools import chain, count, zip_longest
-from pathlib import Path
-from typing import TYPE_CHECKING
+from itertools import zip_longest
 
 from totemviz.analysis.causal_chain import build_causal_chain
 from totemviz.analysis.causal_graph import CausalGraph
-from totemviz.analysis.diff import Comparison, DiffRow, compare_nodes, compare_runs
+from totemviz.analysis.diff import DiffRow, compare_nodes, compare_runs
 from totemviz.analysis.focus_event import find_focus_event
-from totemviz.fileio.atomic import write_atomic
 from totemviz.narration.event_text import describe_event, describe_intervention
-from totemviz.narration.formatting import format_sentence
 from totemviz.session.branches import Branch
-from totemviz.session.live import LiveSession
-from totemviz.session.serialize import SHARE_URL_FRAGMENT, describe_private_data, encode_share_string, serialize_session
-from totemviz.session.session import Simulation
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.scenario import Scenario, dump_scenario
 from totemviz.state.node import NodeSnapshot
-from totemviz.trace.events import Event
-from totemviz.tui.render import glyphs
-from totemviz.tui.render.glyphs import replace_node_ids
+from totemviz.tui.render.glyphs import node_letter, replace_node_ids
 from totemviz.tui.render.spans import fit_text, wrap_text
-from totemviz.tui.screens.dialogs import MenuDialog, PromptDialog, TextDialog
-
-if TYPE_CHECKING:
-    from totemviz.tui.app import TotemvizApp
+from totemviz.tui.screens.dialogs import MenuChoice, MenuDialog, MenuItem, TextDialog
+from totemviz.tui.workspace import Workspace
 
 HOST_MODEL_DESCRIPTIONS = {
-    HostModel.ARTICLE: "one loop per host, a slow disk stops everything",
-    HostModel.MEASURED: "separate processes as on a real node, the token does not wait for a disk",
+    HostModel.ARTICLE: "Each node runs a single loop, so a slow disk also stops the token.",
+    HostModel.MEASURED: "As on a real node, the processes are separate, so the token doesn't wait for a disk.",
 }
 HOST_MODEL_REMARK = (
-    "True of the articles' story: a disk that hangs costs a node with HA its life, by way of pmxcfs, the HA lock and "
-    "the watchdog. Only the token never waits for it."
+    "In both models, a hung disk gets an HA node fenced. On a real node, the cause is that pmxcfs blocks, the HA lock "
+    "isn't renewed, and the watchdog expires. The token doesn't wait for the disk."
 )
-SAVE_LABELS = ("what you have seen is written", "esc give it up")
-MAX_DISPLAYED_SHARE_CHARS = 400
-CLIPBOARD_NOTICE = "Sent to your terminal's clipboard, if it takes that."
 MAX_LABEL_WIDTH = 28
 MAX_CELL_ROWS = 4
 
 
 class BranchController:
-    """The controller that creates, switches, compares, and saves the branches of a simulation."""
+    """Creates, switches, and compares the branches of the workspace's simulation."""
 
-    def __init__(self, app: TotemvizApp) -> None:
-        self.app = app
-        self.saved_path = ""
-        """The file that this session was last saved to, which can be overwritten, or ""."""
+    def __init__(self, workspace: Workspace) -> None:
+        self.workspace = workspace
 
-    # Undo and redo
+    def _format_name(self, branch: Branch) -> str:
+        return replace_node_ids(branch.name, self.workspace.nodes)
 
     def undo(self) -> None:
-        """Remove the last intervention, even if the cursor is before it, and return to that point in time."""
-        self.app.lesson.return_to_present()
-        self.app.playback.pause()
-
-        def on_undone(undone: str) -> None:
-            notice = f"Undone: {replace_node_ids(undone, self.app.list_nodes())}."
-            self.app.playback.refresh_after_move(
-                suppress_highlights=True, notice=f"{notice} {self.app.keys['redo'].prose_label} takes that back."
-            )
-
-        self.app.playback.run_job(self.app.simulation.undo_job(), on_undone, on_error=self._show_error)
+        """Remove the last intervention, and return to the point in time before it."""
+        workspace = self.workspace
+        workspace.pause()
+        if workspace.lesson is not None:
+            workspace.lesson.seek_for_intervention()
+        workspace.run_job(
+            workspace.simulation.undo_job(),
+            lambda undone: workspace.finish_move(f"Undone: {replace_node_ids(undone, workspace.nodes)}."),
+        )
 
     def redo(self) -> None:
         """Return to the state before the last undo."""
-        self.app.playback.pause()
+        self.workspace.pause()
         try:
-            self.app.simulation.redo()
+            self.workspace.simulation.redo()
         except ValueError as error:
-            self._show_error(error)
+            self.workspace.show_error(error)
         else:
-            self.app.playback.refresh_after_move(suppress_highlights=True, notice="Done again.")
-
-    def _show_error(self, error: Exception) -> None:
-        self.app.show_notice(format_sentence(str(error)))
+            self.workspace.finish_move("Your change has been restored.")
 
     def branch_without_cause(self) -> None:
         """Rerun the simulation without the intervention that caused the current event, and compare the runs."""
-        session = self.app.simulation
-        if session.cursor.position < 0:
-            return
-        self.app.playback.pause()
-        chain = build_causal_chain(
-            CausalGraph(session.timeline),
-            find_focus_event(session.timeline, session.cursor.state, self.app.playback.picked_event_id),
-        )
+        workspace, session = self.workspace, self.workspace.simulation
+        workspace.pause()
+        event = find_focus_event(session.timeline, workspace.state, workspace.picked_event_id)
+        chain = build_causal_chain(CausalGraph(session.timeline), event)
         if chain.root_kind != "done":
-            text = describe_event(chain.first, session.cursor.state)
-            self.app.show_notice(f"Nobody did that: it began when {text}. Only what somebody did can be left out.")
+            workspace.show_notice("No fault or write caused this event, so there is nothing to leave out.")
             return
-        original = session.branch_tree.current
-        notice = f"Now without “{describe_intervention(chain.first, session.cursor.state)}”."
+        original = session.branch
+        notice = f"This is the same run without “{describe_intervention(chain.first, workspace.state)}”."
 
-        def on_branched(without: Branch) -> None:
-            # The lesson continues on the new branch, which is easier to follow than a table.
-            if (lesson := self.app.guiding_lesson) is not None:
-                lesson.attach(session)
-                self.app.playback.refresh_after_move(suppress_highlights=True, notice=notice)
-                return
-            self.app.playback.refresh_after_move(
-                suppress_highlights=True, notice=f"{notice} {self.app.keys['redo'].prose_label} brings it back."
-            )
-            self._show_comparison(original, without)
+        def on_branched(branch: Branch) -> None:
+            if (lesson := workspace.guiding_lesson) is not None:
+                lesson.attach(session)  # The lesson continues on the new branch, which is clearer than a table.
+            else:
+                self._compare_branches(original, branch)
+            workspace.finish_move(notice)
 
-        self.app.playback.run_job(session.what_if_job(chain.first.id), on_branched)
+        workspace.run_job(session.what_if_job(chain.first.id), on_branched)
 
     def switch_host_model(self) -> None:
         """Rerun the simulation up to the current time with the other host model, as a new branch."""
-        session = self.app.simulation
+        workspace, session = self.workspace, self.workspace.simulation
+        workspace.pause()
         current = session.world.scenario.host_model
         other = HostModel.MEASURED if current is HostModel.ARTICLE else HostModel.ARTICLE
-        self.app.playback.pause()
-        old_branch, has_interventions = session.branch_tree.current, bool(session.world.applied)
+        original, has_interventions = session.branch, bool(session.world.applied)
 
-        def on_branched(_: object) -> None:
-            notice = f"Now the {other.value} model ({self.app.keys['model'].label} leads back): {HOST_MODEL_DESCRIPTIONS[other]}."
-            self.app.playback.refresh_after_move(
-                suppress_highlights=True, notice=f"{notice} The same run, the same time."
-            )
+        def on_branched(branch: Branch) -> None:
+            workspace.finish_move(f"This is the same run in the {other.value} model. {HOST_MODEL_DESCRIPTIONS[other]}")
             if has_interventions:
-                names = (f"{current.value} model", f"{other.value} model")
-                self._show_comparison(old_branch, session.branch_tree.current, names, HOST_MODEL_REMARK)
+                names = f"{current.value} model", f"{other.value} model"
+                self._compare_branches(original, branch, names, HOST_MODEL_REMARK)
 
-        self.app.playback.run_job(session.switch_host_model_job(other), on_branched)
-
-    # Branch menu
+        workspace.run_job(session.switch_host_model_job(other), on_branched)
 
     def show_branch_menu(self) -> None:
-        session = self.app.simulation
-        self.app.playback.pause()
-        tree = [*session.branch_tree.walk()]
-        options = []
-        for depth, branch in tree:
-            mark = "●" if branch is session.branch_tree.current else "○"
+        session = self.workspace.simulation
+        self.workspace.pause()
+        items = []
+        for depth, branch in session.branch_tree.walk():
             indent = "   " * (depth - 1) + "└─ " if depth else ""
+            label = f"{indent}{'●' if branch is session.branch else '○'} {self._format_name(branch)}"
+            start_ns = branch.timeline[branch.forked_at].time_ns if branch.forked_at >= 0 else 0
             end_ns = branch.timeline[-1].time_ns if len(branch.timeline) else 0
-            start_text = f"{branch.timeline[branch.forked_at].time_ns / 1e9:.3f} – " if branch.forked_at >= 0 else "to "
-            time_range = f"{start_text}{end_ns / 1e9:.3f} s"
-            options.append(
-                (branch, fit_text(f"{indent}{mark} {self.app.format_branch_name(branch)}", 42) + f" {time_range:>22}")
-            )
-        current_index = next(index for index, (_, branch) in enumerate(tree) if branch is session.branch_tree.current)
-        keys = {"enter": "go there", "v": "compare", "d": "forget"}
-        self.app.show_menu(MenuDialog("branches", options, keys, current_index), self._handle_branch_choice)
+            items.append(MenuItem(branch, label, f"{start_ns / 1e9:.3f} s to {end_ns / 1e9:.3f} s"))
+        keys = {"enter": "switch", "c": "compare", "d": "delete"}
+        self.workspace.show_dialog(MenuDialog("Branches", items, keys, session.branch), self._handle_branch_choice)
 
-    def _handle_branch_choice(self, key: str, branch: Branch) -> None:
-        session = self.app.simulation
-        if key == "enter":
+    def _handle_branch_choice(self, choice: MenuChoice[Branch]) -> None:
+        session, branch = self.workspace.simulation, choice.value
+        if choice.key == "enter":
             session.switch_branch(branch)
-            self.app.playback.refresh_after_move(
-                suppress_highlights=True, notice=f"Now on “{self.app.format_branch_name(branch)}”."
-            )
-        elif key == "d":
+            self.workspace.finish_move(f"You are on the branch “{self._format_name(branch)}”.")
+        elif choice.key == "d":
             try:
                 session.branch_tree.remove(branch)
             except ValueError as error:
-                self._show_error(error)
+                self.workspace.show_error(error)
             else:
                 self.show_branch_menu()
-        elif branch is session.branch_tree.current:
-            self.app.show_notice("That is the one on screen: choose another one to compare it with.")
+        elif branch is session.branch:
+            self.workspace.show_notice("That is the current branch. Choose another branch to compare it with.")
         else:
-            self._show_comparison(session.branch_tree.current, branch)
+            self._compare_branches(session.branch, branch)
 
-    # Comparison
-
-    def compare(self) -> None:
-        """Let the user choose another branch or node to compare with the current one."""
-        nodes = self.app.list_nodes()
-        selected = next(
-            (node for node in nodes if node.info.nodeid == self.app.selected_node), nodes[0] if nodes else None
-        )
-        options: list[tuple[Callable[[], None], str]] = [
-            (
-                partial(self._show_comparison, self.app.session.branch, branch),
-                f"this branch with “{self.app.format_branch_name(branch)}”",
-            )
-            for branch in self.app.session.branches
-            if self.app.session.branch not in (None, branch)
-        ]
-        if selected is not None:
-            options += [
-                (
-                    partial(self._compare_nodes, selected, node),
-                    f"{glyphs.node_letter(selected)} with {glyphs.node_letter(node)}",
+    def choose_comparison(self, nodeid: int) -> None:
+        """Let the user compare the current branch with another branch, or a node with another node."""
+        session, nodes = self.workspace.session, self.workspace.nodes
+        items: list[MenuItem[Callable[[], None]]] = []
+        if (current := session.branch) is not None:
+            items += [
+                MenuItem(
+                    partial(self._compare_branches, current, branch), f"This branch and “{self._format_name(branch)}”"
                 )
-                for node in nodes
-                if node is not selected
+                for branch in session.branches
+                if branch is not current
             ]
-        if options:
-            self.app.show_menu(
-                MenuDialog("compare, side by side", options, {"enter": "compare"}), lambda _, compare: compare()
+        first = self.workspace.state.nodes.get(nodeid, nodes[0])
+        items += [
+            MenuItem(
+                partial(self._compare_nodes, first, node), f"Node {node_letter(first)} and node {node_letter(node)}"
+            )
+            for node in nodes
+            if node is not first
+        ]
+        if items:
+            self.workspace.show_dialog(
+                MenuDialog("Compare", items, {"enter": "compare"}), lambda choice: choice.value()
             )
         else:
-            self.app.show_notice("There is only this branch: change something in the past, and there are two.")
+            self.workspace.show_notice("There is only one node and one branch, so there is nothing to compare.")
 
     def _compare_nodes(self, first: NodeSnapshot, second: NodeSnapshot) -> None:
-        rows = compare_nodes(self.app.session.cursor.state, first.info.nodeid, second.info.nodeid)
-        self.app.push_screen(
-            TextDialog(
-                "two nodes",
-                format_comparison_table(
-                    rows, glyphs.node_letter(first), glyphs.node_letter(second), self.app.table_width
-                ),
-            )
-        )
+        rows = compare_nodes(self.workspace.state, first.info.nodeid, second.info.nodeid)
+        lines = format_comparison_table(rows, node_letter(first), node_letter(second), self.workspace.text_width)
+        self.workspace.show_dialog(TextDialog("Comparison of two nodes", lines))
 
-    def _show_comparison(
+    def _compare_branches(
         self, first: Branch, second: Branch, names: tuple[str, str] | None = None, remark: str = ""
     ) -> None:
-        now_ns = self.app.session.cursor_time_ns
+        now_ns, width = self.workspace.session.cursor_time_ns, self.workspace.text_width
         comparison = compare_runs(first.cursor, second.cursor, now_ns)
-        names = names or (self.app.format_branch_name(first), self.app.format_branch_name(second))
-        lines = [
-            *([*wrap_text(remark, self.app.table_width, len(remark)), ""] if remark else []),
-            f"both at {now_ns / 1e9:.6f} s",
-            "",
-            *self._format_first_difference(comparison, names),
-            "",
-            *format_comparison_table(comparison.rows, *names, self.app.table_width),
-        ]
-        self.app.push_screen(TextDialog("two branches", lines))
-
-    def _format_first_difference(self, comparison: Comparison, names: tuple[str, str]) -> list[str]:
+        names = names or (self._format_name(first), self._format_name(second))
+        lines = [*wrap_text(remark, width, len(remark)), ""] if remark else []
         if comparison.first_difference is None:
-            return ["what has happened is the same as far as both have run"]
-        state = self.app.session.cursor.state
-
-        def describe(event: Event | None) -> str:
-            return "it has ended" if event is None else f"{event.time_ns / 1e9:.6f} s  {describe_event(event, state)}"
-
-        pairs = zip(names, comparison.first_difference, strict=True)
-        entries = ((f"  {name}", f"    {describe(event)}") for name, event in pairs)
-        return ["the first event that differs:", *chain.from_iterable(entries)]
-
-    # Saving and sharing
-
-    def share(self) -> None:
-        """Copy the simulation to the clipboard as a share string, and offer to save it to a file.
-
-        If the simulation includes the user's own files, ask for confirmation first. A live capture is saved as a trace
-        file instead.
-        """
-        session = self.app.session
-        if isinstance(session, LiveSession):
-            self._save_live_capture(session)
-            return
-        if not isinstance(session, Simulation):
-            self.app.show_notice("This is a recording: share the files that it was made from.")
-            return
-        self.app.playback.pause()
-        scenario = serialize_session(session)
-        private = describe_private_data(scenario)
-        if not private:
-            self._share(scenario)
-            return
-        hint = f"It would take along {private}. Whoever gets it can read that. Type yes to go on."
-
-        def on_confirm(answer: bool | None) -> None:
-            if answer:
-                self._share(scenario)
-            else:
-                self.app.show_notice("Nothing is shared.")
-
-        self.app.push_screen(PromptDialog("your own files travel with it", hint, "", _require_yes), on_confirm)
-
-    def _save_live_capture(self, session: LiveSession) -> None:
-        """Prompt for a file name and save the events of a live capture, which exist only in memory."""
-
-        def save(name: str | None) -> None:
-            if name:
-                notice = f"totemviz {name} opens what you have seen."
-                self.app.playback.run_job(
-                    session.save_job(Path(name).expanduser()), lambda _: self.app.show_notice(notice), SAVE_LABELS
+            lines.append("So far, both branches have the same events.")
+        else:
+            lines.append("The first event that differs:")
+            for name, event in zip(names, comparison.first_difference, strict=True):
+                text = (
+                    f"{event.time_ns / 1e9:.6f} s  {describe_event(event, self.workspace.state)}" if event else "none"
                 )
-
-        hint = "All that came so far, for later, or for somebody else. The ring's traffic stands in it in the clear."
-        self.app.push_screen(
-            PromptDialog(
-                "save what you have seen", hint, _find_unused_filename("seen", ".jsonl.gz"), _validate_new_filename
-            ),
-            save,
-        )
-
-    def _share(self, scenario: Scenario) -> None:
-        text = encode_share_string(scenario)
-        instructions = "“totemviz run STRING” opens it"
-        if self.app.settings.page:
-            text, instructions = (
-                f"{self.app.settings.page}{SHARE_URL_FRAGMENT}{text}",
-                "whoever opens this link sees what you see",
-            )
-        self.app.copy_to_clipboard(text)
-        preview = (
-            text
-            if len(text) <= MAX_DISPLAYED_SHARE_CHARS
-            else f"{text[:MAX_DISPLAYED_SHARE_CHARS]}… ({len(text)} characters)"
-        )
-        hint = f"{instructions}:\n\n{preview}\n\n{CLIPBOARD_NOTICE}\nA file always works:"
-
-        def on_close(name: str | None) -> None:
-            self.app.show_notice(f"Saved; totemviz {name} opens it again." if name else CLIPBOARD_NOTICE)
-            notice = f"totemviz {name} opens what you saved." if name else ""
-            if notice not in self.app.exit_message:
-                self.app.exit_message = f"{self.app.exit_message}\n{notice}".strip()
-
-        self.app.push_screen(
-            PromptDialog(
-                "save and share", hint, self.saved_path or _find_unused_filename(), partial(self._save, scenario)
-            ),
-            on_close,
-        )
-
-    def _save(self, scenario: Scenario, name: str) -> str:
-        """Save the scenario and return `name`. Only this session's own file can be overwritten.
-
-        Raises:
-            ValueError: The file exists or can't be written. The prompt then stays open.
-        """
-        if name != self.saved_path:
-            _validate_new_filename(name)
-        try:
-            write_atomic(
-                Path(name).expanduser(), dump_scenario(scenario), private=bool(describe_private_data(scenario))
-            )
-        except (OSError, ValueError) as error:
-            reason = getattr(error, "strerror", None) or error
-            raise ValueError(f"that cannot be written: {reason}; type another name") from None
-        self.saved_path = name
-        return name
-
-
-def _require_yes(text: str) -> bool:
-    if text.lower() != "yes":
-        raise ValueError("type yes, or leave with escape")
-    return True
-
-
-def _find_unused_filename(stem: str = "session", suffix: str = ".toml") -> str:
-    """Return a file name that doesn't exist yet, such as `session.toml` or `session-2.toml`."""
-    names = chain([stem + suffix], (f"{stem}-{number}{suffix}" for number in count(2)))
-    return next(name for name in names if not Path(name).exists())
-
-
-def _validate_new_filename(name: str) -> str:
-    """Return `name`, or raise `ValueError` if it is empty or the file already exists."""
-    if not name:
-        raise ValueError("type a name")
-    if os.path.lexists(os.path.expanduser(name)):
-        raise ValueError(f"there is a {name} already; type another name")
-    return name
+                lines += [f"  {name}", f"    {text}"]
+        lines += ["", *format_comparison_table(comparison.rows, *names, width)]
+        self.workspace.show_dialog(TextDialog(f"Comparison of two branches at {now_ns / 1e9:.6f} s", lines))
 
 
 def format_comparison_table(rows: tuple[DiffRow, ...], first: str, second: str, width: int) -> list[str]:

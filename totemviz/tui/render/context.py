@@ -1,4 +1,4 @@
-"""The render context that the app passes to every panel."""
+"""The render context from which all widgets draw."""
 
 from __future__ import annotations
 
@@ -21,15 +21,10 @@ class RenderContext(msgspec.Struct, frozen=True):
         session: The session on screen.
         now_ns: The displayed virtual time. During playback, it can be later than the last event.
         selected_node: The ID of the selected node, or 0 for none.
-        marked_nodes: The IDs of the nodes that the partition key would separate from the rest.
         playing: Whether playback is running.
         speed: The playback speed, in virtual seconds per real second.
         is_lagging: Whether this computer is too slow for the playback speed.
         suppress_highlights: Don't highlight changes, because the cursor jumped or is playing.
-        notice: A one-line message for the user, or "".
-        beginner_mode: Show only the terms that the first lessons have explained.
-        simplified_panels: The panels that show fewer values: "states" (nodes) or "visit" (stages).
-        presentation_mode: Show only the ring and its messages, enlarged, without guests or disks.
         hides_cause: A lesson asks what happened, so only the logs and status output can be shown.
         in_lesson: Whether a lesson is guiding the user, which hides branches and takes over Enter.
         event_filter: The predicate for the user's event filter, or None.
@@ -39,15 +34,10 @@ class RenderContext(msgspec.Struct, frozen=True):
     session: Session
     now_ns: int
     selected_node: int = 0
-    marked_nodes: frozenset[int] = frozenset()
     playing: bool = False
     speed: float = 1.0
     is_lagging: bool = False
     suppress_highlights: bool = False
-    notice: str = ""
-    beginner_mode: bool = False
-    simplified_panels: frozenset[str] = frozenset()
-    presentation_mode: bool = False
     hides_cause: bool = False
     in_lesson: bool = False
     event_filter: Callable[[Event], bool] | None = None

@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterable
 from functools import lru_cache
 from itertools import zip_longest
-from typing import NamedTuple, TypeAlias
+from typing import Literal, NamedTuple, TypeAlias
 
 from rich.cells import cell_len, set_cell_size
 
@@ -22,7 +22,7 @@ Line: TypeAlias = list[Span]
 
 PLAIN, DIM, FAINT, HEADING = "plain", "dim", "faint", "head"
 TOKEN, ERROR, USER, SUCCESS, CHANGED = "token", "trouble", "you", "good", "changed"
-ALARM = "alarm"
+ALARM, MEMBERSHIP = "alarm", "membership"
 NOW, KEY, CURSOR, CURSOR_DIM, SELECTED = "now", "key", "cursor", "cursor-dim", "chosen"
 ON_CURSOR, ON_ERROR, ON_FORMING, ON_BLOCKED = "@cursor", "@trouble", "@forming", "@blocked"
 """Backgrounds. Append one to a role to shade the cells behind the text."""
@@ -31,21 +31,17 @@ OPERATIONAL_GLYPH, GATHER_GLYPH, TOKEN_GLYPH, BLOCKED_GLYPH, DOWN_GLYPH = "○",
 DONE_GLYPH, PENDING_GLYPH, UNKNOWN_GLYPH, REQUESTED_GLYPH, ARRIVED_GLYPH = "✓", "·", "?", "?", "•"
 
 
-LINK_ID_BASE = 1 << 32
-"""A link is encoded in one integer as `source * LINK_ID_BASE + target`. Node IDs have 32 bits."""
-
-
 class ClickRegion(NamedTuple):
     """A clickable part of one line in a drawing.
 
-    `kind` gives the meaning of `value`: "node" (a node ID), "event" (an event ID), "flight" (the ID of the event that
-    sent a packet), "link" (see `LINK_ID_BASE`), or "page" or "key" (the index of a tab or key binding).
+    `kind` gives the meaning of `value`: "node" (a node ID), "event" (an event ID), or "item" (an index that only the
+    panel itself can interpret).
     """
 
     x: int
     y: int
     width: int
-    kind: str
+    kind: Literal["node", "event", "item"]
     value: int
 
 

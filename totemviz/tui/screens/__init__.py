@@ -1,1 +1,1 @@
-"""Modal screens: generic dialogs, the help screen, the glossary, and the fault menu."""
+"""The screens: the start screen, the simulator, the help, the fault menu, and generic dialogs."""

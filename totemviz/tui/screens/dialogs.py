@@ -1,213 +1,245 @@
-"""Generic modal dialogs: a text prompt, a menu, a text viewer, and a progress bar.
-
-The progress dialog runs a long job in chunks between frames. Escape cancels the job.
-"""
+"""Generic modal dialogs: a text prompt, a menu, a text viewer, and a progress bar."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any, ClassVar, TypeVar
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any, ClassVar, Generic, NamedTuple, TypeVar
 
-from textual import events
+from rich.cells import cell_len
+from textual import events, on
 from textual.app import ComposeResult
 from textual.await_complete import AwaitComplete
 from textual.binding import Binding, BindingType
-from textual.containers import Vertical, VerticalScroll
+from textual.containers import HorizontalGroup, Vertical, VerticalScroll
 from textual.content import Content
 from textual.screen import ModalScreen, ScreenResultType
-from textual.widgets import Input, Label, OptionList, Static
+from textual.widgets import Input, Label, OptionList, ProgressBar, Static
 from textual.widgets.option_list import Option
 
 from totemviz.session.jobs import Job
-
-
-class Dialog(ModalScreen[ScreenResultType]):
-    """A modal screen that closes on Escape and ignores repeated attempts to dismiss it.
-
-    A second Enter can already be queued while the first one is being handled.
-    """
-
-    BINDINGS: ClassVar[list[BindingType]] = [Binding("escape", "leave", "leave", show=False)]
-
-    def dismiss(self, result: ScreenResultType | None = None) -> AwaitComplete:
-        return super().dismiss(result) if self.is_current else AwaitComplete()
-
-    def action_leave(self) -> None:
-        """Close the dialog without a result."""
-        self.dismiss(None)
-
-
-TEXT_DIALOG_CHROME, TEXT_DIALOG_MARGIN = 5, 12
-"""The columns for a text dialog's border and scrollbar, and the total margin around its text."""
-DEFAULT_CANCEL_HINT = "esc leave"
-MAX_FIELD_CHARS = 65_536
-"""Maximum number of characters in each of the extra fields of a prompt."""
-
+from totemviz.tui.commands import format_key
 
 T = TypeVar("T")
 
+MAX_FIELD_CHARS = 65_536
+PROGRESS_DELAY_S = 0.2
+"""Jobs that finish within this time don't show a progress dialog."""
 
-class PromptDialog(Dialog[T | None]):
-    """A dialog with one or more text fields. Its result is the parsed input, or None if canceled.
+JOB_SLICE_S = 0.04
+JOB_SLICES_PER_SECOND = 20
+
+
+class KeyButton(Static):
+    """A key and what it does. A click presses the key."""
+
+    ALLOW_SELECT = False
+
+    def __init__(self, key: str, caption: str) -> None:
+        super().__init__(Content.assemble((format_key(key), "bold $foreground"), f" {caption}"))
+        self.key, self.caption = key, caption
+
+    def on_click(self) -> None:
+        self.app.simulate_key(self.key)
+
+
+class Dialog(ModalScreen[ScreenResultType]):
+    """A modal box with a title above its content and key buttons below. Escape closes it with the result None.
 
     Args:
-        title: The title of the dialog.
-        hint: The label of the first field.
-        value: The initial text of the first field.
+        heading: The title of the box.
+        buttons: What each key does, by Textual key name.
+    """
+
+    BINDINGS: ClassVar[list[BindingType]] = [Binding("escape,q,ctrl+c", "cancel", "Close", show=False)]
+    CHROME_HEIGHT = 6
+    """The rows that the border, the title, and the buttons need."""
+
+    def __init__(self, heading: str, buttons: Mapping[str, str]) -> None:
+        super().__init__()
+        self._heading, self._buttons = heading, buttons
+
+    def compose(self) -> ComposeResult:
+        with Vertical(classes="box"):
+            yield Label(Content(self._heading), classes="heading")
+            yield from self.compose_content()
+            with HorizontalGroup(classes="buttons"):
+                yield from (KeyButton(key, caption) for key, caption in self._buttons.items())
+
+    def compose_content(self) -> ComposeResult:
+        """Yield the widgets between the title and the buttons."""
+        raise NotImplementedError
+
+    def dismiss(self, result: ScreenResultType | None = None) -> AwaitComplete:
+        """Close the dialog, unless it is already closed. A double click can ask twice."""
+        return super().dismiss(result) if self.is_active else AwaitComplete()
+
+    def on_resize(self) -> None:
+        """Limit the scrolling part, so that the box fits the screen. In CSS, an automatic height would ignore that."""
+        self.query(".scrolling").set_styles(max_height=max(1, self.size.height - self.CHROME_HEIGHT))
+
+    def action_cancel(self) -> None:
+        self.dismiss(None)
+
+    def on_click(self, event: events.Click) -> None:
+        """Close the dialog after a click outside the box, unless that is the rest of a double click."""
+        if event.widget is self and event.chain == 1:
+            self.action_cancel()
+
+
+class Field(NamedTuple):
+    """The label and the initial text of a text field."""
+
+    label: str
+    value: str = ""
+
+
+class PromptDialog(Dialog[T | None]):
+    """A dialog with one or more text fields. Its result is the parsed input.
+
+    Args:
+        heading: The title of the dialog.
+        fields: The text fields.
         parse: Converts the texts of all fields to the result. If it raises `ValueError`, the dialog shows the message
             and stays open.
-        *extra_fields: The (label, initial text) of each additional field.
+        verb: What Enter does.
         accepts_multiline: Submit a multiline paste immediately and unchanged.
     """
 
+    AUTO_FOCUS = "Input"
+
     def __init__(
         self,
-        title: str,
-        hint: str,
-        value: str,
+        heading: str,
+        fields: Sequence[Field],
         parse: Callable[..., T],
-        *extra_fields: tuple[str, str],
+        verb: str = "OK",
+        *,
         accepts_multiline: bool = False,
     ) -> None:
-        super().__init__()
+        super().__init__(heading, {"enter": verb, **({"tab": "next"} if len(fields) > 1 else {}), "escape": "cancel"})
         self.accepts_multiline = accepts_multiline
-        self._title, self._fields, self._parse = title, ((hint, value), *extra_fields), parse
+        self._fields, self._parse = fields, parse
 
-    def compose(self) -> ComposeResult:
-        first, *more = self._fields
-        with Vertical(classes="box") as box:
-            box.border_title = self._title
-            box.border_subtitle = f"enter · {'tab next field · ' if more else ''}esc leave"
-            yield Label(Content(first[0]))
-            yield Input(first[1], id="line", compact=True)
-            for number, (hint, value) in enumerate(more, start=2):
-                yield Label(Content(hint))
-                yield Input(value, id=f"line-{number}", compact=True, max_length=MAX_FIELD_CHARS)
-            yield Label("", id="mistake")
+    def compose_content(self) -> ComposeResult:
+        for index, field in enumerate(self._fields):
+            yield Label(Content(field.label))
+            yield Input(field.value, id=f"input-{index}", compact=True, max_length=MAX_FIELD_CHARS if index else 0)
+        yield Label(id="error")
 
-    def on_mount(self) -> None:
-        self.query(Input).focus()
-
-    def on_input_submitted(self, event: Input.Submitted) -> None:
-        """Submit the text that the field had when Enter was pressed, even if the user kept typing."""
-        event.stop()
-        self.submit(*(event.value if field is event.input else field.value for field in self.query(Input)))
+    @on(Input.Submitted)
+    def submit_fields(self) -> None:
+        self.submit(*(field.value for field in self.query(Input)))
 
     def submit(self, *values: str) -> None:
         """Parse one value per field, and then close the dialog or show the error."""
         try:
-            answer = self._parse(*(value.strip() for value in values))
+            result = self._parse(*(value.strip() for value in values))
         except ValueError as error:
-            self.query_one("#mistake", Label).update(Content(str(error)))
+            label = self.query_one("#error", Label)
+            label.update(Content(str(error)))
+            label.display = True
         else:
-            self.dismiss(answer)
-
-    def on_input_changed(self, event: Input.Changed) -> None:
-        """Keep the event from reaching the app's filter handler."""
-        event.stop()
+            self.dismiss(result)
 
 
-class MenuDialog(Dialog[tuple[str, T] | None]):
-    """A list of options. Its result is (key pressed, value of the option), or None if canceled.
+class MenuItem(NamedTuple, Generic[T]):
+    """A row of a menu, with a label and a dimmed detail. An item whose value is None is a heading."""
+
+    value: T | None
+    label: str
+    detail: str = ""
+
+
+def build_options(items: Sequence[MenuItem[T]], width: int) -> list[Option]:
+    """Convert menu items to options. The details form a second column if it fits in `width`, or else a second line."""
+    column = max((cell_len(item.label) for item in items if item.detail), default=0) + 2
+    has_columns = all(column + cell_len(item.detail) <= width for item in items)
+    options = []
+    for index, (value, label, detail) in enumerate(items):
+        if value is None:
+            options.append(Option(Content.styled(f"\n{label}" if index else label, "bold $accent"), disabled=True))
+        elif detail:
+            gap = " " * (column - cell_len(label)) if has_columns else "\n"
+            options.append(Option(Content.assemble((label, "bold"), gap, (detail, "not bold dim"))))
+        else:
+            options.append(Option(Content(label)))
+    return options
+
+
+class MenuChoice(NamedTuple, Generic[T]):
+    """The value of the chosen menu item, and the key that chose it."""
+
+    value: T
+    key: str
+
+
+class MenuDialog(Dialog[MenuChoice[T] | None]):
+    """A list of items to choose from.
 
     Args:
-        title: The title of the dialog.
-        options: The (value, label) of each option. A value of None makes the option a heading.
-        keys: The keys that choose the highlighted option, with their descriptions.
-        initial_index: The option that is highlighted first.
-        classes: CSS classes for the screen.
-        cancel_hint: The text that describes how to close the menu.
+        heading: The title of the dialog.
+        items: The rows of the menu.
+        keys: The keys that choose the highlighted item, including "enter", and what each key does.
+        initial: The value of the item to highlight first.
     """
 
-    def __init__(
-        self,
-        title: str,
-        options: Sequence[tuple[T | None, str]],
-        keys: Mapping[str, str],
-        initial_index: int = 0,
-        classes: str = "",
-        cancel_hint: str = DEFAULT_CANCEL_HINT,
-    ) -> None:
-        super().__init__(classes=classes)
-        self._title, self._options, self._keys, self._initial_index, self._cancel_hint = (
-            title,
-            options,
-            keys,
-            initial_index,
-            cancel_hint,
-        )
+    AUTO_FOCUS = "OptionList"
+    MAX_WIDTH = 104
+    CHROME_WIDTH = 9
+    """The columns that the border, the padding, and the scrollbar need."""
 
-    def compose(self) -> ComposeResult:
-        with Vertical(classes="box") as box:
-            box.border_title = self._title
-            box.border_subtitle = " · ".join(
-                [*(f"{key} {description}" for key, description in self._keys.items()), self._cancel_hint]
-            )
-            yield OptionList(
-                *(
-                    Option(Content.styled(text, "$secondary" if value is None else ""), disabled=value is None)
-                    for value, text in self._options
-                ),
-                compact=True,
-            )
+    def __init__(
+        self, heading: str, items: Sequence[MenuItem[T]], keys: Mapping[str, str], initial: T | None = None
+    ) -> None:
+        super().__init__(heading, {**keys, "escape": "cancel"})
+        self._items, self._keys, self._initial = items, keys, initial
+
+    def compose_content(self) -> ComposeResult:
+        options = build_options(self._items, min(self.MAX_WIDTH, self.size.width) - self.CHROME_WIDTH)
+        menu = OptionList(*options, compact=True, classes="scrolling")
+        values = [item.value for item in self._items]
+        if self._initial is not None and self._initial in values:
+            menu.highlighted = values.index(self._initial)
+        yield menu
 
     def on_mount(self) -> None:
-        for options in self.query(OptionList):  # The list doesn't exist if the app is already exiting.
-            options.focus()
-            options.highlighted = self._initial_index if self._options else None
+        prompts = (str(option.prompt) for menu in self.query(OptionList) for option in menu.options)
+        widest = max((cell_len(line) for prompt in prompts for line in prompt.splitlines()), default=0)
+        self.query(".box").set_styles(width=max(56, min(self.MAX_WIDTH, widest + self.CHROME_WIDTH)))
 
-    def on_option_list_option_selected(self, event: OptionList.OptionSelected) -> None:
-        event.stop()
-        self._select("enter", event.option_index)
+    @on(OptionList.OptionSelected)
+    def choose_option(self, event: OptionList.OptionSelected) -> None:
+        self._choose(event.option_index, "enter")
 
     def on_key(self, event: events.Key) -> None:
-        """Choose an option with one of the menu's keys, or by its first letter if that is unique."""
-        highlighted = self.query_one(OptionList).highlighted
-        matches = [
-            index
-            for index, (value, text) in enumerate(self._options)
-            if value is not None and text[0].lower() == event.key
-        ]
-        if event.key in self._keys and event.key != "enter" and highlighted is not None:
+        if event.key in self._keys and event.key != "enter":
             event.stop()
-            self._select(event.key, highlighted)
-        elif len(matches) == 1:
-            event.stop()
-            self._select("enter", matches[0])
+            self._choose(self.query_one(OptionList).highlighted, event.key)
 
-    def _select(self, key: str, index: int) -> None:
-        value = self._options[index][0]
-        assert value is not None, "what is only to be read cannot be chosen"
-        self.dismiss((key, value))
+    def _choose(self, index: int | None, key: str) -> None:
+        if index is not None and (value := self._items[index].value) is not None:
+            self.dismiss(MenuChoice(value, key))
 
 
 class TextDialog(Dialog[None]):
     """A dialog that shows scrollable, read-only lines of text."""
 
-    BINDINGS: ClassVar[list[BindingType]] = [Binding("enter,space,question_mark,f1", "leave", "leave", show=False)]
+    AUTO_FOCUS = "VerticalScroll"
+    BINDINGS: ClassVar[list[BindingType]] = [Binding("enter,space", "cancel", "Close", show=False)]
+    CHROME_WIDTH = 7
+    """The columns that the border, the padding, and the scrollbar need."""
 
-    def __init__(self, title: str, lines: Sequence[str]) -> None:
-        super().__init__()
-        self._title, self._lines = title, lines
+    def __init__(self, heading: str, lines: Iterable[str]) -> None:
+        super().__init__(heading, {"escape": "close"})
+        self._lines = tuple(lines)
 
-    def compose(self) -> ComposeResult:
-        with VerticalScroll(classes="box table") as box:
-            box.border_title = self._title
-            box.border_subtitle = "↑ ↓ · esc leave"
-            box.styles.width = max(map(len, self._lines)) + TEXT_DIALOG_CHROME
+    def compose_content(self) -> ComposeResult:
+        with VerticalScroll(classes="scrolling"):
             yield Static(Content("\n".join(self._lines)))
 
     def on_mount(self) -> None:
-        self.query(VerticalScroll).focus()
-
-
-PROGRESS_DELAY_S = 0.2
-"""Jobs that finish within this time don't show a progress dialog."""
-
-JOB_SLICE_S = 0.04
-FRAMES_PER_SECOND = 15
-PROGRESS_BAR_WIDTH = 50
+        self.query(".box").set_styles(width=max(map(cell_len, (self._heading, *self._lines))) + self.CHROME_WIDTH)
 
 
 class JobRunner:
@@ -241,44 +273,28 @@ class JobRunner:
         return True
 
 
-REPLAY_LABELS = ("the run is made again", "esc give it up: nothing is changed")
-RESTORE_LABELS = ("the saved run is made again", "esc stop here")
-ADVANCE_LABELS = ("the run goes on", "esc stop here")
-"""The (title, cancel hint) of the progress dialog for each kind of job."""
-
-
 class ProgressDialog(Dialog[bool]):
-    """A dialog that runs a job behind a progress bar. Its result is True, or None if canceled."""
+    """A dialog that runs a job between frames and shows its progress. Its result is True if the job has ended."""
 
-    BINDINGS: ClassVar[list[BindingType]] = [Binding("escape", "leave", "give it up", show=False)]
+    def __init__(self, heading: str, runner: JobRunner) -> None:
+        super().__init__(heading, {"escape": "cancel"})
+        self._runner = runner
+        self._bar = ProgressBar(total=1, show_eta=False)
 
-    def __init__(self, runner: JobRunner, labels: tuple[str, str]) -> None:
-        super().__init__()
-        self._runner, self._labels = runner, labels
-
-    def compose(self) -> ComposeResult:
-        with Vertical(classes="box") as box:
-            box.border_title, box.border_subtitle = self._labels
-            yield Label("", id="bar")
+    def compose_content(self) -> ComposeResult:
+        yield self._bar
 
     def on_mount(self) -> None:
-        self._draw()
-        self.set_interval(1 / FRAMES_PER_SECOND, self._run_slice)
-
-    def _draw(self) -> None:
-        full = round(self._runner.progress * PROGRESS_BAR_WIDTH)
-        text = f"{'█' * full}{'░' * (PROGRESS_BAR_WIDTH - full)} {self._runner.progress:4.0%}"
-        self.query_one("#bar", Label).update(Content(text))
+        self.set_interval(1 / JOB_SLICES_PER_SECOND, self._run_slice)
 
     def _run_slice(self) -> None:
-        if not self.is_current:
+        if not self.is_active:
             return
         if self._runner.run_for(JOB_SLICE_S):
             self.dismiss(True)
         else:
-            self._draw()
+            self._bar.progress = self._runner.progress
 
-    def action_leave(self) -> None:
-        """Cancel the job and close the dialog."""
+    def action_cancel(self) -> None:
         self._runner.job.close()
         self.dismiss(None)

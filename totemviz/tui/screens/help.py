@@ -1,78 +1,144 @@
-"""The text of the help screen, which lists all keys and glyphs in 80 columns."""
+"""The help, which lists the keys, the mouse actions, the symbols, and the glossary, and can be searched."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
 from itertools import zip_longest
+from typing import ClassVar, NamedTuple
 
-from totemviz.tui.keymap import (
-    APP_GROUP,
-    INSPECTION_GROUP,
-    INTERVENTION_GROUP,
-    LESSON_GROUP,
-    PLAYBACK_GROUP,
-    KeyBinding,
+from rich.cells import cell_len
+from textual import on
+from textual.app import ComposeResult
+from textual.binding import Binding, BindingType
+from textual.containers import VerticalScroll
+from textual.content import Content
+from textual.widgets import Input, Static
+
+from totemviz.narration.glossary import GLOSSARY
+from totemviz.tui.commands import Group, Keymap
+from totemviz.tui.screens.dialogs import Dialog
+
+MOUSE_ACTIONS = (
+    ("Click", "Select a node, or go to an event."),
+    ("Right-click", "Open the faults of a node. A double click does the same."),
+    ("Drag", "Move through time with the bar at the bottom. To select text, hold Shift."),
+    ("Hover", "Point at a term in the Cluster view to see what it means."),
 )
-from totemviz.tui.render.spans import (
-    BLOCKED_GLYPH,
-    DOWN_GLYPH,
-    GATHER_GLYPH,
-    OPERATIONAL_GLYPH,
-    TOKEN_GLYPH,
-    fit_text,
-    wrap_text,
+SYMBOLS = (
+    ("◆", "The token, in amber. Only the node that has the token can send messages."),
+    ("Blue", "Data, such as a write or a message."),
+    ("Red", "Something is wrong. A red arrow means “waits for,” so the arrows lead to the cause."),
+    ("Violet", "A membership change. On the time bar, it is marked with ╂."),
+    ("Green", "Success. A finished step is marked with ✓."),
+    ("▲", "Something that you did."),
+    ("✖", "A failure, such as a lost packet or a node that is offline."),
+    ("?", "A value that the recording doesn't contain."),
 )
-from totemviz.tui.widgets.base import Panel
-
-COLUMN_WIDTH = 36
-GLYPH_LEGEND = (
-    (TOKEN_GLYPH, "the token is here"),
-    (OPERATIONAL_GLYPH, "operational: in a ring"),
-    (GATHER_GLYPH, "looks for members, or starts"),
-    (BLOCKED_GLYPH, "blocked, waits for its disk"),
-    (DOWN_GLYPH, "down, or lost on the way"),
-    ("■ □", "a VM runs; is off, or waits"),
-    ("◧ ◫", "a VM starts; is frozen"),
-    ("╳", "a cut link"),
-    ("⊕", "quorum device: one vote more"),
-    ("▲", "you did something"),
-    ("╂", "a new ring"),
-    ("· ✓", "not yet, done"),
-    ("?", "a recording does not show it"),
-)
-USAGE_TIPS = (
-    "[ ] are Shift, { } Ctrl with ← →, too: not every keyboard has them.",
-    "Click a node to choose it, an event to go there,",
-    "a link of the ring for its loss and delay; drag the ● on the time bar.",
-    "Right button: what can be done to a node. Shift + drag selects text.",
-)
+KEY_COLUMN_WIDTH = 36
+MAX_WIDTH = 84
 
 
-def _format_key_group(keys: tuple[KeyBinding, ...], group: str) -> list[str]:
-    return [group, *(f"  {fit_text(key.label, 6)}{key.help}" for key in keys if key.group == group), ""]
+class Section(NamedTuple):
+    """A heading and its (term, explanation) entries."""
+
+    heading: str
+    entries: Sequence[tuple[str, str]]
 
 
-def format_panel_help(panel: Panel) -> list[str]:
-    """Return the lines that describe a panel and the keys that work only in that panel."""
-    bindings = [binding for _, binding in panel._bindings if binding.description]
-    lines = wrap_text(panel.help_text, 2 * COLUMN_WIDTH, 9)
-    return [*lines, *(f"  {fit_text(binding.key.split(',')[0], 10)}{binding.description}" for binding in bindings), ""]
+def _draw_section(section: Section, width: int) -> Iterator[Content]:
+    """Yield the lines of a section. The terms form a column, or headings if the screen is narrow."""
+    yield Content.styled(section.heading, "bold $accent")
+    indent = min(max(cell_len(term) for term, _ in section.entries), width // 4) + 2
+    for term, text in section.entries:
+        label = Content.styled(term, "bold")
+        if cell_len(term) >= indent:
+            yield label
+            label = Content()
+        for line in Content(text).wrap(max(8, width - indent)):
+            yield label.pad_right(indent - label.cell_length) + line.rstrip()
+            label = Content()
+    yield Content()
 
 
-def format_help(keys: tuple[KeyBinding, ...]) -> list[str]:
-    """Return the lines that list all keys and glyphs, in two columns."""
-    left = [*_format_key_group(keys, PLAYBACK_GROUP), *_format_key_group(keys, INTERVENTION_GROUP)]
-    right = [
-        *_format_key_group(keys, INSPECTION_GROUP),
-        *_format_key_group(keys, APP_GROUP),
-        *_format_key_group(keys, LESSON_GROUP),
+class HelpDialog(Dialog[None]):
+    """The searchable help.
+
+    Args:
+        keymap: The commands and their keys.
+        view_help: The name and the description of the current view, or None.
+    """
+
+    AUTO_FOCUS = "Input"
+    BINDINGS: ClassVar[list[BindingType]] = [
+        Binding("down", "scroll_text(2)", show=False),
+        Binding("up", "scroll_text(-2)", show=False),
+        Binding("pagedown", "scroll_text(12)", show=False),
+        Binding("pageup", "scroll_text(-12)", show=False),
+        Binding("enter,question_mark,f1", "cancel", show=False, priority=True),
     ]
-    legend = [f"  {fit_text(glyph, 6)}{meaning}" for glyph, meaning in GLYPH_LEGEND]
-    half = (len(legend) + 1) // 2
-    return [*_join_columns(left, right), "Signs", *_join_columns(legend[:half], legend[half:]), "", *USAGE_TIPS]
 
+    def __init__(self, keymap: Keymap, view_help: tuple[str, str] | None = None) -> None:
+        super().__init__("Help and glossary", {"down": "scroll", "escape": "close"})
+        keys = {
+            group: [
+                (command.key_label, command.title)
+                for command in keymap.values()
+                if command.keys and command.group is group
+            ]
+            for group in Group
+        }
+        keys[Group.LESSON].append(("a to f", "Answer a question"))
+        self._key_sections = [Section(group.value, entries) for group, entries in keys.items() if entries]
+        self._text_sections = [
+            *([Section("This view", [view_help])] if view_help else []),
+            Section("Mouse", MOUSE_ACTIONS),
+            Section("Legend", SYMBOLS),
+            Section("Glossary", sorted(GLOSSARY.items(), key=lambda entry: entry[0].lower())),
+        ]
+        self._search = ""
+        self._text = Static()
 
-def _join_columns(left: list[str], right: list[str]) -> list[str]:
-    return [
-        f"{fit_text(a, COLUMN_WIDTH)} {fit_text(b, COLUMN_WIDTH)}".rstrip()
-        for a, b in zip_longest(left, right, fillvalue="")
-    ]
+    def compose_content(self) -> ComposeResult:
+        yield Input(placeholder="Type to search the keys and the glossary", id="search", compact=True)
+        with VerticalScroll(can_focus=False):
+            yield self._text
+
+    def on_mount(self) -> None:
+        self._draw()
+
+    def on_resize(self) -> None:
+        self._draw()
+
+    @on(Input.Changed)
+    def search(self, event: Input.Changed) -> None:
+        self._search = event.value.strip().lower()
+        self._draw()
+        self.query_one(VerticalScroll).scroll_home(animate=False)
+
+    def _filter(self, sections: list[Section]) -> list[Section]:
+        """Return the matching entries, beginning with those whose term matches."""
+        found = []
+        for heading, entries in sections:
+            matches = [entry for entry in entries if self._search in " ".join(entry).lower()]
+            matches.sort(key=lambda entry: (entry[0].lower() != self._search, self._search not in entry[0].lower()))
+            found += [Section(heading, matches)] if matches else []
+        return found
+
+    def _draw(self) -> None:
+        width = min(MAX_WIDTH, self.size.width) - 7
+        keys, texts = self._filter(self._key_sections), self._filter(self._text_sections)
+        if self._search or width < 2 * KEY_COLUMN_WIDTH:
+            sections = [*reversed(texts), *keys] if self._search else [*keys, *texts]
+            lines = [line for section in sections for line in _draw_section(section, width)]
+        else:
+            left, right = (
+                [line for section in column for line in _draw_section(section, KEY_COLUMN_WIDTH)]
+                for column in ([keys[0], *keys[2:4]], [keys[1], *keys[4:]])
+            )
+            pairs = zip_longest(left, right, fillvalue=Content())
+            lines = [first.pad_right(KEY_COLUMN_WIDTH + 1 - first.cell_length) + second for first, second in pairs]
+            lines += [line for section in texts for line in _draw_section(section, width)]
+        self._text.update(Content("\n").join(lines) if lines else "Nothing matches your search.")
+
+    def action_scroll_text(self, lines: int) -> None:
+        self.query_one(VerticalScroll).scroll_relative(y=lines, animate=False)

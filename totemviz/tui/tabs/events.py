@@ -5,10 +5,8 @@ from __future__ import annotations
 import re
 from bisect import bisect_right
 from collections.abc import Callable
-from typing import ClassVar
 
 from rich.cells import cell_len
-from textual.binding import Binding, BindingType
 
 from totemviz.narration.event_text import describe_event, get_event_style
 from totemviz.narration.formatting import format_node
@@ -16,6 +14,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.trace.events import Event, get_event_kind
 from totemviz.trace.incremental_index import MAX_EVENTS_PER_SYNC, IncrementalIndex
 from totemviz.trace.timeline import Timeline
+from totemviz.tui.messages import SeekToEvent
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.render.spans import (
     CURSOR,
@@ -31,7 +30,7 @@ from totemviz.tui.render.spans import (
     format_virtual_time,
     wrap_text,
 )
-from totemviz.tui.widgets.base import ScrollablePanel, TabSpec
+from totemviz.tui.widgets.base import ScrollablePanel
 
 
 class FilteredEventIndex(IncrementalIndex):
@@ -72,7 +71,7 @@ class FilteredEventIndex(IncrementalIndex):
 
 
 INDEXING_REDRAW_DELAY_S = 0.02
-LOADING_TEXT = "being read …"
+LOADING_TEXT = "Loading…"
 MAX_NAME_WIDTH = 12
 TIMESTAMP_WIDTH = 16
 """The number of cells in front of the node name in each row."""
@@ -91,13 +90,10 @@ def measure_name_column(context: RenderContext) -> int:
 class EventListPanel(ScrollablePanel):
     """A list of events that follows the cursor.
 
-    When the list has the focus, the arrow keys browse without moving the cursor, and Enter seeks to the browsed event.
+    The arrow keys browse without moving the cursor, and Enter seeks to the browsed event.
     """
 
-    tab = TabSpec("events", "2", "events")
-    help_text = "Every event, one a line. ↑ ↓ look around without moving in time, enter goes there, / filters."
-
-    BINDINGS: ClassVar[list[BindingType]] = [Binding("enter", "go", "put the cursor here", show=False)]
+    help_text = "Each line is one event. Select a line without moving in time, and then press Enter to go to its event."
 
     def __init__(self, *, id: str | None = None, predicate: Callable[[Event], bool] | None = None) -> None:
         super().__init__(id=id)
@@ -121,7 +117,7 @@ class EventListPanel(ScrollablePanel):
 
     def format_empty_message(self) -> str:
         """Return the text to show when the list is empty."""
-        return "nothing yet"
+        return "There are no events yet."
 
     # Drawing
 
@@ -179,19 +175,35 @@ class EventListPanel(ScrollablePanel):
 
     # Navigation
 
-    def action_move(self, lines: int) -> None:
-        if self.context is None or not len(self.index):
+    def move(self, rows: int) -> None:
+        if self.render_context is None or not len(self.index):
             return
-        row = self.index.find_row(self.context.position) if self.browsed_row is None else self.browsed_row
-        self.browsed_row = max(0, min(len(self.index) - 1, row + lines))
+        row = self.index.find_row(self.render_context.position) if self.browsed_row is None else self.browsed_row
+        self.browsed_row = max(0, min(len(self.index) - 1, row + rows))
         self.redraw()
 
-    def action_go(self) -> None:
+    def activate(self) -> None:
         """Seek to the browsed event, or to the last listed event at or before the cursor."""
-        position = self.context.position if self.context is not None else -1
+        position = self.render_context.position if self.render_context is not None else -1
         row = self.index.find_row(position) if self.browsed_row is None else self.browsed_row
         if 0 <= row < len(self.index):
-            self.post_message(self.Clicked("event", self.index.get_event_id(row)))
+            self.post_message(SeekToEvent(self.index.get_event_id(row)))
+
+
+class FilteredEventsPanel(EventListPanel):
+    """The Events page, which lists the events that match the user's filter."""
+
+    _filter: Callable[[Event], bool] | None = None
+
+    def watch_render_context(self) -> None:
+        if self.render_context is not None and self.render_context.event_filter is not self._filter:
+            self._filter = self.render_context.event_filter
+            self.set_filter(self._filter)
+        else:
+            self.redraw()
+
+    def format_empty_message(self) -> str:
+        return "No event matches the filter." if self._filter is not None else super().format_empty_message()
 
 
 def compile_event_filter(query: str, state: ClusterState) -> Callable[[Event], bool] | None:

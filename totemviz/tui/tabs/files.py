@@ -25,7 +25,7 @@ from totemviz.tui.render.spans import (
     clip_line,
     fit_line,
 )
-from totemviz.tui.widgets.base import ScrollablePanel, TabSpec
+from totemviz.tui.widgets.base import ScrollablePanel
 
 MIN_TREE_WIDTH, MAX_TREE_WIDTH = 36, 64
 SAME, DIFFERS, ONLY_LOCAL, ONLY_ON_PEER = " ", "≠", "+", "−"
@@ -49,7 +49,6 @@ def compare_trees(tree: FileTree, peer_tree: FileTree) -> dict[str, str]:
 class FilesPanel(ScrollablePanel):
     """A directory tree on the left, and the content or diff of the selected entry on the right."""
 
-    tab = TabSpec("files", "7", "files of /etc/pve, compared")
     help_text = (
         "/etc/pve of the chosen node as its pmxcfs has it, compared with another node: ≠ differs, + only "
         "here, − only there; on the right what the entry holds or how it differs."
@@ -94,7 +93,7 @@ class FilesPanel(ScrollablePanel):
                 path = self._paths[top + row]
                 entry = tree.get(path) or (peer_tree or {})[path]
                 line = _draw_entry(path, entry, marks[path], path == self.selected_path, tree_width)
-                regions.append(ClickRegion(0, row + 1, tree_width, "path", top + row))
+                regions.append(ClickRegion(0, row + 1, tree_width, "item", top + row))
             right = content[row] if row < len(content) else []
             lines.append(clip_line([*fit_line(line, tree_width), ("│ ", FAINT), *right], width))
         return Drawing(lines, tuple(regions))
@@ -117,13 +116,13 @@ class FilesPanel(ScrollablePanel):
 
     # Navigation
 
-    def action_move(self, lines: int) -> None:
+    def move(self, rows: int) -> None:
         if self._paths:
-            index = self._paths.index(self.selected_path) + lines if self.selected_path in self._paths else 0
+            index = self._paths.index(self.selected_path) + rows if self.selected_path in self._paths else 0
             self.selected_path = self._paths[max(0, min(len(self._paths) - 1, index))]
             self.redraw()
 
-    def handle_click(self, region: ClickRegion, button: int = 1) -> None:
+    def handle_click(self, region: ClickRegion) -> None:
         self.selected_path = self._paths[region.value]
         self.redraw()
 

@@ -12,7 +12,6 @@ from totemviz.trace.events import Event
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.render.spans import DIM, FAINT, HEADING, PLAIN, Drawing, Line, clip_line, line_width, wrap_text
 from totemviz.tui.tabs.events import EventListPanel, FilteredEventIndex
-from totemviz.tui.widgets.base import TabSpec
 
 MIN_HEIGHT_FOR_EXPLANATION = 7
 EXPLANATION_ROWS = 2
@@ -21,7 +20,6 @@ EXPLANATION_ROWS = 2
 class LogPanel(EventListPanel):
     """The log messages of the selected node, or of all nodes if none is selected."""
 
-    tab = TabSpec("log", "3", "log of corosync and pmxcfs", challenge_name="log")
     help_text = (
         "What corosync and pmxcfs write to their logs; of the chosen node, if one is chosen. Under it: "
         "what the line looked at means, and which function prints it."
@@ -32,15 +30,16 @@ class LogPanel(EventListPanel):
         self._node = self._since_ns = 0
         self._clock_changes = FilteredEventIndex(lambda event: isinstance(event.body, ev.ClockSet))
 
-    def show(self, context: RenderContext) -> None:
-        if (context.selected_node, context.hides_cause) != (self._node, self._since_ns > 0):
+    def watch_render_context(self) -> None:
+        context = self.render_context
+        if context is not None and (context.selected_node, context.hides_cause) != (self._node, self._since_ns > 0):
             self._node, self._since_ns = context.selected_node, 0
             if context.hides_cause:
                 from totemviz.lessons.variants import STARTUP_NS  # noqa: PLC0415 - already loaded during a lesson
 
                 self._since_ns = STARTUP_NS
             self.set_filter(self._is_log)
-        super().show(context)
+        self.redraw()
 
     def format_timestamp(self, event: Event, context: RenderContext) -> str:
         """Return the time on the node's own wall clock, or the virtual time if the run has no date."""
@@ -59,9 +58,9 @@ class LogPanel(EventListPanel):
         return body.level not in (LogLevel.DEBUG, LogLevel.TRACE)
 
     def format_empty_message(self) -> str:
-        if self.context is not None and self.context.hides_cause:
+        if self.render_context is not None and self.render_context.hides_cause:
             return (
-                f"{format_node(self.context.state, self._node)} wrote nothing."
+                f"{format_node(self.render_context.state, self._node)} wrote nothing."
                 if self._node
                 else "Nobody wrote anything."
             )
@@ -77,10 +76,10 @@ class LogPanel(EventListPanel):
 
     def _get_clock_offset_ns(self, event: Event) -> int:
         """Return how far the node's wall clock was ahead when the node logged the message."""
-        assert self.context is not None
-        self._clock_changes.sync(self.context.timeline)
+        assert self.render_context is not None
+        self._clock_changes.sync(self.render_context.timeline)
         for row in range(self._clock_changes.find_row(event.id), -1, -1):
-            change = self.context.timeline[self._clock_changes.get_event_id(row)]
+            change = self.render_context.timeline[self._clock_changes.get_event_id(row)]
             if change.node == event.node and isinstance(change.body, ev.ClockSet):
                 return change.body.ahead_ns
         return 0

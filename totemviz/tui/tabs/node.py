@@ -37,8 +37,7 @@ from totemviz.tui.render.spans import (
     join_columns,
 )
 from totemviz.tui.tabs.events import FilteredEventIndex
-from totemviz.tui.widgets import message_order
-from totemviz.tui.widgets.base import TabSpec, TextPanel
+from totemviz.tui.widgets.base import TextPanel
 from totemviz.units import MS, SECOND
 
 RELEVANT_EVENT_TYPES = (CpgConfchg, ev.ProcessKilled, ev.FsyncStarted, ev.FsyncFinished)
@@ -57,7 +56,6 @@ MIN_WIDTH_FOR_TWO_COLUMNS = 110
 class NodeDetailsPanel(TextPanel):
     """The details of one node. During a challenge, it shows the output of status commands instead."""
 
-    tab = TabSpec("node", "8", "one node in full", challenge_name="status")
     help_text = "More about the chosen node."
 
     def __init__(self, *, id: str | None = None) -> None:
@@ -168,15 +166,14 @@ def _draw_timers(node: NodeSnapshot, context: RenderContext) -> list[Line]:
 
 
 def _draw_messages(node: NodeSnapshot, context: RenderContext, width: int) -> list[Line]:
-    """Draw the node's aru and a chart of the messages that the node has received."""
+    """Draw the node's aru and the highest sequence number in its membership."""
     nodeid = node.info.nodeid
-    ring_id = next((ring for ring, nodeids in message_order.groups(context.state).items() if nodeid in nodeids), None)
-    chart = message_order.Order(context.state, ring_id, width - LABEL_WIDTH - 1)
-    if not (row := chart.row(nodeid)):
+    multicasts = context.state.multicasts
+    if (received := multicasts.receive_states.get(nodeid)) is None:
         return []
-    aru = context.state.multicasts.get_aru(nodeid, ring_id)
-    summary = f"all up to {format_optional_number(aru)} (aru), the newest is {chart.top}"
-    return [_draw_field("messages", summary), [*_draw_field("", ""), *chart.ruler()], [*_draw_field("", ""), *row]]
+    aru = multicasts.get_aru(nodeid, received.ring_id)
+    newest = max((aru, *(seq for ring_id, seq in multicasts.messages if ring_id == received.ring_id)))
+    return [_draw_field("messages", f"aru {format_optional_number(aru)}, highest seq {format_optional_number(newest)}")]
 
 
 def _draw_totem_state(node: NodeSnapshot, context: RenderContext, width: int) -> list[Line]:

@@ -15,7 +15,7 @@ from totemviz.trace.events import Event
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.render.spans import DIM, ERROR, FAINT, HEADING, PLAIN, TOKEN, Drawing, Line, join_columns
-from totemviz.tui.widgets.base import TabSpec, TextPanel
+from totemviz.tui.widgets.base import TextPanel
 
 MAX_CAUSE_DEPTH = 400
 MAX_DUMP_BYTES = 512
@@ -90,7 +90,6 @@ def find_related_packet(timeline: Timeline, position: int) -> Event | None:
 class PacketPanel(TextPanel):
     """A table of the offset, bytes, name, and value of each field in the current packet."""
 
-    tab = TabSpec("bytes", "4", "bytes of the datagram")
     help_text = "What the datagram of the event says, layer by layer, and its bytes."
 
     def draw_content(self, context: RenderContext, width: int) -> Drawing:

@@ -32,7 +32,7 @@ from totemviz.tui.render.spans import (
     Line,
     line_width,
 )
-from totemviz.tui.widgets.base import TabSpec, TextPanel
+from totemviz.tui.widgets.base import TextPanel
 
 PACKAGE_ROOT = Path(totemviz.__file__).parent
 SOURCE_PACKAGES = ("totem", "corosync", "pmxcfs", "ha", "sim")
@@ -250,7 +250,6 @@ def highlight_syntax(function: SourceFunction) -> tuple[Line, ...]:
 class SourcePanel(TextPanel):
     """The source code of the functions that could have emitted the current event."""
 
-    tab = TabSpec("code", "5", "code behind the event")
     help_text = "Our function that said what the event says, and its name in corosync or pmxcfs."
 
     def draw_content(self, context: RenderContext, width: int) -> Drawing:

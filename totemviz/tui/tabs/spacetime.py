@@ -9,13 +9,12 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Iterator
 from itertools import chain
-from typing import Any, ClassVar
-
-from textual.binding import Binding, BindingType
+from typing import Any
 
 from totemviz.narration.formatting import format_duration
 from totemviz.totem import effects as totem
 from totemviz.trace.events import Event
+from totemviz.tui.messages import SeekToEvent
 from totemviz.tui.render import glyphs
 from totemviz.tui.render.braille_canvas import Canvas
 from totemviz.tui.render.context import RenderContext
@@ -53,7 +52,7 @@ from totemviz.tui.tabs.spacetime_model import (
     get_event_label,
     has_arrived,
 )
-from totemviz.tui.widgets.base import ScrollablePanel, TabSpec
+from totemviz.tui.widgets.base import ScrollablePanel
 
 TIME_COLUMN_WIDTH = 13
 MIN_COLUMN_SPACING, MAX_COLUMN_SPACING = 2, 14
@@ -88,19 +87,14 @@ LIFELINE_STYLES = {
 class SpaceTimePanel(ScrollablePanel):
     """A space-time diagram that follows the cursor. The arrow keys step by row, and `r` zooms."""
 
-    tab = TabSpec("space-time", "1", "space-time diagram")
     help_text = (
         "Time runs as you read. The token ◆ goes to the right, and from the last node on in the next "
         "row; thin lines are messages from ● to everybody, grounds are states. ↑ ↓ go from row to row."
     )
 
-    BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("r", "zoom", "every datagram; only the story; again", show=False),
-    ]
-
     def __init__(self, *, id: str | None = None) -> None:
         super().__init__(id=id)
-        self.zoom = ZOOM_ROTATIONS
+        self.zoom_level = ZOOM_ROTATIONS
         self._lifelines = LifelineIndex()
         self._notable_events = FilteredEventIndex(lambda event: get_event_label(event) is not None)
         self._builders: dict[int, tuple[tuple[Any, ...], RowBuilder]] = {}
@@ -111,7 +105,7 @@ class SpaceTimePanel(ScrollablePanel):
     def _build_rows(self, context: RenderContext, scale: int) -> RowBuilder:
         """Build the rows around the cursor. They are cached per chunk, so that stepping is cheap."""
         timeline, nodes = context.timeline, tuple(node.info.nodeid for node in context.nodes)
-        if self.zoom == ZOOM_NOTABLE_EVENTS:
+        if self.zoom_level == ZOOM_NOTABLE_EVENTS:
             if not self._notable_events.sync(timeline):
                 self.set_timer(INDEXING_REDRAW_DELAY_S, self.redraw)
             current, builder = self._notable_events.find_row(context.position), RowBuilder(nodes)
@@ -123,11 +117,11 @@ class SpaceTimePanel(ScrollablePanel):
             # The number of events per round grows quadratically with the number of nodes.
             chunk = scale * (CHUNK_EVENTS + 2 * len(nodes) ** 2)
             number = context.position // chunk
-            cache_key = timeline, number, nodes, self.zoom, context.event_filter
+            cache_key = timeline, number, nodes, self.zoom_level, context.event_filter
             if scale not in self._builders or self._builders[scale][0] != cache_key:
                 self._builders[scale] = (
                     cache_key,
-                    RowBuilder(nodes, max(0, number - 2) * chunk, all_packets=self.zoom == ZOOM_ALL_PACKETS),
+                    RowBuilder(nodes, max(0, number - 2) * chunk, all_packets=self.zoom_level == ZOOM_ALL_PACKETS),
                 )
             builder = self._builders[scale][1]
             events = timeline[builder.end : (number + 2) * chunk]
@@ -144,12 +138,12 @@ class SpaceTimePanel(ScrollablePanel):
             builder = self._build_rows(context, scale)
             number = max(0, bisect_right(builder.rows, context.position, key=lambda row: row.first.id) - 1)
             cursor_rows = builder.rows[number : number + 1]
-            rows = [*collapse_repeats(builder.rows, cursor_rows)] if self.zoom == ZOOM_ROTATIONS else builder.rows
+            rows = [*collapse_repeats(builder.rows, cursor_rows)] if self.zoom_level == ZOOM_ROTATIONS else builder.rows
             current = rows.index(cursor_rows[0]) if cursor_rows else 0
             if current >= above:
                 return rows, current, builder.end
         # There is space left, so show the latest token rotations uncollapsed.
-        if cursor_rows and self.zoom == ZOOM_ROTATIONS:
+        if cursor_rows and self.zoom_level == ZOOM_ROTATIONS:
             newest = builder.rows[max(0, number - above + current) : number]
             rows = [
                 *collapse_repeats(builder.rows, {*cursor_rows, *(row for row in newest if row.kind == "orf_token")})
@@ -178,7 +172,7 @@ class SpaceTimePanel(ScrollablePanel):
         cache_key = (
             context.timeline,
             context.event_filter,
-            self.zoom,
+            self.zoom_level,
             width,
             tuple(glyphs.node_letter(node) for node in context.nodes),
         )
@@ -188,15 +182,15 @@ class SpaceTimePanel(ScrollablePanel):
         renderer = _DiagramRenderer(pairs, self._current, context, self._lifelines, width, self._line_cache[1])
         return Drawing([renderer.draw_heading(), *renderer.draw_rows()], tuple(renderer.iter_click_regions()))
 
-    def action_zoom(self) -> None:
+    def zoom(self) -> None:
         """Switch to the next more detailed zoom level, wrapping around to the least detailed."""
-        self.zoom = (self.zoom + 1) % len((ZOOM_NOTABLE_EVENTS, ZOOM_ROTATIONS, ZOOM_ALL_PACKETS))
+        self.zoom_level = (self.zoom_level + 1) % len((ZOOM_NOTABLE_EVENTS, ZOOM_ROTATIONS, ZOOM_ALL_PACKETS))
         self.redraw()
 
-    def action_move(self, lines: int) -> None:
+    def move(self, rows: int) -> None:
         if self._last_event_ids:
-            index = max(0, min(len(self._last_event_ids) - 1, self._current + lines))
-            self.post_message(self.Clicked("event", self._last_event_ids[index]))
+            index = max(0, min(len(self._last_event_ids) - 1, self._current + rows))
+            self.post_message(SeekToEvent(self._last_event_ids[index]))
 
 
 class _DiagramRenderer:
@@ -221,7 +215,7 @@ class _DiagramRenderer:
         cache: dict[tuple[int, ...], Line],
     ) -> None:
         self.width, self.cache = width, cache
-        self.rows, self.current, self.context, self.lifelines = rows, current, context, lifelines
+        self.rows, self.current, self.render_context, self.lifelines = rows, current, context, lifelines
         self.position = context.position
         self.names = {node.info.nodeid: glyphs.node_letter(node) for node in context.nodes}
         self.column_spacing = max(
@@ -233,15 +227,15 @@ class _DiagramRenderer:
     def draw_heading(self) -> Line:
         """Draw the line that labels the node columns."""
         canvas = Canvas(self.width, 1)
-        for node in self.context.nodes:
+        for node in self.render_context.nodes:
             x, (name, role) = (
                 self.columns[node.info.nodeid],
-                glyphs.draw_node_label(self.context.state, node, self.context.selected_node),
+                glyphs.draw_node_label(self.render_context.state, node, self.render_context.selected_node),
             )
             hostname = f" {node.info.name}" if node.info.name != name else ""
             for text, text_role in (
                 (name[: max(1, self.column_spacing - 2)], role),
-                *glyphs.draw_status_glyphs(self.context.state, node),
+                *glyphs.draw_status_glyphs(self.render_context.state, node),
                 (hostname, DIM),
             ):
                 if x + (width := escape_and_measure(text)[1]) < self.columns[node.info.nodeid] + self.column_spacing:
@@ -262,14 +256,16 @@ class _DiagramRenderer:
                 if is_cacheable:
                     self.cache[key] = line
             yield line
-            previous_ns = max(row.first.time_ns, self.context.state.time_ns) if y == self.current else row.first.time_ns
+            previous_ns = (
+                max(row.first.time_ns, self.render_context.state.time_ns) if y == self.current else row.first.time_ns
+            )
 
     def _draw_row(self, row: DiagramRow, last_id: int, previous_ns: int, *, is_current: bool) -> Line:
         self.canvas, time_ns = Canvas(self.width, 1), row.first.time_ns
         if is_current:
             self.canvas.shade(0, 0, self.width, ON_CURSOR)
             text, role = (
-                f"▸{format_virtual_time(max(time_ns, self.context.state.time_ns)):>{TIME_COLUMN_WIDTH - 2}}",
+                f"▸{format_virtual_time(max(time_ns, self.render_context.state.time_ns)):>{TIME_COLUMN_WIDTH - 2}}",
                 CURSOR,
             )
         elif previous_ns < 0:
@@ -339,7 +335,7 @@ class _DiagramRenderer:
         x = max(self.columns.values()) + min(self.column_spacing, 6) + 1
         line: Line = []
         for node_names, label, role, is_future in describe_row(row, self.names, self.position):
-            text = glyphs.replace_node_ids(label, self.context.nodes)
+            text = glyphs.replace_node_ids(label, self.render_context.nodes)
             line += [
                 (node_names and f"{node_names} ", FAINT if is_future else HEADING),
                 (f"{text}   ", FAINT if is_future else role),

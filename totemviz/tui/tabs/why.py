@@ -38,7 +38,7 @@ from totemviz.tui.render.spans import (
     wrap_text,
 )
 from totemviz.tui.tabs.events import INDEXING_REDRAW_DELAY_S
-from totemviz.tui.widgets.base import TabSpec, TextPanel
+from totemviz.tui.widgets.base import TextPanel
 
 TIME_COLUMN_WIDTH = 15
 MAX_WIDE_LANES, WIDE_LANE_WIDTH, NARROW_LANE_WIDTH, MAX_LANE_WIDTH = 6, 6, 4, 12
@@ -212,7 +212,6 @@ MAX_CHAIN_LENGTH = 4_000
 class WhyPanel(TextPanel):
     """The causal graph of the current event. Clicking a row seeks to its event."""
 
-    tab = TabSpec("why", "6,y", "why: the causes, in words", "why")
     help_text = "What led to that of which the headline speaks, the first cause on top."
 
     _causes: CausalGraph | None = None

@@ -9,10 +9,9 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING
+from typing import Any
 
-if TYPE_CHECKING:
-    from totemviz.tui.base_app import BaseApp
+from textual.app import App
 
 CURSOR_POSITION_REQUEST = "\x1b[6n"
 REPLY_TIMEOUT_S = 5.0
@@ -25,11 +24,11 @@ EXIT_TIMEOUT_S = 1.0
 class FrameThrottle:
     """A gate that delays each frame until the terminal has acknowledged the previous one."""
 
-    def __init__(self, app: BaseApp) -> None:
+    def __init__(self, app: App[Any]) -> None:
         self.app = app
         self._terminal_replies = False
         self._requested_at_s = 0.0
-        self._needs_redraw = False
+        self._deferred_redraw: Callable[[], None] | None = None
         self._pending_exit: Callable[[], None] | None = None
 
     @property
@@ -40,12 +39,16 @@ class FrameThrottle:
             and time.monotonic() - self._requested_at_s < REPLY_TIMEOUT_S
         )
 
-    def should_defer_frame(self) -> bool:
-        """Return whether the last frame is unacknowledged. If so, a redraw follows the acknowledgment."""
-        self._needs_redraw = self._needs_redraw or self._is_awaiting_reply
-        return self._is_awaiting_reply
+    def draw_when_ready(self, redraw: Callable[[], None]) -> None:
+        """Call `redraw` now, or after the terminal has acknowledged the last frame. Only the latest call counts."""
+        if self._is_awaiting_reply:
+            self._deferred_redraw = redraw
+        else:
+            self._deferred_redraw = None
+            redraw()
+            self._request_ack()
 
-    def request_ack(self) -> None:
+    def _request_ack(self) -> None:
         """Send a cursor position request after the current frame has been written."""
         if (
             not self.app.is_headless
@@ -64,9 +67,8 @@ class FrameThrottle:
         self._terminal_replies, self._requested_at_s = True, 0.0
         if self._pending_exit is not None:
             self._pending_exit()
-        elif self._needs_redraw:
-            self._needs_redraw = False
-            self.app.refresh_panels()
+        elif self._deferred_redraw is not None:
+            self.draw_when_ready(self._deferred_redraw)
 
     def exit_when_idle(self, exit_app: Callable[[], None]) -> None:
         """Call `exit_app` as soon as no reply is pending, or after `EXIT_TIMEOUT_S`."""

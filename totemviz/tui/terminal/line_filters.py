@@ -14,10 +14,7 @@ import os
 from rich.console import Console
 from rich.segment import Segment
 from textual.color import Color
-from textual.command import DiscoveryHit, Hits
 from textual.filter import LineFilter
-from textual.markup import escape
-from textual.system_commands import SystemCommandsProvider
 
 from totemviz.sanitize import escape_controls
 
@@ -47,16 +44,6 @@ def create_error_console() -> Console:
     return Console(stderr=True, markup=False, highlight=False, color_system=None)
 
 
-class EscapedCommandProvider(SystemCommandsProvider):
-    """A command palette provider that doesn't interpret titles, which can hold node names, as markup."""
-
-    async def discover(self) -> Hits:
-        """Yield the commands that the palette lists before the user types anything."""
-        async for hit in super().discover():
-            assert isinstance(hit, DiscoveryHit)
-            yield DiscoveryHit(escape(str(hit.display)), hit.command, str(hit.display), hit.help)
-
-
 LINUX_CONSOLE_TERM = "linux"
 """The value of `TERM` on the Linux virtual console."""
 
@@ -65,6 +52,7 @@ _GLYPH_FALLBACKS = {
     **dict(zip("◆○◌✓✖✗✎△❚↖↗↘↙↔⋮⋯►◄", "♦o~+XX»▲|↑↑↓↓-:…▶◀", strict=True)),
     **dict(zip("□◧◫⊕", "_%=&", strict=True)),  # Guests (except a running one, ■) and the QDevice.
     **dict(zip("▁▂▃▄▅▆▇▀▓▉▊▋▌▍▎▏▐▕▔", "____▒▒▒▒▒▒▒▒││││││─", strict=True)),
+    **dict(zip("✕‖╵╷╴╶›", "X|││──>", strict=True)),
     "⏳": "zz",
     "🔎": "/ ",
 }

@@ -13,12 +13,12 @@ import sys
 import threading
 import time
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
+
+from textual.app import App
 
 from totemviz.session.serialize import describe_private_data, encode_share_string, serialize_session
-
-if TYPE_CHECKING:
-    from totemviz.tui.base_app import BaseApp
+from totemviz.tui.workspace import Workspace
 
 EXIT_SIGNALS = ("SIGHUP", "SIGTERM", "SIGINT")
 AUTOSAVE_INTERVAL_S = 1.0
@@ -44,8 +44,8 @@ class ExitResult(NamedTuple):
 class ShutdownGuard:
     """The signal handlers and the periodic autosave for one run of an app."""
 
-    def __init__(self, app: BaseApp) -> None:
-        self._app = app
+    def __init__(self, app: App[Any], workspace: Workspace) -> None:
+        self._app, self._workspace = app, workspace
         self._has_terminal = sys.stdin is not None and sys.stdin.isatty()
         self._last_warning_s = 0.0
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -66,13 +66,13 @@ class ShutdownGuard:
         if self._has_terminal and not os.isatty(sys.stdin.fileno()):
             self._handle_signal(signal.SIGHUP)
             return
-        if (autosaver := self._app.autosaver) is None:
+        if (autosaver := self._workspace.autosaver) is None:
             return
         autosaver.save()
         if autosaver.error and time.monotonic() - self._last_warning_s > WARNING_INTERVAL_S:
             self._last_warning_s = time.monotonic()
-            hint = f"{self._app.keys['share'].label} saves it elsewhere"
-            text = f"What you do here is not kept! {autosaver.error}. Make room there, or {hint}."
+            hint = f"To save it elsewhere, press {self._workspace.keymap.describe('share')}."
+            text = f"Your work isn't being saved. {autosaver.error}. {hint}"
             self._app.notify(text, severity="error", timeout=WARNING_INTERVAL_S / 2)
 
     def _handle_signal(self, signum: int, _frame: object = None) -> None:
@@ -89,38 +89,42 @@ class ShutdownGuard:
 
     def stop(self) -> None:
         """Save the user's work and restore the previous signal handlers."""
-        self._app.save_all()
+        self._workspace.save_all()
         for signum, handler in self._previous_handlers.items():
             signal.signal(signum, handler)
 
     def _exit_cleanly(self, signum: int) -> None:
-        self._app.save_all()
+        self._workspace.save_all()
         self._app.exit(return_code=128 + signum)
 
     def _exit_immediately(self, signum: int) -> None:
         try:
-            self._app.save_all()
+            self._workspace.save_all()
         finally:
             os._exit(128 + signum)
 
 
-async def run_with_shutdown_guard(app: BaseApp) -> ExitResult:
+async def run_with_shutdown_guard(app: App[Any], workspace: Workspace) -> ExitResult:
     """Run an app until it exits for any reason, and return its exit code and final messages.
 
     If the autosave failed, the message contains the session as a share string, so that no work is lost.
     """
-    guard = ShutdownGuard(app)
+    guard = ShutdownGuard(app, workspace)
     app.call_later(guard.start)
     try:
         await app.run_async()
     finally:
         guard.stop()
-    code, autosaver = app.return_code or 0, app.autosaver
+    code, autosaver = app.return_code or 0, workspace.autosaver
     if autosaver is None or not autosaver.has_unsaved_changes:
-        resume_hint = "What you did is kept: totemviz --resume goes on there." if app.has_autosaved else ""
-        return ExitResult(code, f"{app.exit_message}\n{resume_hint}")
+        resume_hint = (
+            "Your session is saved. To continue it, run `totemviz --resume`." if workspace.has_autosaved else ""
+        )
+        return ExitResult(code, f"{workspace.exit_message}\n{resume_hint}")
     session = serialize_session(autosaver.session)
-    warning = f"{autosaver.error}: what you did cannot be kept there. It is all in this string; totemviz run STRING"
+    warning = (
+        f"Your session couldn't be saved. {autosaver.error}. To restore it from this string, run `totemviz run STRING`."
+    )
     private = describe_private_data(session)
-    privacy_note = f"\nIt holds {private}; think of that before you give it away." if private else ""
+    privacy_note = f"\nThe string contains {private}. Be careful who you share it with." if private else ""
     return ExitResult(code, encode_share_string(session), warning + privacy_note)

@@ -1,1 +1,1 @@
-"""The panels of the main screen. `base` contains their base classes."""
+"""The widgets around the views, and the base classes of the pages."""

@@ -3,42 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import ClassVar, NamedTuple, Self
+from typing import ClassVar, Self
 
 from rich.segment import Segment
 from rich.style import Style
 from textual import events
-from textual.binding import Binding, BindingType
-from textual.content import Content
 from textual.filter import ANSIToTruecolor, LineFilter
 from textual.geometry import Region, Size
-from textual.message import Message
+from textual.reactive import var
 from textual.strip import Strip
 from textual.widget import Widget
 
-from totemviz.sanitize import escape_controls
+from totemviz.tui.messages import NodeClicked, SeekToEvent
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.render.spans import CHANGED, DIM, PLAIN, ClickRegion, Drawing, Line, clip_line, escape_and_measure
 from totemviz.tui.terminal.line_filters import SanitizingFilter
 from totemviz.tui.theme import get_role_style
-
-
-class TabSpec(NamedTuple):
-    """The description of a tab.
-
-    Attributes:
-        name: The label in the tab bar.
-        keys: The keys that open the tab, separated by commas. Tabs are sorted by this string.
-        help: The description for the help screen.
-        short_help: The description for the footer, or "".
-        challenge_name: The label while a lesson hides the cause of an outage, or "" to hide the tab.
-    """
-
-    name: str
-    keys: str
-    help: str
-    short_help: str = ""
-    challenge_name: str = ""
 
 
 class ChangeHighlighter:
@@ -74,28 +54,34 @@ class ChangeHighlighter:
         return (text, CHANGED if self.record(name, text) is not None else role)
 
 
-RIGHT_BUTTON = 3
+class Navigable:
+    """A mixin for views that respond to the navigation keys. Views have no focus, so the screen calls these methods."""
+
+    def move(self, rows: int) -> None:
+        """Move down by `rows`, or up if `rows` is negative."""
+
+    def move_page(self, pages: int) -> None:
+        """Move down by `pages`, or up if `pages` is negative."""
+
+    def activate(self) -> None:
+        """Act on the current row, because the user pressed Enter."""
+
+    def zoom(self) -> None:
+        """Switch to the next level of detail."""
 
 
 class Panel(Widget):
-    """A widget that draws a `RenderContext`. Subclasses implement `draw` and can override `title`."""
+    """A widget that draws a `RenderContext`. Subclasses implement `draw`."""
+
+    ALLOW_SELECT = False
 
     help_text: ClassVar[str] = ""
-    """A description of the panel and its glyphs. The help screen shows it when the panel has the focus."""
+    """A description of the panel, which the help shows while the panel is visible."""
 
-    tab: ClassVar[TabSpec | None] = None
-    """The tab that shows this panel, or None if the panel isn't a tab."""
-
-    class Clicked(Message):
-        """The user clicked a `ClickRegion` or activated it with a key. `RIGHT_BUTTON` requests its menu."""
-
-        def __init__(self, kind: str, value: int, button: int = 1) -> None:
-            super().__init__()
-            self.kind, self.value, self.button = kind, value, button
+    render_context: var[RenderContext | None] = var(None, always_update=True, init=False)
 
     def __init__(self, *, id: str | None = None) -> None:
         super().__init__(id=id)
-        self.context: RenderContext | None = None
         self.drawing = Drawing([])
         self._drawn_size = Size()  # The size of the last drawing, or zero if the panel was hidden.
         self.changes = ChangeHighlighter()
@@ -109,30 +95,20 @@ class Panel(Widget):
         """Return the panel's content as at most `height` lines of `width` cells."""
         raise NotImplementedError
 
-    def title(self, context: RenderContext) -> str:
-        """Return the title for the panel's border."""
-        return ""
-
     # Rendering
 
-    def render_str(self, text_content: str | Content) -> Content:
-        """Convert text to content without parsing markup, because titles can contain untrusted names."""
-        return text_content if isinstance(text_content, Content) else Content(text_content)
-
-    def show(self, context: RenderContext) -> None:
-        """Store a new render context, and redraw the panel if it is visible."""
-        self.context = context
+    def watch_render_context(self) -> None:
         self.redraw()
 
     def redraw(self) -> None:
         """Draw the panel again and repaint the rows that changed."""
         size = width, height = self.size
         self._drawn_size = Size()
-        if self.context is None or not width or not height or not self.is_on_screen:
+        if self.render_context is None or not width or not height or not self.is_on_screen:
             return
         self._drawn_size = size
-        self.changes.begin(self.context.position, self.context.suppress_highlights)
-        drawing, before = self.draw(self.context, width, height), self.drawing.lines
+        self.changes.begin(self.render_context.position, self.render_context.suppress_highlights)
+        drawing, before = self.draw(self.render_context, width, height), self.drawing.lines
         after = [
             row if row == self._get_row(before, y) else self._escape_line(row) for y, row in enumerate(drawing.lines)
         ]
@@ -144,8 +120,6 @@ class Panel(Widget):
             self._strips.pop(y, None)
         if changed:
             self.refresh(*(Region(0, y, width, 1) for y in changed))
-        if self.border_title != (title := escape_controls(self.title(self.context))):
-            self.border_title = title
 
     @staticmethod
     def _escape_line(line: Line) -> Line:
@@ -209,41 +183,30 @@ class Panel(Widget):
             return
         for region in self.drawing.regions:
             if region.y == offset.y and region.x <= offset.x < region.x + region.width:
-                self.handle_click(region, event.button)
+                self.handle_click(region)
                 return
 
-    def handle_click(self, region: ClickRegion, button: int = 1) -> None:
-        """Post a `Clicked` message for a region.
+    def handle_click(self, region: ClickRegion) -> None:
+        """Post the message for a clicked region.
 
         Override this method instead of `on_click`, because Textual calls the `on_click` of every base class.
         """
-        self.post_message(self.Clicked(region.kind, region.value, button))
+        self.post_message(NodeClicked(region.value) if region.kind == "node" else SeekToEvent(region.value))
 
 
-class ScrollablePanel(Panel, can_focus=True):
-    """A focusable panel that scrolls with the arrow keys, the page keys, and the mouse wheel."""
+class ScrollablePanel(Panel, Navigable):
+    """A panel that scrolls with the arrow keys, the page keys, and the mouse wheel. Subclasses implement `move`."""
 
-    BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("up,k", "move(-1)", "up", show=False),
-        Binding("down,j", "move(1)", "down", show=False),
-        Binding("pageup", "move_page(-1)", "a page up", show=False),
-        Binding("pagedown", "move_page(1)", "a page down", show=False),
-    ]
-
-    def action_move(self, lines: int) -> None:
-        """Move down by `lines`, or up if `lines` is negative. Subclasses must implement this."""
-        raise NotImplementedError
-
-    def action_move_page(self, pages: int) -> None:
-        self.action_move(pages * max(1, self.size.height - 1))
+    def move_page(self, pages: int) -> None:
+        self.move(pages * max(1, self.size.height - 2))
 
     def on_mouse_scroll_down(self, event: events.MouseScrollDown) -> None:
         event.stop()
-        self.action_move(3)
+        self.move(3)
 
     def on_mouse_scroll_up(self, event: events.MouseScrollUp) -> None:
         event.stop()
-        self.action_move(-3)
+        self.move(-3)
 
 
 class TextPanel(ScrollablePanel):
@@ -275,27 +238,16 @@ class TextPanel(ScrollablePanel):
         self.top = max(0, min(self.top, len(lines) - height))
         visible = [clip_line(line, width) for line in lines[self.top : self.top + height]]
         if self.top > 0 and len(visible) > 2:
-            visible[0] = clip_line(
-                [(f" … {self.top + 1} more lines above: {self._format_scroll_hint('↑')}", DIM)], width
-            )
+            visible[0] = clip_line([(f" ↑ {self.top + 1} more lines", DIM)], width)
         below = len(lines) - self.top - len(visible)
         if below > 0 and visible:
-            visible[-1] = clip_line([(f" … {below + 1} more lines: {self._format_scroll_hint('↓')}", DIM)], width)
+            visible[-1] = clip_line([(f" ↓ {below + 1} more lines", DIM)], width)
         moved = (
             ClickRegion(region.x, region.y - self.top, region.width, region.kind, region.value) for region in regions
         )
         visible_regions = tuple(region for region in moved if len(head) <= region.y < len(head) + height)
         return Drawing([*head, *visible], visible_regions)
 
-    def _format_scroll_hint(self, key: str) -> str:
-        return f"press {key}" if self.has_focus else f"click here and press {key}"
-
-    def on_focus(self) -> None:
-        self.redraw()
-
-    def on_blur(self) -> None:
-        self.redraw()
-
-    def action_move(self, lines: int) -> None:
-        self.top = max(0, self.top + lines)
+    def move(self, rows: int) -> None:
+        self.top = max(0, self.top + rows)
         self.redraw()

@@ -1,88 +1,89 @@
-"""The footer, which lists the relevant keys. The help and quit keys are visible at any width."""
+"""The footer, which shows the most useful keys."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator
+from typing import NamedTuple
 
-from totemviz.tui.keymap import FOOTER_KEYS, PINNED_FOOTER_KEYS, KeyBinding
-from totemviz.tui.render.context import RenderContext
-from totemviz.tui.render.spans import DIM, KEY, ClickRegion, Drawing, Line, line_width
-from totemviz.tui.widgets.base import Panel
+from textual import events
+from textual.content import Content
+from textual.reactive import reactive
+from textual.widget import Widget
 
-GAP = "  "
-GO_LIVE_KEY = "end"
-"""The ID of the key that returns to the present in a live session."""
+from totemviz.tui.commands import Keymap
+from totemviz.tui.messages import CommandRequested
+
+MAX_KEYS = 12
+_PAIRS = (("step.back", "step.next"), ("up", "down"), ("slower", "faster"), ("page.up", "page.down"))
+"""The commands that share one caption."""
 
 
-class KeyFooter(Panel):
-    """A footer that shows as many keys as fit, most useful first. Clicking a key runs its action."""
+class KeyHint(NamedTuple):
+    """A command in the footer.
 
-    def __init__(self, keys: Mapping[str, KeyBinding], *, id: str | None = None) -> None:
-        super().__init__(id=id)
-        self._keys = keys
-        self.custom_keys: tuple[str, ...] | None = None
-        """The key IDs to show instead of the default list, for example during a lesson, or None."""
-        self.letters_are_shortcuts = True
-        """False while letters are typed into a text field."""
-        self.shows_all_panels = True
-        """Whether the full layout is shown."""
-        self._cache_key: object = None
+    Attributes:
+        command_id: The ID of the command.
+        caption: The text after the key. By default, it is the caption of the command.
+        priority: On a narrow screen, the hints with the lowest priority are dropped first.
+    """
 
-    def draw(self, context: RenderContext, width: int, height: int) -> Drawing:
-        session = context.session
-        cache_key: tuple[object, ...] = (
-            width,
-            height,
-            self.custom_keys,
-            self.letters_are_shortcuts,
-            context.playing,
-            context.in_lesson,
-        )
-        cache_key += (session.can_intervene, session.is_live, session.is_following, self.shows_all_panels)
-        if cache_key == self._cache_key:
-            return self.drawing  # Most steps don't change the footer.
-        self._cache_key = cache_key
-        lines: list[Line] = [[] for _ in range(height)]
-        regions: list[ClickRegion] = []
-        reserved = sum(line_width(self._draw_entry(entry)) + 2 for entry in PINNED_FOOTER_KEYS)
-        row = 0
-        live_keys = (GO_LIVE_KEY,) if context.session.is_live and not context.session.is_following else ()
-        for entry in self.custom_keys if self.custom_keys is not None else (*live_keys, *FOOTER_KEYS):
-            if self._keys[entry.split()[0]].needs_simulation and not context.session.can_intervene:
-                continue
-            spans = self._draw_entry(entry)
-            if line_width(lines[row]) + line_width(spans) + 1 > width - (reserved if row == 0 else 0):
-                if row == height - 1:
-                    continue
-                row += 1
-            self._append_entry(lines, regions, row, entry, spans)
-        lines[0].append((" " * (width - reserved - line_width(lines[0])), DIM))
-        for entry in PINNED_FOOTER_KEYS:
-            self._append_entry(lines, regions, 0, entry, self._draw_entry(entry))
-        return Drawing(lines, tuple(regions))
+    command_id: str
+    caption: str = ""
+    priority: int = 0
 
-    def describe_entry(self, entry: str) -> str:
-        """Return the short description of a footer entry, which can depend on the playback and layout."""
-        context, keys = self.context, [self._keys[name] for name in entry.split()]
-        overrides = {"play": "stop"} if context is not None and context.playing else {}
-        overrides |= {} if self.shows_all_panels else {"lecture": "everything"}
-        overrides |= {"lesson.free": "lesson"} if context is not None and not context.in_lesson else {}
-        return (
-            overrides.get(entry)
-            or [key.short_help for key in keys if key.short_help or key is keys[0]][-1]
-            or keys[0].help
-        )
+    @property
+    def command_ids(self) -> tuple[str, ...]:
+        """The command, together with its opposite if it has one."""
+        return next((pair for pair in _PAIRS if self.command_id in pair), (self.command_id,))
 
-    def _draw_entry(self, entry: str) -> Line:
-        keys = [self._keys[name] for name in entry.split()]
-        labels = " ".join(key.label if self.letters_are_shortcuts else key.label_while_typing for key in keys)
-        return [(f" {labels}", KEY), (f" {self.describe_entry(entry)}", DIM)]
 
-    def _append_entry(self, lines: list[Line], regions: list[ClickRegion], row: int, entry: str, spans: Line) -> None:
-        line = lines[row]
-        x, end = line_width(line), line_width(line) + line_width(spans)
-        for name in entry.split():  # Each key of a pair has its own click region.
-            width = len(self._keys[name].label) + 1 if f"{name} " in entry else end - x
-            regions.append(ClickRegion(x, row, width, "key", [*self._keys].index(name)))
-            x += width
-        line.extend([*spans, (GAP, DIM)])
+class KeyFooter(Widget):
+    """Shows as many keys as fit, followed by the palette, help, and quit keys. A click runs the command.
+
+    Textual's own footer can't drop the less useful keys on a narrow screen.
+    """
+
+    ALLOW_SELECT = False
+
+    hints: reactive[tuple[KeyHint, ...]] = reactive(())
+    """The keys to show, in order. Of two keys with the same priority, the later key is dropped first."""
+
+    def __init__(self, keymap: Keymap) -> None:
+        super().__init__()
+        self._keymap = keymap
+        self._click_targets: list[tuple[range, str]] = []
+
+    def get_caption(self, hint: KeyHint) -> str:
+        command = self._keymap[hint.command_id]
+        return hint.caption or command.caption or command.title.lower()
+
+    def _draw_hint(self, hint: KeyHint, gap: int) -> Iterator[tuple[Content, str]]:
+        """Yield the parts of a hint, each with the command that a click on it runs."""
+        for command_id in hint.command_ids:
+            if label := self._keymap[command_id].key_label:
+                yield Content.styled(f" {label}", "bold $foreground"), command_id
+        yield Content(f" {self.get_caption(hint)}{' ' * gap}"), hint.command_ids[-1]
+
+    def render(self) -> Content:
+        width = self.size.width
+        gap = 2 if width >= 110 else 1
+        pinned = [KeyHint(name) for name in (("palette", "help", "quit") if width >= 70 else ("help",))]
+        right = [part for hint in pinned for part in self._draw_hint(hint, 1 if hint is pinned[-1] else gap)]
+        room, key_count = width - sum(text.cell_length for text, _ in right), len(pinned)
+        fitting = set()
+        for hint in sorted(self.hints, key=lambda hint: -hint.priority):
+            needed = sum(text.cell_length for text, _ in self._draw_hint(hint, gap))
+            if needed <= room and key_count + len(hint.command_ids) <= MAX_KEYS:
+                fitting.add(hint)
+                room, key_count = room - needed, key_count + len(hint.command_ids)
+        left = [part for hint in self.hints if hint in fitting for part in self._draw_hint(hint, gap)]
+        line, self._click_targets = Content(), []
+        for text, command_id in (*left, (Content(" " * room), ""), *right):
+            self._click_targets.append((range(line.cell_length, line.cell_length + text.cell_length), command_id))
+            line += text
+        return line
+
+    def on_click(self, event: events.Click) -> None:
+        for columns, command_id in self._click_targets:
+            if command_id and event.x in columns:
+                self.post_message(CommandRequested(command_id))

@@ -1,131 +1,132 @@
-"""The header line with the run's name and position, and the headline that explains the current state."""
+"""The header with the views and the clock, and the row of tabs in the Details view."""
 
 from __future__ import annotations
 
-from totemviz.narration.event_text import describe_event
+from textual.reactive import var
+
 from totemviz.narration.formatting import format_duration, format_thousands, format_wall_time
-from totemviz.narration.headline import drop_token_statements, render_statements, select_statements
-from totemviz.narration.statements import EventOccurred, Statement
-from totemviz.narration.statements.ring import TokenLocated
+from totemviz.tui.commands import Keymap
+from totemviz.tui.messages import CommandRequested, NodeClicked
+from totemviz.tui.pages import CHALLENGE_PAGES, DETAILS_PAGES, VIEWS, Page
 from totemviz.tui.render.context import RenderContext
+from totemviz.tui.render.glyphs import node_letter
 from totemviz.tui.render.spans import (
     DIM,
-    FAINT,
     HEADING,
     PLAIN,
+    SELECTED,
     SUCCESS,
     TOKEN,
     USER,
+    ClickRegion,
     Drawing,
     Line,
     clip_line,
-    format_virtual_time,
     line_width,
-    wrap_sentences,
 )
 from totemviz.tui.widgets.base import Panel
 
-HOST_MODEL_LABELS = {"article": "as articles tell it"}
-"""Labels for the host models that aren't realistic, so that users don't mistake them for real behavior."""
-
-HEALTHY_SIMULATION_TEXT = "All is well. Pull a plug: x has what can happen. Then space lets time run."
-HEALTHY_RECORDING_TEXT = "All is well at this moment. T goes to the next trouble, R to the one before."
-
-HIDDEN_CAUSE_TEXT = "Nobody tells you what happened: read what the nodes wrote."
+MIN_WIDTH_FOR_ALL_VIEW_NAMES = 76
+MIN_TITLE_WIDTH = 12
+NODE_PAGES = (Page.LOG, Page.FILES, Page.NODE)
+"""The pages that show the selected node."""
 
 
-def _format_live_delay(context: RenderContext) -> str:
-    """Return "now" or a text such as "3 s ago" for a live session, or "" to show the speed instead."""
-    session = context.session
-    if not session.is_live or (context.playing and not session.is_following):
-        return ""
-    return "now" if session.is_following else f"{format_duration(max(0, session.now_ns - context.now_ns))} ago"
+def _join_ends(left: Line, right: Line, width: int) -> Line:
+    """Return a line with one part at each end. The left part is truncated if both don't fit."""
+    left = clip_line(left, width - line_width(right))
+    return [*left, (" " * (width - line_width(left) - line_width(right)), PLAIN), *right]
 
 
-class HeaderLine(Panel):
-    """The top line, with the run's description on the left and its time and speed on the right."""
-
-    def draw(self, context: RenderContext, width: int, height: int) -> Drawing:
-        run = context.state.run
-        left: Line = [(" totemviz ", TOKEN), ("▏", FAINT)]
-        if run is not None:
-            parts = [f"{len(run.nodes)} nodes"]
-            if run.world == "recorded":
-                parts.append("live" if context.session.is_live else "recording")
-            elif context.in_lesson:  # In a lesson, name the model only if it isn't realistic.
-                parts += [HOST_MODEL_LABELS[run.host_model]] if run.host_model in HOST_MODEL_LABELS else []
-            else:
-                parts += [HOST_MODEL_LABELS.get(run.host_model, f"{run.host_model} model")] if run.host_model else []
-                parts.append(f"seed {run.seed}")
-            left.append((" · ".join(parts), PLAIN))
-            if (branch := context.branch_name) and not context.in_lesson:
-                left.append((f" ▸ “{branch}”", USER))
-            elif run.title:
-                left.append((f"  “{run.title}”", DIM))
-        speed = f"{'under ' if context.is_lagging else ''}{context.speed:g}×"
-        position = f"event {format_thousands(context.position + 1)} of {format_thousands(len(context.timeline))}"
-        wall_clock = f"{format_wall_time(context.state, context.now_ns)}  " if run is not None and run.epoch_ns else ""
-        right: Line = [
-            (wall_clock, HEADING),
-            (f"{format_virtual_time(context.now_ns)} s", DIM if wall_clock else HEADING),
-            (f"   {position}   " if width >= 100 else "  ", DIM),
-            ("▶ " if context.playing else "❚❚ ", SUCCESS if context.playing else DIM),
-            (f"{_format_live_delay(context) or speed} ", PLAIN if context.playing else DIM),
-        ]
-        available = width - line_width(right)
-        left = clip_line(left, available - 1)
-        return Drawing([[*left, (" " * (available - line_width(left)), PLAIN), *right]])
+def _draw_clock(context: RenderContext) -> Line:
+    """Draw the time at the cursor and the state of playback."""
+    session, run = context.session, context.state.run
+    time = format_wall_time(context.state, context.now_ns) if run and run.epoch_ns else f"{context.now_ns / 1e9:.6f} s"
+    speed = f"{'<' if context.is_lagging else ''}{context.speed:g}× " if context.playing or context.speed != 1 else ""
+    if session.is_following:
+        speed = "live "
+    elif session.is_live and not context.playing:
+        speed = f"{format_duration(max(0, session.now_ns - context.now_ns))} ago "
+    return [(f" {time} ", HEADING), ("▶ ", SUCCESS) if context.playing else ("‖ ", DIM), (speed, DIM)]
 
 
-def _select_statements(context: RenderContext) -> list[Statement]:
-    """Return the statements for the headline, omitting the token position in simplified layouts."""
-    statements = select_statements(context.state, context.now_ns)
-    if context.presentation_mode:
-        return [statement for statement in statements if not isinstance(statement, TokenLocated)] or statements
-    return drop_token_statements(statements) if "states" in context.simplified_panels else statements
+def _describe_run(context: RenderContext) -> tuple[str, str]:
+    """Return the name of the run or branch, and what kind of run it is."""
+    run = context.state.run
+    if run is None:
+        return "", ""
+    if context.is_recording:
+        return run.title, "live capture" if context.session.is_live else "recording"
+    if context.in_lesson:  # A beginner needs to know the model only if it isn't realistic.
+        return "", "article model" if run.host_model == "article" else ""
+    return context.branch_name or run.title, f"{run.host_model} model" if run.host_model else ""
 
 
-class Headline(Panel):
-    """The panel that explains the cluster's state, followed by a notice or the latest event."""
+class Header(Panel):
+    """The top line: the four views or the title of the lesson, the name of the run, and the clock."""
 
-    @property
-    def accessible_text(self) -> str:
-        """The notice or headline as plain text for screen readers, or "" during playback."""
-        context = self.context
-        if context is None or context.playing:
-            return ""
-        return context.notice or (
-            "" if context.hides_cause else render_statements(_select_statements(context), context.state)
-        )
+    page = var(Page.CLUSTER, init=False)
+    lesson_title = var("", init=False)
+
+    def __init__(self, keymap: Keymap) -> None:
+        super().__init__()
+        self._keymap = keymap
 
     def draw(self, context: RenderContext, width: int, height: int) -> Drawing:
-        state = context.state
-        notice = context.notice or context.session.warning
-        statements = [] if context.hides_cause else _select_statements(context)
-        text = (
-            HIDDEN_CAUSE_TEXT
-            if context.hides_cause
-            else ""
-            if context.beginner_mode
-            else render_statements(statements, state)
+        is_wide = width >= MIN_WIDTH_FOR_ALL_VIEW_NAMES
+        left: Line = [(" totemviz  " if is_wide else " ", TOKEN)]
+        regions = []
+        if self.lesson_title and (self.page is Page.CLUSTER or context.hides_cause):
+            left.append((self.lesson_title, PLAIN))
+        else:
+            for index, view in enumerate(VIEWS):
+                key, is_current = self._keymap[f"view.{view}"].key_label, view == self.page.view
+                name = f"{view.title()} " if is_wide or is_current else ""
+                regions.append(ClickRegion(line_width(left), 0, len(key) + len(name) + 2, "item", index))
+                left += [(f" {key} {name}", SELECTED)] if is_current else [(f" {key} ", HEADING), (name, DIM)]
+        right = _draw_clock(context)
+        title, kind = _describe_run(context)
+        if line_width([*left, *right]) + len(kind) + 3 <= width:
+            right.insert(0, (f"  {kind} ", DIM))
+        if title and (room := width - line_width([*left, *right]) - 2) >= MIN_TITLE_WIDTH:
+            right[:0] = clip_line([(title, USER if context.branch_name else DIM)], room)
+        return Drawing([_join_ends(left, right, width)], tuple(regions))
+
+    def handle_click(self, region: ClickRegion) -> None:
+        self.post_message(CommandRequested(f"view.{VIEWS[region.value]}"))
+
+
+class PageTabs(Panel):
+    """The pages of the Details view, followed by the nodes to choose from or the number of the current event."""
+
+    page = var(Page.EVENTS, init=False)
+
+    def draw(self, context: RenderContext, width: int, height: int) -> Drawing:
+        line: Line = [(" " if width < MIN_WIDTH_FOR_ALL_VIEW_NAMES else "  ", PLAIN)]
+        regions = []
+        gap = " " if width >= 50 else ""
+        for page in CHALLENGE_PAGES if context.hides_cause else DETAILS_PAGES:
+            name = "Status" if context.hides_cause and page is Page.NODE else page.title()
+            text = f" {name} " if page is self.page else f" {name}{gap}"
+            regions.append(ClickRegion(line_width(line), 0, len(text), "item", DETAILS_PAGES.index(page)))
+            line.append((text, SELECTED if page is self.page else DIM))
+        if self.page in NODE_PAGES:
+            buttons = [(node.info.nodeid, f" {node_letter(node)} ") for node in context.nodes]
+            right: Line = [("Node ", DIM)]
+            start = width - 1 - line_width(right) - sum(len(text) for _, text in buttons)
+            if start > line_width(line):
+                for nodeid, text in buttons:
+                    regions.append(ClickRegion(start + line_width(right), 0, len(text), "node", nodeid))
+                    right.append((text, SELECTED if nodeid == context.selected_node else HEADING))
+                line = _join_ends(line, right, width - 1)
+        else:
+            position = f"event {format_thousands(context.position + 1)} of {format_thousands(len(context.timeline))} "
+            if line_width(line) + len(position) < width:
+                line = _join_ends(line, [(position, DIM)], width)
+        return Drawing([line], tuple(regions))
+
+    def handle_click(self, region: ClickRegion) -> None:
+        is_node = region.kind == "node"
+        self.post_message(
+            NodeClicked(region.value) if is_node else CommandRequested(f"tab.{DETAILS_PAGES[region.value]}")
         )
-        if not (statements or context.in_lesson or context.hides_cause or state.last_intervention_ns == state.time_ns):
-            text = HEALTHY_SIMULATION_TEXT if context.session.can_intervene else HEALTHY_RECORDING_TEXT
-        if notice and state.run is None:
-            text, notice = notice, ""
-        wrapped = wrap_sentences(text, width - 2, max(1, height - 1 if notice else height))
-        lines: list[Line] = [[(f" {text}", HEADING)] for text in wrapped if text]
-        free_rows = height - len(lines)
-        if notice:
-            lines += [[(f" {text}", USER)] for text in wrap_sentences(notice, width - 2, max(1, free_rows))]
-        covers_last_event = any(isinstance(statement, EventOccurred) for statement in statements)
-        if (
-            not notice
-            and free_rows
-            and state.last_event is not None
-            and not (covers_last_event or context.in_lesson or context.simplified_panels)
-        ):
-            lines.append(
-                [(f" just now: {wrap_sentences(describe_event(state.last_event, state), width - 12)[0]}", DIM)]
-            )
-        return Drawing([clip_line(line, width) for line in lines[:height]])

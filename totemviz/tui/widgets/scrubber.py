@@ -14,13 +14,24 @@ from totemviz.totem.states import TOKEN_LOSS_REASONS
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
 from totemviz.trace.incremental_index import IncrementalIndex
+from totemviz.trace.timeline import Timeline
+from totemviz.tui.messages import SeekToTime
 from totemviz.tui.render.context import RenderContext
-from totemviz.tui.render.spans import DIM, ERROR, FAINT, HEADING, PLAIN, SUCCESS, TOKEN, USER, Drawing, Line, line_width
+from totemviz.tui.render.spans import (
+    DIM,
+    ERROR,
+    FAINT,
+    HEADING,
+    MEMBERSHIP,
+    SUCCESS,
+    USER,
+    Drawing,
+    Line,
+)
 from totemviz.tui.widgets.base import Panel
 from totemviz.units import SECOND
 
-MARK_ROLES = {"▲": USER, "✖": ERROR, "■": SUCCESS, "╂": HEADING}
-MIN_WIDTH_FOR_LEGEND = 100
+MARK_ROLES = {"▲": USER, "✖": ERROR, "■": SUCCESS, "╂": MEMBERSHIP}
 ANOMALY_GAP_NS = SECOND
 
 
@@ -94,7 +105,7 @@ class Scrubber(Panel):
     def __init__(self, *, id: str | None = None) -> None:
         super().__init__(id=id)
         self.ticks = TickIndex()
-        self._start = 0
+        self._start = 2
         self._width = 1
         self._end_ns = 1
         self._dragging = False
@@ -109,28 +120,27 @@ class Scrubber(Panel):
         known_ns = max(known_ns, context.now_ns)
         self._end_ns = max(1, round_up_time_scale(known_ns) if context.session.can_intervene else known_ns)
         end = f" {format_duration(self._end_ns)} "
-        legend: Line = []
-        if width >= MIN_WIDTH_FOR_LEGEND:
-            guest_legend = [("■", "VM back")] if self.ticks.times["■"] else []
-            for mark, label in (("▲", "you"), ("╂", "membership"), ("✖", "trouble"), *guest_legend, ("●", "now")):
-                legend += [(f" {mark}", MARK_ROLES.get(mark, TOKEN)), (f" {label} ", DIM)]
-        self._start = 2
-        self._width = max(10, width - 3 - len(end) - line_width(legend))
+        self._width = max(10, width - self._start - len(end))
         now = self._time_to_column(context.now_ns)
         last_known = self._time_to_column(known_ns)
-        line: Line = [(" ├", DIM)]
+        line: Line = [("  ", DIM)]
         for column, tick in enumerate(self._get_column_marks()):
             mark = "" if context.hides_cause else tick
             if column == now:
-                line.append(("●", TOKEN))
+                line.append(("●", HEADING))
             elif mark:
                 line.append((mark, MARK_ROLES[mark]))
             elif column < now:
-                line.append(("━", PLAIN))
+                line.append(("━", FAINT))
             else:
-                line.append(("─" if column <= last_known else "┈", DIM if column <= last_known else FAINT))
+                line.append(("─" if column <= last_known else "┈", FAINT))
         joined = [("".join(text for text, _ in spans), role) for role, spans in groupby(line, key=itemgetter(1))]
-        return Drawing([[*joined, ("┤", DIM), (end, DIM), *legend]])
+        return Drawing([[*joined, (end, DIM)]])
+
+    def list_problem_times(self, timeline: Timeline) -> list[int]:
+        """Return the start time of each fault or membership change in a timeline."""
+        self.ticks.sync(timeline, len(timeline))
+        return self.ticks.list_anomaly_times()
 
     def _get_column_marks(self) -> list[str]:
         """Return the mark of each column, cached until the ticks or the scale change."""
@@ -151,7 +161,7 @@ class Scrubber(Panel):
 
     def _seek_to_x(self, x: int) -> None:
         column = max(0, min(self._width, x - self._start))
-        self.post_message(self.Clicked("time", self._column_to_time(column + 1) - 1))
+        self.post_message(SeekToTime(self._column_to_time(column + 1) - 1))
 
     def on_mouse_down(self, event: events.MouseDown) -> None:
         self._dragging = True

@@ -83,10 +83,6 @@ const pageStateHandlers = {
         byId("dialog").hidden = !html;
         patchHtml("dialog", html);
     },
-    ring(svg) {
-        byId("ring").innerHTML = svg;
-        body.classList.toggle("shows-ring", Boolean(svg));
-    },
 };
 
 function applyPageState(json) {
@@ -112,7 +108,7 @@ function openTerminal() {
         convertEol: true,
         scrollback: 0, // This also removes the space for a scrollbar.
         fontFamily: "cells, monospace",
-        fontSize: Math.max(9, Math.min(15, Math.floor(innerWidth / 80 / 0.603))), // Try to fit 80 columns.
+        fontSize: Math.min(15, Math.floor(innerWidth / (innerWidth < 600 ? 50 : 80) / 0.603)), // Fit 50 or 80 columns.
     });
     const fitAddon = new FitAddon();
     terminal.loadAddon(fitAddon);
@@ -144,6 +140,8 @@ function handleClick({ target }) {
     byId("toolbar").classList.toggle("expanded", id === "more");
     if (id === "open") byId("files").click();
     else if (dataset.key) sendInput("press_key", dataset.key);
+    else if (dataset.command) sendInput("run_command", dataset.command);
+    else if (dataset.node) sendInput("select_node", Number(dataset.node));
     else if (dataset.option) sendInput("select_option", Number(dataset.option));
     else if (target.closest("a, input, summary, main") || getSelection().toString()) return;
     focusTerminal();

@@ -1,0 +1,95 @@
+"""Random keys, clicks, commands, and resizes must never crash the app, even if they arrive in one burst.
+
+`TOTEMVIZ_SEARCH=deep` sends 10,000 inputs instead of a few hundred.
+"""
+
+from __future__ import annotations
+
+import os
+from random import Random
+
+import pytest
+from textual import events
+
+from tests.tui.harness import User, drive
+from tests.tui.pictures import started
+from tests.tui.synthetic import recording
+from totemviz.lessons.catalog import find_lesson
+from totemviz.session.session import Session
+from totemviz.tui.app import TotemvizApp
+from totemviz.tui.commands import COMMANDS
+from totemviz.tui.messages import CommandRequested
+from totemviz.tui.screens import dialogs
+
+IS_DEEP = os.environ.get("TOTEMVIZ_SEARCH") == "deep"
+INPUT_COUNT = 2500 if IS_DEEP else 80
+USABLE_COMMANDS = [command for command in COMMANDS if command.id not in ("quit", "suspend")]
+KEYS = [
+    *(name for command in USABLE_COMMANDS for name in command.key_names),
+    *["enter", "escape", "down", "right"] * 4,
+    *("backspace", "shift+tab", "ctrl+c", "a", "b", "c", "d", "r", "5", "#", "["),
+]
+SIZES = [(80, 24), (120, 40), (200, 60), (45, 30), (100, 32), (60, 16), (12, 4), (1, 1)]
+APPS = {
+    "start screen": lambda: TotemvizApp(start_screen=True),
+    "simulation": lambda: TotemvizApp(started()),
+    "recording": lambda: TotemvizApp(Session(recording().timeline)),
+    "lesson": lambda: TotemvizApp(on_start=lambda app: app.simulator.lessons.start(find_lesson("four-things"))),
+}
+
+
+def send_random_input(user: User, random: Random) -> None:
+    kind = random.random()
+    if kind < 0.7:
+        user.send_keys(random.choice(KEYS))
+    elif kind < 0.85:
+        x, y, button = (
+            random.randrange(user.app.size.width),
+            random.randrange(user.app.size.height),
+            random.choice((1, 3)),
+        )
+        user.send_mouse(random.choice((events.MouseMove, events.MouseScrollDown, events.MouseScrollUp)), x, y, 0)
+        for event in [events.MouseDown, events.MouseUp] * random.choice((1, 1, 2)):
+            user.send_mouse(event, x, y, button)
+    elif kind < 0.96:
+        user.app.post_message(CommandRequested(random.choice(USABLE_COMMANDS).id))
+    else:
+        user.send_resize(*random.choice(SIZES))
+
+
+@pytest.mark.usefixtures("painting")
+@pytest.mark.parametrize("name", APPS)
+async def test_random_input_does_not_crash_the_app(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(dialogs, "PROGRESS_DELAY_S", 0.05)  # Long jobs get a dialog, which the input then cancels.
+    random, remaining = Random(f"{name}/{os.environ.get('TOTEMVIZ_SEED', '')}"), INPUT_COUNT
+    async with drive(APPS[name](), (80, 24)) as user:
+        while remaining > 0:
+            for _ in range(burst := random.choice((1, 1, 1, 2, 5, 12))):
+                send_random_input(user, random)
+            remaining -= burst
+            await user.wait_for_input()
+            assert user.app.is_running
+            assert not user.app._exit
+
+
+async def test_second_enter_after_choosing_a_theme_is_harmless() -> None:
+    async with drive(TotemvizApp(started())) as user:
+        await user.press("ctrl+p", *"theme", "enter", "down", "enter", "enter")
+        assert (user.app.theme, user.app.screen) == ("totemviz-light", user.simulator)
+
+
+async def test_burst_of_keys_reaches_the_dialogs_that_it_opens() -> None:
+    async with drive(TotemvizApp(started())) as user:
+        await user.press("x", *"stall", "right", "enter", *"7s", "enter", "w", "B", "enter")
+        applied = [each.intervention for each in user.workspace.simulation.world.applied]
+        assert [(type(each).__name__, each.node) for each in applied] == [("StallDisk", 2), ("WriteFile", 2)]
+        assert applied[0].duration == 7 * 10**9
+
+
+@pytest.mark.parametrize("keys", [("q",), ("x", "escape", "q"), ("space", "q"), ("?", "ctrl+q"), ("escape", "q")])
+async def test_input_after_a_quit_key_is_dropped(keys: tuple[str, ...]) -> None:
+    async with drive(TotemvizApp(started())) as user:
+        user.send_keys(*keys, "x", "enter", "w", "enter", "ctrl+p", "q")
+        await user.wait_until(lambda: False)
+    assert user.app.return_code == 0
+    assert not user.workspace.simulation.world.applied

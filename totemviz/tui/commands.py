@@ -1,0 +1,235 @@
+"""The table of all commands, from which the key bindings, footer, help, command palette, and start menu are built.
+
+To add a command, add a row to `COMMANDS` and an `action_*` method to `SimulatorScreen`. If the command also works on
+the start screen, prefix its action with `app.` and add the method to `TotemvizApp` instead.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from enum import StrEnum
+from typing import NamedTuple
+
+from textual.binding import Binding
+
+
+class Group(StrEnum):
+    """A section of the help."""
+
+    TIME = "Move in time"
+    LOOK = "Look around"
+    CHANGE = "Change the cluster"
+    LESSON = "In a lesson"
+    GENERAL = "General"
+    OPEN = "Open"
+
+
+class Command(NamedTuple):
+    """Something that the user can do with a key, with the mouse, or from the command palette.
+
+    Attributes:
+        id: The stable name that settings files and lessons use.
+        title: The name in the help and in the command palette.
+        action: The Textual action that runs the command.
+        keys: Textual key names, separated by commas, or "" if the command has no key.
+        caption: The short name in the footer.
+        description: One more line for the command palette and the start menu.
+        group: The section of the help.
+    """
+
+    id: str
+    title: str
+    action: str
+    keys: str = ""
+    caption: str = ""
+    description: str = ""
+    group: Group = Group.GENERAL
+
+    @property
+    def is_global(self) -> bool:
+        """Whether the command belongs to the app, so that it also works on the start screen."""
+        return self.action.startswith("app.")
+
+    @property
+    def key_names(self) -> list[str]:
+        return [name.strip() for name in self.keys.split(",")] if self.keys else []
+
+    @property
+    def key_label(self) -> str:
+        """The short form of the first key, such as "^p", or "" if the command has no key."""
+        return format_key(self.key_names[0]) if self.keys else ""
+
+    @property
+    def prose_label(self) -> str:
+        """The first key as it is written in a sentence, such as "Ctrl+P", or "" if the command has no key."""
+        label = self.key_label
+        if len(label) == 1:
+            return f"Shift+{label}" if label.isupper() else label
+        return label.replace("^", "ctrl+").title().replace("Pgup", "PgUp").replace("Pgdn", "PgDn")
+
+
+_KEY_LABELS = {
+    "left": "←",
+    "right": "→",
+    "up": "↑",
+    "down": "↓",
+    "escape": "esc",
+    "pageup": "pgup",
+    "pagedown": "pgdn",
+    "plus": "+",
+    "minus": "-",
+    "slash": "/",
+    "question_mark": "?",
+}
+
+
+def format_key(name: str) -> str:
+    """Return the short label of a Textual key name."""
+    return _KEY_LABELS.get(name, name.replace("ctrl+", "^"))
+
+
+def _group(group: Group, *commands: Command) -> Iterator[Command]:
+    return (command._replace(group=group) for command in commands)
+
+
+COMMANDS = (
+    *_group(
+        Group.TIME,
+        Command("step.next", "Step forward", "step", "right", "step"),
+        Command("step.back", "Step back", "step(True)", "left", "step"),
+        Command("step.size", "Choose the step size", "choose_step_size", "s", "step size"),
+        Command("play", "Run or pause", "play", "space", "run"),
+        Command("faster", "Run faster", "change_speed(1)", "plus,equals_sign", "speed"),
+        Command("slower", "Run slower", "change_speed(-1)", "minus", "speed"),
+        Command("start", "Go to the start", "go_to_start", "home", "start"),
+        Command("end", "Go to the end", "go_to_end", "end", "now"),
+        Command("goto", "Go to a time or event", "go_to", "g", "go to"),
+        Command("play.back", "Run backward", "play(True)"),
+        Command("problem.next", "Go to the next problem", "go_to_problem(1)", caption="next problem"),
+        Command("problem.back", "Go to the previous problem", "go_to_problem(-1)"),
+        Command("breakpoints", "Breakpoints", "breakpoints", description="Pause when a condition becomes true"),
+    ),
+    *_group(
+        Group.LOOK,
+        Command("view.cluster", "Cluster view", "show('cluster')", "1"),
+        Command("view.timeline", "Timeline view", "show('timeline')", "2"),
+        Command("view.sequence", "Sequence view", "show('sequence')", "3"),
+        Command("view.details", "Details view", "show('details')", "4"),
+        Command("tab.next", "Next page of Details", "cycle_page(1)", "tab", "page"),
+        Command("up", "Previous node or row", "move(-1)", "up", "select"),
+        Command("down", "Next node or row", "move(1)", "down", "select"),
+        Command("page.up", "Scroll up", "move_page(-1)", "pageup", "scroll"),
+        Command("page.down", "Scroll down", "move_page(1)", "pagedown", "scroll"),
+        Command("node.next", "Select the next node", "cycle_node(1)", "n", "node"),
+        Command("zoom", "Change the level of detail", "zoom", "z", "zoom"),
+        Command("filter", "Filter the events", "filter", "slash", "filter"),
+        Command("tab.why", "Explain why this happened", "show('why')", "y", "why"),
+        Command("tab.events", "Show the events", "show('events')"),
+        Command("tab.log", "Show the log", "show('log')", description="What corosync and pmxcfs logged"),
+        Command("tab.packet", "Show the packet", "show('packet')", description="The bytes of the current packet"),
+        Command("tab.source", "Show the source code", "show('source')", description="The code behind this event"),
+        Command("tab.files", "Show the files", "show('files')", description="/etc/pve, compared between nodes"),
+        Command("tab.node", "Show the node's details", "show('node')"),
+        Command("origins", "Find where a value comes from", "show_origins"),
+        Command("compare", "Compare two nodes or branches", "compare"),
+        Command("report", "Show the diagnosis", "show_report", description="What the logs or the capture reveal"),
+    ),
+    *_group(
+        Group.CHANGE,
+        Command("write", "Write to /etc/pve", "write", "w", "write"),
+        Command("fault", "Inject a fault", "inject_fault", "x", "fault"),
+        Command("undo", "Undo", "undo", "u", "undo"),
+        Command("redo", "Redo", "redo"),
+        Command("packets", "Drop or delay a packet", "change_packet", description="Choose a packet in flight"),
+        Command("whatif", "What if", "what_if", description="Run again without the fault that caused this event"),
+        Command("branches", "Branches", "branches", description="Switch between the variants of this run"),
+        Command("model", "Switch the host model", "switch_host_model", description="Measured, or as articles describe"),
+    ),
+    Command("links", "Links", "links", description="Packet loss, delay, and link status", group=Group.LOOK),
+    *_group(
+        Group.LESSON,
+        Command("lesson.next", "Continue", "confirm", "enter", "continue"),
+        Command("lesson.hint", "Show a hint", "hint", "h", "hint"),
+        Command("lesson.free", "Free play", "toggle_free_play", "", "free play", "Leave the lesson, or return to it"),
+    ),
+    *_group(
+        Group.GENERAL,
+        Command("back", "Close or go back", "back", "escape", "menu"),
+        Command("menu", "Go to the start screen", "app.show_start_screen", caption="menu"),
+        Command("palette", "Search all commands", "app.command_palette", "ctrl+p", "commands"),
+        Command("help", "Help and glossary", "app.help", "question_mark,f1", "help"),
+        Command("suspend", "Suspend to the shell", "app.suspend_process", "ctrl+z"),
+        Command("quit", "Quit", "app.quit", "q", "quit"),
+        Command("share", "Save or share this run", "share"),
+        Command("copy", "Copy the view as text", "copy_view"),
+        Command("screenshot", "Save a screenshot", "app.save_svg", description="As an SVG file"),
+        Command("theme", "Change the theme", "app.change_theme", description="Dark, light, or color-blind safe"),
+    ),
+    *_group(
+        Group.OPEN,
+        Command("learn", "Learn the protocol", "app.learn", description="Follow the token, one step at a time"),
+        Command(
+            "reboot",
+            "Why did my node reboot?",
+            "app.open_lesson('rebooted')",
+            description="See how a node gets fenced",
+        ),
+        Command("lessons", "All lessons", "app.choose_lesson", description="Choose a lesson and see your progress"),
+        Command("demos", "Watch a demo", "app.choose_demo", description="See an outage unfold"),
+        Command("challenges", "Solve a challenge", "app.choose_challenge", description="Find a cause from the logs"),
+        Command("open", "Open my own files", "app.open_files", description="Read logs, captures, or corosync.conf"),
+        Command("sandbox", "Sandbox", "app.open_sandbox", description="Write files and inject faults"),
+        Command("resume", "Resume a session", "app.resume", description="Continue an autosaved simulation"),
+    ),
+)
+
+START_MENU = ("learn", "reboot", "lessons", "demos", "challenges", "open", "sandbox", "resume")
+"""The IDs of the commands on the start screen, in order."""
+
+_RENAMED_IDS = {
+    "stage.next": "step.next",
+    "stage.back": "step.back",
+    "trouble.next": "problem.next",
+    "trouble.back": "problem.back",
+    "stops": "breakpoints",
+    "flights": "packets",
+    "answer": "report",
+    "clear": "back",
+    "course": "lessons",
+    "words": "help",
+    "picture": "screenshot",
+    "lesson.on": "page.down",
+    "lesson.up": "page.up",
+    "tab.space-time": "view.sequence",
+    "tab.bytes": "tab.packet",
+    "tab.code": "tab.source",
+}
+
+
+def resolve_command_id(name: str) -> str:
+    """Return the current ID of a command that a settings file or a lesson might call by an earlier name."""
+    return _RENAMED_IDS.get(name, name)
+
+
+class Keymap(dict[str, Command]):
+    """All commands by ID, with the user's own keys in place of the default keys."""
+
+    def __init__(self, custom_keys: Mapping[str, str] | None = None) -> None:
+        keys = custom_keys or {}
+        super().__init__(
+            (command.id, command._replace(keys=keys.get(command.id, command.keys))) for command in COMMANDS
+        )
+
+    def describe(self, command_id: str) -> str:
+        """Return how to run a command, to follow the word "Press": its key, or its place in the command palette."""
+        command = self[command_id]
+        return command.prose_label or f"{self['palette'].prose_label} ▸ {command.title}"
+
+
+def build_bindings(*, is_global: bool) -> list[Binding]:
+    """Return the default key bindings of the app, or of the simulator screen."""
+    return [
+        Binding(command.keys, command.action, command.title, show=False, id=command.id)
+        for command in COMMANDS
+        if command.keys and command.is_global == is_global
+    ]

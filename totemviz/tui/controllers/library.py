@@ -1,0 +1,197 @@
+"""The controller that opens things: lessons, demos, challenges, the sandbox, autosaves, and the user's own files."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import datetime, timedelta
+from functools import partial
+from glob import glob
+from pathlib import Path
+
+import msgspec
+
+from totemviz.corosync.conf import CorosyncConf
+from totemviz.fileio.filetypes import FileType
+from totemviz.session.autosave import Autosave, list_autosaves
+from totemviz.session.jobs import Job
+from totemviz.session.serialize import prepare_session, restore_session
+from totemviz.session.session import Session, Simulation
+from totemviz.sim.scenario import Scenario, build_cluster_conf, load_scenario, make_default_scenario
+from totemviz.state.node import NodeSnapshot
+from totemviz.tui.render.glyphs import replace_node_ids
+from totemviz.tui.screens.dialogs import Field, MenuChoice, MenuDialog, MenuItem, PromptDialog, TextDialog
+from totemviz.tui.workspace import Workspace
+
+OPEN_FILES_HELP = """\
+1. On each node, save the log:
+   {command} > NAME.log
+2. Copy the logs to this computer. You can add corosync.conf or a packet capture.
+3. Drag the files or their directory into this window, or type their paths. You can also paste a log or a forum post."""
+
+
+class Library:
+    """Opens simulations and recordings in the workspace."""
+
+    def __init__(self, workspace: Workspace) -> None:
+        self.workspace = workspace
+
+    def open_session(
+        self,
+        session: Session,
+        restore_job: Job[None] | None = None,
+        on_error: Callable[[Exception], object] | None = None,
+    ) -> None:
+        """Show a session and its diagnosis, if it has one.
+
+        Args:
+            session: The session to show.
+            restore_job: For a saved run, the job that replays it.
+            on_error: Called if the saved run is inconsistent. By default, a dialog shows the error.
+        """
+        workspace = self.workspace
+        if restore_job is not None:
+
+            def on_cancel() -> None:
+                session.seek_to_simulated_end()
+                workspace.open(session, boot=False)
+                workspace.show_notice("Canceled. The saved run has been restored up to this point.")
+
+            workspace.run_job(
+                restore_job,
+                lambda _: workspace.open(session, boot=False),
+                "Restoring the saved run",
+                on_cancel=on_cancel,
+                on_error=on_error or self._show_error,
+            )
+            return
+        if session.cursor.position < 0 and not session.can_intervene:
+            session.cursor.move_to(0)
+        workspace.open(session)
+        workspace.show_report()
+        if isinstance(session, Simulation) and session.scenario == make_default_scenario(session.conf):
+            self._ask_about_ha(session.conf)
+
+    def _show_error(self, error: Exception) -> None:
+        self.workspace.show_dialog(TextDialog("The session can't be opened", [str(error)]))
+
+    def _ask_about_ha(self, conf: CorosyncConf) -> None:
+        """Ask whether the cluster has HA-managed guests, and then show the first lint warning.
+
+        Fencing depends on the answer, and corosync.conf doesn't contain it.
+        """
+
+        def on_result(choice: MenuChoice[bool]) -> None:
+            from totemviz.diagnosis.lint.report import lint_conf  # noqa: PLC0415 - slow to import
+
+            if not choice.value:
+                self.workspace.open(restore_session(make_default_scenario(conf, protects=False), conf))
+            self.workspace.show_notice(
+                next((advice.text for advice in lint_conf(conf) if advice.severity != "note"), "")
+            )
+
+        items = [
+            MenuItem(True, "Yes", "A node that loses quorum is fenced, and its guests restart elsewhere."),
+            MenuItem(False, "No", "No node is fenced, and guests stay on their nodes."),
+        ]
+        self.workspace.show_dialog(
+            MenuDialog("Does your cluster have HA-managed guests?", items, {"enter": "choose"}), on_result
+        )
+
+    def open_sandbox(self) -> None:
+        """Start a new default cluster. The previous simulation is autosaved."""
+        scenario = make_default_scenario()
+        self.workspace.open(Simulation(scenario, build_cluster_conf(scenario)))
+
+    def choose_demo(self) -> None:
+        from totemviz.lessons.catalog import list_demo_paths  # noqa: PLC0415 - the lesson schema is slow to import
+
+        demos = [load_scenario(path) for path in list_demo_paths()]
+        items = [MenuItem(demo, demo[0].title, " ".join(demo[0].description.split())) for demo in demos]
+        menu = MenuDialog("Demos", items, {"enter": "watch"})
+        self.workspace.show_dialog(menu, lambda choice: self._open_demo(*choice.value))
+
+    def _open_demo(self, scenario: Scenario, conf: CorosyncConf) -> None:
+        scripted = tuple(
+            msgspec.structs.replace(intervention, scripted=True) for intervention in scenario.interventions
+        )
+        self.workspace.open(restore_session(msgspec.structs.replace(scenario, interventions=scripted), conf))
+        self.workspace.start_demo(int(scenario.stop_after))
+
+    def choose_autosave(self) -> None:
+        """Let the user continue an autosaved session other than the current session."""
+        current = self.workspace.autosaver.path if self.workspace.autosaver is not None else None
+        items = [_describe_autosave(autosave) for autosave in list_autosaves() if autosave.path != current]
+        if items:
+            menu = MenuDialog("Resume a session", items, {"enter": "resume"})
+            self.workspace.show_dialog(menu, lambda choice: self._open_autosave(choice.value))
+        else:
+            self.workspace.show_dialog(TextDialog("Resume a session", ["There is no other saved session."]))
+
+    def _open_autosave(self, autosave: Autosave) -> None:
+        try:
+            session, job = prepare_session(*load_scenario(autosave.path), autosave.path.name)
+        except (OSError, ValueError) as error:
+            self._show_error(error)
+        else:
+            self.open_session(session, job)
+
+    def prompt_for_files(self, open_lesson: Callable[[Path], None]) -> None:
+        """Explain how to collect files from a real cluster, and open them. `open_lesson` opens a lesson file."""
+        from totemviz.replay.logs.reader import JOURNALCTL_COMMAND  # noqa: PLC0415 - most users never open a file
+
+        field = Field(OPEN_FILES_HELP.format(command=JOURNALCTL_COMMAND))
+        parse = partial(self._read_files, open_lesson)
+        prompt = PromptDialog("Open my own files", [field], parse, "open", accepts_multiline=True)
+        self.workspace.show_dialog(prompt, lambda show: show())
+
+    def _read_files(self, open_lesson: Callable[[Path], None], text: str) -> Callable[[], None]:
+        """Read the files that `text` names, or `text` itself if it was pasted, and return a function that shows them.
+
+        Raises:
+            ValueError: The input can't be read or isn't supported.
+        """
+        from totemviz.session.inputs import InputOpener  # noqa: PLC0415 - most users never open a file
+
+        if not text:
+            raise ValueError("Enter a path, or paste a log.")
+        try:
+            with InputOpener() as opener:
+                inputs = opener.open_inputs(_parse_inputs(text))
+                if inputs.primary_type is FileType.STATUS:  # Status output has no timeline to step through.
+                    report = TextDialog("Diagnosis", inputs.format_report(self.workspace.text_width))
+                    return partial(self.workspace.show_dialog, report)
+                if inputs.primary_type is FileType.LESSON:
+                    return partial(open_lesson, Path(inputs.sources[FileType.LESSON][0].path))
+                return partial(self.open_session, inputs.open_session())
+        except OSError as error:
+            raise ValueError(f"Can't read {error.filename}: {error.strerror or error}.") from None
+
+
+def _parse_inputs(text: str) -> list[str]:
+    """Interpret the text as one path (which can contain spaces), several paths or globs, or pasted content."""
+    if os.path.exists(path := os.path.expanduser(text.strip())):
+        return [path]
+    with suppress(ValueError):  # shlex rejects an unbalanced quote, such as an apostrophe.
+        words = [os.path.expanduser(word) for word in shlex.split(text)]
+        names = [name for word in words for name in (word.strip("*") and sorted(glob(word))) or [word]]
+        if len(words) == 1 or any(map(os.path.exists, names)):
+            return names
+    return [text]
+
+
+def _describe_autosave(autosave: Autosave) -> MenuItem[Autosave]:
+    """Return a menu item with an autosave's date, title, virtual time, and last intervention."""
+    nodes = (NodeSnapshot(info, 0) for info in autosave.nodes)
+    last = f", after “{replace_node_ids(autosave.interventions[0], nodes)}”" if autosave.interventions else ""
+    detail = f"{autosave.title}, at {autosave.until_ns / 1e9:.0f} s{last}"
+    return MenuItem(autosave, format_relative_date(autosave.saved_at_s), detail)
+
+
+def format_relative_date(time_s: float) -> str:
+    """Format a Unix time as "Today 18:35", "Yesterday 21:04", or "Mon 14 Dec 21:04"."""
+    now, time = datetime.now().astimezone(), datetime.fromtimestamp(time_s).astimezone()
+    days = {now.date(): "Today", now.date() - timedelta(days=1): "Yesterday"}
+    return f"{days.get(time.date()) or time.strftime('%a %d %b')} {time:%H:%M}"

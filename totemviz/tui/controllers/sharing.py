@@ -1,0 +1,126 @@
+"""The controller for saving a run to a file, and for sharing it as a string or a link."""
+
+from __future__ import annotations
+
+import os
+from functools import partial
+from itertools import chain, count
+from pathlib import Path
+
+from totemviz.fileio.atomic import write_atomic
+from totemviz.session.live import LiveSession
+from totemviz.session.serialize import SHARE_URL_FRAGMENT, describe_private_data, encode_share_string, serialize_session
+from totemviz.session.session import Simulation
+from totemviz.sim.scenario import Scenario, dump_scenario
+from totemviz.tui.screens.dialogs import Field, PromptDialog
+from totemviz.tui.workspace import Workspace
+
+MAX_PREVIEW_CHARS = 300
+
+
+class SharingController:
+    """Saves and shares the workspace's session."""
+
+    def __init__(self, workspace: Workspace) -> None:
+        self.workspace = workspace
+        self._saved: tuple[Simulation, str] | None = None
+
+    @property
+    def _saved_path(self) -> str:
+        """The file that this session was last saved to, which can be overwritten, or ""."""
+        return self._saved[1] if self._saved is not None and self._saved[0] is self.workspace.session else ""
+
+    def share(self) -> None:
+        """Copy the simulation to the clipboard, and offer to save it to a file.
+
+        If the simulation includes the user's own files, ask for confirmation first. A live capture is saved as a trace
+        file instead.
+        """
+        workspace, session = self.workspace, self.workspace.session
+        if isinstance(session, LiveSession):
+            self._save_live_capture(session)
+        elif isinstance(session, Simulation):
+            workspace.pause()
+            workspace.refresh()
+            scenario = serialize_session(session)
+            if private := describe_private_data(scenario):
+                field = Field(
+                    f"This run contains {private}, which anyone who receives it can read. Type yes to continue."
+                )
+                prompt = PromptDialog("Share your own files?", [field], _require_yes, "continue")
+                workspace.show_dialog(prompt, lambda _: self._share(scenario))
+            else:
+                self._share(scenario)
+        else:
+            workspace.show_notice("To share a recording, share the files that you opened.")
+
+    def _save_live_capture(self, session: LiveSession) -> None:
+        def save(name: str) -> None:
+            job = session.save_job(Path(name).expanduser())
+            self.workspace.run_job(job, lambda _: self._report_saved(name), "Saving the capture")
+
+        label = "File name. The file will contain all traffic so far, without encryption."
+        field = Field(label, _find_unused_filename("capture", ".jsonl.gz"))
+        self.workspace.show_dialog(PromptDialog("Save the capture", [field], _validate_new_filename, "save"), save)
+
+    def _share(self, scenario: Scenario) -> None:
+        text, instructions = (
+            encode_share_string(scenario),
+            "To open this run, use `totemviz run STRING` with this string:",
+        )
+        if page := self.workspace.settings.page:
+            text, instructions = f"{page}{SHARE_URL_FRAGMENT}{text}", "This link opens the run as you see it now:"
+        self.workspace.copy_to_clipboard(text)
+        preview = text if len(text) <= MAX_PREVIEW_CHARS else f"{text[:MAX_PREVIEW_CHARS]}… ({len(text)} characters)"
+        label = (
+            f"{instructions}\n\n{preview}\n\n"
+            "It has been copied to the clipboard, if your terminal allows that. You can also save the run to a file:"
+        )
+        field = Field(label, self._saved_path or _find_unused_filename("session", ".toml"))
+        prompt = PromptDialog("Save or share this run", [field], partial(self._save, scenario), "save")
+        self.workspace.show_dialog(prompt, self._report_saved)
+
+    def _save(self, scenario: Scenario, name: str) -> str:
+        """Save the scenario and return `name`. Only this session's own file can be overwritten.
+
+        Raises:
+            ValueError: The file exists or can't be written.
+        """
+        if not name or name != self._saved_path:
+            _validate_new_filename(name)
+        try:
+            write_atomic(
+                Path(name).expanduser(), dump_scenario(scenario), private=bool(describe_private_data(scenario))
+            )
+        except (OSError, RuntimeError, ValueError) as error:
+            reason = getattr(error, "strerror", None) or error
+            raise ValueError(f"Can't write {name}: {reason}. Enter another name.") from None
+        self._saved = self.workspace.simulation, name
+        return name
+
+    def _report_saved(self, name: str) -> None:
+        notice = f"Saved. To open the file, run `totemviz {name}`."
+        self.workspace.show_notice(notice)
+        if notice not in self.workspace.exit_message:
+            self.workspace.exit_message = f"{self.workspace.exit_message}\n{notice}".strip()
+
+
+def _require_yes(text: str) -> bool:
+    if text.lower() != "yes":
+        raise ValueError("Type yes, or press Esc to cancel.")
+    return True
+
+
+def _find_unused_filename(stem: str, suffix: str) -> str:
+    """Return a file name that doesn't exist yet, such as `session.toml` or `session-2.toml`."""
+    names = chain([stem + suffix], (f"{stem}-{number}{suffix}" for number in count(2)))
+    return next(name for name in names if not Path(name).exists())
+
+
+def _validate_new_filename(name: str) -> str:
+    """Return `name`, or raise `ValueError` if it is empty or the file already exists."""
+    if not name:
+        raise ValueError("Enter a file name.")
+    if os.path.lexists(os.path.expanduser(name)):
+        raise ValueError(f"{name} already exists. Enter another name.")
+    return name

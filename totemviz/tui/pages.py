@@ -1,0 +1,39 @@
+"""The names of the four views and of the pages in the Details view."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+
+class Page(StrEnum):
+    """Something that can fill the middle of the screen: one of the first three views, or a page of the Details view."""
+
+    CLUSTER = "cluster"
+    TIMELINE = "timeline"
+    SEQUENCE = "sequence"
+    EVENTS = "events"
+    LOG = "log"
+    PACKET = "packet"
+    SOURCE = "source"
+    FILES = "files"
+    NODE = "node"
+    WHY = "why"
+
+    @property
+    def view(self) -> str:
+        """The name of the view that the page belongs to."""
+        return "details" if self in DETAILS_PAGES else self.value
+
+
+VIEWS = ("cluster", "timeline", "sequence", "details")
+DETAILS_PAGES = (Page.EVENTS, Page.LOG, Page.PACKET, Page.SOURCE, Page.FILES, Page.NODE, Page.WHY)
+CHALLENGE_PAGES = (Page.LOG, Page.NODE)
+"""The pages that don't give away the cause of an outage."""
+
+PAGES_BY_NAME = {
+    **{page.value: page for page in Page},
+    "space-time": Page.SEQUENCE,
+    "bytes": Page.PACKET,
+    "code": Page.SOURCE,
+}
+"""All pages by the names that lessons and saved runs use, including the names from earlier versions."""

@@ -1,0 +1,154 @@
+"""The start screen, with the name of the program, a live picture of a write, and the main menu."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import ClassVar
+
+from textual import on
+from textual.app import ComposeResult
+from textual.binding import Binding, BindingType
+from textual.containers import Center
+from textual.content import Content
+from textual.reactive import var
+from textual.screen import Screen
+from textual.widgets import OptionList, Static
+
+from totemviz.debugger.steps import StepSize
+from totemviz.session.jobs import Job
+from totemviz.session.session import Simulation
+from totemviz.tui.cluster.layers import resolve_layers
+from totemviz.tui.cluster.narration import narrate
+from totemviz.tui.cluster.view import ClusterView
+from totemviz.tui.commands import Command, Keymap
+from totemviz.tui.messages import CommandRequested
+from totemviz.tui.palette import Palette
+from totemviz.tui.render.context import RenderContext
+from totemviz.tui.screens.dialogs import JobRunner, MenuItem, build_options
+from totemviz.tui.widgets.footer import KeyFooter, KeyHint
+from totemviz.units import MS
+
+LOGO = (
+    ("▄█▄ ▄▄▄ ▄█▄ ▄▄▄ ▄▄▄▄▄ ", "▄ ▄ ▀ ▄▄▄"),
+    (" █  █ █  █  █▄█ █ █ █ ", "█ █ █  ▄▀"),
+    (" █▄ █▄█  █▄ █▄▄ █ █ █ ", "▀▄▀ █ █▄▄"),
+)
+TAGLINE = "See how corosync and pmxcfs keep a Proxmox VE cluster in sync."
+RETURN_COMMAND = Command("back", "Continue", "", description="Return to where you were")
+MIN_WIDTH_FOR_DESCRIPTIONS = 72
+FRAME_INTERVAL_S, BOOT_SLICE_S = 0.7, 0.03
+MAX_FRAMES = 40
+
+LAYERS_BY_HEIGHT = (
+    (20, resolve_layers(["stages", "client", "disk"])),
+    (13, resolve_layers(["stages", "client"])),
+    (0, resolve_layers([])),
+)
+"""The layers of the picture, by the number of rows that they need."""
+
+
+def _draw_logo(rows: Sequence[tuple[str, str]]) -> Content:
+    return Content("\n").join(Content.assemble((totem, "bold $accent"), (viz, "bold")) for totem, viz in rows)
+
+
+class StartScreen(Screen[None]):
+    """The first screen, to which Escape returns.
+
+    Args:
+        keymap: The commands and their keys.
+        entries: The commands in the menu.
+        can_return: Whether a session is open behind this screen.
+    """
+
+    AUTO_FOCUS = "OptionList"
+    BINDINGS: ClassVar[list[BindingType]] = [Binding("escape", "back", "Continue", show=False)]
+
+    palette: var[Palette | None] = var(None)
+
+    def __init__(self, keymap: Keymap, entries: Sequence[Command], *, can_return: bool) -> None:
+        super().__init__()
+        self._entries = [RETURN_COMMAND, *entries] if can_return else entries
+        self._can_return = can_return
+        self._picture, self._caption, self._menu = ClusterView(), Static(id="caption"), OptionList(compact=True)
+        self._footer = KeyFooter(keymap)
+        self._footer.hints = (KeyHint("down"), KeyHint("lesson.next", "open"))
+        self._session: Simulation | None = None
+        self._frames: list[int] = []
+        self._frame_count = 0
+
+    def compose(self) -> ComposeResult:
+        yield Static(_draw_logo(LOGO), id="logo")
+        yield Static(_draw_logo([("totem", "viz")]), id="name")
+        yield Static(TAGLINE, id="tagline")
+        yield self._picture
+        yield self._caption
+        yield Center(self._menu)
+        yield self._footer
+
+    def on_mount(self) -> None:
+        self._fill_menu()
+        self.call_after_refresh(self._prepare_picture, JobRunner(self._record_write()))
+
+    def on_resize(self) -> None:
+        self._fill_menu()
+        self.call_after_refresh(self._draw_picture)
+
+    def watch_palette(self, palette: Palette | None) -> None:
+        if palette is not None:
+            self._picture.palette = palette
+
+    def _fill_menu(self) -> None:
+        is_wide = self.size.width >= MIN_WIDTH_FOR_DESCRIPTIONS
+        items = [MenuItem(entry, entry.title, entry.description if is_wide else "") for entry in self._entries]
+        highlighted = self._menu.highlighted or 0
+        self._menu.set_options(build_options(items, self.size.width))
+        self._menu.highlighted = highlighted
+
+    def _record_write(self) -> Job[None]:
+        """Return a job that simulates one write, and notes the events that the picture shows in a loop."""
+        from totemviz.sim.interventions import WriteFile  # noqa: PLC0415 - not needed for the first frame
+        from totemviz.sim.scenario import build_cluster_conf, make_default_scenario  # noqa: PLC0415
+
+        scenario = make_default_scenario()
+        session = Simulation(scenario, build_cluster_conf(scenario))
+        for _ in session.iter_warm_up():
+            yield 0.0
+        session.intervene(WriteFile(node=1))
+        end_ns = session.cursor_time_ns + 2 * MS
+        while len(self._frames) < MAX_FRAMES and session.cursor_time_ns < end_ns:
+            self._frames.append(session.cursor.position)
+            yield from session.step_job(StepSize.ACTIVITY)
+        self._session = session
+
+    def _prepare_picture(self, runner: JobRunner) -> None:
+        """Run the simulation in short slices, so that the menu responds in the meantime."""
+        if runner.run_for(BOOT_SLICE_S):
+            self._draw_picture()
+            self.set_interval(FRAME_INTERVAL_S, self._show_next_frame)
+        else:
+            self.set_timer(0.002, lambda: self._prepare_picture(runner))
+
+    def _show_next_frame(self) -> None:
+        if self.is_active:
+            self._frame_count += 1
+            self._draw_picture()
+
+    def _draw_picture(self) -> None:
+        if (session := self._session) is None:
+            return
+        session.cursor.move_to(self._frames[self._frame_count % len(self._frames)])
+        context = RenderContext(session, session.cursor_time_ns)
+        layers = next(layers for rows, layers in LAYERS_BY_HEIGHT if self._picture.size.height >= rows)
+        self._picture.revealed, self._picture.render_context = layers, context
+        self._caption.update(Content(next(iter(narrate(context, layers)), "")), layout=False)
+
+    @on(OptionList.OptionSelected)
+    def run_entry(self, event: OptionList.OptionSelected) -> None:
+        if (entry := self._entries[event.option_index]) is RETURN_COMMAND:
+            self.action_back()
+        else:
+            self.post_message(CommandRequested(entry.id))
+
+    def action_back(self) -> None:
+        if self._can_return and self.is_active:
+            self.dismiss()

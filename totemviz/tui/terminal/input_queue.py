@@ -1,0 +1,90 @@
+"""Strict ordering of keys and clicks that arrive faster than the app handles them.
+
+Textual sends each key to the focused widget as soon as the key arrives, even if the previous key is still about to open
+or close a dialog. A burst of keys, as from a slow SSH connection, would then reach the wrong widgets. `InputQueue`
+holds each input event until the previous one has taken effect.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from typing import Any
+
+from textual import events
+from textual.app import App
+from textual.message_pump import MessagePump
+
+MAX_SETTLE_ROUNDS = 10
+"""The limit for waiting on messages, because playback never stops sending them."""
+
+
+class InputQueue:
+    """A gate that admits one input event at a time. It holds all input until `open` is called."""
+
+    def __init__(self, app: App[Any]) -> None:
+        self._app = app
+        self._pending: deque[events.Event] = deque()
+        self._released: events.Event | None = None
+        self.is_open = False
+        self._drain_task: asyncio.Task[None] | None = None
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether all input so far has taken effect."""
+        return self.is_open and (self._drain_task is None or self._drain_task.done())
+
+    def open(self) -> None:
+        """Start to deliver input, beginning with whatever was typed during startup."""
+        self.is_open = True
+        self._drain_task = asyncio.create_task(self._drain())
+
+    def admit(self, event: events.Event) -> bool:
+        """Return whether the app can handle `event` now. If not, the event is posted to the app again later."""
+        if event is self._released:
+            return True
+        if not self.is_idle:
+            self._pending.append(event)
+            return False
+        self._drain_task = asyncio.create_task(self._drain())
+        return True
+
+    async def _drain(self) -> None:
+        await self._settle()
+        while self._pending and self._app.is_running:
+            self._released = self._pending.popleft()
+            if isinstance(self._released, events.Key) and self._released.key == "enter":
+                await self._wait_for_search()
+            self._app.post_message(self._released)
+            await self._settle()
+
+    async def _wait_for_search(self) -> None:
+        """Wait for the workers of the top screen, so that Enter in the command palette acts on the final results."""
+        while self._app.is_running and any(
+            worker.node in self._app.screen_stack[-1:] and not worker.is_finished for worker in self._app.workers
+        ):
+            await asyncio.sleep(0.01)
+        await self._settle()
+
+    async def _settle(self) -> None:
+        """Wait until a message has traveled from the focused widget to the app without causing further messages."""
+        for _ in range(MAX_SETTLE_ROUNDS):
+            await flush_messages(self._app)
+            path = self._list_message_path()
+            for pump in path:
+                await flush_messages(pump)
+            if path == self._list_message_path() and not any(pump.message_queue_size for pump in path):
+                return
+
+    def _list_message_path(self) -> list[MessagePump]:
+        screens = self._app.screen_stack
+        focused = screens[-1].focused if screens else None
+        widgets = focused.ancestors_with_self[:-2] if focused is not None else []
+        return [*widgets, *reversed(screens), self._app]
+
+
+async def flush_messages(pump: MessagePump) -> None:
+    """Wait until a widget or an app has handled the messages that it has now, or until it has been closed."""
+    is_flushed = asyncio.get_running_loop().create_future()
+    if pump.call_later(is_flushed.set_result, None):
+        await asyncio.wait([is_flushed, pump.task], return_when=asyncio.FIRST_COMPLETED)

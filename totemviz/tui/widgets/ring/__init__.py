@@ -1,1 +1,0 @@
-"""The ring diagram and its overlays."""

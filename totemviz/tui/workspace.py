@@ -1,0 +1,372 @@
+"""The state that all controllers share: the open session, the lesson, playback, and autosave."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from textual.message import Message
+from textual.screen import Screen
+from textual.timer import Timer
+
+from totemviz.narration.formatting import format_sentence, format_thousands
+from totemviz.session.jobs import Job
+from totemviz.session.session import WARM_UP_NS, Session, Simulation
+from totemviz.state.cluster import ClusterState
+from totemviz.state.node import NodeSnapshot
+from totemviz.tui.commands import Keymap
+from totemviz.tui.playback_clock import FRAME_BUDGET_S, FRAMES_PER_SECOND, PlaybackClock
+from totemviz.tui.render.glyphs import replace_node_ids
+from totemviz.tui.screens import dialogs
+from totemviz.tui.screens.dialogs import JobRunner, ProgressDialog, TextDialog
+from totemviz.tui.settings import Settings
+from totemviz.units import MS
+
+if TYPE_CHECKING:
+    from totemviz.lessons.progress import ProgressStore
+    from totemviz.lessons.runner import LessonRun
+    from totemviz.session.autosave import Autosaver
+
+T = TypeVar("T")
+
+MAX_EVENTS_PER_PLAY = 2_000_000
+"""Playback pauses after this many new events, which take about half a gigabyte of memory."""
+
+BOOTING_NOTICE = "The cluster is starting."
+BOOT_BUDGET_S, BOOT_PAUSE_S = 0.12, 0.005
+MAX_TEXT_WIDTH = 100
+
+DEMO_SPEED = 5.0
+DEMO_BREAKPOINTS = (
+    "intervened",
+    "node_fenced",
+    "some(blocked > 1s)",
+    "some(state == OPERATIONAL and state_age > 1ms and state_age < 99ms)",
+    "rings > 1 and every(not quorate)",
+)
+"""The conditions that pause a demo: an intervention, fencing, a blocked node, a new membership, and quorum loss."""
+
+
+class Workspace:
+    """The session on the screen, and everything that belongs to it.
+
+    Call `refresh` or `finish_move` after any change. The workspace then posts `Changed` to its screen.
+
+    Attributes:
+        session: The session on the screen.
+        lesson: The lesson that the session belongs to, or None.
+        notice: A message to the user, which stays until the cursor moves.
+        suppress_highlights: Whether the last move was a jump, so that changes aren't highlighted.
+        picked_event_id: The event that the user jumped to, which the Why page explains, or -1.
+        autosaver: The autosaver of the simulation. It is None for recordings and during lessons.
+        has_autosaved: Whether any session has been autosaved since the app started.
+        exit_message: The text to print in the terminal after the app exits.
+    """
+
+    class Changed(Message):
+        """The screen needs to be redrawn."""
+
+    class Opened(Message):
+        """Another session is now on the screen."""
+
+    @dataclass
+    class PageRequested(Message):
+        """A controller wants the user to see a view or a page of the Details view."""
+
+        name: str
+
+    def __init__(self, screen: Screen[Any], session: Session, settings: Settings) -> None:
+        self._screen = screen
+        self.settings = settings
+        self.keymap = Keymap(settings.keys)
+        self.session = session
+        self.lesson: LessonRun | None = None
+        self.clock = PlaybackClock(time.monotonic, settings.speed)
+        self.notice = ""
+        self.suppress_highlights = True
+        self.picked_event_id = -1
+        self.autosaver: Autosaver | None = None
+        self.has_autosaved = False
+        self.exit_message = ""
+        self._demo_end_ns: int | None = None
+        self._boot_job: Iterator[int] | None = None
+        self._frame_timer: Timer | None = None
+        self._event_count_at_start = 0
+
+    @property
+    def state(self) -> ClusterState:
+        """The cluster state at the cursor."""
+        return self.session.cursor.state
+
+    @property
+    def nodes(self) -> list[NodeSnapshot]:
+        """All nodes at the cursor, sorted by node ID."""
+        return [node for _, node in sorted(self.state.nodes.items())]
+
+    @property
+    def simulation(self) -> Simulation:
+        """The session, for commands that are available only in a simulation."""
+        assert isinstance(self.session, Simulation)
+        return self.session
+
+    @property
+    def guiding_lesson(self) -> LessonRun | None:
+        """The lesson, or None if there is none or the user has switched to free play."""
+        return self.lesson if self.lesson is not None and not self.lesson.in_free_play else None
+
+    @property
+    def has_session(self) -> bool:
+        """Whether anything has been opened yet."""
+        return self.session.can_intervene or self.session.is_growing or len(self.session.timeline) > 0
+
+    @property
+    def is_booting(self) -> bool:
+        return self._boot_job is not None
+
+    @cached_property
+    def progress(self) -> ProgressStore:
+        """The user's progress in all lessons."""
+        from totemviz.lessons.progress import ProgressStore  # noqa: PLC0415 - slow to import, and only for lessons
+
+        return ProgressStore()
+
+    # Opening and saving
+
+    def open(self, session: Session, lesson: LessonRun | None = None, *, boot: bool = True) -> None:
+        """Close all dialogs and show another session. With `boot`, a new cluster boots on the screen."""
+        self.pause()
+        self.save_all()
+        while not self._screen.is_active:
+            self._screen.app.pop_screen()
+        self.session, self.lesson = session, lesson
+        self.picked_event_id, self._demo_end_ns = -1, None
+        self.set_autosave(lesson is None)
+        self.clock.set_speed(self.settings.speed)
+        self._screen.post_message(self.Opened())
+        self.finish_move(self.describe_pause())
+        if session.is_growing:
+            self._read_in_background(session)
+        elif (
+            boot and isinstance(session, Simulation) and session.world.now_ns < WARM_UP_NS and not session.world.applied
+        ):
+            self._boot_job = session.iter_warm_up()
+            self._continue_boot(self._boot_job)
+
+    def _continue_boot(self, job: Iterator[int]) -> None:
+        """Run one time slice of the boot, and schedule the next slice. `pause` cancels the boot."""
+        if job is not self._boot_job:
+            return
+        until_s = time.process_time() + BOOT_BUDGET_S  # On a busy computer, more frames would only slow the boot down.
+        for _ in job:
+            if time.process_time() >= until_s:
+                self.session.seek_to_simulated_end()
+                self.finish_move(BOOTING_NOTICE)
+                self._screen.set_timer(BOOT_PAUSE_S, lambda: self._continue_boot(job))
+                return
+        self._boot_job = None
+        self.finish_move(self.describe_pause())
+
+    def _read_in_background(self, session: Session) -> None:
+        """Keep reading a live capture or a large file. A live capture plays, and a file ends with its diagnosis."""
+
+        def read_events() -> None:
+            until_s = time.monotonic() + FRAME_BUDGET_S
+            while session.grow() and time.monotonic() < until_s:
+                pass
+            if not session.is_growing:
+                timer.stop()
+                if self.session is session:
+                    self.show_report()
+            if self.session is session and not self.clock.playing:
+                self.refresh()
+
+        timer = self._screen.set_interval(1 / FRAMES_PER_SECOND, read_events)
+        if session.is_live:
+            self.play()
+
+    def start_demo(self, end_ns: int) -> None:
+        """Play the session fast from now on, and pause at each key event and at `end_ns`."""
+        self._demo_end_ns = end_ns
+        for condition in (*DEMO_BREAKPOINTS, f"time >= {end_ns // MS}ms"):
+            self.session.add_breakpoint(condition)
+        self.clock.set_speed(DEMO_SPEED)
+        self.autosaver = None  # These breakpoints aren't the user's work, so start again without saving them.
+        self.set_autosave(True)
+        self.show_notice(f"Press {self.keymap.describe('play')} to run. The simulation pauses at each key event.")
+
+    def set_autosave(self, enabled: bool) -> None:
+        """Finish the current autosave. If `enabled` is true and the session is a simulation, start a new autosave."""
+        self._save_session()
+        self.autosaver = None
+        if enabled and isinstance(self.session, Simulation):
+            from totemviz.session.autosave import Autosaver  # noqa: PLC0415 - not needed for the first frame
+
+            self.autosaver = Autosaver(self.session)
+
+    def _save_session(self) -> None:
+        if self.autosaver is not None:
+            self.autosaver.save(at_exit=True)
+            self.has_autosaved |= self.autosaver.has_file
+
+    def save_progress(self) -> None:
+        """Save the progress in the lesson, and show any warning about the progress files once."""
+        if self.lesson is not None:
+            self.progress.save(self.lesson)
+            if self.progress.warning:
+                self._screen.notify(self.progress.warning, severity="warning", timeout=15, markup=False)
+                self.progress.warning = ""
+
+    def save_all(self) -> None:
+        """Save the user's work immediately, because the app might be about to exit."""
+        self._save_session()
+        self.save_progress()
+
+    # Talking to the user
+
+    def refresh(self) -> None:
+        """Check the lesson's tasks at the cursor, and ask the screen to redraw."""
+        if self.lesson is not None:
+            has_completed_task = self.lesson.update()
+            self.session = self.lesson.session
+            if has_completed_task:
+                self.save_progress()
+        self._screen.post_message(self.Changed())
+
+    def finish_move(self, notice: str = "", *, is_step: bool = False) -> None:
+        """Replace the notice and redraw after the cursor has moved. Only a step highlights what changed."""
+        self.suppress_highlights = not is_step
+        self.show_notice(notice)
+
+    def show_notice(self, text: str) -> None:
+        self.notice = text
+        self.refresh()
+
+    def show_error(self, error: Exception) -> None:
+        self.show_notice(format_sentence(replace_node_ids(str(error), self.nodes)))
+
+    def show_page(self, name: str) -> None:
+        """Switch to a view or to a page of the Details view."""
+        self._screen.post_message(self.PageRequested(name))
+
+    def show_dialog(self, dialog: Screen[T | None], on_result: Callable[[T], object] | None = None) -> None:
+        """Open a dialog. `on_result` is called with its result, unless the user cancels the dialog."""
+
+        def on_close(result: T | None) -> None:
+            if result is not None and on_result is not None:
+                on_result(result)
+
+        self._screen.app.push_screen(dialog, on_close)
+
+    def show_report(self) -> None:
+        """Show the diagnosis of the session, if it has one."""
+        if self.session.format_report is not None:
+            self.show_dialog(TextDialog("Diagnosis", self.session.format_report(self.text_width)))
+
+    def copy_to_clipboard(self, text: str) -> None:
+        self._screen.app.copy_to_clipboard(text)
+
+    @property
+    def text_width(self) -> int:
+        """The maximum width of a line in a text dialog, in cells."""
+        return max(24, min(MAX_TEXT_WIDTH, self._screen.size.width - TextDialog.CHROME_WIDTH))
+
+    def describe_pause(self) -> str:
+        """Return why a lesson, a demo, or a breakpoint paused the session, or "" if there is nothing to say."""
+        reason, describe = self.session.pause_reason, self.keymap.describe
+        if reason is None or (self.lesson is not None and self.lesson.is_paused):
+            return ""
+        if self.lesson is not None and self.lesson.has_failed:
+            return "The task can't be completed from here. Follow the advice marked ✗."
+        if self._demo_end_ns is None:
+            return f"Paused: {reason.text.removesuffix('.')}."
+        if reason.time_ns >= self._demo_end_ns:
+            return f"This is the end of the demo. Press {describe('tab.why')} to see why it happened."
+        return f"Press {describe('play')} to continue, or {describe('tab.why')} to see why this happened."
+
+    # Long jobs
+
+    def run_job(
+        self,
+        job: Job[T],
+        on_done: Callable[[T], object],
+        heading: str = "Replaying the simulation",
+        *,
+        on_cancel: Callable[[], object] | None = None,
+        on_error: Callable[[Exception], object] | None = None,
+    ) -> None:
+        """Run a job, and show a progress dialog if it doesn't finish quickly.
+
+        Args:
+            job: The job to run.
+            on_done: Called with the result of the job.
+            heading: The title of the progress dialog.
+            on_cancel: Called if the user cancels the job. By default, a notice is shown.
+            on_error: Called with the exception if the job fails. By default, a notice is shown.
+        """
+        runner = JobRunner(job)
+
+        def on_close(has_ended: bool | None) -> None:
+            if runner.error is not None:
+                (on_error or self.show_error)(runner.error)
+            elif has_ended:
+                on_done(runner.result)
+            elif on_cancel is not None:
+                on_cancel()
+            else:
+                self.show_notice("Canceled. Nothing has changed.")
+
+        if runner.run_for(dialogs.PROGRESS_DELAY_S):
+            on_close(True)
+        else:
+            self._screen.app.push_screen(ProgressDialog(heading, runner), on_close)
+
+    # Playback
+
+    def play(self, *, backward: bool = False) -> None:
+        """Start playback, unless the cursor is at the end of a recording."""
+        self.pause()
+        session = self.session
+        if not backward:
+            session.start_following()
+            if session.cursor.at_end and not (session.can_intervene or session.is_following):
+                self.show_notice(f"This is the end of the recording. Press {self.keymap.describe('start')} to rewind.")
+                return
+        self.clock.start(session.cursor_time_ns, backward=backward)
+        self._event_count_at_start = len(session.timeline)
+        self._frame_timer = self._screen.set_interval(1 / FRAMES_PER_SECOND, self._play_frame)
+        self.show_notice("")
+
+    def pause(self) -> None:
+        """Stop playback, booting, and the following of a live capture."""
+        self.cancel_boot()
+        self.clock.stop()
+        self.session.is_following = False
+        if self._frame_timer is not None:
+            self._frame_timer.stop()
+            self._frame_timer = None
+
+    def cancel_boot(self) -> None:
+        self._boot_job = None
+
+    def _play_frame(self) -> None:
+        if not self.clock.playing:
+            return
+        if not (self._screen.is_active or self.session.is_following):  # Time stands still behind a dialog.
+            self.clock.start(self.clock.time_ns, backward=self.clock.backward)
+            return
+        notice = self.notice
+        if not self.clock.advance_frame(self.session):
+            self.pause()
+            notice = self.describe_pause()
+        elif (
+            self.session.can_intervene and len(self.session.timeline) - self._event_count_at_start > MAX_EVENTS_PER_PLAY
+        ):
+            self.pause()
+            notice = (
+                f"Paused after {format_thousands(MAX_EVENTS_PER_PLAY)} events, because they use a lot of memory. "
+                f"Press {self.keymap.describe('play')} to continue."
+            )
+        self.finish_move(notice)
