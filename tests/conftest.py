@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import os
 from functools import cache
 
 import pytest
@@ -64,3 +65,9 @@ def skip_fixed_delays():
         ):
             patch.setattr(module, name, value, raising=False)
         yield
+
+
+@pytest.fixture
+def exhaustive() -> bool:
+    """Return whether property tests should try every case instead of a sample, which TOTEMVIZ_SEARCH=deep requests."""
+    return os.environ.get("TOTEMVIZ_SEARCH") == "deep"

@@ -84,8 +84,6 @@ def test_advice_templates_compile():
             if isinstance(table, dict) and "template" in table:
                 variables = runbooks.ADVICE_ENGINE.find_variables(table["template"])
                 assert "{" not in runbooks.render_advice(table["template"], dict.fromkeys(variables, "value"))
-    for sources in read_toml("diagnosis/config_db.toml").values():
-        assert not any("{" in runbooks.render_advice(source) for source in sources)
 
 
 def test_an_undefined_variable_is_an_error():

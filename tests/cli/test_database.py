@@ -63,7 +63,7 @@ def test_extraction_includes_changes_in_wal(cluster, tmp_path) -> None:
     before = {file: (file.read_bytes(), file.stat()) for file in path.parent.iterdir()}
     result = run_totemviz(path, "--out", tmp_path / "tree")
     assert result.returncode == 0, result.stderr
-    assert "is whole" in " ".join(result.stdout.split())
+    assert "is intact" in " ".join(result.stdout.split())
     assert read_tree(tmp_path / "tree") == files
     assert {file.stat().st_mode & 0o77 for file in (tmp_path / "tree").rglob("*")} == {0}
     assert {file: (file.read_bytes(), file.stat()) for file in path.parent.iterdir()} == before
@@ -94,10 +94,59 @@ def test_readable_files_are_extracted_from_damaged_database(whole: bytes, cluste
     output = " ".join(result.stdout.split())
     assert "is damaged" in output
     assert "sqlite3 /var/lib/pve-cluster/config.db" in output
-    assert f"sqlite3 {damaged} .recover" in output
+    assert f"Extracted {len(read_tree(tmp_path / 'tree'))} files" in output
     recovered = read_tree(tmp_path / "tree")
     assert recovered
     assert recovered.items() < files.items()
+
+
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "DELETE FROM tree WHERE name = 'nodes'",
+        "DELETE FROM tree WHERE type = 4",
+        "UPDATE tree SET parent = inode WHERE name = 'pve1'",
+        "UPDATE tree SET type = 8 WHERE name = 'pve2'",
+        "UPDATE tree SET name = 'same' WHERE inode > 0",
+    ],
+)
+def test_orphans_and_duplicates_are_extracted(whole: bytes, cluster, tmp_path, statement: str) -> None:
+    damaged = tmp_path / "config.db"
+    damaged.write_bytes(whole)
+    with closing(apsw.Connection(str(damaged))) as connection:
+        connection.execute(statement)
+    result = run_totemviz(damaged, "--out", tmp_path / "tree")
+    recovered = read_tree(tmp_path / "tree")
+    assert result.returncode == 2
+    assert sorted(filter(None, recovered.values())) == sorted(cluster[1].values())
+    orphans = sum(path.startswith("lost+found/") for path in recovered)
+    assert f"Extracted {len(recovered)} files" in result.stdout
+    assert (f"including {orphans} in lost+found" in result.stdout) == ("same" not in statement)
+
+
+def test_one_bad_page_loses_only_the_files_on_that_page(whole: bytes, cluster) -> None:
+    """This includes the header and the root of the B-tree, without which SQLite can't read anything."""
+    for start in range(0, len(whole), PAGE_SIZE):
+        page = whole[start : start + PAGE_SIZE]
+        inspection = inspect_database(whole[:start] + bytes(PAGE_SIZE) + whole[start + PAGE_SIZE :], b"", "config.db")
+        recovered = {entry.name: entry.data for _, entry in inspection.files}
+        assert inspection.problem
+        for path, data in cluster[1].items():
+            name = path.rpartition("/")[2]
+            is_on_page = name.encode() in page or (data == LARGE_CONTENT and LARGE_CONTENT[:20] in page)
+            assert recovered.get(name) == data or (is_on_page and name not in recovered), (start, name)
+
+
+def test_truncated_dump_or_write_ahead_log_is_reported(whole: bytes, cluster, tmp_path) -> None:
+    (tmp_path / "config.db").write_bytes(whole)
+    with closing(sqlite3.connect(tmp_path / "config.db")) as database:
+        (tmp_path / "cut.sql").write_text("\n".join(["PRAGMA foreign_keys=OFF;", *database.iterdump()][:20]) + "\n")
+    result = run_totemviz("cut.sql", "--out", "tree", cwd=tmp_path)
+    assert (result.returncode, "the file is truncated" in result.stdout) == (2, True)
+    assert set() < set(read_tree(tmp_path / "tree").items()) < set(cluster[1].items())
+    (tmp_path / "config.db-wal").write_bytes(Path(f"{cluster[0]}-wal").read_bytes()[:-100])
+    result = run_totemviz("config.db", cwd=tmp_path)
+    assert (result.returncode, "write-ahead log is truncated" in result.stdout) == (2, True)
 
 
 def test_suggested_fix_for_duplicate_directory_works(whole: bytes, tmp_path) -> None:
@@ -108,7 +157,7 @@ def test_suggested_fix_for_duplicate_directory_works(whole: bytes, tmp_path) -> 
     connection.execute("INSERT INTO tree VALUES (?, ?, 1, 1, 1, 4, 'pve1', NULL)", (twin, nodes))
     output = " ".join(run_totemviz(damaged).stdout.split())
     assert "duplicate name 'pve1'" in output
-    connection.execute(re.search("sqlite3 COPY '(DELETE .*?)'", output)[1])
+    connection.execute(re.search("sqlite3 /root/copy.db '(DELETE .*?)'", output)[1])
     connection.close()
     assert run_totemviz(damaged).returncode == 0
 

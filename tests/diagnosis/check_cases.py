@@ -36,7 +36,7 @@ def build_case_report(directory: Path) -> Report:
         with InputOpener() as opener:
             return opener.open_inputs([str(file)]).build_report()
     except UserError as error:
-        return Report(headline=str(error), sections=(), json_fields={"findings": []}, pseudonyms={})
+        return Report(headline=str(error), sections=(), json_fields={"findings": []})
 
 
 def _collect_nodes(findings: list[dict[str, Any]], kind: str, names: dict[str, str]) -> set[str]:

@@ -13,13 +13,13 @@ import click
 from totemviz.cli.dispatch import open_inputs
 from totemviz.cli.errors import EXIT_BAD_INPUT
 from totemviz.cli.options import report_options
-from totemviz.cli.output import print_line, print_report
+from totemviz.cli.output import print_line, print_report, warn
 from totemviz.errors import UserError
 from totemviz.fileio.atomic import check_directory_writable
 from totemviz.fileio.filetypes import FileType
 
 if TYPE_CHECKING:
-    from totemviz.fileio.streams import InputSource
+    from totemviz.fileio.streams import InputSource, InputWarning
     from totemviz.pmxcfs.memdb import Memdb
 
 MAX_DATABASE_BYTES = 64 * 1024 * 1024
@@ -42,25 +42,43 @@ def database(file: str, out: str | None, output_format: str | None, anonymous: b
     You can also pass the backup that a node makes when it joins a cluster:
     /var/lib/pve-cluster/backup/config-TIME.sql.gz
 
-    If the database is damaged, the exit code is 2.
+    From a damaged database, --out recovers every file that is still readable. Files whose directory is missing go to
+    lost+found. If the database is damaged, the exit code is 2.
     """
-    from totemviz.diagnosis.config_db import build_database_report, inspect_database
+    from msgspec.structs import replace
 
-    content, wal = _read_database(file)
-    inspection = inspect_database(content, wal, file)
+    from totemviz.diagnosis.anonymize import Anonymizer
+    from totemviz.diagnosis.config_db import build_database_report, inspect_database
+    from totemviz.diagnosis.config_db_salvage import LOST_AND_FOUND, is_wal_complete
+    from totemviz.fileio.streams import InputWarning
+    from totemviz.narration.formatting import format_count
+
+    warnings: list[InputWarning] = []
+    content, wal = _read_database(file, warnings)
+    if not is_wal_complete(wal):
+        message = "The write-ahead log is truncated or damaged, so recent changes might be missing. Copy it again."
+        warnings.append(InputWarning(f"{file}-wal", message))
+    inspection, anonymizer = inspect_database(content, wal, file), Anonymizer() if anonymous else None
     if out is not None:
         _extract_files(inspection.tree, out)
-    print_report(build_database_report(inspection, file, has_wal=bool(wal)), output_format, anonymous=anonymous)
-    if out is not None and output_format is None:
-        print_line()
-        print_line(f"Extracted all files to {out}. They include private keys, so only you can read this directory.")
-    return EXIT_BAD_INPUT if inspection.problem else 0
+    report = build_database_report(inspection, file, has_wal=bool(wal), anonymizer=anonymizer)
+    texts = tuple(str(anonymizer.mask_warning(warning) if anonymizer else warning) for warning in warnings)
+    print_report(replace(report, warnings=texts), output_format, anonymous=anonymous)
+    if out is not None:
+        print_status = print_line if output_format is None else warn
+        orphans = f", including {inspection.orphan_count} in {LOST_AND_FOUND}" if inspection.orphan_count else ""
+        target = "" if anonymous else f" to {out}"
+        print_status("")
+        print_status(f"Extracted {format_count(len(inspection.files), 'file')}{target}{orphans}.")
+        print_status("The files can include private keys, so only you can read the directory.")
+    return EXIT_BAD_INPUT if inspection.problem or warnings else 0
 
 
-def _read_database(file: str) -> tuple[bytes, bytes]:
+def _read_database(file: str, warnings: list[InputWarning]) -> tuple[bytes, bytes]:
     """Return the content of a database and of its write-ahead log, which is empty if there is none.
 
-    `file` can also be a directory or an archive that contains the database.
+    `file` can also be a directory or an archive that contains the database. Damage to its compression is added to
+    `warnings`.
     """
     from totemviz.fileio.streams import InputSource
 
@@ -72,20 +90,18 @@ def _read_database(file: str) -> tuple[bytes, bytes]:
     wal_name = f"{database_source.name}-wal"
     if os.path.exists(wal_name):
         wal_sources[wal_name] = InputSource(wal_name)
-    return _read_source(database_source), _read_source(wal_sources[wal_name]) if wal_name in wal_sources else b""
+    wal = _read_source(wal_sources[wal_name], warnings) if wal_name in wal_sources else b""
+    return _read_source(database_source, warnings), wal
 
 
-def _read_source(source: InputSource) -> bytes:
-    """Return the content of a file. If compressed data is damaged, return the part before the damage."""
-    from totemviz.fileio.streams import DecompressionError
-
-    content = bytearray()
-    with source, suppress(DecompressionError):
-        while chunk := source.file.read1(1 << 20):
-            content += chunk
-            if len(content) > MAX_DATABASE_BYTES:
-                raise UserError(f"{source.name} is too large to be a config.db. Check that this is the right file.")
-    return bytes(content)
+def _read_source(source: InputSource, warnings: list[InputWarning]) -> bytes:
+    """Return the content of a file. If compressed data is damaged, add a warning and return the part before it."""
+    with source:
+        content = source.peek(MAX_DATABASE_BYTES + 1)
+    if len(content) > MAX_DATABASE_BYTES:
+        raise UserError(f"{source.name} is too large to be a config.db. Check that this is the right file.")
+    warnings += source.warnings
+    return content
 
 
 def _extract_files(tree: Memdb, out: str) -> None:
@@ -103,7 +119,7 @@ def _extract_files(tree: Memdb, out: str) -> None:
     directories = {ROOT_INODE: root}
     for _, entry in tree.walk():
         path = directories[entry.parent] / _escape_file_name(entry.name)
-        if os.path.lexists(path):  # Different names can collide, for example on a case-insensitive file system.
+        while os.path.lexists(path):  # Different names can collide, for example on a case-insensitive file system.
             path = path.with_name(f"{path.name}~{entry.inode:x}")
         if entry.is_directory:
             path.mkdir(mode=0o700)

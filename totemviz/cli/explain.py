@@ -72,22 +72,20 @@ def explain(
       node_names  The host name for each node ID.
       lines       The number of read, known, and unknown lines in each file.
     """  # noqa: D301 - click needs a literal backspace character
-    from totemviz.diagnosis.anonymize import Anonymizer
-
     files = select_input_files(files, example)
     with _report_errors_as_unknown(anonymous=anonymous) if check else nullcontext():
         if not files and sys.stdin.isatty():
             raise UserError(f"No input was given. Pass a log file, or run: {JOURNALCTL_COMMAND} | totemviz explain")
         inputs = open_inputs(files or ("-",), conf, authkeys)
         if inputs.primary_type is FileType.CONF:
-            exit_code = print_lint_report(inputs.build_report(), output_format, anonymous=anonymous)
+            exit_code = print_lint_report(inputs.build_report(anonymous=anonymous), output_format, anonymous=anonymous)
             return EXIT_UNKNOWN if check and inputs.is_damaged else exit_code
         with show_read_progress(inputs, print_warnings=False):
-            report = inputs.build_report()
+            report = inputs.build_report(anonymous=anonymous)
             exit_code = int(inputs.diagnosis.health) if check else 0
         if check and output_format != "json":
             text = " ".join([report.headline, *(f"Warning: {warning}" for warning in report.warnings)])
-            _print_status(exit_code, Anonymizer(report.pseudonyms)(text) if anonymous else text)
+            _print_status(exit_code, text)
         else:
             print_report(report, output_format, anonymous=anonymous)
     return exit_code

@@ -27,12 +27,16 @@ def lint(file: str, output_format: str | None, anonymous: bool) -> int:
 
     If corosync would reject the file, or if the file is damaged, the exit code is 2.
     """
+    from totemviz.diagnosis.anonymize import Anonymizer
     from totemviz.diagnosis.inputs import build_conf_report
     from totemviz.fileio.streams import InputSource
 
     inputs = open_inputs([file])
     sources = inputs.sources[FileType.CONF] or [InputSource(file)]
-    report = inputs.build_report() if inputs.primary_type is FileType.CONF else build_conf_report(sources[0])
+    if inputs.primary_type is FileType.CONF:
+        report = inputs.build_report(anonymous=anonymous)
+    else:
+        report = build_conf_report(sources[0], Anonymizer() if anonymous else None)
     return print_lint_report(report, output_format, anonymous=anonymous)
 
 

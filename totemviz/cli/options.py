@@ -35,7 +35,11 @@ force_option = click.option("--force", is_flag=True, help="Overwrite existing fi
 def report_options(command: CommandT) -> CommandT:
     """Add `--markdown` and `--json`, which set the parameter `output_format`, and `--anonymous` to a command."""
     for option in (
-        click.option("--anonymous", is_flag=True, help="Replace host names and addresses with placeholders."),
+        click.option(
+            "--anonymous",
+            is_flag=True,
+            help="Replace names and addresses with placeholders. Read the result before you post it.",
+        ),
         click.option("--json", "output_format", flag_value="json", help="Print the report as a JSON object."),
         click.option(
             "--markdown", "output_format", flag_value="markdown", help="Print the report as Markdown, for a forum."

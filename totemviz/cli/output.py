@@ -87,12 +87,11 @@ def print_report(report: Report, output_format: str | None, *, anonymous: bool) 
         report: The report to print.
         output_format: "json", "markdown", or None for text. On a terminal, text is colored, and if the report is
             taller than the window, its headline and first item are repeated at the end.
-        anonymous: Replace host names and addresses with placeholders.
+        anonymous: Whether the report was built from masked input. If so, the user is reminded to check it.
     """
-    import msgspec
     from msgspec.structs import replace
 
-    from totemviz.diagnosis.anonymize import Anonymizer
+    from totemviz.diagnosis.anonymize import REVIEW_NOTICE
     from totemviz.diagnosis.report import (
         DEFAULT_WIDTH,
         LineType,
@@ -102,12 +101,11 @@ def print_report(report: Report, output_format: str | None, *, anonymous: bool) 
         render_typed_lines,
     )
 
-    mask = Anonymizer(report.pseudonyms) if anonymous else str
     if output_format == "json":
-        print_line(mask(msgspec.json.encode(render_json(report)).decode()))
+        print_json(render_json(report))
     elif output_format == "markdown" or not is_terminal() or is_dumb_terminal():
         for line in render_markdown(report) if output_format == "markdown" else render_text(report):
-            print_line(mask(line))
+            print_line(line)
     else:
         columns, rows = shutil.get_terminal_size()
         width = min(DEFAULT_WIDTH, columns)
@@ -117,7 +115,9 @@ def print_report(report: Report, output_format: str | None, *, anonymous: bool) 
             first_item = [replace(section, items=section.items[:1], table=()) for section in sections][:1]
             lines += [(LineType.TITLE, ""), (LineType.TITLE, "Summary")]
             lines += render_typed_lines(replace(report, sections=tuple(first_item)), width)
-        _print_colored(((line_type, mask(line)) for line_type, line in lines), map(mask, report.pseudonyms))
+        _print_colored(lines, report.host_names)
+    if anonymous:
+        warn(REVIEW_NOTICE)
 
 
 def _print_colored(lines: Iterable[tuple[LineType, str]], host_names: Iterable[str]) -> None:

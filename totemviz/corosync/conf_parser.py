@@ -113,9 +113,9 @@ class ConfSection(msgspec.Struct, frozen=True):
         return ConfSection(name, parts[0].line if parts else 1, entries, sections)
 
     def get_int(self, key: str, default: int = 0) -> int:
-        """Return the value of `key` as an integer, or `default`. The value must already be validated."""
+        """Return the value of `key` as an integer, or `default` if it is missing or isn't an integer."""
         entry = self.get(key)
-        return default if entry is None else int(entry.value)
+        return int(entry.value) if entry is not None and re.fullmatch("[+-]?[0-9]+", entry.value) else default
 
     def get_text(self, key: str, default: str = "") -> str:
         entry = self.get(key)

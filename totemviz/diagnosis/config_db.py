@@ -4,26 +4,23 @@ from __future__ import annotations
 
 import re
 import time
-import tomllib
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
-from pathlib import Path
 from typing import NamedTuple
 
 import apsw
 
-from totemviz.diagnosis.anonymize import assign_pseudonyms
+from totemviz.diagnosis.anonymize import Anonymizer
+from totemviz.diagnosis.config_db_salvage import LOST_AND_FOUND, build_reachable_tree, salvage_entries
 from totemviz.diagnosis.report import Report, ReportItem, ReportSection, make_bullet_section
-from totemviz.diagnosis.runbooks import render_advice
+from totemviz.diagnosis.runbooks import fill_placeholders, load_runbook
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import SQL_DUMP_PATTERN
-from totemviz.narration.formatting import format_count
-from totemviz.pmxcfs.database import Database, DatabaseError
-from totemviz.pmxcfs.index import ROOT_INODE, TreeEntry, new_root
+from totemviz.narration.formatting import format_count, join_with_and
+from totemviz.pmxcfs.database import DatabaseError
+from totemviz.pmxcfs.index import TreeEntry
 from totemviz.pmxcfs.memdb import Memdb
 from totemviz.pmxcfs.vmlist import DuplicateVmidError
-from totemviz.sim.limits import MAX_DATABASE_BYTES
 from totemviz.sim.storage.initial_database import CONFIG_DB, load_memdb, make_scratch_disk
 
 
@@ -34,11 +31,13 @@ class DatabaseInspection(NamedTuple):
         tree: The files and directories that could be read.
         problem: Why pmxcfs wouldn't start with the database, or what SQLite found corrupt. Empty if it is intact.
         is_dump: Whether the input was an SQL dump rather than a database file.
+        orphan_count: The number of files that were moved to lost+found, because their directory is missing.
     """
 
     tree: Memdb
     problem: str
     is_dump: bool = False
+    orphan_count: int = 0
 
     @property
     def files(self) -> list[tuple[str, TreeEntry]]:
@@ -53,22 +52,26 @@ _ALLOWED_DUMP_ACTIONS = {
 """The SQLite actions that a dump can use. None of them can open another file or run a recursive query."""
 
 
-_MAX_SQLITE_STEPS = 50_000_000
-"""Maximum number of SQLite VM steps. This is enough for any real tree, and stops a malicious table."""
-
-
-def _load_dump(dump: bytes) -> bytes:
+def _load_dump(dump: bytes) -> tuple[bytes, str]:
     """Convert an SQL dump, such as the backup that `pvecm add` makes, to a database file.
 
-    Raises:
-        apsw.Error: The dump is invalid or uses a statement that isn't allowed.
+    Returns:
+        A tuple (database file, first problem or ""). Statements that are invalid or not allowed are skipped.
     """
     connection = apsw.Connection(":memory:")
     connection.authorizer = lambda action, _, name, *__: (
         apsw.SQLITE_OK if action in _ALLOWED_DUMP_ACTIONS or name in ("typeof", "replace", "char") else apsw.SQLITE_DENY
     )
-    connection.execute(dump.decode("utf-8", "replace"))
-    return connection.serialize("main")
+    statements = re.split(r"(?<=\n)(?=INSERT INTO |COMMIT;)", dump.decode("utf-8", "replace"))
+    problem = "" if statements[-1].startswith("COMMIT;") else "the file is truncated"
+    for statement in statements:
+        try:
+            connection.execute(statement).fetchall()
+        except (apsw.Error, ValueError) as error:
+            problem = problem or str(error)
+    if connection.in_transaction:
+        connection.execute("COMMIT")
+    return connection.serialize("main") or b"", problem
 
 
 def inspect_database(content: bytes, wal: bytes, name: str) -> DatabaseInspection:
@@ -83,25 +86,27 @@ def inspect_database(content: bytes, wal: bytes, name: str) -> DatabaseInspectio
         UserError: The content is neither a database nor a valid dump.
     """
     is_dump = re.match(SQL_DUMP_PATTERN, content) is not None
-    if is_dump:
-        try:
-            content = _load_dump(content)
-        except apsw.Error as error:
-            raise UserError(f"{name}: a dump of a database that SQLite does not take: {error}") from None
-    problem = _check_integrity(content, wal)
+    content, problem = _load_dump(content) if is_dump else (content, "")
+    problem = problem or _check_integrity(content, wal)
     try:
-        tree = load_memdb(content, wal)
+        entries = load_memdb(content, wal).entries
     except (apsw.Error, DatabaseError, DuplicateVmidError) as error:
-        problem = str(error)
-    if not problem:
-        return DatabaseInspection(tree, "", is_dump)
-    expected_size = int.from_bytes(content[28:32], "big") * int.from_bytes(content[16:18], "big")
-    if len(content) < expected_size and content.startswith(b"SQLite"):
-        problem += f"; {len(content)} of its {expected_size} bytes are there, so copy it again if you can"
-    if not content.startswith(b"SQLite"):
-        raise UserError(f"{name}: no database; if there is a {name}-wal, copy it to the same folder")
-    padded = content.ljust(min(expected_size, MAX_DATABASE_BYTES), b"\0")  # SQLite refuses to open a truncated file.
-    return DatabaseInspection(_salvage_tree(padded, wal), problem)
+        problem = problem if is_dump and problem else str(error)
+    # SQLite doesn't notice if the last page of a large file was overwritten with zeros.
+    ends_in_zero = not problem and any(entry.data.endswith(b"\0") for entry in entries.values())
+    if ends_in_zero and len(salvage_entries(content, wal)) < len(entries):
+        problem = "a page contains only zeros"
+    if problem:
+        entries = salvage_entries(content, wal)
+        if len(entries) == 1 and not content.startswith(b"SQLite"):
+            raise UserError(f"{name}: This isn't a config.db. If it is a -wal file, pass the config.db next to it.")
+        expected_size = int.from_bytes(content[28:32], "big") * int.from_bytes(content[16:18], "big")
+        if len(content) < expected_size and content.startswith(b"SQLite"):
+            problem += f"; the file has only {len(content)} of {expected_size} bytes"
+    tree, orphan_count = build_reachable_tree(entries)
+    if orphan_count and not problem:
+        problem = "some files are in no directory"
+    return DatabaseInspection(tree, problem, is_dump, orphan_count)
 
 
 def _check_integrity(content: bytes, wal: bytes) -> str:
@@ -116,90 +121,106 @@ def _check_integrity(content: bytes, wal: bytes) -> str:
         disk.close()
 
 
-def _salvage_tree(content: bytes, wal: bytes) -> Memdb:
-    """Build a tree from the rows that SQLite can still read. Of two duplicates, the non-empty one wins."""
-    disk, entries = make_scratch_disk(content, wal), {ROOT_INODE: new_root()}
-
-    def connect() -> apsw.Connection:
-        connection = disk.connect(CONFIG_DB)
-        connection.set_progress_handler(lambda: True, _MAX_SQLITE_STEPS)
-        return connection
-
-    try:
-        with suppress(apsw.Error, RuntimeError):
-            for entry in Database(connect, disk.drain_io).iter_rows():
-                entries[entry.inode] = entry
-    finally:
-        disk.close()
-    tree, non_empty = Memdb(), _find_non_empty_inodes(entries.values())
-    with suppress(DuplicateVmidError):  # The tree is loaded despite this error.
-        tree.replace_tree(dict(sorted(entries.items(), key=lambda row: row[0] in non_empty)))
-    return tree
-
-
 def _find_non_empty_inodes(entries: Iterable[TreeEntry]) -> set[int]:
     """Return the inodes of files that have content and directories that have entries."""
     return {inode for entry in entries for inode in (entry.parent, *([entry.inode] if entry.data else ()))}
 
 
-_ADVICE = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
-"""The recovery steps for a damaged database, an intact database, and an SQL dump."""
+def _format_steps(*runbooks: str, **placeholders: str) -> tuple[ReportItem, ...]:
+    """Return the steps of the runbooks as one numbered list."""
+    steps = tuple(step for name in runbooks for step in load_runbook(name).steps)
+    labeled = load_runbook(runbooks[0])._replace(steps=steps).number_steps()
+    return tuple(ReportItem(fill_placeholders(text, placeholders), label) for label, text in labeled)
 
 
-def _suggest_duplicate_fix(inspection: DatabaseInspection) -> Iterator[str]:
-    """Yield the fix for two rows with the same name if one is empty. pmxcfs needs no other repair."""
+def _find_empty_duplicate(inspection: DatabaseInspection) -> int | None:
+    """Return the inode of an empty entry that has the same name as another one, or None."""
     duplicates = sorted(int(inode, 16) for inode in re.findall(r"[AB]:\(inode = 0x([0-9A-F]+)", inspection.problem))
     non_empty = _find_non_empty_inodes(inspection.tree.entries.values())
-    if (empty := next((inode for inode in duplicates if inode not in non_empty), None)) is not None:
-        yield (
-            "Only one name is there twice. In a copy of the file take the empty one away, and put the copy in place: "
-            f"sqlite3 COPY 'DELETE FROM tree WHERE inode = {empty}'"
+    return next((inode for inode in duplicates if inode not in non_empty), None)
+
+
+def _iter_advice_sections(inspection: DatabaseInspection, name: str) -> Iterator[ReportSection]:
+    """Yield one section for each way to repair or restore the database."""
+    extract = f"To extract the files, run `totemviz database {name} --out DIR`."
+    if inspection.is_dump:
+        advice = (
+            "A node makes this backup before it joins a cluster.",
+            extract,
+            "To restore a guest, copy its configuration file to /etc/pve/nodes/NODE/qemu-server (for a container, to"
+            " /etc/pve/nodes/NODE/lxc). Choose a VMID that is free in the cluster. The disks keep their names.",
         )
+        yield make_bullet_section("What to do", advice, "advice")
+    elif inspection.problem:
+        warning = "Keep this file. Don't let pmxcfs create a new database in its place, because that would be empty."
+        yield make_bullet_section("What to do", [warning], "advice")
+        if (inode := _find_empty_duplicate(inspection)) is not None:
+            steps = _format_steps("remove-twin", INODE=str(inode))
+            yield ReportSection("If the duplicate entry is the only problem", steps, key="advice")
+        steps = _format_steps("copy-database", "replace-database")
+        yield ReportSection("If the cluster has a healthy node", steps, key="advice")
+        alternatives = (
+            "If you have a backup of /var/lib/pve-cluster, use its config.db as the good copy in the steps above.",
+            f"Otherwise, rescue what is left. {extract} Then start pmxcfs with an empty database, check each file, and"
+            " copy it into /etc/pve.",
+        )
+        yield make_bullet_section("If there is no healthy node", alternatives, "advice")
+    else:
+        yield ReportSection("To restore files in a cluster", _format_steps("old-database", FILE=name), key="advice")
+        note = ReportItem(
+            "On a new machine, first set the old host name and address in /etc/hostname and /etc/hosts, and reboot."
+            " The database doesn't contain the disks of the guests.",
+            "Note:",
+        )
+        yield ReportSection("To restore a standalone node", (note, *_format_steps("replace-database")), key="advice")
 
 
-def build_database_report(inspection: DatabaseInspection, name: str, *, has_wal: bool) -> Report:
+def build_database_report(
+    inspection: DatabaseInspection, name: str, *, has_wal: bool, anonymizer: Anonymizer | None = None
+) -> Report:
     """Build the report for an inspected database.
 
-    `name` is the database's file name, and `has_wal` says whether its write-ahead log was available.
+    `name` is the database's file name, and `has_wal` says whether its write-ahead log was available. If there is an
+    `anonymizer`, it masks all text that comes from the database.
     """
-    files, root = inspection.files, inspection.tree.root
-    nodes = inspection.tree.lookup("nodes")
-    names = inspection.tree.children(nodes.inode) if nodes is not None else ()
-    contents = format_count(len(files), "file") + (f" of {', '.join(names)}" if names else "")
-    changed = time.strftime("%Y-%m-%d at %H:%M:%S UTC", time.gmtime(root.mtime))
-    if inspection.problem:
-        readable = (
-            f"{contents} can still be read; the last change was on {changed}" if files else "No file of it can be read"
-        )
-        headline = f"{name} is damaged ({inspection.problem}). {readable}."
+    nodes, root = inspection.tree.lookup("nodes"), inspection.tree.root
+    node_names = inspection.tree.children(nodes.inode) if nodes is not None else ()
+    files, problem = inspection.files, inspection.problem
+    if anonymizer is not None:
+        anonymizer.add_names("node", node_names)
+        name, problem, node_names = "config.db", anonymizer.mask(problem), tuple(map(anonymizer.mask, node_names))
+        files = [(anonymizer.mask(path), entry) for path, entry in files]
+    file_count = format_count(len(files), "file")
+    details = f" The nodes in it are {join_with_and(node_names)}." if len(node_names) > 1 else ""
+    if root.mtime:
+        details += time.strftime(" It was last changed on %Y-%m-%d at %H:%M:%S UTC.", time.gmtime(root.mtime))
+    limits = []
+    if problem:
+        orphans = f", including {inspection.orphan_count} in {LOST_AND_FOUND}" if inspection.orphan_count else ""
+        readable = f"{file_count} can be recovered{orphans}.{details}" if files else "No files can be recovered."
+        headline = f"{name} is damaged ({problem}). {readable}"
+        limits.append("It isn't known how much was lost. A file that isn't listed might have been in the damaged part.")
     else:
-        headline = f"{name} is whole: pmxcfs starts with it. It holds {contents}; the last change was on {changed}."
+        headline = f"{name} is intact, and pmxcfs can start with it. It contains {file_count}.{details}"
+    if not (has_wal or inspection.is_dump):
+        limits.append(
+            "If the database was copied while pmxcfs was running, the latest changes are missing. To include them,"
+            " copy config.db-wal into the same directory."
+        )
     directories = defaultdict(list)
     for path, _ in files:
         directory, _, file = path.rpartition("/")
-        directories[directory].append(file)
-    limits = []
-    if inspection.problem:
-        limits.append("How much is lost: a file that is not listed may have been in the damaged part.")
-    if not (has_wal or inspection.is_dump):
-        limits.append("If it was copied while pmxcfs ran: its newest changes. Copy config.db-wal to the same folder.")
-    state = "damaged" if inspection.problem else "kept" if inspection.is_dump else "whole"
-    advice = [*_suggest_duplicate_fix(inspection), *map(render_advice, _ADVICE[state])]
+        directories[directory or "/etc/pve"].append(file)
     sections = (
-        ReportSection(
-            "What is in it",
-            tuple(
-                ReportItem(f"{directory or '/etc/pve'}: {', '.join(directories[directory])}", "-")
-                for directory in directories
-            ),
-        ),
-        make_bullet_section("What this file cannot show", limits, "not_shown"),
-        make_bullet_section("What to do", (text.replace("FILE", name) for text in advice), "advice"),
+        make_bullet_section("Contents", (f"{path}: {', '.join(names)}" for path, names in directories.items())),
+        make_bullet_section("Missing information", limits, "not_shown"),
+        *_iter_advice_sections(inspection, name),
     )
     data = {
-        "whole": not inspection.problem,
-        "problem": inspection.problem,
+        "whole": not problem,
+        "problem": problem,
         "version": root.version,
+        "orphans": inspection.orphan_count,
         "files": [{"path": path, "bytes": entry.size, "mtime_s": entry.mtime} for path, entry in files],
     }
-    return Report(headline=headline, sections=sections, json_fields=data, pseudonyms=assign_pseudonyms(names))
+    return Report(headline=headline, sections=sections, json_fields=data, host_names=node_names)

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import cached_property
 from typing import NoReturn
 
 from msgspec.structs import replace
 
 from totemviz.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently
+from totemviz.diagnosis.anonymize import Anonymizer
 from totemviz.diagnosis.incident import Diagnosis, diagnose
+from totemviz.diagnosis.incident.anonymous import anonymize_diagnosis, register_names
 from totemviz.diagnosis.incident.report import build_incident_report
 from totemviz.diagnosis.report import Report, render_text
 from totemviz.errors import UserError
@@ -28,12 +30,25 @@ MIN_POST_WORDS = 8
 """The number of words of prose from which the accompanying log lines count as a selected excerpt."""
 
 
-def build_conf_report(source: InputSource) -> Report:
+def build_conf_report(source: InputSource, anonymizer: Anonymizer | None = None) -> Report:
     """Return the lint report for a corosync.conf. Raise `UserError` if the source is something else."""
     from totemviz.diagnosis.lint.report import build_lint_report  # noqa: PLC0415 - imports the simulator, which most inputs don't need
 
-    report = build_lint_report(*parse_leniently(_read_conf_text(source), source.name))
-    return replace(report, warnings=tuple(map(str, source.warnings)))
+    report = build_lint_report(*parse_leniently(*_mask_conf(_read_conf_text(source), source.name, anonymizer)))
+    return replace(report, warnings=_format_warnings(source.warnings, anonymizer))
+
+
+def _mask_conf(text: str, name: str, anonymizer: Anonymizer | None) -> tuple[str, str]:
+    """Return the (text, file name) of a corosync.conf, which are masked if there is an anonymizer."""
+    return (text, name) if anonymizer is None else (anonymizer.mask_conf(text), "corosync.conf")
+
+
+def _format_warnings(warnings: Iterable[InputWarning], anonymizer: Anonymizer | None) -> tuple[str, ...]:
+    return tuple(str(anonymizer.mask_warning(warning) if anonymizer else warning) for warning in warnings)
+
+
+def _describe_conf_errors(errors: Iterable[str]) -> tuple[str, ...]:
+    return tuple(f"corosync can't start with this corosync.conf: {error.rstrip('.')}." for error in errors)
 
 
 def _read_conf_text(source: InputSource) -> str:
@@ -82,27 +97,32 @@ class DiagnosisInputs:
     @cached_property
     def conf(self) -> CorosyncConf | None:
         """The corosync.conf with the highest `config_version`, or None if there is none."""
+        return self._parse_confs(self.conf_errors)
+
+    def _parse_confs(self, errors: list[str], anonymizer: Anonymizer | None = None) -> CorosyncConf | None:
+        """Return the newest corosync.conf, and append the errors that might explain the incident to `errors`."""
         confs = []
         for source in self.sources[FileType.CONF]:
             if source.content is None:
                 try:
-                    confs.append(parse(_read_conf_text(source), source.name))
+                    confs.append(parse(*_mask_conf(_read_conf_text(source), source.name, anonymizer)))
                 except ConfError as error:
                     if not (self.sources[FileType.LOG] or self.sources[FileType.STATUS]):
                         raise
                     # An invalid file might be the cause of the incident in the logs.
-                    self.conf_errors.append(str(error))
+                    errors.append(str(error))
                 continue
             text = _read_text(source)
             if FILLER_NODE_PREFIX in text:
                 continue  # The node list is incomplete, so votes can't be calculated.
+            closed_text = text + "\n}" * (text.count("{") - text.count("}"))
             try:  # A pasted file might be only a fragment, or might be the cause of the incident.
-                cluster, faults = parse_leniently(text + "\n}" * (text.count("{") - text.count("}")), source.name)
+                cluster, faults = parse_leniently(*_mask_conf(closed_text, source.name, anonymizer))
             except ConfError as error:
-                self.conf_errors += [str(error)] if FILLER_MARKER not in text else []
+                errors += [str(error)] if FILLER_MARKER not in text else []
             else:
                 confs.append(cluster)
-                self.conf_errors += map(str, faults)
+                errors += map(str, faults)
         return max(confs, key=lambda conf: conf.config_version, default=None)
 
     @cached_property
@@ -151,10 +171,16 @@ class DiagnosisInputs:
             history = combine_evidence(logs, statuses, self.conf, written_s)
         history.is_excerpt = self.prose.count(" ") >= MIN_POST_WORDS
         diagnosis = diagnose(history, is_damaged=self.is_damaged)
-        diagnosis.conf_errors = tuple(
-            f"corosync does not start with this corosync.conf: {fault}." for fault in self.conf_errors
-        )
+        diagnosis.conf_errors = _describe_conf_errors(self.conf_errors)
         return diagnosis
+
+    def anonymize_diagnosis(self, anonymizer: Anonymizer) -> Diagnosis:
+        """Return a copy of the diagnosis in which all private names are replaced."""
+        register_names(anonymizer, self.diagnosis.history)
+        masked, errors = anonymize_diagnosis(self.diagnosis, anonymizer), list[str]()
+        masked.history.conf = self._parse_confs(errors, anonymizer)
+        masked.conf_errors = _describe_conf_errors(errors)
+        return masked
 
     @property
     def _is_capture_only(self) -> bool:
@@ -171,18 +197,22 @@ class DiagnosisInputs:
         """The decoded packet captures."""
         return load_recording(self.sources[FileType.CAPTURE], self.keys, self.conf)
 
-    def build_report(self) -> Report:
-        """Return the lint report for a corosync.conf, or the incident report for other inputs."""
+    def build_report(self, *, anonymous: bool = False) -> Report:
+        """Return the lint report for a corosync.conf, or the incident report for other inputs.
+
+        If `anonymous` is true, the report is built from a masked copy of the inputs.
+        """
+        anonymizer = Anonymizer() if anonymous else None
         try:
-            is_conf = self.primary_type is FileType.CONF
-            report = (
-                build_conf_report(self.sources[FileType.CONF][0]) if is_conf else build_incident_report(self.diagnosis)
-            )
+            if self.primary_type is FileType.CONF:
+                report = build_conf_report(self.sources[FileType.CONF][0], anonymizer)
+            else:
+                report = build_incident_report(self.anonymize_diagnosis(anonymizer) if anonymizer else self.diagnosis)
         except LogError:
             if not self.sources[FileType.CONF]:
                 raise
-            report = build_conf_report(self.sources[FileType.CONF][0])  # The other file isn't a log.
-        return replace(report, warnings=tuple(map(str, self.warnings)))
+            report = build_conf_report(self.sources[FileType.CONF][0], anonymizer)  # The other file isn't a log.
+        return replace(report, warnings=_format_warnings(self.warnings, anonymizer))
 
     def format_report(self, width: int) -> Iterator[str]:
         """Return the report as lines of text that are wrapped to `width` columns."""

@@ -58,7 +58,7 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
         headline: The summary that is printed first.
         sections: The full report.
         json_fields: Extra fields for `--json`.
-        pseudonyms: Maps each real name to its replacement under `--anonymous`.
+        host_names: The names that are highlighted on a terminal.
         short_sections: An abridged report for `--markdown`. If empty, `sections` is used.
         warnings: Problems with the input, such as damage. Every output format shows them next to the headline.
     """
@@ -66,7 +66,7 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     headline: str
     sections: tuple[ReportSection, ...]
     json_fields: Mapping[str, Any]
-    pseudonyms: Mapping[str, str]
+    host_names: tuple[str, ...] = ()
     short_sections: tuple[ReportSection, ...] = ()
     warnings: tuple[str, ...] = ()
 

@@ -46,5 +46,4 @@ def build_course_summary(conf: CorosyncConf, is_own_cluster: bool) -> Report:
             ),
         ),
         json_fields={},
-        pseudonyms={},
     )

@@ -7,7 +7,7 @@ popular articles describe pmxcfs, every commit syncs the log.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Literal
 
@@ -183,17 +183,6 @@ class Database:
             self._rollback()
             raise
         return entries
-
-    def iter_rows(self) -> Iterator[TreeEntry]:
-        """Open the database and yield each valid row, without checking that the rows form a tree.
-
-        Raises:
-            apsw.Error: SQLite can't read any further.
-        """
-        self._connection = self._connect()
-        for row in self._connection.execute(_SELECT):
-            with suppress(TreeLoadError):
-                yield row_to_entry(*row)
 
     def close(self) -> None:
         """Close the connection. SQLite then checkpoints and removes the write-ahead log if it can."""

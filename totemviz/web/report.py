@@ -7,7 +7,7 @@ import json
 import os
 import re
 import zlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from html import escape
 from typing import Any
 
@@ -67,31 +67,30 @@ def _analyze(inputs: Inputs) -> dict[str, Any]:
     return {
         "html": "".join(_render_report(report)),
         "chart": render_outage_chart(chart) if chart is not None else "",
-        "post": _render_forum_post(report, chart, str),
-        "anonymousPost": _render_forum_post(report, chart, Anonymizer(report.pseudonyms)),
+        "post": _render_forum_post(report, chart),
+        "anonymousPost": _render_forum_post(inputs.build_report(anonymous=True), _build_chart(inputs, anonymous=True)),
     }
 
 
-def _build_chart(inputs: Inputs) -> OutageChart | None:
+def _build_chart(inputs: Inputs, *, anonymous: bool = False) -> OutageChart | None:
     """Return the outage chart, or None if the input has no logs or shows no outage."""
+    if inputs.primary_type is not FileType.LOG:
+        return None
     try:
-        return build_outage_chart(inputs.diagnosis) if inputs.primary_type is FileType.LOG else None
+        return build_outage_chart(inputs.anonymize_diagnosis(Anonymizer()) if anonymous else inputs.diagnosis)
     except LogError:  # The input is a corosync.conf together with a text file that isn't a log.
         return None
 
 
-def _render_forum_post(report: Report, chart: OutageChart | None, mask: Callable[[str], str]) -> tuple[str, str]:
-    """Return the report as Markdown and as HTML, with a link to the analyzer that includes the chart if there is one.
-
-    `mask` replaces private names in the text and in the link.
-    """
+def _render_forum_post(report: Report, chart: OutageChart | None) -> tuple[str, str]:
+    """Return the report as Markdown and as HTML, with a link to the analyzer that includes the chart, if any."""
     url, label = os.environ.get("TOTEMVIZ_PAGE", "") + ANALYZER_PAGE, "Analyzed with totemviz"
     if chart is not None:
-        content = mask(msgspec.json.encode((report.headline, chart)).decode())
-        url += CHART_FRAGMENT + base64.urlsafe_b64encode(zlib.compress(content.encode(), 9)).decode()
+        content = msgspec.json.encode((report.headline, chart))
+        url += CHART_FRAGMENT + base64.urlsafe_b64encode(zlib.compress(content, 9)).decode()
         label = "View the timeline of this outage"
     markdown, html = "\n".join(render_markdown(report)), "".join(_render_report(report, short=True))
-    return f"{mask(markdown)}\n\n[{label}]({url})", f'{mask(html)}<p><a href="{url}">{label}</a></p>'
+    return f"{markdown}\n\n[{label}]({url})", f'{html}<p><a href="{url}">{label}</a></p>'
 
 
 def _render_report(report: Report, *, short: bool = False) -> Iterator[str]:

@@ -11,7 +11,6 @@ import pytest
 
 from tests.diagnosis import diagnose_logs, get_finding
 from tests.sim.runs import run_cluster, seconds
-from totemviz.diagnosis.anonymize import Anonymizer
 from totemviz.diagnosis.incident.correlate import (
     CANNOT_TELL,
     CAUSE_NOT_LOGGED,
@@ -139,15 +138,6 @@ def test_forum_markup_does_not_change_findings(tmp_path, forum):
 
     for name, (_, _, lines) in CASES.items():
         assert diagnose_lines(FORUM_FORMATS[forum](lines)) == diagnose_lines(lines), name
-
-
-def test_anonymizer_replaces_addresses_but_not_times(tmp_path):
-    path = tmp_path / "journal.txt"
-    path.write_text("\n".join(CASES["crash"][2]) + "\n", encoding="utf-8")
-    anonymize = Anonymizer(build_incident_report(diagnose_logs(path)).pseudonyms)
-    assert anonymize("At 02:14:09 alpha, 02:14:09.250") == "At 02:14:09 node-a, 02:14:09.250"
-    assert anonymize("fe80:1::2 and 10.0.0.5") == "2001:db8::1 and 192.0.2.2"
-    assert anonymize("rhost=::ffff:10.0.0.6 -o 'HostKeyAlias=srv1'") == "rhost=2001:db8::3 -o 'HostKeyAlias=NAME'"
 
 
 @pytest.mark.parametrize(("status", "case"), [("6/ABRT", "crashed"), ("9/KILL", "killed")])

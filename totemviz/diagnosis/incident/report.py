@@ -8,7 +8,6 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from totemviz.diagnosis.anonymize import assign_pseudonyms
 from totemviz.diagnosis.incident.correlate import (
     CANNOT_TELL,
     CAUSE_NOT_LOGGED,
@@ -18,7 +17,6 @@ from totemviz.diagnosis.incident.correlate import (
     Diagnosis,
 )
 from totemviz.diagnosis.incident.finding import FINDING_TYPES, Finding, FindingCategory
-from totemviz.diagnosis.incident.rules.hosts import extract_storage_names
 from totemviz.diagnosis.incident.summary import (
     CLEARLY_LATER_NS,
     describe_briefly,
@@ -39,10 +37,10 @@ from totemviz.diagnosis.incident.templates import (
 from totemviz.diagnosis.lint.report import lint_conf
 from totemviz.diagnosis.lint.rules import Severity
 from totemviz.diagnosis.report import Report, ReportItem, ReportSection, make_bullet_section, make_json_finding
-from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog, match_line
+from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, match_line
 from totemviz.narration.formatting import format_count
 from totemviz.replay.logs import NO_TIME, SECOND, LogEntry
-from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, RECORD_CHANNEL, STATUS_CHANNEL, CommandErrorOutput
+from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, RECORD_CHANNEL, STATUS_CHANNEL
 from totemviz.replay.logs.history import LogHistory, find_candidate_ids
 from totemviz.replay.logs.timestamps import format_iso_time, to_time_zone_hours
 
@@ -60,7 +58,6 @@ MAX_FORUM_GROUPS = 3
 MAX_FORUM_LINES_PER_GROUP = 2
 _ALARMING_WORDS = re.compile(r"no active|fail|error|can't|unable|did not|cannot|crit|lost|not |denied", re.IGNORECASE)
 """Words that make a log line look alarming. Such lines are explained first."""
-_NODE_NAME = re.compile(r"\bnode (?:= )?'?([A-Za-z][\w-]*)'?\)?")
 _CATEGORY_ORDER = {FindingCategory.CAUSE: 0, FindingCategory.FAILURE: 1, FindingCategory.HARMLESS: 2}
 
 
@@ -113,7 +110,9 @@ def build_incident_report(diagnosis: Diagnosis) -> Report:
             make_bullet_section("Notes", notes),
         ),
         json_fields=_build_json_fields(diagnosis, summary),
-        pseudonyms=_collect_pseudonyms(diagnosis),
+        host_names=tuple(
+            filter(None, [*(host.name for host in diagnosis.history.hosts), *diagnosis.history.names.values()])
+        ),
     )
     if not diagnosis.is_other_stack:
         return report
@@ -123,21 +122,6 @@ def build_incident_report(diagnosis: Diagnosis) -> Report:
 
 def _describe_finding(diagnosis: Diagnosis, finding: Finding) -> str:
     return finish_sentence(diagnosis.history, render_finding(get_texts(finding).template, finding, diagnosis.history))
-
-
-def _collect_pseudonyms(diagnosis: Diagnosis) -> dict[str, str]:
-    """Return a pseudonym for each node, storage, and file name that can appear in the report."""
-    history = diagnosis.history
-    texts = [entry.text for host in history.hosts for entry in host.entries if entry.process.startswith("pve-ha")]
-    texts += [line for output in history.get_outputs(CommandErrorOutput) for line in output.lines.values()]
-    names = {host.name for host in history.hosts} | {*history.names.values(), *history.addresses}
-    names |= {name for text in texts for name in _NODE_NAME.findall(text)} | {output.host for output in history.outputs}
-    return assign_pseudonyms(
-        names | {node for finding in diagnosis.findings for node in finding.nodes if not node.isdecimal()},
-        {node for host in history.hosts for node in (*history.get_peer_ids(host), host.local_id)},
-        storage=extract_storage_names(history.iter_entries(*catalog.STORAGE_NOT_RESPONDING)),
-        file={stats.path for stats in history.logs.file_stats} - {"-"},
-    )
 
 
 def _build_json_fields(diagnosis: Diagnosis, summary: str) -> dict[str, object]:

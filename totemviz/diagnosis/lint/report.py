@@ -12,7 +12,6 @@ from contextlib import suppress
 import msgspec
 
 from totemviz.corosync.conf import ConfError, CorosyncConf, count_address_only_nodes
-from totemviz.diagnosis.anonymize import assign_pseudonyms
 from totemviz.diagnosis.lint.fault_tolerance import describe_fault_tolerance
 from totemviz.diagnosis.lint.fixes import flatten_edits
 from totemviz.diagnosis.lint.link_rules import check_links, list_link_settings
@@ -115,8 +114,7 @@ def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> R
             "dead_node_out_ms_by_coefficient_and_size": sizes,
             "quorum": msgspec.to_builtins(votes),
         },
-        pseudonyms=assign_pseudonyms((node.name for node in conf.nodes), file=[conf.path])
-        | ({conf.cluster_name: "cluster"} if conf.cluster_name else {}),
+        host_names=tuple(node.name for node in conf.nodes),
     )
 
 
