@@ -1,4 +1,4 @@
-"""Writes into every package that is built of which commit it is made; hatchling runs this (pyproject.toml)."""
+"""A Hatchling build hook that records the Git commit in each built package."""
 
 import sys
 from pathlib import Path
@@ -7,16 +7,16 @@ from tempfile import TemporaryDirectory
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 
-class Stamp(BuildHookInterface):
-    """Without git nothing is written, and what a source package brought with it stays."""
+class CommitStampHook(BuildHookInterface):
+    """Adds a file with the current commit. Outside a Git checkout, the file from the source package is kept."""
 
     def initialize(self, version, build_data):
-        """Add the file, unless the package is the checkout itself."""
+        """Add the file, unless this is an editable install."""
         sys.path.insert(0, self.root)
-        from totemviz.version import COMMIT_FILE, commit  # noqa: PLC0415 - it is found from now on
+        from totemviz.version import COMMIT_FILE, read_commit  # noqa: PLC0415 - needs the path that was just added
 
-        if version != "editable" and Path(self.root, ".git").exists() and (told := commit()):
-            self.folder = TemporaryDirectory()  # as long as this lives
-            file = Path(self.folder.name, COMMIT_FILE)
-            file.write_text(f"{told}\n")
+        if version != "editable" and Path(self.root, ".git").exists() and (commit := read_commit()):
+            self.directory = TemporaryDirectory()  # The directory exists for as long as the hook does.
+            file = Path(self.directory.name, COMMIT_FILE)
+            file.write_text(f"{commit}\n")
             build_data["force_include"][str(file)] = f"totemviz/{COMMIT_FILE}"
