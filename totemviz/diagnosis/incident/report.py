@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from datetime import timedelta, timezone
 
 from msgspec.structs import replace
 
@@ -43,6 +44,7 @@ from totemviz.replay.logs import NO_TIME, SECOND, LogEntry
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, RECORD_CHANNEL, STATUS_CHANNEL
 from totemviz.replay.logs.history import LogHistory, find_candidate_ids
 from totemviz.replay.logs.timestamps import format_iso_time, to_time_zone_hours
+from totemviz.units import MS
 
 MAX_KEY_FINDINGS = 10
 """Maximum number of groups of findings that the report lists."""
@@ -82,6 +84,7 @@ def build_incident_report(diagnosis: Diagnosis) -> Report:
             _describe_finding(diagnosis, finding) for finding in diagnosis.filter_by_category(FindingCategory.NOTE)
         )
     )
+    notes += tuple(_describe_time_zones(diagnosis.history))
     guest_outages = tuple(
         _describe_finding(diagnosis, finding)
         for finding in diagnosis.filter_by_category(FindingCategory.GUEST_DOWNTIME)
@@ -143,11 +146,10 @@ def _build_json_fields(diagnosis: Diagnosis, summary: str) -> dict[str, object]:
 
 
 def _finding_to_json(diagnosis: Diagnosis, finding: Finding) -> dict[str, object]:
-    at = (
-        format_iso_time(finding.first_entry.stamp, finding.time_ns, finding.earlier_ms)
-        if finding.first_entry is not None
-        else ""
-    )
+    entry, at = finding.first_entry, ""
+    if entry is not None and entry.time_ns != NO_TIME and not entry.stamp.startswith("["):
+        time_ns = entry.time_ns + entry.display_offset_ns - round(finding.earlier_ms) * MS
+        at = format_iso_time(time_ns, entry.utc_offset_ns)
     return make_json_finding(
         finding.kind, finding.nodes, at, render_finding(get_texts(finding).template, finding, diagnosis.history)
     )
@@ -262,7 +264,10 @@ def _explain_time_differences(diagnosis: Diagnosis, groups: Sequence[list[Findin
             )
             break
     for node, skew in _describe_clock_skews(diagnosis.history).items():
-        if not _uses_local_times(diagnosis.history) and (first := _find_first_group_quoting(groups, node)) is not None:
+        if (
+            not diagnosis.history.logs.is_clock_ambiguous
+            and (first := _find_first_group_quoting(groups, node)) is not None
+        ):
             notes[first] += f" {skew} The quoted lines have their original timestamps."
     return notes
 
@@ -424,7 +429,7 @@ def _list_limitations(diagnosis: Diagnosis, groups: Sequence[list[Finding]]) -> 
             if get_texts(finding).more_evidence and not has_all_logs
         )
     for node, skew in _describe_clock_skews(history).items():
-        if _uses_local_times(history):
+        if history.logs.is_clock_ambiguous:
             yield f"{skew} The logs don't show which clock is correct, so each time is that of the node that logged it."
         elif _find_first_group_quoting(groups, node) is None:
             yield f"{skew} The times in this report are corrected for the difference."
@@ -444,9 +449,17 @@ def _describe_clock_skews(history: LogHistory) -> dict[str, str]:
     return descriptions
 
 
-def _uses_local_times(history: LogHistory) -> bool:
-    """Return whether each node's times are reported unadjusted, because the correct clock is unknown."""
-    return any(entry.display_offset_ns for entry in history.logs.entries)
+def _describe_time_zones(history: LogHistory) -> Iterator[str]:
+    """Yield a sentence for each conversion that makes the report's times differ from the quoted timestamps."""
+    zones = history.logs.time_zones
+    if zones.mixed_offset_ns is not None:
+        zone = timezone(timedelta(seconds=zones.mixed_offset_ns // SECOND))
+        yield f"The logs use different time zones. The times in this report are in {zone}."
+    if zones.has_inferred_dst_change:
+        yield (
+            "The timestamps jump by an hour on a day when daylight saving time changes. They have no time zone, so "
+            "this report assumes that the clocks changed."
+        )
 
 
 def _find_nodes_without_log(diagnosis: Diagnosis, failures: Sequence[Finding]) -> frozenset[str]:

@@ -58,6 +58,8 @@ DAY_NS = 86_400 * SECOND
 _MAX_LISTED_NAMES = 5
 """The number of names that remain when a long list is shortened."""
 
+_FIRST_DATE_NS = 366 * DAY_NS
+"""Earlier times come from timestamps that have no date."""
 _MAX_ARGS = 9
 _JOURNAL_MARGIN_S = 300
 _SPACE_BEFORE_PUNCTUATION = re.compile(r" +([,.;:)])(?= |$)")
@@ -65,6 +67,8 @@ _BLOCK_START = re.compile(r"\n\s*\n|\n(?=\d+\. )")
 _STEP_NUMBER = re.compile(r"\d+\. ")
 _UNNAMED_NODE = re.compile(r"(?<=[.?] )(?:this node|nodes? \d)")
 _PLURALS = {
+    "a NIC": "NICs",
+    "link": "links",
     "was": "were",
     "is": "are",
     "has": "have",
@@ -129,7 +133,7 @@ def render_finding(source: str, finding: Finding, history: LogHistory, *, dates:
         "nodes": finding.nodes,
         "_is_plural": not isinstance(subject, str | int | float | LogEntry | TimeBeforeEntry) and len(subject) > 1,
         "args": [finding.values.get(str(index)) for index in range(_MAX_ARGS)],
-        "journal_command": _build_journal_command(finding),
+        "journal_command": _build_journal_command(finding, history),
         "_history": history,
         "_dates": dates,
     }
@@ -184,13 +188,16 @@ def _format_value(variables: Mapping[str, Any], value: FindingValue | None) -> s
     return format_nodes(variables["_history"], value)
 
 
-def _build_journal_command(finding: Finding) -> str:
+def _build_journal_command(finding: Finding, history: LogHistory) -> str:
     """Return the command that shows the journal around a finding, or of the previous boot if the time is unknown."""
     entry = finding.first_entry
-    if entry is None or finding.time_ns == NO_TIME or entry.stamp.startswith("["):
+    if entry is None or entry.time_ns < _FIRST_DATE_NS or entry.stamp.startswith("["):
         return "journalctl -b -1"
+    time_ns, zone = entry.time_ns + entry.display_offset_ns, ""
+    if history.logs.time_zones.mixed_offset_ns is not None:  # `journalctl` would use each node's own zone.
+        time_ns, zone = time_ns - (entry.utc_offset_ns or 0), " UTC"
     since, until = (
-        time.strftime("%Y-%m-%d %H:%M", time.gmtime(finding.time_ns // SECOND + offset_s))
+        time.strftime("%Y-%m-%d %H:%M", time.gmtime(time_ns // SECOND + offset_s)) + zone
         for offset_s in (-_JOURNAL_MARGIN_S, _JOURNAL_MARGIN_S)
     )
     return f'journalctl --since "{since}" --until "{until}"'
@@ -234,6 +241,8 @@ def format_time(entry: LogEntry, earlier_ms: float = 0.0) -> str:
 
 def format_date(entry: LogEntry) -> str:
     """Return the date of a log entry in the log's own format, or "" if the timestamp has no date."""
+    if entry.utc_offset_ns is not None:  # The time might have been converted from another zone.
+        return time.strftime("%Y-%m-%d", time.gmtime((entry.time_ns + entry.display_offset_ns) // SECOND))
     return " ".join(entry.stamp.split(":")[0][:-2].rstrip(" T").split()) if ":" in entry.stamp else ""
 
 

@@ -4,7 +4,7 @@
 - `structured` reads JSON, CSV, and journal export formats.
 - `syslog_header` splits a line into time, node, daemon, and text, and `timestamps` parses the time.
 - `parser` matches the lines against `totemviz.logcatalog` to produce log entries.
-- `merge` combines the entries of several files and corrects clock skew.
+- `merge` combines the entries of several files and corrects clock skew, and `time_zones` aligns their time zones.
 - `history` reconstructs each node's starts, stops, and membership changes (`group_ring_changes`).
 - `command_output` parses the output of status commands, and `combine` adds it to the history.
 - `mixed_text` finds the logs, configuration, and command output in a forum post.

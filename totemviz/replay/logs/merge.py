@@ -19,6 +19,7 @@ from totemviz.fileio.streams import InputSource
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs.parser import LogEntry, LogFileParser, ParseStats
 from totemviz.replay.logs.reader import JOURNALCTL_COMMAND, LogError
+from totemviz.replay.logs.time_zones import TimeZoneSummary, align_time_zones, is_dst_end
 from totemviz.replay.logs.timestamps import NO_TIME
 from totemviz.units import SECOND
 
@@ -30,7 +31,7 @@ _MIN_SKEW_NS = 1_500_000_000
 _DUPLICATE_WINDOW_NS = 1_100_000_000
 _NODE_IN_FILE_NAME = re.compile(r"(?:corosync|pmxcfs|journal|syslog|messages|log)[-_.](?P<node>[A-Za-z][\w-]*)")
 
-NO_CLUSTER_LINES_ERROR = f"no line of corosync or pmxcfs in it; the journal has them: {JOURNALCTL_COMMAND} > FILE"
+_COLLECTION_HINT = f"On each node, export the log with: {JOURNALCTL_COMMAND} > FILE"
 
 _NEW_RING_TEMPLATES = (*catalog.NEW_RING, *catalog.NEW_RING_BEFORE_22)
 _RING_SEQ_PATTERN = re.compile(r"[0-9a-f]{1,16}$")
@@ -47,12 +48,16 @@ class MergedLogs(msgspec.Struct):
         file_stats: The parse statistics of each file.
         ahead_ns: How far each skewed clock was ahead of the others, by node name.
         names: The host names by node ID that are known without reading any line.
+        time_zones: How the timestamps were converted to one time zone.
+        is_clock_ambiguous: Whether no majority of the clocks agrees, so each entry displays its original time.
     """
 
     entries: list[LogEntry]
     file_stats: list[ParseStats]
     ahead_ns: dict[str, int]
     names: dict[str, str] = {}
+    time_zones: TimeZoneSummary = TimeZoneSummary()
+    is_clock_ambiguous: bool = False
 
     @property
     def known_line_count(self) -> int:
@@ -89,28 +94,32 @@ def read_logs(files: Sequence[Path | InputSource]) -> MergedLogs:
     _fill_node_names(entries, file_stats)
     if (count := len({entry.node for entry in entries})) > MAX_LOGGED_NODES:
         raise LogError(
-            f"{names}: lines of corosync and pmxcfs from {count} nodes; "
-            f"at most {MAX_LOGGED_NODES} can be told together: give the logs of one cluster"
+            f"{names}: The logs have messages from {count} nodes, and the limit is {MAX_LOGGED_NODES}. "
+            "Pass only the logs of one cluster."
         )
+    time_zones = align_time_zones(entries, file_stats)
     _fill_dates(entries, file_stats)
-    ahead_ns = _correct_clock_skew(entries)
-    return MergedLogs(_remove_duplicates(_sort_entries(entries)), file_stats, ahead_ns)
+    ahead_ns, has_majority = _correct_clock_skew(entries, file_stats)
+    return MergedLogs(
+        _remove_duplicates(_sort_entries(entries)), file_stats, ahead_ns, {}, time_zones, not has_majority
+    )
 
 
 def _is_newest_first(entries: list[LogEntry]) -> bool:
     """Return whether the timestamps mostly decrease, as in `journalctl -r` or a log collector's export."""
     times = [entry.time_ns for entry in entries if entry.time_ns != NO_TIME]
-    return sum((after > before) - (after < before) for before, after in pairwise(times)) < 0
+    steps = (step for step in pairwise(times) if not is_dst_end(*step))
+    return sum((after > before) - (after < before) for before, after in steps) < 0
 
 
 def explain_missing_entries(file_stats: Sequence[ParseStats]) -> str:
     """Return the error message, with a fix, for logs that contain no relevant lines."""
     if not any(stats.lines for stats in file_stats):
-        return f"empty; write a log with: {JOURNALCTL_COMMAND} > FILE"
+        return f"The input is empty. {_COLLECTION_HINT}"
     samples = [sample for stats in file_stats for sample in stats.samples]
     if samples:
-        return f"no line of corosync or pmxcfs that is known; the first is: {samples[0][:60]}"
-    return NO_CLUSTER_LINES_ERROR
+        return f'None of its messages is recognized. The first one is "{samples[0][:60]}". {_COLLECTION_HINT}'
+    return f"No messages from corosync or pmxcfs were found. {_COLLECTION_HINT}"
 
 
 def _fill_node_names(entries: list[LogEntry], file_stats: list[ParseStats]) -> None:
@@ -155,8 +164,8 @@ _RingTimes: TypeAlias = dict[str, dict[_ClockSource, int]]
 """The time at which each clock source logged a new membership, by ring ID."""
 
 
-def _correct_clock_skew(entries: list[LogEntry]) -> dict[str, int]:
-    """Correct the entries' times in place, and return the skew of each wrong clock by node name.
+def _correct_clock_skew(entries: list[LogEntry], file_stats: list[ParseStats]) -> tuple[dict[str, int], bool]:
+    """Correct the times in place, and return each wrong clock's skew by node name and whether most clocks agree.
 
     All members log a new membership at the same time, which reveals the offsets between their clocks. The clock that
     most nodes share is the reference. Without a majority, the entries are still aligned, but they display their
@@ -188,7 +197,11 @@ def _correct_clock_skew(entries: list[LogEntry]) -> dict[str, int]:
                 skews_ns[clock_source[1]] = max(skews_ns.get(clock_source[1], 0), ahead_ns, key=abs)
                 for entry in segment:
                     entry.shift(-ahead_ns, is_reference_correct=has_majority)
-    return skews_ns
+    for number, stats in enumerate(file_stats):
+        offsets_ns = [ns for (file, _), ns in ahead.items() if file == number]
+        if len(offsets_ns) == 1 and abs(offsets_ns[0]) >= _MIN_SKEW_NS:
+            stats.shift(-offsets_ns[0])
+    return skews_ns, has_majority
 
 
 def _estimate_offsets(sources: Iterable[_ClockSource], rings: _RingTimes) -> dict[_ClockSource, int]:

@@ -29,7 +29,7 @@ from totemviz.logcatalog.matcher import (
 from totemviz.replay.logs.reader import clean_line, read_numbered_lines
 from totemviz.replay.logs.structured import STRUCTURED_FORMATS
 from totemviz.replay.logs.syslog_header import UNRELATED_PROCESS, SplitLine, split_line, strip_function_name
-from totemviz.replay.logs.timestamps import NO_TIME, TimestampParser, is_dst_end
+from totemviz.replay.logs.timestamps import NO_TIME, TimestampParser
 from totemviz.units import SECOND
 
 MAX_UNKNOWN_SAMPLES = 5
@@ -100,7 +100,12 @@ class LogEntry(msgspec.Struct, gc=False):
     count: int = 1
     is_truncated: bool = False
     display_offset_ns: int = 0
-    """The amount to add to `time_ns` to get the logged time, if it is unknown which clock was right."""
+    """The amount to add to `time_ns` to get the time that reports show.
+
+    It is nonzero after a change of daylight saving time, and if it is unknown which of several clocks was right.
+    """
+    utc_offset_ns: int | None = None
+    """The UTC offset of the time that reports show, or None if the timestamp doesn't state one."""
 
     def shift(self, by_ns: int, *, is_reference_correct: bool) -> None:
         """Move the entry by `by_ns` to align it with the reference clock.
@@ -110,7 +115,7 @@ class LogEntry(msgspec.Struct, gc=False):
         if self.time_ns != NO_TIME:
             self.time_ns += by_ns
             self.until_ns += by_ns
-            self.display_offset_ns = 0 if is_reference_correct else -by_ns
+            self.display_offset_ns -= 0 if is_reference_correct else by_ns
 
 
 BOOT_MARKER = "-- Boot"
@@ -140,6 +145,8 @@ class ParseStats(msgspec.Struct):
         others: The number of irrelevant lines.
         first_ns: The time of the first line from any program, or `NO_TIME`.
         last_ns: The time of the last line from any program, or `NO_TIME`.
+        utc_offset_ns: The first UTC offset that a timestamp states, or None.
+        written_ns: The Unix time at which the file was written, or 0 if it is unknown.
         is_unfiltered: Whether unrelated programs appear, which shows that the log isn't an excerpt.
         is_empty_journal: Whether the file contains the journal's `-- No entries --` marker.
         programs: The known programs that appear in the file.
@@ -153,18 +160,25 @@ class ParseStats(msgspec.Struct):
     others: int = 0
     first_ns: int = NO_TIME
     last_ns: int = NO_TIME
+    utc_offset_ns: int | None = None
+    written_ns: int = 0
     is_unfiltered: bool = False
     is_empty_journal: bool = False
     programs: set[str] = msgspec.field(default_factory=set)
     samples: list[str] = msgspec.field(default_factory=list)
     warnings: list[InputWarning] = msgspec.field(default_factory=list)
 
+    def shift(self, by_ns: int) -> None:
+        """Move the times of the first and last line by `by_ns`."""
+        self.first_ns += 0 if self.first_ns == NO_TIME else by_ns
+        self.last_ns += 0 if self.last_ns == NO_TIME else by_ns
+
 
 class LogFileParser:
     """A parser that converts one log file to entries, and collects statistics in `stats`."""
 
     def __init__(self, source: InputSource, number: int) -> None:
-        self.stats = ParseStats(source.name)
+        self.stats = ParseStats(source.name, written_ns=int(source.mtime_s) * SECOND)
         self._source = source
         self._file_index = number
         self._timestamps = TimestampParser(source.mtime_s)
@@ -173,7 +187,6 @@ class LogFileParser:
         self._continuation_count = 0
         self._was_counted_unknown = False
         self._last_skipped: tuple[int, str | SplitLine] | None = None
-        self._dst_shifts: dict[str, tuple[int, int]] = {}
         self._template_counts: Counter[tuple[str, str]] = Counter()
         self._latest: dict[tuple[str, str], LogEntry] = {}
         self._ignored_programs: set[str] = set()
@@ -211,6 +224,7 @@ class LogFileParser:
                     yield entry
         if (last := self._convert_last_skipped()) is not None and last.time_ns != NO_TIME:
             self.stats.last_ns = last.time_ns
+        self.stats.utc_offset_ns = self._timestamps.first_offset_ns
 
     def _pop_line_before_boot(self) -> LogEntry | None:
         """Return the last skipped line as an entry, because it shows how long the node ran before a boot."""
@@ -312,6 +326,7 @@ class LogFileParser:
             channel=header.channel,
             count=count,
             is_truncated=is_truncated,
+            utc_offset_ns=None if time_ns == NO_TIME else self._timestamps.offset_ns,
         )
 
     def _count_unknown(self, header: SplitLine, text: str) -> None:
@@ -329,17 +344,10 @@ class LogFileParser:
             self.stats.samples.append(f"[{header.tag}] {text}" if header.tag else text)
 
     def _parse_time_ns(self, header: SplitLine) -> int:
-        """Return the time of a line, adding an hour to the lines after daylight saving time ended."""
+        """Return the time of a line, or `NO_TIME` if it has no usable timestamp."""
         if not header.stamp_format or (header.stamp_format == "boot" and not header.node):
             return NO_TIME  # Raw dmesg times count from boot, and can't be compared with the journal's times.
-        time_ns = self._timestamps.parse(header.stamp_format, header.stamp)
-        if time_ns == NO_TIME or header.stamp_format not in ("month", "day"):
-            return time_ns
-        before_ns, shift_ns = self._dst_shifts.get(header.node, (0, 0))
-        if is_dst_end(before_ns, time_ns + shift_ns):
-            shift_ns += 3600 * SECOND
-        self._dst_shifts[header.node] = time_ns + shift_ns, shift_ns
-        return time_ns + shift_ns
+        return self._timestamps.parse(header.stamp_format, header.stamp)
 
     # Lines without a header
 
@@ -416,7 +424,7 @@ class LogFileParser:
         if (
             self._template_counts[key] > _COLLAPSE_THRESHOLD
             and latest is not None
-            and entry.time_ns - latest.until_ns < 60 * SECOND
+            and abs(entry.time_ns - latest.until_ns) < 60 * SECOND
         ):
             latest.count += entry.count
             latest.until_ns = max(latest.until_ns, entry.time_ns)

@@ -1,8 +1,8 @@
 """Parsing of log timestamps, with or without a year, in many languages and formats.
 
 All times become nanoseconds of local wall-clock time since 1970, as if the local time zone were UTC, so computed times
-match what the user reads in the log. Timestamps with a time zone are converted to the first zone in the file, so the
-times don't jump when daylight saving time ends. A timestamp without a year gets the latest year that doesn't put it
+match what the user reads in the log. Timestamps with a time zone are converted to the first zone in the file, and
+`time_zones` later converts all files to one zone. A timestamp without a year gets the latest year that doesn't put it
 after the file was written. Times since boot are used unchanged.
 """
 
@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import re
 import tomllib
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, timedelta, timezone
 from pathlib import Path
 
 from totemviz.units import SECOND
@@ -41,9 +41,25 @@ _NUMBERS = re.compile(r"\d+")
 _WORD = re.compile(r"[^\W\d_]+")
 _DAY_NS = 86400 * SECOND
 _EPOCH, _MICROSECOND = datetime(1970, 1, 1, tzinfo=UTC), timedelta(microseconds=1)
-_DST_SHIFT_NS = 3600 * SECOND
-_DST_END_MONTHS = (10, 11, 3, 4)
-"""The months in which daylight saving time ends, in the northern and southern hemispheres."""
+_ZONE_ABBREVIATIONS = {
+    "+00:00": "UTC GMT WET",
+    "+01:00": "CET WEST BST",
+    "+02:00": "CEST EET SAST",
+    "+03:00": "EEST MSK",
+    "+08:00": "HKT AWST",
+    "+09:00": "JST KST",
+    "+10:00": "AEST",
+    "+11:00": "AEDT",
+    "+12:00": "NZST",
+    "+13:00": "NZDT",
+    "-04:00": "EDT",
+    "-05:00": "EST",
+    "-06:00": "MDT",
+    "-07:00": "MST PDT",
+    "-08:00": "PST",
+}
+_OFFSETS_BY_ZONE = {zone: offset for offset, zones in _ZONE_ABBREVIATIONS.items() for zone in zones.split()}
+"""The UTC offset of each time zone abbreviation. Widely ambiguous ones, such as CST and IST, are left out."""
 
 
 class TimestampParser:
@@ -51,11 +67,16 @@ class TimestampParser:
 
     `latest_s` is the Unix time at which the file was written, or 0 if it is unknown. It determines the year of
     timestamps that have none.
+
+    Attributes:
+        first_offset_ns: The first UTC offset that a timestamp stated, or None. All times are converted to it.
+        offset_ns: The UTC offset that the most recently parsed timestamp stated, or None.
     """
 
     def __init__(self, latest_s: float = 0.0) -> None:
         self._latest = datetime.fromtimestamp(latest_s, UTC) + timedelta(days=1) if latest_s > 0 else None
-        self._zone: timedelta | None = None
+        self.first_offset_ns: int | None = None
+        self.offset_ns: int | None = None
         self._days: dict[str, int] = {}
         self._last = "", NO_TIME
         self._last_clock_ns = 0
@@ -66,22 +87,28 @@ class TimestampParser:
         `stamp_format` is the name of the group in `TIMESTAMP_PATTERN` that matched.
         """
         if stamp != self._last[0]:
+            self.offset_ns = None
             try:
                 self._last = stamp, getattr(self, f"_parse_{stamp_format}")(stamp)
             except (ValueError, OverflowError, LookupError):
                 self._last = stamp, NO_TIME
         return self._last[1]
 
+    def _convert_to_first_zone(self, time_ns: int, offset_ns: int) -> int:
+        self.offset_ns = offset_ns
+        if self.first_offset_ns is None:
+            self.first_offset_ns = offset_ns
+        return time_ns + self.first_offset_ns - offset_ns
+
     def _parse_iso(self, stamp: str) -> int:
         parsed = _parse_iso_datetime(stamp)
-        offset = parsed.utcoffset()
-        if offset is not None:
-            self._zone = offset if self._zone is None else self._zone
-            parsed += self._zone - offset
-        return (parsed.replace(tzinfo=UTC) - _EPOCH) // _MICROSECOND * 1000
+        time_ns, offset = (parsed.replace(tzinfo=UTC) - _EPOCH) // _MICROSECOND * 1000, parsed.utcoffset()
+        return time_ns if offset is None else self._convert_to_first_zone(time_ns, offset // _MICROSECOND * 1000)
 
     def _parse_full(self, stamp: str) -> int:
-        return self._parse_iso(stamp.split(" ", 1)[1].rsplit(" ", 1)[0])
+        """Parse a timestamp such as `Wed 2026-09-09 03:24:15 CEST`, which `journalctl -o short-full` prints."""
+        local_time, zone = stamp.split(" ", 1)[1].rsplit(" ", 1)
+        return self._parse_iso(local_time + (zone if zone[0] in "+-" else _OFFSETS_BY_ZONE.get(zone, "")))
 
     def _parse_month(self, stamp: str) -> int:
         match = _TIME_OF_DAY.search(stamp)
@@ -124,8 +151,7 @@ class TimestampParser:
         return year
 
     def _parse_epoch(self, stamp: str) -> int:
-        seconds, _, fraction = stamp.partition(".")
-        return int(seconds) * SECOND + int(fraction[:9].ljust(9, "0"))
+        return self._convert_to_first_zone(_parse_seconds_ns(stamp), 0)
 
     def _parse_clock(self, stamp: str) -> int:
         """Parse a time of day, starting on day 0 and advancing a day when the time falls by over 12 hours."""
@@ -140,7 +166,12 @@ class TimestampParser:
 
     def _parse_boot(self, stamp: str) -> int:
         """Parse a kernel timestamp, which counts seconds since boot."""
-        return self._parse_epoch(stamp.strip("[ ]").partition(" ")[0])
+        return _parse_seconds_ns(stamp.strip("[ ]").partition(" ")[0])
+
+
+def _parse_seconds_ns(text: str) -> int:
+    seconds, _, fraction = text.partition(".")
+    return int(seconds) * SECOND + int(fraction[:9].ljust(9, "0"))
 
 
 def _parse_iso_datetime(stamp: str) -> datetime:
@@ -153,35 +184,14 @@ def _to_time_of_day_ns(match: re.Match[str]) -> int:
     return seconds_ns + int(fraction[:9].ljust(9, "0")) if fraction else seconds_ns
 
 
-def format_iso_time(stamp: str, time_ns: int, earlier_ms: float = 0.0) -> str:
-    """Format the time of a log line, minus `earlier_ms`, in ISO 8601.
-
-    The time zone and the date are included only if the log has them. Returns "" if the line has no time, or only a time
-    since boot.
-    """
-    if time_ns == NO_TIME or stamp.startswith("["):
-        return ""
-    try:
-        return (_parse_iso_datetime(stamp) - timedelta(milliseconds=round(earlier_ms))).isoformat()
-    except ValueError:
-        seconds, rest_ns = divmod(time_ns - round(earlier_ms * 1e6), SECOND)
-        parsed = datetime.fromtimestamp(seconds, UTC).replace(tzinfo=None, microsecond=rest_ns // 1000)
-        return (parsed if time_ns > 366 * _DAY_NS else parsed.time()).isoformat()
+def format_iso_time(time_ns: int, utc_offset_ns: int | None) -> str:
+    """Format a local time in ISO 8601. The date and the UTC offset are included only if they are known."""
+    zone = None if utc_offset_ns is None else timezone(timedelta(seconds=utc_offset_ns // SECOND))
+    parsed = (_EPOCH + time_ns // 1000 * _MICROSECOND).replace(tzinfo=zone)
+    return (parsed if time_ns > 366 * _DAY_NS else parsed.time()).isoformat()
 
 
 def to_time_zone_hours(ahead_ns: int) -> float:
     """Return a clock offset in hours if it looks like a time zone difference, or 0 otherwise."""
     quarters = round(ahead_ns / (900 * SECOND))
     return quarters / 4 if abs(ahead_ns - quarters * 900 * SECOND) < 1.5 * SECOND else 0.0
-
-
-def is_dst_end(before_ns: int, time_ns: int) -> bool:
-    """Return whether the time went back between two lines because daylight saving time ended.
-
-    This affects only timestamps without a zone. They jump back by up to an hour, to between 01:00 and 03:00 on a Sunday
-    in the fall.
-    """
-    if not 0 < before_ns - time_ns <= _DST_SHIFT_NS:
-        return False
-    parsed = datetime.fromtimestamp(time_ns // SECOND, UTC)
-    return parsed.weekday() == 6 and parsed.month in _DST_END_MONTHS and 1 <= parsed.hour < 3
