@@ -151,7 +151,7 @@ def test_random_packet_loss_is_a_root_cause() -> None:
         if isinstance(event.body, ev.TimerExpired) and event.body.timer == "token retransmit"
     ]
     assert "chance" in {build_causal_chain(graph, event_id).root_kind for event_id in resent}
-    lost = find_last(timeline, lambda event: isinstance(event.body, ev.DatagramDropped))
+    lost = find_last(timeline, lambda event: getattr(event.body, "reason", "") == ev.RANDOM_LOSS_REASON)
     chain, text = explain(timeline, lost)
     assert (chain.root_kind, len(chain.steps)) == ("chance", 1)
     assert "that was chance" in text

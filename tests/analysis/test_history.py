@@ -49,9 +49,13 @@ STORIES = {
         network 50% loss > packets lost
         packets lost > token resent
         packets lost > token timeout
-        packets lost > messages resent
+        token timeout > C removed
+        C removed > C no quorum
+        C no quorum > C HA lock lost
         network loss ends
-        network 50 µs delay""",
+        network 50 µs delay
+        C rejoined
+        packets lost > C quorate""",
     5: """network links cut
         network links cut > token lost
         token lost > token timeout

@@ -103,7 +103,7 @@ def test_delivered_everywhere_is_the_last_delivery_of_a_packet(timeline: Timelin
 
 def test_the_view_knows_the_aru_of_every_node_at_every_moment() -> None:
     write = WriteFile(node=1, path="f{n}", count=40, interval=Duration(5 * MS), at=Duration(2 * SECOND))
-    loss = NetworkSpec(loss_percent=3.0)
+    loss = NetworkSpec(loss_percent=3.0, link_monitoring=False)
     scenario = Scenario(seed=3, network=loss, interventions=(write,))
     world = World(scenario, build_cluster_conf(scenario))
     view, compared = ClusterState(), 0

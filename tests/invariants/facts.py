@@ -131,6 +131,7 @@ class Facts:
             ev.TimeoutsChanged: self._on_timeouts_changed,
             ev.NodeAdded: self._on_node_added,
             ev.LinkChanged: self._on_link_changed,
+            ev.HostLinkChanged: lambda event, _: self._record_disturbance(event),
             ev.DatagramDropped: self._on_datagram_dropped,
             ev.DatagramSent: self._on_datagram_sent,
             ev.DatagramReceived: self._on_datagram_received,

@@ -379,6 +379,7 @@ def test_reused_ring_id_is_a_known_quirk_only_after_power_cut() -> None:
 
 RING_ID_TWICE = """
 host_model = "measured"
+network = { link_monitoring = false }
 interventions = [
   { action = "partition", at = "0s", nodes = [3] },
   { action = "heal", at = "1s" },

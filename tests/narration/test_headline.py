@@ -90,7 +90,7 @@ def test_why_tab_explains_the_event_in_the_headline() -> None:
         ("1-slow-disk", 30, "process_blocked", 3),
         ("3-dead-node", 6, "datagram_dropped", 3),
         ("7-wrong-clock", 33.5, "node_fenced", 3),
-        ("5-forced-vote", 21, "change_committed", 2),
+        ("5-forced-vote", 23.5, "change_committed", 2),
     ):
         cursor = Cursor(simulate_demo(name))
         cursor.seek_time(round(at_s * 10**9))

@@ -438,6 +438,10 @@ CHECKS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
     nodes.QuorumLossPredicted: check_quorum_loss,
     nodes.WritesLost: check_writes_lost,
     nodes.LatentDiskProblem: check_disk_problem,
+    nodes.KnetLinkDown: lambda statement, truth: (
+        (truth.world.network.links[statement.node, statement.host].knet_down_event >= 0)
+        == (statement.fallback_link < 0)
+    ),
     nodes.QdeviceUnreachable: check_qdevice_unreachable,
     watchdog.GuestsRunningTwice: lambda statement, truth: all(
         find_guest_nodes(guest, truth) == where for guest, where in statement.guests
@@ -538,7 +542,6 @@ def test_every_statement_type_has_a_check() -> None:
         ring.TokenStatement,
         ring.NodeSilent,
         ring.MembershipLogged,
-        nodes.KnetLinkDown,
     } == set()
 
 

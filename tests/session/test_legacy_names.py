@@ -12,36 +12,52 @@ import shutil
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from totemviz.lessons.schema import parse_lesson
 from totemviz.session.autosave import list_autosaves
 from totemviz.session.paths import get_autosave_dir
-from totemviz.session.serialize import load_share_string, restore_session
+from totemviz.session.serialize import REPLAYED_BY_TIME_WARNING, load_share_string, restore_session, serialize_session
 from totemviz.sim.interventions import INTERVENTION_TYPES
 from totemviz.sim.legacy_names import ACTIONS, KEYS, upgrade_names
 from totemviz.sim.scenario import ScenarioError, dump_scenario, load_scenario, parse_scenario
-from totemviz.trace.events import BootStalled, Intervened, NodeBooted, NodePoweredOff, WatchdogDisarmed
+from totemviz.trace.events import Intervened
 from totemviz.tui.lesson_placeholders import fill_ui_placeholders, validate_ui_references
+from totemviz.units import MS, Duration
 
 FIXTURES = Path(__file__).with_name("legacy")
 LESSONS = Path(__file__).parents[2] / "lessons"
-NEWER_EVENTS = (NodePoweredOff, NodeBooted, BootStalled, WatchdogDisarmed)
-"""The event types that didn't exist when the fixtures were written."""
 
 
-def test_a_saved_session_is_restored_exactly():
-    session = restore_session(*load_scenario(FIXTURES / "saved.toml"))
-    restored = {
-        branch.name: {
-            "events": len(bodies),
-            "position": branch.cursor.position,
-            "interventions": [index for index, body in enumerate(bodies) if isinstance(body, Intervened)],
-        }
-        for branch in session.branches
-        if (bodies := [event.body for event in branch.timeline if not isinstance(event.body, NEWER_EVENTS)])
-    }
-    assert restored == json.loads((FIXTURES / "expected.json").read_text(encoding="utf-8"))
-    assert not session.warning
+def test_a_saved_session_is_replayed_by_time():
+    scenario, conf = load_scenario(FIXTURES / "saved.toml")
+    session = restore_session(scenario, conf)
+    expected = json.loads((FIXTURES / "expected.json").read_text(encoding="utf-8"))
+    assert [branch.name for branch in session.branches] == [*expected]
+    assert session.warning == REPLAYED_BY_TIME_WARNING
+    for branch, saved in zip(session.branches, scenario.session.branches, strict=True):
+        applied = [event for event in branch.timeline if isinstance(event.body, Intervened)]
+        assert [event.time_ns for event in applied] == [
+            item.at for item in saved.interventions or scenario.interventions
+        ]
+        # The two versions agree until the first knet link goes down.
+        assert [event.id for event in applied][:20] == expected[branch.name]["interventions"][:20]
+    main, child = session.branches
+    assert main.timeline[main.cursor.position + 1].body.action == "partition"
+    assert child.cursor.at_end
+    assert not restore_session(serialize_session(session), conf).warning, "saving it again makes it exact"
+
+
+def test_interventions_keep_their_times_if_the_event_numbers_have_changed():
+    scenario, conf = load_scenario(FIXTURES / "saved.toml")
+    # A later start of pmxcfs shifts all event and step numbers, as another version of the simulator would.
+    shifted = replace(scenario, start=replace(scenario.start, pmxcfs_delay=Duration(1100 * MS)))
+    session = restore_session(shifted, conf)
+    main = session.branches[0]
+    applied = [event for event in main.timeline if isinstance(event.body, Intervened)]
+    assert [event.time_ns for event in applied] == [item.at for item in scenario.interventions]
+    assert main.timeline[main.cursor.position + 1].body.action == "partition"
+    assert session.warning == REPLAYED_BY_TIME_WARNING
 
 
 def test_a_share_string_holds_the_same_session():

@@ -23,9 +23,11 @@ from tests.sim.runs import find_events, make_lab_cluster, run_cluster, run_lab_c
 from tests.sim.test_recorded_logs import get_comparable_lines, get_recorded_lines
 from totemviz.pmxcfs.effects import ChangeQueued
 from totemviz.sim import interventions as do
+from totemviz.sim.host.host import COROSYNC_DELAY_NS
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import HaSpec, NetworkSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import World
+from totemviz.totem.config import Transport
 from totemviz.totem.effects import (
     MembershipInstalled,
     RetransmitChecked,
@@ -60,7 +62,10 @@ class Measurement(msgspec.Struct, frozen=True):
 def run_named(name: str) -> World:
     """Run a scenario from `_scenarios` by name. The result is cached."""
     until_s, interventions, nodes, delay_s = _scenarios()[name]
-    return run_lab_cluster(until_s, *interventions, nodes=nodes, network=NetworkSpec(delay=seconds(delay_s)))
+    transport = Transport.KNET if name.startswith("disk hangs") else Transport.UDPU
+    return run_lab_cluster(
+        until_s, *interventions, nodes=nodes, transport=transport, network=NetworkSpec(delay=seconds(delay_s))
+    )
 
 
 @cache
@@ -82,6 +87,12 @@ def _kill_s() -> float:
 
 def _stop_s(nodes: int = 3) -> float:
     return _time_after_visit_s(2, 5, 0.001, nodes)
+
+
+def _slow_write_s() -> float:
+    """Return a time just after the token has left node 2 on a slow network, as between back-to-back writes."""
+    probe = run_lab_cluster(8, network=NetworkSpec(delay=seconds(0.05)))
+    return find_events(probe.timeline, TokenReceived, node=2, after_s=6)[0][0].time_ns / 1e9 + 0.001
 
 
 ScenarioSpec = tuple[float, tuple[do.AnyIntervention, ...], int, float]
@@ -107,7 +118,7 @@ def _scenarios() -> dict[str, ScenarioSpec]:
             3,
             _LAN_DELAY_S,
         ),
-        "50 ms delay": (20, (do.WriteFile(at=seconds(8), node=2, path="x", replace=True),), 3, 0.05),
+        "50 ms delay": (20, (do.WriteFile(at=seconds(_slow_write_s()), node=2, path="x", replace=True),), 3, 0.05),
         "cold boot": (3, (), 3, _LAN_DELAY_S),
         "stop 0.5 s": (12, (do.PauseProcess(at=seconds(_stop_s()), node=2, duration=seconds(0.5)),), 3, _LAN_DELAY_S),
         "stop 1 s": (12, (do.PauseProcess(at=seconds(_stop_s()), node=2, duration=seconds(1)),), 3, _LAN_DELAY_S),
@@ -169,7 +180,7 @@ def _back_after_backup_s() -> float:
     pause = do.PauseProcess(at=seconds(5), node=3, process="host", duration=seconds(5))
     load = do.AddDiskLoad(at=seconds(5), node=3, duration=seconds(35))
     stick = {"default": "nvme", "3": "usb-stick"}
-    worlds = [run_lab_cluster(25, load, pause, seed=seed, disks=stick) for seed in HUNG_SEEDS]
+    worlds = [run_lab_cluster(25, load, pause, transport=Transport.KNET, seed=seed, disks=stick) for seed in HUNG_SEEDS]
     rings = [find_events(world.timeline, MembershipInstalled, 3, after_s=10)[0][0].time_ns for world in worlds]
     return statistics.median(rings) / 1e9 - 10
 
@@ -198,7 +209,7 @@ def _idle_disk_s() -> float:
     world = World(scenario, build_cluster_conf(scenario))
     journal = world.hosts[3].disk.journal
     journal.commit_ns, journal.create_ns = None, seconds(8)
-    world.run_until(seconds(30))
+    world.run_until(seconds(35))
     blocked = find_events(world.timeline, ev.ProcessBlocked, node=3)[0][0].time_ns
     formed = next(
         e.time_ns for e, body in find_events(world.timeline, MembershipInstalled, 1, 10) if body.members == (1, 2)
@@ -348,7 +359,7 @@ MEASUREMENTS = (
         "start to ring of three",
         "ms",
         170,
-        lambda: (_rings("kill", 30)[-1][0] - 30) * 1e3,
+        lambda: (_rings("kill", 30)[-1][0] - 30) * 1e3 - COROSYNC_DELAY_NS / MS,
         0,
         "mostly the time a real daemon needs to load",
     ),
@@ -444,7 +455,7 @@ MEASUREMENTS = (
         2.4,
         _back_after_backup_s,
         0,
-        "chance: 2.0 to 2.9 s in four real runs, 11.5 s in one",
+        "depends on the disk: 2.0 to 2.9 s in four real runs, 11.5 s in one",
     ),
     Measurement("stop 2 s, 5 nodes", "new rings", "", 0, lambda: len(_rings("stop 2 s, 5 nodes", 5))),
     Measurement(

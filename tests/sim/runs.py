@@ -10,7 +10,7 @@ from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.sim.scenario import ClusterSpec, Scenario, build_cluster_conf, load_scenario
 from totemviz.sim.world import World
-from totemviz.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS
+from totemviz.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS, Transport
 from totemviz.trace.events import Event
 from totemviz.trace.timeline import Timeline
 from totemviz.units import Duration
@@ -35,9 +35,9 @@ def run_file(name: str) -> World:
     return world
 
 
-def make_lab_cluster(nodes: int = 3) -> ClusterSpec:
+def make_lab_cluster(nodes: int = 3, transport: Transport = Transport.KNET) -> ClusterSpec:
     """Return a cluster with the token timeouts of most recordings, which predate pve-cluster 9.1."""
-    return ClusterSpec(nodes=nodes, totem={"token_coefficient": DEFAULT_TOKEN_COEFFICIENTS_MS[0]})
+    return ClusterSpec(nodes=nodes, transport=transport, totem={"token_coefficient": DEFAULT_TOKEN_COEFFICIENTS_MS[0]})
 
 
 def run_cluster(until_s: float, *interventions: AnyIntervention, **scenario: object) -> World:
@@ -48,10 +48,19 @@ def run_cluster(until_s: float, *interventions: AnyIntervention, **scenario: obj
     return world
 
 
-def run_lab_cluster(until_s: float, *interventions: AnyIntervention, nodes: int = 3, **scenario: object) -> World:
-    """Simulate a cluster that is configured like the recorded ones until `until_s`."""
+def run_lab_cluster(
+    until_s: float,
+    *interventions: AnyIntervention,
+    nodes: int = 3,
+    transport: Transport = Transport.UDPU,
+    **scenario: object,
+) -> World:
+    """Simulate a cluster that is configured like the recorded ones until `until_s`.
+
+    The recordings of disk faults used knet, and the others used udpu.
+    """
     return run_cluster(
-        until_s, *interventions, cluster=make_lab_cluster(nodes), host_model=HostModel.MEASURED, **scenario
+        until_s, *interventions, cluster=make_lab_cluster(nodes, transport), host_model=HostModel.MEASURED, **scenario
     )
 
 

@@ -1,7 +1,7 @@
 """Tests for the log messages during and after a SIGSTOP of corosync.
 
-The expected values come from a real three-node cluster with a token timeout of 3650 ms, in which corosync on pve2 was
-stopped.
+The expected values come from a real three-node cluster with udpu and a token timeout of 3650 ms, in which corosync on
+pve2 was stopped.
 """
 
 from __future__ import annotations

@@ -30,7 +30,7 @@ MICROSECOND = 1e-6
 @cache
 def find_merge_time_s() -> float:
     """Return the time at which node 1 sees node 4 rejoin in a run without further faults."""
-    events = find_events(run_cluster(19, *MERGE, **FOUR_NODES).timeline, CpgConfchg, 1, 18)
+    events = find_events(run_cluster(22, *MERGE, **FOUR_NODES).timeline, CpgConfchg, 1, 18)
     return events[0][0].time_ns / 1e9
 
 

@@ -181,7 +181,7 @@ def test_duplicated_packet_arrives_twice() -> None:
 def test_added_node_joins_with_its_vote() -> None:
     session = start_simulation()
     session.intervene(do.AddNode())
-    session.advance(4 * SECOND)
+    session.advance(7 * SECOND)
     state = session.cursor.state
     assert [node.members for node in state.nodes.values()] == [(1, 2, 3, 4)] * 4
     assert [(node.votes, node.expected_votes) for node in state.nodes.values()] == [(4, 4)] * 4

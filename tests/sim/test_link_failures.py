@@ -9,7 +9,7 @@ import pytest
 from tests.sim.runs import find_events, run_cluster, seconds
 from totemviz.corosync.conf import parse
 from totemviz.sim.interventions import CutLinkOneWay, CutPower, FailSwitch, FlapLink, RestoreLinks, StartNode
-from totemviz.sim.scenario import NetworkSpec, Scenario
+from totemviz.sim.scenario import Scenario
 from totemviz.sim.world import World
 from totemviz.totem.effects import Log, MembershipInstalled
 from totemviz.trace.events import DatagramDropped, LinkChanged
@@ -19,7 +19,7 @@ from totemviz.units import Duration
 def test_node_with_flapping_nic_leaves_and_rejoins() -> None:
     cut = CutLinkOneWay(at=seconds(4), source=3, target=1)
     flap = FlapLink(at=seconds(5), node=3, duration=seconds(20))
-    timeline = run_cluster(40, cut, flap, network=NetworkSpec(log_link_changes=True)).timeline
+    timeline = run_cluster(40, cut, flap).timeline
     changes = [(event.time_ns // 10**9, link.cut) for event, link in find_events(timeline, LinkChanged, after_s=5)]
     assert sorted(set(changes)) == [(5, True), (9, False), (15, True), (19, False)]
     assert len(changes) == 4 * 3, "the link that was already cut stays cut"
@@ -30,10 +30,16 @@ def test_node_with_flapping_nic_leaves_and_rejoins() -> None:
     knet = [(event.time_ns / 1e9, log) for event, log in find_events(timeline, Log, node=2) if log.subsystem == "KNET"]
     down, up = "link: host: 3 link: 0 is down", "rx: host: 3 link: 0 is up"
     best = "host: host: 3 (passive) best link: 0 (pri: 1)"
-    expected = [down, best, "host: host: 3 has no active links", up, best]
+    reset = "link: Resetting MTU for link 0 because host 3 joined"
+    expected = [down, best, "host: host: 3 has no active links", up, reset, best]
     assert [log.text for _, log in knet] == expected * 2
-    assert all(1 <= at_s % 10 - 5 <= 2 for at_s, log in knet if log.text == down), "as measured"
-    assert {log.text for _, log in find_events(timeline, Log, node=1) if log.subsystem == "KNET"} == {*expected} - {up}
+    first_down_s, second_down_s = (at_s for at_s, log in knet if log.text == down)
+    assert 5.8 <= first_down_s <= 7, "as measured"
+    assert 15.8 <= second_down_s <= 19, "the timeout is longer for 9 s after a failure"
+    assert {log.text for _, log in find_events(timeline, Log, node=1) if log.subsystem == "KNET"} == {*expected} - {
+        up,
+        reset,
+    }
 
 
 def test_switch_failure_restores_only_the_links_it_cut() -> None:

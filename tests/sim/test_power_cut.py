@@ -98,9 +98,9 @@ def test_power_loss_clears_all_volatile_state() -> None:
     with pytest.raises(FileNotFoundError):
         host.disk.read_file(f"ringid_{VICTIM}")
     world.intervene(StartNode(node=VICTIM))
-    world.run_until(int(seconds(5)))
+    world.run_until(int(seconds(9)))
     started = [body.process for _, body in find_events(world.timeline, ProcessStarted, VICTIM)]
-    assert started == ["corosync", "corosync", "pmxcfs"]
+    assert started == ["corosync", "pmxcfs", "corosync"]
     assert find_events(world.timeline, RingIdStored, VICTIM, after_s=2)
     assert get_tree_rows(world, VICTIM) == get_tree_rows(world, 1)
 

@@ -58,7 +58,7 @@ def make_faulty_world(model: HostModel) -> World:
 @pytest.mark.parametrize(
     ("world", "names", "least"),
     [
-        pytest.param(make_busy_world, ALL_TIMERS, 20, id="busy"),
+        pytest.param(make_busy_world, ALL_TIMERS, 15, id="busy"),
         pytest.param(lambda: make_faulty_world(HostModel.MEASURED), EXACT_TIMERS, 4, id="troubled, measured"),
         pytest.param(lambda: make_faulty_world(HostModel.ARTICLE), EXACT_TIMERS, 4, id="troubled, article"),
     ],

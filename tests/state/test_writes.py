@@ -54,7 +54,7 @@ def test_write_lost_in_power_cut_stays_lost():
 def test_syncing_wal_header_makes_no_change_durable():
     """After the power cut, node A gets the change from its peers, but only its new WAL header is synced."""
     actions = WriteFile(node=1, at=seconds(3)), CutPower(node=1, at=seconds(4)), StartNode(node=1, at=seconds(5))
-    cursor = Cursor(run_cluster(40, *actions, host_model=HostModel.MEASURED).timeline)
-    for until_s, durable in ((8, []), (40, [1, 2, 3])):
+    cursor = Cursor(run_cluster(50, *actions, host_model=HostModel.MEASURED).timeline)
+    for until_s, durable in ((12, []), (50, [1, 2, 3])):
         cursor.seek_time(int(seconds(until_s)))
         assert [sorted(change.durable) for change in cursor.state.writes[1].changes] == [durable, durable]

@@ -158,7 +158,7 @@ class CausalGraph(IncrementalIndex):
         )
 
     def _why_state_entered(self, event: Event, body: totem.StateEntered) -> Cause | None:
-        """Attribute the detection of another ring to the latest repaired link or resumed process.
+        """Attribute the detection of another ring to the latest repaired link, knet link that came up, or resume.
 
         A recording shows only the messages of a node, so there each state after GATHER is attributed to the previous
         state.
@@ -174,7 +174,9 @@ class CausalGraph(IncrementalIndex):
             return None
         local, remote = event.node, trigger.source
         since = min(self._find_previous(totem.MembershipInstalled, node, event) for node in (local, remote))
-        repairs = (self._find_last_repair(pair, event) for pair in ((remote, local), (local, remote)))
+        pairs = ((remote, local), (local, remote))
+        repairs = [self._find_last_repair(pair, event) for pair in pairs]
+        repairs += [self._find_previous(ev.HostLinkChanged, (*pair, "up"), event) for pair in pairs]
         latest = max(*repairs, *(self._find_previous(ev.ProcessResumed, node, event) for node in (local, remote)))
         return Cause(latest, "only since then can it hear the other ring") if latest > since else None
 
@@ -365,6 +367,7 @@ _INDEX_KEYS: dict[type, Callable[[Event, Any, Timeline], tuple[object, ...]]] = 
         lambda event, body, _: (event.node,),
     ),
     ev.NodeAdded: lambda event, body, _: (ev.WORLD,),
+    ev.HostLinkChanged: lambda event, body, _: ((event.node, body.host, body.change),),
     ev.LinkChanged: lambda event, body, _: ((body.source, body.target),),
     **dict.fromkeys((ev.ProcessKilled, ev.ProcessStarted), lambda event, body, _: ((body.process, event.node),)),
     ev.DatagramQueued: lambda event, body, _: ((body.sent, event.node),),

@@ -52,7 +52,7 @@ def run_headless(scenario: Scenario, conf: CorosyncConf, options: HeadlessOption
     """
     from totemviz.debugger.conditions import ConditionError, compile_condition
     from totemviz.session.jobs import run_world_job
-    from totemviz.session.serialize import extract_current_branch
+    from totemviz.session.serialize import REPLAYED_BY_TIME_WARNING, extract_current_branch
     from totemviz.session.session import Simulation
     from totemviz.sim.world import build_node_infos
 
@@ -68,6 +68,8 @@ def run_headless(scenario: Scenario, conf: CorosyncConf, options: HeadlessOption
     end_ns = int(scenario.stop_after) if options.duration_ns is None else options.duration_ns
     job = run_world_job(world, end_ns) if condition is None else simulation.run_until_job(condition, end_ns)
     exit_code = _run_with_progress(job, world)
+    if world.has_diverged:
+        warn(REPLAYED_BY_TIME_WARNING)
     _write_results(world, options, time.perf_counter() - started_s)
 
     if exit_code or condition is None:

@@ -176,5 +176,5 @@ def _strip_positions(scenario: Scenario) -> Scenario:
     if (saved := scenario.session) is None:
         return scenario
     replace = msgspec.structs.replace
-    branches = tuple(replace(branch, position=-1, until=Duration(0)) for branch in saved.branches)
+    branches = tuple(replace(branch, position=-1, position_time=None, until=Duration(0)) for branch in saved.branches)
     return replace(scenario, session=SavedSession(branches=branches, breakpoints=saved.breakpoints))

@@ -3,6 +3,9 @@
 Both formats hold the scenario, and the interventions and cursor position of each branch. Timelines aren't stored,
 because replaying the scenario reproduces them. A share string is the compressed TOML with a checksum, encoded as
 URL-safe base64.
+
+Event IDs are only valid for the version of the simulator that saved them. If a replay doesn't reproduce them, the
+interventions and cursors are placed by their times instead, and the session gets a warning.
 """
 
 from __future__ import annotations
@@ -39,6 +42,7 @@ SHARE_URL_FRAGMENT = "#run="
 
 CHECKSUM_BYTES = 4
 SHARE_STRING_LABEL = "share string"
+REPLAYED_BY_TIME_WARNING = "The simulator has changed since this session was saved, so the run might differ slightly."
 
 
 def serialize_session(session: Simulation) -> Scenario:
@@ -53,6 +57,7 @@ def serialize_session(session: Simulation) -> Scenario:
                 parent=branch.parent.name if branch.parent is not None else "",
                 forked_at=branch.forked_at,
                 position=branch.cursor.position,
+                position_time=Duration(branch.cursor.state.time_ns),
                 until=Duration(branch.world.now_ns),
                 host_model=None if is_root else scenario.host_model,
                 interventions=() if is_root else scenario.interventions,
@@ -108,7 +113,7 @@ def restore_session_job(session: Simulation, saved_session: SavedSession, source
     base_scenario = session.scenario
     by_name = {"main": session.branch_tree.current}
     for number, saved in enumerate(saved_session.branches):
-        for progress in _restore_branch_job(saved, base_scenario, by_name, source):
+        for progress in _restore_branch_job(session, saved, base_scenario, by_name, source):
             yield (number + progress) / len(saved_session.branches)
             if sum(len(branch.timeline) - max(0, branch.forked_at) for branch in by_name.values()) > MAX_EVENTS:
                 session.seek_to_simulated_end()
@@ -137,14 +142,45 @@ def _restore_breakpoints(session: Simulation, saved_session: SavedSession, sourc
 
 
 def _restore_branch_job(
-    saved: SavedBranch, base_scenario: Scenario, by_name: dict[str, Branch], source: str
+    session: Simulation, saved: SavedBranch, base_scenario: Scenario, by_name: dict[str, Branch], source: str
 ) -> Job[None]:
     """Return a job that adds a saved branch to `by_name` and runs it to its saved time."""
     if saved.name != "main":
+        if session.restore_warning:  # The saved event ID no longer marks the fork.
+            saved = msgspec.structs.replace(saved, forked_at=-1)
         by_name[saved.name] = yield from _create_branch_job(saved, base_scenario, by_name, source)
     branch = by_name[saved.name]
     yield from run_world_job(branch.world, int(saved.until))
-    branch.cursor.move_to(saved.position)
+    if _is_reproduced(branch, saved):
+        branch.cursor.move_to(saved.position)
+    else:
+        session.restore_warning = REPLAYED_BY_TIME_WARNING
+        branch.cursor.move_to(_find_position_by_time(branch, saved))
+
+
+def _is_reproduced(branch: Branch, saved: SavedBranch) -> bool:
+    """Return whether the saved event IDs of a branch still mark the same moments after its replay."""
+    if branch.world.has_diverged:
+        return False
+    if saved.position_time is None:
+        # Version 0.1.0 saved no time. It simulates a healthy cluster as this version does, but not the faults.
+        return not branch.world.applied
+    if saved.position >= len(branch.timeline):
+        return False
+    return saved.position < 0 or branch.timeline[saved.position].time_ns == saved.position_time
+
+
+def _find_position_by_time(branch: Branch, saved: SavedBranch) -> int:
+    """Return the ID of the event that is closest to the saved cursor.
+
+    Without a saved time, the cursor goes just before the intervention that followed it, or to the end of the branch.
+    """
+    if saved.position_time is not None:
+        return branch.timeline.position_at(int(saved.position_time))
+    for scripted, applied in zip(branch.world.script, branch.world.applied, strict=False):
+        if scripted.after_event >= saved.position:
+            return applied.intervention.after_event
+    return len(branch.timeline) - 1
 
 
 def _create_branch_job(

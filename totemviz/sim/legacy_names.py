@@ -34,7 +34,6 @@ KEYS = {
         "torn": "torn_writes",
     },
     "ha": {"boot": "boot_time", "protects": "managed"},
-    "network": {"logged": "log_link_changes"},
     "quirks": {
         "goodbye_is_said": "sends_leave_message",
         "idle_rings_call": "sends_merge_detect",
@@ -45,6 +44,9 @@ KEYS = {
     "start": {"database_packed": "database_compressed", "pmxcfs_after": "pmxcfs_delay"},
 }
 """The current name of each renamed key, by its table and its former name."""
+
+OBSOLETE_KEYS = {"network": ("logged", "log_link_changes")}
+"""The keys that are ignored, by their table. Changes of knet links are now always logged."""
 
 
 def resolve_action(name: str) -> str:
@@ -72,7 +74,8 @@ def upgrade_names(value: Any, table_name: str = "") -> Any:
     is_intervention = "action" in value and table_name != "where"
     renames = KEYS.get("interventions" if is_intervention else table_name, {})
     renames = {former: current for former, current in renames.items() if current not in value}
-    table = {renames.get(key, key): upgrade_names(item, key) for key, item in value.items()}
+    obsolete = OBSOLETE_KEYS.get(table_name, ())
+    table = {renames.get(key, key): upgrade_names(item, key) for key, item in value.items() if key not in obsolete}
     if is_intervention and value.get("starts") == "again":
         table["can_start"] = "anywhere"
     return table

@@ -578,6 +578,8 @@ class ClusterState:
         if body.rows:
             self._get_or_add_node(event).lock_ages_reset_ns = event.time_ns
             self.write_tracker.record_tree_replaced(event, body.rows)
+            if isinstance(body, pmxcfs.ChangeCommitted) and self.run is not None and self.run.host_model == "article":
+                self._mark_durable(event, node)  # The sync of this update came before its version was known.
             names = {entry.name for entry in body.rows} if self.guests else set()
             for name, guest in list(self.guests.items()):
                 self._update_guest(name, is_config_lost=f"{guest.vmid}.conf" not in names)

@@ -289,7 +289,9 @@ def _find_last_boot_ns(host: HostLog, after_ns: int, before_ns: int) -> int:
     if boot_entry is None or boot_entry.time_ns <= after_ns:
         return NO_TIME
     start_times_ns = [
-        entry.time_ns for entry in host.starts.find_within(boot_entry.time_ns, _SAME_BOOT_WINDOW_NS / SECOND, 0)
+        entry.time_ns
+        for starts in (host.starts, host.select(*catalog.PMXCFS_STARTS))  # pmxcfs starts before corosync.
+        for entry in starts.find_within(boot_entry.time_ns, _SAME_BOOT_WINDOW_NS / SECOND, 0)
     ]
     return min([boot_entry.time_ns, *(ns for ns in start_times_ns if ns > after_ns)])
 

@@ -57,6 +57,9 @@ BOOT_NS = 60 * SECOND
 BOOT_RETRY_NS = SECOND
 """How often a host that can't boot checks whether its system disk responds."""
 
+COROSYNC_DELAY_NS = SECOND
+"""The time from the start of pmxcfs to the start of corosync at boot, as in the `power-loss` recording."""
+
 EXIT_CONFIG_UNREADABLE = 8
 """Corosync's exit status if it can't read its configuration (`COROSYNC_DONE_MAINCONFIGREAD`)."""
 
@@ -65,7 +68,7 @@ class HostSettings(NamedTuple):
     """The scenario settings that apply to every host.
 
     Attributes:
-        pmxcfs_delay_ns: The delay between the starts of corosync and pmxcfs.
+        pmxcfs_delay_ns: The time after the start of the run before which pmxcfs doesn't start.
         boot_ns: The duration of a reboot. If it is 0, a fenced host stays off, and a planned reboot takes `BOOT_NS`.
     """
 
@@ -102,7 +105,7 @@ class HostEnvironment(KnetEnvironment, Protocol):
         """Record the timeouts that are now in effect on the given hosts."""
 
     def update_reachability(self, cause: int) -> None:
-        """Recheck the knet links after a link has changed, or corosync has exited or paused."""
+        """Recheck the knet links after a link has changed, or corosync has exited, paused, or continued."""
 
 
 class Host:
@@ -132,6 +135,7 @@ class Host:
         ipc = self.local_ipc
         self.ha = HaDaemons(processes, world.clients, world.guests, lambda: ipc.quorum_event, self._reset)
         processes.count_unread = self.local_ipc.count_unread
+        processes.on_corosync_continued = world.update_reachability
         processes.effect_handlers |= {
             totem.SendPacket: self._send,
             totem.MembershipInstalled: self._record_membership,
@@ -168,8 +172,11 @@ class Host:
 
     # Starting and stopping
 
-    def start_corosync(self, cause: int) -> None:
-        """Start corosync with the stored ring sequence number, unless it is running or the host is off."""
+    def start_corosync(self, cause: int, *, links_up: bool = False) -> None:
+        """Start corosync with the stored ring sequence number, unless it is running or the host is off.
+
+        With `links_up`, the knet links are up immediately, as they are at the start of a run.
+        """
         if self.daemon is not None or not self.processes.powered:
             return
         try:
@@ -186,6 +193,8 @@ class Host:
         if conf.totem != self.recorded_totem_config:
             self.world.record_timeouts([self], event)
         self.execute_effects(COROSYNC, daemon.start(self.world.now_ns), event)
+        if self.world.knet is not None and self.daemon is not None:
+            self.world.knet.start_node(self.nodeid, event, links_up=links_up)
         if self.qdevice is not None:
             self.qdevice.start(event)
 
@@ -270,7 +279,9 @@ class Host:
     def boot(self, cause: int) -> None:
         """Power on the host if necessary, and start any daemons that aren't running.
 
-        A host that is off boots only when its system disk responds.
+        A host that is off boots only when its system disk responds. systemd starts pmxcfs before corosync
+        (`pve-cluster.service` has `Before=corosync.service`). The first attempt of pmxcfs to connect therefore fails,
+        and the next attempt follows 6 seconds later.
         """
         if not self.processes.powered:
             if self.disk.device.is_unresponsive(self.world.now_ns):
@@ -278,11 +289,13 @@ class Host:
                 return
             self.processes.powered, self._is_boot_stalled = True, False
             cause = self.record(cause, ev.NodeBooted())
-        self.start_corosync(cause)
-        after_ns = self.settings.pmxcfs_delay_ns
-        self.world.scheduler.after(after_ns, self.start_pmxcfs, cause)
+        if self.pmxcfs is None and self.world.now_ns >= self.settings.pmxcfs_delay_ns:
+            self.start_pmxcfs(cause)
+            self.world.scheduler.after(COROSYNC_DELAY_NS, self.start_corosync, cause)
+        else:
+            self.start_corosync(cause)
         if self.world.has_ha:
-            self.world.scheduler.after(after_ns, self.ha.start_all, cause)
+            self.world.scheduler.after(COROSYNC_DELAY_NS, self.ha.start_all, cause)
 
     def _wait_for_system_disk(self, cause: int) -> None:
         """Keep trying to boot until the disk responds or the host loses power."""
@@ -408,14 +421,18 @@ class Host:
     def receive_packet(self, source: int, sent: int, data: bytes) -> None:
         """Deliver a packet to corosync, or queue it if corosync is blocked.
 
-        `sent` is the ID of the event that sent the packet. The packet is dropped if corosync isn't running or its
-        socket buffer is full.
+        `sent` is the ID of the event that sent the packet. The packet is dropped if corosync isn't running, has no
+        knet link to the sender, or has a full socket buffer.
         """
         if self.daemon is None:
             self.world.record_packet_drop(source, self.nodeid, sent, data, "nobody listens", self._killed_event)
             return
 
         thread = self.processes.threads[COROSYNC]
+        # knet reads the socket on its own thread, which stops only if the whole process is paused.
+        is_read_later = thread.paused
+        if not is_read_later and self._drop_if_link_down(source, sent, data):
+            return
         if not thread.blocked:
             self._read_packet(source, sent, data)
             return
@@ -436,6 +453,8 @@ class Host:
             self.world.record_packet_drop(source, self.nodeid, sent, data, "flushed after a pause", cause)
 
         def run_late() -> None:
+            if is_read_later and self._drop_if_link_down(source, sent, data):
+                return
             if self.ring is not None:
                 self.ring.datagrams_waiting = self._count_queued_packets(thread)
             self._read_packet(source, sent, data)
@@ -444,12 +463,18 @@ class Host:
 
         thread.post(ThreadTask(COROSYNC, run_late, record_queued, record_dropped))
 
+    def _drop_if_link_down(self, source: int, sent: int, data: bytes) -> bool:
+        """Drop a packet if this node has no knet link to `source` that is up, and return whether it was dropped."""
+        link = self.world.network.links.get((self.nodeid, source))
+        if link is None or link.knet_down_event < 0:
+            return False
+        self.world.record_packet_drop(source, self.nodeid, sent, data, ev.KNET_LINK_DOWN_REASON, link.knet_down_event)
+        return True
+
     def _read_packet(self, source: int, sent: int, data: bytes) -> None:
         """Pass a packet from the socket to corosync."""
         if self.daemon is not None:
             event = self.record(sent, ev.DatagramReceived(source, sent, TYPE_NAMES[data[3]]))
-            if self.world.knet is not None:
-                self.world.knet.handle_packet(self.nodeid, source, event)
             self.execute_effects(COROSYNC, self.daemon.receive(self.world.now_ns, data), event)
 
     @staticmethod
@@ -492,4 +517,5 @@ class Host:
     def _on_config_reloaded(self, body: corosync.ConfigReloaded, event: int) -> None:
         if not body.problem:
             self.world.record_timeouts([self], event)
+            self.world.update_reachability(event)
             self.processes.post_pmxcfs(event, lambda pmxcfs: pmxcfs.handle_cluster_change(self.world.now_ns))

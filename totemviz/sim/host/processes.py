@@ -74,6 +74,8 @@ class HostProcesses:
         self.stall_causes = stall_causes
         self.count_unread: Callable[[str], int] = lambda _: 0
         """Function that returns the number of unread IPC events of a process."""
+        self.on_corosync_continued: Callable[[int], None] = lambda _: None
+        """Function that is called with an event ID when a pause of corosync ends, before corosync reads its input."""
         self.powered = True
         self.daemon: CorosyncDaemon | None = None
         self.pmxcfs: Pmxcfs | None = None
@@ -367,8 +369,10 @@ class HostProcesses:
         def resume() -> None:
             if boot == self.reset_count:
                 thread.paused = False
-                if thread.wait is None:  # Otherwise, the thread is still waiting for the disk.
+                if thread.wait is None:
                     self._resume(thread, was_polling=True)
+                elif COROSYNC in thread.processes:  # The main thread is still waiting for the disk, but knet runs.
+                    self.on_corosync_continued(cause)
 
         self.scheduler.after(duration_ns, resume)
 
@@ -382,8 +386,10 @@ class HostProcesses:
             unread = sum(map(self.count_unread, thread.processes))
             waiting = len(thread.inbox) + len(thread.due_timers) + unread
             blocked_ns = self.now_ns - thread.blocked_since_ns
-            self.record(thread.blocked_event, ev.ProcessResumed(thread.processes, blocked_ns, waiting))
+            event = self.record(thread.blocked_event, ev.ProcessResumed(thread.processes, blocked_ns, waiting))
             thread.blocked_event = -1
+            if was_polling and COROSYNC in thread.processes:
+                self.on_corosync_continued(event)
         was_polling = was_polling and not thread.pending_effects
         while thread.pending_effects and not thread.blocked:
             self.continue_effects(*thread.pending_effects.popleft())

@@ -57,7 +57,10 @@ class CutPower(Intervention, frozen=True, kw_only=True, tag="power_loss"):
 
 
 class StartNode(Intervention, frozen=True, kw_only=True, tag="restart"):
-    """Boot `node` if it is off, and start any of its daemons that aren't running."""
+    """Boot `node` if it is off, and start any of its daemons that aren't running.
+
+    As on a real node, pmxcfs starts one second before corosync, and connects to it five seconds after that.
+    """
 
     node: int
 

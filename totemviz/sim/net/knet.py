@@ -1,34 +1,34 @@
 """Simulation of knet's link monitoring and failover.
 
-It is active if the cluster has redundant links, or if the scenario enables knet logging. libknet pings each host every
-quarter of the token timeout, and marks a link as down when the last pong is older than half the token timeout
-(`threads_heartbeat.c: _handle_check_each`). Until then, it keeps sending on the dead link, even if another link works.
+Each corosync judges each of its links to each other host separately (see `heartbeat`). It sends over the best link that
+it considers to be up, even if that link has failed in the meantime. While no link to a host is up, knet sends nothing
+to that host and discards the packets that arrive from it.
 
-Individual pings aren't simulated, only the times at which they would fail. A link that merely loses packets stays up.
+At the start of a run, all links are already up, so that the cluster forms within milliseconds. A corosync that starts
+later must bring its links up first. MTU discovery isn't simulated.
 """
 
 from __future__ import annotations
 
+from functools import partial
 from random import Random
 from typing import Protocol
 
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.sim.host.fuse_clients import FuseClients
 from totemviz.sim.host.threads import COROSYNC
-from totemviz.sim.net.links import QNETD_ID, Network
+from totemviz.sim.net.heartbeat import (
+    TIMER_RESOLUTION_NS,
+    DaemonStatus,
+    Heartbeat,
+    PingTimers,
+    Route,
+    compute_ping_timers,
+)
+from totemviz.sim.net.links import Network
 from totemviz.sim.scheduler import Scheduler
 from totemviz.totem.effects import Log, LogLevel
 from totemviz.trace.events import UNKNOWN, Body, HostLinkChanged
-from totemviz.units import MS
-
-TIMER_RESOLUTION_NS = 200 * MS
-"""The interval at which knet checks its links (`KNET_THREADS_TIMER_RES`)."""
-
-PONGS_FOR_LINK_UP = 3
-"""The number of pongs that bring a link back up, unless a data packet arrives first."""
-
-KnetPath = tuple[int, int, int]
-"""The ID of a node, the ID of the host that it pings, and the link number."""
 
 
 class KnetEnvironment(Protocol):
@@ -47,114 +47,140 @@ class KnetEnvironment(Protocol):
 
 
 class KnetLinkMonitor:
-    """Monitor that detects when knet links go down or come up, logs it, and selects the active link."""
+    """Monitor that keeps the state of all knet links, logs their changes, and selects the active links."""
 
     def __init__(self, world: KnetEnvironment) -> None:
         self._world = world
-        self._timing_out: set[KnetPath] = set()
-        self._down: set[KnetPath] = set()
-        self._failed: dict[int, int] = {}
+        self._links = world.conf.links
+        self._first_ping_ns: dict[int, int] = {}
+        """The time of the first ping of each node on which corosync has ever started."""
+        self._heartbeats: dict[int, dict[int, dict[int, Heartbeat]]] = {}
+        """The heartbeats of each running corosync, by node ID, host ID, and link number."""
+        self._failed_switches: dict[int, int] = {}
         """The numbers of the links whose switch has failed, by the ID of the failure event."""
 
-    def check_links(self, cause: int) -> None:
-        """Start the timeout for each path that has become unreachable after a link or daemon change."""
-        for path in self._list_paths():
-            if not self._is_corosync_running(path[0]):  # When corosync runs again, it starts with a link that works.
-                self._down.discard(path)
-                self._world.network.links[path[:2]].switch_failure_event = -1
-            elif path not in self._timing_out | self._down and not self._is_reachable(path):
-                self._timing_out.add(path)
-                self._world.scheduler.after(self._get_detection_delay_ns(path), self._mark_down, path, cause)
+    def start_node(self, node: int, cause: int, *, links_up: bool) -> None:
+        """Create the links of a corosync that has just started. `links_up` skips the wait for the first pongs."""
+        timers = self._compute_timers(node)
+        delay_ns = TIMER_RESOLUTION_NS
+        if links_up:
+            delay_ns = self._world.make_rng(f"knet/{node}").randrange(timers[self._links[0]].interval_ns)
+        self._first_ping_ns[node] = self._world.scheduler.now_ns + delay_ns
+        self._heartbeats[node] = {}
+        for host in self._first_ping_ns:
+            if host == node:
+                continue
+            self._add_host(node, host, timers, cause, links_up=links_up)
+            if host in self._heartbeats and node not in self._heartbeats[host]:
+                self._add_host(host, node, self._compute_timers(host), cause, links_up=links_up)
+        if not links_up:
+            self.check_links(cause)
 
-    def handle_packet(self, node: int, host: int, cause: int) -> None:
-        """Note a packet from `host`. If all links to that host were down, mark the working ones as up."""
-        paths = [(node, host, link) for link in self._world.conf.links]
-        if self._down.issuperset(paths):
-            for path in paths:
-                self._mark_up(path, cause)
+    def check_links(self, cause: int) -> None:
+        """Update all heartbeats after a change of the network, of the configuration, or of a corosync's status."""
+        for node, hosts in [*self._heartbeats.items()]:
+            if self._world.clients.hosts[node].daemon is None:
+                for heartbeats in self._heartbeats.pop(node).values():
+                    for heartbeat in heartbeats.values():
+                        heartbeat.stop()
+                continue
+            timers = self._compute_timers(node)
+            for heartbeats in hosts.values():
+                for link, heartbeat in heartbeats.items():
+                    heartbeat.update(timers[link], cause)
 
     def fail_switch(self, link: int, event: int) -> None:
         """Fail the switch that carries the link with the number `link`."""
-        self._failed[event] = link
-        for path in self._list_paths():
-            if path[2] == link == self._get_best_link(path):
-                self._world.network.links[path[:2]].switch_failure_event = event
-        self.check_links(event)
+        self._failed_switches[event] = link
+        self._handle_switch_change(event)
 
     def repair_switches(self, cause: int, *failures: int) -> None:
         """Repair the switches that failed at the event IDs `failures`, or all switches if none are given."""
-        repaired = {self._failed.pop(event) for event in failures or [*self._failed] if event in self._failed}
-        for path in self._list_paths():
-            if path[2] in repaired - {*self._failed.values()}:
-                self._world.network.links[path[:2]].switch_failure_event = -1
-                pong_ns = PONGS_FOR_LINK_UP * self._ping_interval_ns - self._since_ping_ns(path[0])
-                self._world.scheduler.after(pong_ns, self._mark_up, path, cause)
+        for event in failures or [*self._failed_switches]:
+            self._failed_switches.pop(event, None)
+        self._handle_switch_change(cause)
 
-    def _list_paths(self) -> list[KnetPath]:
-        pairs = (pair for pair in self._world.network.links if QNETD_ID not in pair)
-        return [(*pair, link) for pair in pairs for link in self._world.conf.links]
+    def _handle_switch_change(self, cause: int) -> None:
+        for node, hosts in self._heartbeats.items():
+            for host in hosts:
+                self._select_link(node, host)
+        self.check_links(cause)
 
-    def _mark_up(self, path: KnetPath, cause: int) -> None:
-        if path in self._down and self._is_reachable(path):
-            self._down.remove(path)
-            self._record_change(path, cause, "up", f"rx: host: {path[1]} link: {path[2]} is up")
+    def _add_host(self, node: int, host: int, timers: dict[int, PingTimers], cause: int, *, links_up: bool) -> None:
+        """Create the heartbeats from `node` to `host`."""
+        heartbeats = self._heartbeats[node][host] = {
+            link: Heartbeat(
+                self._world.scheduler,
+                self._make_route(node, host, link),
+                timers[link],
+                partial(self._record_change, node, host, link),
+                first_ping_ns=self._first_ping_ns[node],
+                is_up=links_up,
+            )
+            for link in self._links
+        }
+        for link, heartbeat in heartbeats.items():
+            heartbeat.update(timers[link], cause)
+        if not links_up:
+            for link in self._links:
+                event = self._world.record(node, cause, HostLinkChanged(host, link, "down", UNKNOWN))
+            self._update_active_link(node, host, self._links[0], event)
 
-    def _mark_down(self, path: KnetPath, cause: int) -> None:
-        self._timing_out.discard(path)
-        if not self._is_corosync_running(path[0]) or self._is_reachable(path):
-            return
-        self._down.add(path)
-        self._world.network.links[path[:2]].switch_failure_event = -1
-        self._record_change(path, cause, "down", f"link: host: {path[1]} link: {path[2]} is down")
+    def _make_route(self, node: int, host: int, link: int) -> Route:
+        links = self._world.network.links
+        return Route(
+            links[node, host],
+            links[host, node],
+            partial(self._get_status, node),
+            partial(self._get_status, host),
+            lambda: link in self._failed_switches.values(),
+            lambda: self._world.make_rng(f"knet/{node}→{host}/{link}/{self._first_ping_ns[node]}"),
+        )
 
-    def _record_change(self, path: KnetPath, cause: int, change: str, text: str) -> None:
-        """Record a link change and the resulting best link (`host.c: _host_dstcache_update_sync`)."""
-        world, (node, host, link), best = self._world, path, self._get_best_link(path)
-        if len(world.conf.links) > 1:
-            round_trip_ns = sum(world.network.links[pair].delay_ns for pair in ((node, host), (host, node)))
-            for number, status in ((link, change), (best, "best")):
-                latency_ns = UNKNOWN if status == "down" else round_trip_ns
-                cause = world.record(node, cause, HostLinkChanged(host, number, status, latency_ns))
-        best_link_text = f"host: host: {host} (passive) best link: {best} (pri: {world.conf.link_priority(best)})"
-        world.record(node, cause, Log(LogLevel.INFO, "KNET", text))
-        world.record(node, cause, Log(LogLevel.INFO, "KNET", best_link_text))
-        if (node, host, best) in self._down:
+    def _compute_timers(self, node: int) -> dict[int, PingTimers]:
+        daemon = self._world.clients.hosts[node].daemon
+        conf = self._world.conf if daemon is None else daemon.conf
+        return {link: compute_ping_timers(conf, link) for link in self._links}
+
+    def _get_status(self, node: int) -> DaemonStatus:
+        processes = self._world.clients.hosts[node]
+        if processes.daemon is None:
+            return DaemonStatus.EXITED if processes.powered else DaemonStatus.POWERED_OFF
+        return DaemonStatus.PAUSED if processes.threads[COROSYNC].paused else DaemonStatus.RUNNING
+
+    def _record_change(self, node: int, host: int, link: int, cause: int) -> None:
+        """Record that a link went up or down (`links.c: _link_updown`)."""
+        record, heartbeat = self._world.record, self._heartbeats[node][host][link]
+        if heartbeat.is_up:
+            event = record(node, cause, HostLinkChanged(host, link, "up", heartbeat.route.round_trip_ns))
+            lines = [
+                f"rx: host: {host} link: {link} is up",
+                f"link: Resetting MTU for link {link} because host {host} joined",
+            ]
+        else:
+            event = record(node, cause, HostLinkChanged(host, link, "down", UNKNOWN))
+            lines = [f"link: host: {host} link: {link} is down"]
+        for line in lines:
+            record(node, event, Log(LogLevel.INFO, "KNET", line))
+        self._update_active_link(node, host, link, event)
+
+    def _update_active_link(self, node: int, host: int, changed_link: int, cause: int) -> None:
+        """Select and log the link that carries the traffic to a host (`host.c: _host_dstcache_update_sync`)."""
+        world, best = self._world, self._select_link(node, host)
+        world.network.links[node, host].knet_down_event = cause if best is None else -1
+        if best is not None and len(self._links) > 1:
+            round_trip_ns = self._heartbeats[node][host][best].route.round_trip_ns
+            world.record(node, cause, HostLinkChanged(host, best, "best", round_trip_ns))
+        logged = changed_link if best is None else best
+        line = f"host: host: {host} (passive) best link: {logged} (pri: {world.conf.link_priority(logged)})"
+        world.record(node, cause, Log(LogLevel.INFO, "KNET", line))
+        if best is None:
             world.record(node, cause, Log(LogLevel.WARNING, "KNET", f"host: host: {host} has no active links"))
 
-    def _get_best_link(self, path: KnetPath) -> int:
-        """Return the number of the active link to a host, or the link of `path` if all links are down."""
-        conf = self._world.conf
-        return conf.best_link([link for link in conf.links if (*path[:2], link) not in self._down] or path[2:])
-
-    def _is_corosync_running(self, node: int) -> bool:
-        processes = self._world.clients.hosts[node]
-        return processes.daemon is not None and not processes.threads[COROSYNC].paused
-
-    def _is_cut(self, path: KnetPath) -> bool:
-        links, (node, host, link) = self._world.network.links, path
-        return links[node, host].cut or links[host, node].cut or link in self._failed.values()
-
-    def _is_reachable(self, path: KnetPath) -> bool:
-        return self._is_corosync_running(path[1]) and not self._is_cut(path)
-
-    @property
-    def _ping_interval_ns(self) -> int:
-        return -(-self._world.conf.totem.token_ms * MS // 4 // TIMER_RESOLUTION_NS) * TIMER_RESOLUTION_NS
-
-    def _since_ping_ns(self, node: int) -> int:
-        interval_ns = self._ping_interval_ns
-        return (
-            self._world.scheduler.now_ns + self._world.make_rng(f"knet/{node}").randrange(interval_ns)
-        ) % interval_ns
-
-    def _get_detection_delay_ns(self, path: KnetPath) -> int:
-        """Return the time until a path is marked as down.
-
-        A host that is up but isn't running corosync rejects the next ping, which is faster than a timeout.
-        """
-        processes, since_ping_ns = self._world.clients.hosts[path[1]], self._since_ping_ns(path[0])
-        if processes.powered and processes.daemon is None and not self._is_cut(path):
-            return self._ping_interval_ns - since_ping_ns
-        return (
-            -(-self._world.conf.totem.token_ms * MS // 2 // TIMER_RESOLUTION_NS) * TIMER_RESOLUTION_NS - since_ping_ns
-        )
+    def _select_link(self, node: int, host: int) -> int | None:
+        """Route the traffic to a host over the best link that is up, and return its number, or None if none is up."""
+        up_links = [link for link, heartbeat in self._heartbeats[node][host].items() if heartbeat.is_up]
+        best = self._world.conf.best_link(up_links) if up_links else None
+        failures = (event for event, link in self._failed_switches.items() if link == best)
+        self._world.network.links[node, host].switch_failure_event = next(failures, -1)
+        return best

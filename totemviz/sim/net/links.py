@@ -13,7 +13,7 @@ from random import Random
 
 import msgspec
 
-from totemviz.trace.events import RANDOM_LOSS_REASON
+from totemviz.trace.events import KNET_LINK_DOWN_REASON, RANDOM_LOSS_REASON
 from totemviz.units import US, Duration
 
 LOOPBACK_NS = 5 * US
@@ -24,14 +24,14 @@ QNETD_ID = 0
 class NetworkSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """The initial `delay`, random `jitter`, and `loss_percent` of every link.
 
-    The default delay was measured on three real nodes, whose token rotation took 0.16 ms. With `log_link_changes`,
-    corosync logs when knet links go down and come up. It always does so if the cluster has redundant links.
+    The default delay was measured on three real nodes, whose token rotation took 0.16 ms. If `link_monitoring` is
+    false, knet sends no pings and never marks a link as down. Use this to study Totem on its own.
     """
 
     delay: Duration = Duration(50 * US)
     jitter: Duration = Duration(0)
     loss_percent: float = 0.0
-    log_link_changes: bool = False
+    link_monitoring: bool = True
 
 
 class Link(msgspec.Struct):
@@ -49,6 +49,8 @@ class Link(msgspec.Struct):
     changed_by: int = -1
     switch_failure_event: int = -1
     """The ID of the event that broke the knet link that the sender is still using, or -1."""
+    knet_down_event: int = -1
+    """The ID of the event at which the sender lost its last knet link to the target, or -1 if a link is up."""
 
 
 class DropRule(msgspec.Struct):
@@ -125,6 +127,9 @@ class Network:
             return
         if link.cut or link.switch_failure_event >= 0:
             self._on_drop(*copy, "link is cut", link.changed_by if link.cut else link.switch_failure_event)
+            return
+        if link.knet_down_event >= 0:
+            self._on_drop(*copy, KNET_LINK_DOWN_REASON, link.knet_down_event)
             return
         delay_ns = link.delay_ns
         if link.jitter_ns or link.loss_percent or link.duplicate_percent:

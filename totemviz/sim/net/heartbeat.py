@@ -1,0 +1,253 @@
+"""The pings and pongs with which knet decides whether one link to another host is up.
+
+This follows libknet 1.25, the version in the recordings (`threads_heartbeat.c`, `threads_rx.c`). With the Proxmox VE
+defaults for three nodes, knet sends a ping every 0.8 s and marks the link as down if the last pong is more than 1.56 s
+old. One lost ping is therefore enough to take a link down. The third pong brings the link up again.
+
+Pings record no events, and they are simulated only while they can change something. A link that is up and healthy, or
+down and unreachable, schedules nothing until the network or one of the two hosts changes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from enum import Enum, auto
+from random import Random
+from typing import NamedTuple
+
+from totemviz.corosync.conf import CorosyncConf
+from totemviz.sim.net.links import Link
+from totemviz.sim.scheduler import Scheduler
+from totemviz.units import MS, SECOND
+
+TIMER_RESOLUTION_NS = 200 * MS
+"""The interval at which knet checks its links (`KNET_THREADS_TIMERES`)."""
+
+DEFAULT_PONG_COUNT = 2
+"""The number of pongs that must precede the pong that brings a link up (`knet_pong_count`)."""
+
+MAX_BACKOFF = 10
+"""The factor on the pong timeout of a link that is new or has just gone down. It falls by 1 per second, to 1."""
+
+
+class PingTimers(NamedTuple):
+    """The ping settings of one link. `interval_ns` is rounded up to a multiple of `TIMER_RESOLUTION_NS`."""
+
+    interval_ns: int
+    timeout_ns: int
+    pong_count: int
+
+
+def compute_ping_timers(conf: CorosyncConf, link: int) -> PingTimers:
+    """Return the ping settings of a link, which follow the token timeout unless they are set (`totemconfig.c`)."""
+    section = conf.interface_section(link)
+    pong_count = section.get_int("knet_pong_count") or DEFAULT_PONG_COUNT
+    timeout_ms = section.get_int("knet_ping_timeout") or conf.totem.token_ms // pong_count
+    interval_ms = section.get_int("knet_ping_interval") or conf.totem.token_ms // (2 * pong_count)
+    ticks = max(1, -(-interval_ms * MS // TIMER_RESOLUTION_NS))
+    return PingTimers(ticks * TIMER_RESOLUTION_NS, timeout_ms * MS, pong_count)
+
+
+class DaemonStatus(Enum):
+    """The status of corosync on a host, which decides what happens to a ping."""
+
+    RUNNING = auto()
+    """Corosync answers the ping, even if its main thread is waiting for the disk."""
+    PAUSED = auto()
+    """The ping waits in the socket buffer."""
+    EXITED = auto()
+    """The kernel rejects the ping with an ICMP error."""
+    POWERED_OFF = auto()
+    """The ping is lost."""
+
+
+class Route(NamedTuple):
+    """The way from a node to another host and back, over one knet link.
+
+    Attributes:
+        get_own_status: Returns the status of the corosync that sends the pings.
+        get_peer_status: Returns the status of the corosync that answers them.
+        has_switch_failed: Returns whether the switch that carries this knet link has failed.
+        make_rng: Returns the random stream for the loss and jitter of the pings.
+    """
+
+    outbound: Link
+    inbound: Link
+    get_own_status: Callable[[], DaemonStatus]
+    get_peer_status: Callable[[], DaemonStatus]
+    has_switch_failed: Callable[[], bool]
+    make_rng: Callable[[], Random]
+
+    @property
+    def is_cut(self) -> bool:
+        return self.outbound.cut or self.inbound.cut or self.has_switch_failed()
+
+    @property
+    def is_lossy(self) -> bool:
+        return bool(self.outbound.loss_percent or self.inbound.loss_percent)
+
+    @property
+    def round_trip_ns(self) -> int:
+        """The round-trip time without jitter."""
+        return self.outbound.delay_ns + self.inbound.delay_ns
+
+    def is_too_slow(self, timers: PingTimers) -> bool:
+        """Return whether the time between two pongs can reach the timeout, even if no packet is lost."""
+        jitter_ns = self.outbound.jitter_ns + self.inbound.jitter_ns
+        return timers.interval_ns + self.round_trip_ns + jitter_ns >= timers.timeout_ns
+
+
+class Heartbeat:
+    """The state of one knet link, as one of its two ends sees it.
+
+    Attributes:
+        is_up: Whether knet considers the link to be connected.
+    """
+
+    def __init__(
+        self,
+        scheduler: Scheduler,
+        route: Route,
+        timers: PingTimers,
+        on_change: Callable[[int], None],
+        *,
+        first_ping_ns: int,
+        is_up: bool,
+    ) -> None:
+        """Create an idle heartbeat, which `update` starts if necessary.
+
+        Args:
+            scheduler: The scheduler of the simulation.
+            route: The way that the pings take.
+            timers: The ping settings.
+            on_change: Called when the link goes up or down, with the ID of the event that caused the change.
+            first_ping_ns: The time of the first ping.
+            is_up: Whether the link has been up for a long time. Otherwise, the link is new.
+        """
+        self._scheduler, self.route, self._timers, self._on_change = scheduler, route, timers, on_change
+        self.is_up = is_up
+        self._next_ping_ns = first_ping_ns
+        self._last_pong_ns: int | None = None
+        self._pongs = 0
+        self._was_rejected = False
+        self._backoff_since_ns = scheduler.now_ns - (MAX_BACKOFF * SECOND if is_up else 0)
+        # knet adds twice the mean latency to the timeout. The mean covers 2048 pongs, so it hardly changes in a run.
+        self._latency_allowance_ns = 2 * route.round_trip_ns
+        self._waiting_pings: list[int] = []
+        """The send times of the pings that wait in the socket buffer of the paused peer."""
+        self._next_check_ns: int | None = None
+        """The time of the next check, or None while the heartbeat is idle."""
+        self._conditions: tuple[object, ...] = ()
+        self._cause = -1
+        self._rng: Random | None = None
+
+    def update(self, timers: PingTimers, cause: int) -> None:
+        """React to a possible change of the route, the two daemons, or the settings by the event ID `cause`."""
+        route, now_ns = self.route, self._scheduler.now_ns
+        own, peer = route.get_own_status(), route.get_peer_status()
+        conditions = (timers, own, peer, route.is_cut, route.is_lossy, route.is_too_slow(timers))
+        if conditions == self._conditions:
+            return
+        self._conditions, self._cause = conditions, cause
+        if self._next_check_ns is None:
+            self._skip_idle_pings()
+        self._timers = timers
+        if peer is not DaemonStatus.PAUSED:
+            waiting_pings, self._waiting_pings = self._waiting_pings, []
+            for sent_ns in waiting_pings if peer is DaemonStatus.RUNNING else ():
+                self._transmit(route.inbound, self._receive_pong, sent_ns)
+        if self._next_check_ns is None:
+            if not self._is_steady():
+                self._schedule_check(now_ns + (self._next_ping_ns - now_ns) % TIMER_RESOLUTION_NS)
+        elif self._next_check_ns < now_ns and own is DaemonStatus.RUNNING:
+            # After a pause, the overdue check runs before corosync reads the packets that have arrived.
+            self._next_check_ns = now_ns
+            self._check()
+
+    def stop(self) -> None:
+        """Stop the heartbeat permanently, because its corosync has exited."""
+        self._next_check_ns = None
+
+    def _is_steady(self) -> bool:
+        """Return whether no ping can change the state of the link under the current conditions."""
+        route, peer = self.route, self.route.get_peer_status()
+        if not self.is_up:
+            is_unreachable = route.is_cut or peer in (DaemonStatus.EXITED, DaemonStatus.POWERED_OFF)
+            return is_unreachable and self._last_pong_ns is None
+        can_fail = route.is_cut or route.is_lossy or route.is_too_slow(self._timers) or self._was_rejected
+        return peer is route.get_own_status() is DaemonStatus.RUNNING and not can_fail
+
+    def _skip_idle_pings(self) -> None:
+        """Account for the pings that weren't simulated while the heartbeat was idle."""
+        interval_ns, now_ns = self._timers.interval_ns, self._scheduler.now_ns
+        if self._next_ping_ns < now_ns:
+            self._next_ping_ns = now_ns + (self._next_ping_ns - now_ns) % interval_ns
+        if self.is_up:
+            self._last_pong_ns = min(now_ns, self._next_ping_ns - interval_ns + self._latency_allowance_ns // 2)
+
+    def _schedule_check(self, time_ns: int) -> None:
+        self._next_check_ns = time_ns
+        self._scheduler.at(time_ns, self._check)
+
+    def _check(self) -> None:
+        """Send a ping if one is due, and take the link down if the last pong is too old (`_handle_check_each`)."""
+        now_ns = self._scheduler.now_ns
+        if now_ns != self._next_check_ns or self.route.get_own_status() is not DaemonStatus.RUNNING:
+            return
+        if now_ns >= self._next_ping_ns:
+            self._next_ping_ns = now_ns + self._timers.interval_ns
+            self._transmit(self.route.outbound, self._receive_ping, now_ns)
+        backoff = max(1, MAX_BACKOFF - (now_ns - self._backoff_since_ns) // SECOND)
+        timeout_ns = backoff * self._timers.timeout_ns + self._latency_allowance_ns
+        if self._was_rejected or (self._last_pong_ns is not None and now_ns - self._last_pong_ns >= timeout_ns):
+            self._last_pong_ns, self._pongs, self._was_rejected, self._backoff_since_ns = None, 0, False, now_ns
+            self._set_up(is_up=False)
+        if not self.is_up and self._is_steady():
+            self._next_check_ns = None
+        else:
+            self._schedule_check(now_ns + TIMER_RESOLUTION_NS)
+
+    def _transmit(self, link: Link, on_arrival: Callable[[int], None], sent_ns: int) -> None:
+        """Send a ping or pong over one direction of the route. `sent_ns` is the time stamp in the packet."""
+        if link.cut or self.route.has_switch_failed():
+            return
+        delay_ns = link.delay_ns
+        if link.loss_percent or link.jitter_ns:
+            self._rng = self._rng or self.route.make_rng()
+            if self._rng.random() * 100 < link.loss_percent:
+                return
+            delay_ns += self._rng.randrange(link.jitter_ns or 1)
+        self._scheduler.after(delay_ns, on_arrival, sent_ns)
+
+    def _receive_ping(self, sent_ns: int) -> None:
+        """Let the peer handle a ping."""
+        match self.route.get_peer_status():
+            case DaemonStatus.RUNNING:
+                self._transmit(self.route.inbound, self._receive_pong, sent_ns)
+            case DaemonStatus.PAUSED:
+                self._waiting_pings.append(sent_ns)
+            case DaemonStatus.EXITED:
+                self._transmit(self.route.inbound, self._receive_rejection, sent_ns)
+
+    def _receive_rejection(self, _sent_ns: int) -> None:
+        """Handle an ICMP error, which takes the link down at the next check (`transport_udp.c`)."""
+        self._was_rejected = self.is_up and self._next_check_ns is not None
+
+    def _receive_pong(self, sent_ns: int) -> None:
+        """Handle a pong. A pong that took longer than the timeout keeps a link up, but doesn't bring it up."""
+        if self._next_check_ns is None or self.route.get_own_status() is not DaemonStatus.RUNNING:
+            return
+        self._last_pong_ns = now_ns = self._scheduler.now_ns
+        if now_ns - sent_ns > self._timers.timeout_ns:
+            return
+        self._pongs += 1
+        if self._pongs > self._timers.pong_count:
+            self._set_up(is_up=True)
+        is_latest_ping = sent_ns == self._next_ping_ns - self._timers.interval_ns
+        if is_latest_ping and self._is_steady():
+            self._next_check_ns = None
+
+    def _set_up(self, *, is_up: bool) -> None:
+        if is_up != self.is_up:
+            self.is_up = is_up
+            self._on_change(self._cause)
