@@ -10,6 +10,7 @@ from tests.tui.cluster.situations import CUT, DROP, simulate, start_write
 from totemviz.debugger.steps import STEP_DESCRIPTIONS, StepSize
 from totemviz.narration.headline import render_headline
 from totemviz.session.session import Session
+from totemviz.sim.interventions import WriteFile
 from totemviz.state.writes import WriteStage
 from totemviz.totem import effects as totem
 
@@ -43,6 +44,13 @@ def test_each_step_has_its_own_sentence_and_can_be_taken_back(create_session, si
     forward = walk(session, size, count)
     assert all(before != after for (_, before), (_, after) in pairwise(forward))
     assert walk(session, size, count - 1, backward=True) == forward[-2::-1]
+
+
+def test_starting_a_write_shows_its_first_stage():
+    session = simulate(3)
+    session.intervene(WriteFile(node=2))
+    session.advance(0)
+    assert render_headline(session.cursor.state).startswith("A client on B creates 100.conf.")
 
 
 def test_stage_skips_the_stages_of_a_write_on_request():

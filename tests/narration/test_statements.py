@@ -412,6 +412,7 @@ CHECKS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
     guests.GuestChanged: lambda statement, truth: (
         (statement.node in find_guest_nodes(statement.guest, truth)) == (statement.change in ("started", "arrived"))
     ),
+    writes.WriteBlocked: lambda statement, truth: truth.host(statement.node).processes.threads["pmxcfs"].blocked,
     writes.WritePending: check_write_pending,
     nodes.QdeviceKeepsQuorum: lambda statement, truth: all(
         len(truth[node].members) < truth.host(node).daemon.votequorum.quorum for node in statement.nodes

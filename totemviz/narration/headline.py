@@ -54,11 +54,6 @@ def render_headline(state: ClusterState, now_ns: int | None = None) -> str:
     return render_statements(select_statements(state, now_ns), state)
 
 
-def drop_token_statements(statements: Iterable[Statement]) -> list[Statement]:
-    """Return the statements that aren't about routine token movement, for views that already show it."""
-    return [statement for statement in statements if not isinstance(statement, ring.TokenStatement)]
-
-
 def render_statements(statements: Iterable[Statement], state: ClusterState) -> str:
     """Render statements and join them into one paragraph."""
     return " ".join(statement.render(state) for statement in statements)

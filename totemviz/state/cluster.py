@@ -48,7 +48,6 @@ class ClusterState:
         token: The position of the token that moved last.
         tokens: The position of each ring's token. A partitioned cluster has several rings.
         visit: The most recent token visit.
-        visit_count: The number of token visits so far.
         links: The latest change of each link that was ever changed, by (source, target).
         host_links: The latest change of each knet link in a recording, by (node, host, link number).
         packets_in_flight: Packets that haven't arrived yet, by (ID of the sending event, target node).
@@ -64,7 +63,6 @@ class ClusterState:
         self.token = TokenPosition()
         self.tokens: dict[totem.RingId, TokenPosition] = {}
         self.visit: TokenVisit | None = None
-        self.visit_count = 0
         self.links: dict[tuple[int, int], ev.LinkChanged] = {}
         self.qdevice: ev.QnetdConnectionsChanged | None = None
         """The latest status of the QDevice, or None if the cluster has no QDevice."""
@@ -74,8 +72,6 @@ class ClusterState:
         self.packets_in_flight: dict[tuple[int, int], InFlightPacket] = {}
         self.joins: dict[int, wire.Join] = {}
         """The most recent join messages, by the ID of the event that sent them."""
-        self.commit_tokens: dict[totem.RingId, wire.CommitToken] = {}
-        """The most recently sent commit token of each ring. It lists what each member received in its old ring."""
         self.write_tracker = WriteTracker()
         self.multicasts = MulticastTracker()
         self.guests: dict[str, GuestSnapshot] = {}
@@ -220,8 +216,7 @@ class ClusterState:
 
     def _on_token_received(self, event: ev.Event, body: totem.TokenReceived) -> None:
         node = self._get_or_add_node(event)
-        self.visit_count += 1
-        self.visit = TokenVisit(event.node, self.visit_count, event.time_ns, 1, body, state=node.state)
+        self.visit = TokenVisit(event.node, event.time_ns, 1, body)
         self._move_token(TokenPosition("at", event.node, 0, event.time_ns))
         self.multicasts.record_token(event.node, body.ring_id, body.aru)
         node.seq = body.seq
@@ -241,8 +236,6 @@ class ClusterState:
             visit.stage = 2
 
     def _on_message_ordered(self, event: ev.Event, body: totem.MessageOrdered) -> None:
-        if visit := self._get_current_visit(event):
-            visit.ordered = (*visit.ordered, body.seq)
         node = self._get_or_add_node(event)
         self.write_tracker.record_ordered(event, body, node.ring_id)
         # In recovery, a new message only wraps a message of the old ring.
@@ -341,7 +334,7 @@ class ClusterState:
     # Membership
 
     def _record_membership_packet(self, event: ev.Event, body: ev.DatagramSent) -> None:
-        """Decode and store a join message or a commit token.
+        """Decode a join message or a commit token, and record what it shows.
 
         A join lists the nodes that the sender knows. A commit token lists what each member received in its old ring.
         """
@@ -354,9 +347,6 @@ class ClusterState:
             if len(self.joins) > MAX_PENDING_JOINS:
                 self.joins = dict([*self.joins.items()][MAX_PENDING_JOINS // 2 :])
         elif isinstance(message, wire.CommitToken):
-            rings = {node.ring_id for node in self.nodes.values()}
-            self.commit_tokens = {ring_id: token for ring_id, token in self.commit_tokens.items() if ring_id in rings}
-            self.commit_tokens[message.ring_id] = message
             for nodeid, entry in zip(message.addr, message.entries, strict=True):
                 self.multicasts.advance_aru(nodeid, entry.ring_id, entry.aru)
 

@@ -130,11 +130,6 @@ class MulticastTracker:
         )
         return tuple(sorted({message.seq for message in resent if message.source == nodeid}))
 
-    def is_receiving_from(self, nodeid: int, ring_id: RingId) -> bool:
-        """Return whether a node currently receives its messages from the given ring."""
-        receive_state = self.receive_states.get(nodeid)
-        return receive_state is not None and receive_state.ring_id == ring_id
-
     def get_aru(self, nodeid: int, ring_id: RingId | None) -> int:
         """Return the sequence number up to which a node has every message of a ring.
 

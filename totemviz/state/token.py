@@ -11,22 +11,16 @@ class TokenVisit(msgspec.Struct):
     """One visit of the token at a node, with the result of each of the four stages.
 
     Attributes:
-        number: The number of the visit, counted from 1 over the whole run.
         stage: The last stage that was reached, from 1 to 4, or 0 before the first stage.
-        ordered: The sequence numbers that the node assigned during this visit.
-        state: The node's Totem state when the token arrived. The token also circulates during recovery.
     """
 
     node: int
-    number: int
     started_ns: int
     stage: int = 0
     received: totem.TokenReceived | None = None
     checked: totem.RetransmitChecked | None = None
     multicast: totem.MessagesMulticast | None = None
     passed: totem.TokenPassed | None = None
-    ordered: tuple[int, ...] = ()
-    state: str = ""
 
 
 class TokenPosition(msgspec.Struct, frozen=True):

@@ -1,4 +1,4 @@
-"""Predicts when and why a node's watchdog will reset it."""
+"""Predicts when a node's watchdog will reset it."""
 
 from __future__ import annotations
 
@@ -18,17 +18,9 @@ MISSED_UPDATE_NS = 12 * SECOND
 
 
 class WatchdogCountdown(NamedTuple):
-    """A pending watchdog reset of a node.
-
-    Attributes:
-        left_ns: The time until the reset.
-        reason: A clause that explains why the watchdog isn't being updated.
-        unless: A clause that says what would prevent the reset, or "" if that isn't certain.
-    """
+    """A pending watchdog reset of a node, which is `left_ns` away."""
 
     left_ns: int
-    reason: str
-    unless: str = ""
 
 
 def get_watchdog_countdown(node: NodeSnapshot, now_ns: int) -> WatchdogCountdown | None:
@@ -39,11 +31,7 @@ def get_watchdog_countdown(node: NodeSnapshot, now_ns: int) -> WatchdogCountdown
     left_ns = get_time_until_reset_ns(node, now_ns)
     if left_ns < 0 or (left_ns > WATCHDOG_RESET_NS - MISSED_UPDATE_NS and not is_waiting_for_hung_disk(node, now_ns)):
         return None
-    if node.reset_is_certain:
-        return WatchdogCountdown(left_ns, "it has expired, and nothing stops it now")
-    if is_waiting_for_hung_disk(node, now_ns):
-        return WatchdogCountdown(left_ns, "pmxcfs waits for it, and the HA lock for pmxcfs", "unless its disk answers")
-    return WatchdogCountdown(left_ns, _explain_missed_update(node))
+    return WatchdogCountdown(left_ns)
 
 
 def get_time_until_reset_ns(node: NodeSnapshot, now_ns: int) -> int:
@@ -62,15 +50,4 @@ def get_time_until_reset_ns(node: NodeSnapshot, now_ns: int) -> int:
 
 def is_waiting_for_hung_disk(node: NodeSnapshot, now_ns: int) -> bool:
     """Return whether pmxcfs is blocked because the node's disk is unresponsive."""
-    return node.blocked_since_ns >= 0 and "pmxcfs" in node.blocked_processes and node.is_disk_hung(now_ns)
-
-
-def _explain_missed_update(node: NodeSnapshot) -> str:
-    if node.blocked_since_ns >= 0:
-        waiting = " and ".join(node.blocked_processes) or "all there"
-        return (
-            f"{waiting} {'waits for its disk' if node.waits_for_disk else 'stands still'}, and so does the HA manager"
-        )
-    if node.quorate is False:
-        return "without quorum no HA lock can be renewed"
-    return "the HA lock is not renewed"
+    return "pmxcfs" in node.waits and node.is_disk_hung(now_ns)

@@ -176,7 +176,6 @@ class WriteTracker:
         for change in self._iter_mutable_changes("call", event.node, body.call_id):
             if body.operation == "write" and not body.size:
                 change.operation = "truncate"  # pmxcfs replicates a truncation as a write without data.
-        self._record_stage(event, WriteStage.CALLED, self._refs.get(("call", event.node, body.call_id)))
 
     def on_change_queued(self, event: ev.Event, body: pmxcfs.ChangeQueued) -> None:
         for change in self._iter_mutable_changes("call", event.node, body.call_id):
@@ -184,6 +183,7 @@ class WriteTracker:
         refs = self._refs.get(("call", event.node, body.call_id), ())
         self._set_refs(refs, "count", event.node, body.count)
         self._set_refs(refs, "event", event.id)
+        self._record_stage(event, WriteStage.CALLED, refs)
 
     def on_message_submitted(self, event: ev.Event, body: totem.MessageSubmitted) -> None:
         """Record that an operation's message is queued in Totem and waits for the token."""

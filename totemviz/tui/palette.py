@@ -37,6 +37,9 @@ class Tone(StrEnum):
 HUES = frozenset({Tone.TOKEN, Tone.DATA, Tone.PROBLEM, Tone.SUCCESS, Tone.MEMBERSHIP})
 """The tones that have a meaning, as opposed to the grays."""
 
+TINT = 0.15
+"""The share of a hue in a tinted background. With more, dim text would be hard to read."""
+
 
 class Blend(NamedTuple):
     """A mix of two tones, where `share` (0 to 1) is the amount of `tint`."""

@@ -137,7 +137,8 @@ CHECK_BY_KIND = {kind: check for kinds, check in CHECKS.items() for kind in kind
 NAMES_ONLY = "cpg_idle database feed_idle fuse_idle memdb note role split stage storage_idle"
 RECORDINGS_ONLY = "corosync_logged corosync_silent left lock_logged membership no_packets silent unrecorded"
 COPIED_FROM_ONE_EVENT = """
-    all_durable client_failed client_file client_idle client_ok cpg_delivers cpg_queues disk_busy disk_flushed fuse_call
+    all_durable client_failed client_file client_idle client_ok
+    client_safe client_unsafe cpg_delivers cpg_queues disk_busy disk_flushed fuse_call
     fuse_reply link_duplicates link_slow
     lock_free pmxcfs_error pmxcfs_syncing qdevice_granted qdevice_pending qdevice_unreachable
     qdevice_withheld storage_writes watchdog_broken watchdog_idle

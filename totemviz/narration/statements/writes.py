@@ -57,6 +57,13 @@ class WriteFailed(Statement, frozen=True):
     is_pmxcfs_running: bool
 
 
+class WriteBlocked(Statement, frozen=True):
+    """A client's call hasn't reached pmxcfs, because pmxcfs is blocked."""
+
+    node: int
+    file: str
+
+
 class WindowFull(Statement, frozen=True):
     """Flow control keeps `count` messages in the send queue of a node that has just sent others."""
 
@@ -109,13 +116,15 @@ def report_write_step(state: ClusterState) -> Iterator[Statement]:
 
 
 def report_pending_write(state: ClusterState) -> Iterator[Statement]:
-    """Yield what the latest write is waiting for, if that is the token or the first disk."""
+    """Yield what the latest write is waiting for, if that is pmxcfs, the token, or the first disk."""
     write = next(reversed(state.writes.values()), None)
     if write is None or write.failed or not write.changes:
         return
     change = write.changes[-1]
     if write.finished_ns < 0 and change.seq < 0 and state.nodes[write.node].queue > 0:
         yield WritePending(_get_file_name(write), write.node, change.version)
+    elif write.finished_ns < 0 and change.queued_ns < 0 and "pmxcfs" in state.nodes[write.node].waits:
+        yield WriteBlocked(write.node, _get_file_name(write))
     elif write.finished_ns >= 0 and change.applied and not change.durable:
         yield WritePending(_get_file_name(write), 0, change.version)
 

@@ -16,7 +16,7 @@ from totemviz.tui.cluster.corosync_labels import STAGE_NAMES
 from totemviz.tui.cluster.layers import Layer
 from totemviz.tui.cluster.layout import FULL_CARD_WIDTH, CardPlan, Row
 from totemviz.tui.cluster.scene import NO_LABEL, Label, NodeScene, Receipt, Scene, create_label, fit_text
-from totemviz.tui.palette import HUES, Blend, Paint, Tone
+from totemviz.tui.palette import HUES, TINT, Blend, Paint, Tone
 
 _NOTES = {
     Row.WATCHDOG_NOTE: ("resets the node if it runs out", "a reset timer"),
@@ -91,7 +91,7 @@ class _CardPainter:
     def draw(self, is_selected: bool) -> None:
         self._canvas.hotspots.append(Hotspot(self._frame, nodeid=self._node.nodeid))
         has_turn = bool(self._node.stop) and not self._node.is_forming
-        simple_background = Blend(Tone.PAGE, Tone.TOKEN, 0.15) if has_turn else Tone.BLOCK
+        simple_background = Blend(Tone.PAGE, Tone.TOKEN, TINT) if has_turn else Tone.BLOCK
         self._canvas.fill(self._frame, Tone.CARD if self._scene.layers else simple_background)
         if self._canvas.flat:
             self._draw_border()
@@ -110,7 +110,7 @@ class _CardPainter:
 
     def _choose_background(self, state: Label) -> Paint:
         if state.tone in (Tone.PROBLEM, Tone.MEMBERSHIP) or state.solid or state.kind == "client_waits":
-            return Blend(Tone.PAGE, state.tone, 0.15)
+            return Blend(Tone.PAGE, state.tone, TINT)
         return Tone.CARD if self._node.is_offline else Tone.BLOCK
 
     def _draw_header(self, row: Row, name: str, state: Label, span: tuple[int, int] | None = None) -> None:
@@ -223,8 +223,8 @@ class _CardPainter:
         lock, (client, file, _), fuse = self._node.lock, self._node.client, self._node.fuse
         if Row.LOCK_DETAIL in self._rows:
             left, right = self._split_in_two()
-            overdue = lock._replace(wordings=("at risk", "")) if lock.tone is Tone.PROBLEM else NO_LABEL
-            self._draw_header(Row.LOCK, "HA lock", overdue, left)
+            summary = {"lock_overdue": "at risk", "lock_renewed": "held"}.get(lock.kind, "")
+            self._draw_header(Row.LOCK, "HA lock", lock._replace(wordings=(summary, "")), left)
             self._draw_line(Row.LOCK_DETAIL, lock, lock, "HA lock", left)
             self._draw_header(Row.LOCK, "client", client, right)
             self._draw_line(Row.LOCK_DETAIL, file, client, "client", right)
@@ -232,7 +232,7 @@ class _CardPainter:
             self._draw_header(Row.LOCK, "HA lock", lock)
             self._draw_note(Row.LOCK_NOTE, lock)
             if file and Row.CLIENT_FILE not in self._rows:
-                summary = f"{file.wordings[-1]}: {client.wordings[-1]}"
+                summary = f"{client.wordings[-1]}: {file.wordings[-1]}"
                 client = client._replace(wordings=(summary, *client.wordings))
                 if (
                     Row.CLIENT not in self._rows
@@ -287,7 +287,9 @@ class _CardPainter:
         state, activity, queue = node.corosync
         top, bottom = rows[Row.COROSYNC], self._frame.bottom - (1 if canvas.flat else 0)
         canvas.fill(Region(self._x, top, self._width, bottom - top), self._choose_background(state))
-        self._draw_header(Row.COROSYNC, "corosync", state or _COROSYNC_ROLE)
+        self._draw_header(
+            Row.COROSYNC, "corosync", state or (NO_LABEL if Row.COROSYNC_NOTE in rows else _COROSYNC_ROLE)
+        )
         self._draw_note(Row.COROSYNC_NOTE, state)
         if Row.RECEIVED in rows and node.replies:
             self._draw_replies(rows[Row.RECEIVED])

@@ -59,11 +59,11 @@ class HostLabels:
 
     @cached_property
     def _own_write(self) -> WriteProgress | None:
-        """The latest write of this node's client, while it runs and shortly afterward."""
+        """The latest write of this node's client, while it runs or the picture follows it, and shortly afterward."""
         write = next((write for write in reversed(self._state.writes.values()) if write.node == self._nodeid), None)
-        if write is None or 0 <= write.finished_ns < self._now_ns - RESULT_VISIBLE_NS or self._node.is_powered_off:
+        if write is None or self._node.is_powered_off:
             return None
-        return write
+        return write if write is self._write or not 0 <= write.finished_ns < self._now_ns - RESULT_VISIBLE_NS else None
 
     @cached_property
     def _applied_change(self) -> ChangeProgress | None:
@@ -165,6 +165,12 @@ class HostLabels:
             error = os.strerror(-write.result) if write.result else "aborted"
             return Block(create_label("client_failed", Tone.PROBLEM, f"✕ {error}", "✕ failed", solid=is_new), file)
         took = format_duration(write.finished_ns - write.started_ns)
+        if write.changes and write.changes[-1].durable:
+            wordings = [f"{name} is safe on disk", "safe on disk", "safe"]
+            file = create_label("client_safe", Tone.SUCCESS, *wordings)
+        elif write.changes and write.changes[-1].applied:
+            wordings = [f"{name} isn't on a disk yet", "not on disk yet", "not on disk"]
+            file = create_label("client_unsafe", Tone.DATA, *wordings)
         return Block(create_label("client_ok", Tone.SUCCESS, f"✓ OK after {took}", "✓ OK", solid=is_new), file)
 
     def label_fuse(self) -> Label:

@@ -117,7 +117,7 @@ def _list_card_rows(scene: Scene, width: int) -> Iterator[_Candidate]:
     yield _Candidate(Row.TITLE_GAP, 12)
     if Layer.GUESTS in layers:
         yield from (_Candidate(Row.GUESTS, 1), _Candidate(Row.GUESTS_GAP, 12))
-    note_priority = 6 if scene.is_lesson else 10
+    note_priority = 7 if scene.is_lesson else 10
     if Layer.WATCHDOG in layers:
         yield from (_Candidate(Row.WATCHDOG, 0), _Candidate(Row.COUNTDOWN, 2))
         yield _Candidate(Row.WATCHDOG_NOTE, note_priority)
@@ -155,7 +155,7 @@ def _list_all_rows(scene: Scene, card_width: int) -> Iterator[_Candidate]:
     if scene.redundant_links:
         yield _Candidate(Row.SECOND_LINK, 2)
     if Layer.TOKEN in scene.layers:
-        yield _Candidate(Row.LEGEND, 6 if scene.is_lesson else 9)
+        yield _Candidate(Row.LEGEND, 7 if scene.is_lesson else 9)
     if scene.layers & {Layer.ORDER, Layer.CHECKLIST}:
         # A lesson that reveals a table talks about it, so the table matters more than the optional rows of the cards.
         priority = 1 if scene.is_lesson else 7 if scene.layers & HA_LAYERS else IMPORTANT_PRIORITY
