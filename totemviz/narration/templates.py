@@ -1,7 +1,7 @@
 """Render the Jinja2 templates that describe events, statements, and interventions.
 
-The templates are in `event_text.toml`, `statements.toml`, and `sim/interventions/descriptions.toml`. Each one renders to a
-single line. A line break in a template counts as one space, and Jinja2's `{%-` and `-%}` remove that space.
+The templates are in `event_text.toml`, `statements.toml`, and `sim/interventions/descriptions.toml`. Each one renders
+to a single line. A line break in a template counts as one space, and Jinja2's `{%-` and `-%}` remove that space.
 
 A template's variables are the attributes of the object that it describes, and `cluster`, the state of the cluster.
 In addition to Jinja2's built-in filters, templates can use these:

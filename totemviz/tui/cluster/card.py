@@ -233,7 +233,8 @@ class _CardPainter:
             self._draw_note(Row.LOCK_NOTE, lock)
             if file and Row.CLIENT_FILE not in self._rows:
                 summary = f"{client.wordings[-1]}: {file.wordings[-1]}"
-                client = client._replace(wordings=(summary, *client.wordings))
+                tone = file.tone if file.tone in HUES else client.tone
+                client = client._replace(tone=tone, wordings=(summary, *client.wordings))
                 if (
                     Row.CLIENT not in self._rows
                     and Layer.CLIENT in self._scene.layers
@@ -285,6 +286,8 @@ class _CardPainter:
     def _draw_corosync(self) -> None:
         canvas, node, rows = self._canvas, self._node, self._rows
         state, activity, queue = node.corosync
+        if Row.CPG not in rows and Layer.PMXCFS in self._scene.layers and node.cpg.solid and not state:
+            state = node.cpg  # Every step of a write needs a highlight, even without space for the connector.
         top, bottom = rows[Row.COROSYNC], self._frame.bottom - (1 if canvas.flat else 0)
         canvas.fill(Region(self._x, top, self._width, bottom - top), self._choose_background(state))
         self._draw_header(

@@ -127,7 +127,7 @@ class HostLabels:
             return create_label("feed_waits", Tone.PROBLEM, "▼ waits for a lock renewal", "▼ waits for lock")
         if self._node.watchdog_fed_ns < 0:
             return NO_LABEL
-        return create_label("feed_idle", Tone.FAINT, "│ fed by each renewal", "│ fed")
+        return create_label("feed_idle", Tone.FAINT, "│ fed by each renewal", "│")
 
     def label_lock(self) -> Label:
         """Describe the node's HA lock."""
@@ -310,7 +310,7 @@ class HostLabels:
             return create_label("cpg_waits", Tone.PROBLEM, f"▲ waits for {target}", "▲ waits")
         if self._step and self._stage is WriteStage.DELIVERED:
             seq = self._state.writes[self._step.write].changes[self._step.change].seq
-            wordings = [f"▲ CPG delivers message {seq}", f"▲ delivers {seq}"]
+            wordings = [f"▲ CPG delivers message {seq}", f"▲ delivers {seq}", f"▲ {seq}"]
             return create_label("cpg_delivers", Tone.DATA, *wordings, solid=True, value=seq)
         if self._stage is WriteStage.QUEUED:
             wordings = ["▼ CPG queues the change", "▼ CPG queues it", "▼ CPG"]

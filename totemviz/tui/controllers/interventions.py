@@ -52,7 +52,8 @@ class InterventionController:
             for other in interventions[1:]:  # The first intervention has already created a branch, if one was needed.
                 session.intervene(msgspec.structs.replace(other, with_previous=True))
             session.advance(0)  # Show the immediate effects.
-            sentences = [f"Done: {self._describe(interventions)}."]
+            # The narration already describes the first stage of a write.
+            sentences = [] if session.cursor.state.write_step else [f"Done: {self._describe(interventions)}."]
             if session.branch is not old_branch:
                 sentences.append("This is a new branch.")
             if workspace.clock.playing:
