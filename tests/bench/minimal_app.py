@@ -7,7 +7,7 @@ from textual.widgets import Footer, Static
 
 
 class MinimalApp(App[None]):
-    BINDINGS: ClassVar = [("full_stop", "count", "one more"), ("q", "quit", "leave")]
+    BINDINGS: ClassVar = [("right", "count", "Count"), ("q", "quit", "Quit")]
     count = 0
 
     def compose(self) -> ComposeResult:

@@ -19,8 +19,9 @@ KEY_PRESSES = 100
 IDLE_S = 5.0
 BOOT_QUIET_S = 0.6
 """A pause in the output that is longer than the gap between two frames during the boot."""
-FIRST_FRAME_TEXT, BOOTED_TEXT, FIRST_RUN_TEXT = " of ", "3/3", "brings you here"
-"""Text that identifies the first full frame, a booted cluster, and the first-run prompt."""
+FIRST_FRAME_TEXT, BOOTED_TEXT, FIRST_RUN_TEXT = "uit", "logical ring", "Learn the protocol"
+"""Text that identifies the first full frame (the quit key in the footer), a booted cluster, and the start screen."""
+RIGHT_ARROW = "\x1b[C"
 
 
 @pytest.fixture(autouse=True)
@@ -67,7 +68,7 @@ def test_startup_and_key_latency_against_minimal_app(
                 terminal.read_until(BOOTED_TEXT)
             terminal.wait_until_quiet(BOOT_QUIET_S)
             before = terminal.read_cpu_s()
-            keys = [terminal.measure_key(".") for _ in range(KEY_PRESSES)]
+            keys = [terminal.measure_key(RIGHT_ARROW) for _ in range(KEY_PRESSES)]
             took = (*first, statistics.median(keys), (terminal.read_cpu_s() - before) / KEY_PRESSES)
             terminal.close()
             times.setdefault(module, []).append(took)
@@ -82,7 +83,7 @@ def test_startup_and_key_latency_against_minimal_app(
         ("first frame", "first frame, CPU", "key", "key, CPU"), baseline, measured, strict=True
     ):
         benchmark.extra_info[metric] = f"{measured_s / baseline_s:.2f} × {baseline_s * 1000:.1f} ms"
-    benchmark.extra_info["first question, CPU"] = (
+    benchmark.extra_info["start screen, CPU"] = (
         f"{min(first_run_cpu_s) / baseline[1]:.2f} × {baseline[1] * 1000:.1f} ms"
     )
 

@@ -21,7 +21,7 @@ from tests.bench.timed_process import TimedPtyProcess
 from tests.web.browser import BrowserUser, open_site
 
 SIZE = (140, 42)
-LESSON, FIRST_TASK_TEXT = "rebooted", "A holds the token"
+LESSON, FIRST_TASK_TEXT = "rebooted", "Inject fault"
 KEY_PRESSES = 20
 RUN_COMMAND = ["run", "--headless", "--for", "60s"]
 

@@ -1,6 +1,6 @@
-"""A run told by hand: three nodes, a token, a write, an fsync stall, a lost token, a dead node and a new ring.
+"""A handwritten run of three nodes, with a write, an fsync stall, a lost token, a crash, and a new membership.
 
-It needs no simulated world, so the screens can be tested (and pinned as pictures) on their own. Datagrams are real.
+It lets tests draw the pages without running the simulator. The packets have the real wire format.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ def timeouts_ms(node_count: int = 3) -> dict[str, int]:
 
 
 class Story:
-    """Writes events; keeps the little state that makes them agree with each other."""
+    """A builder that appends consistent events to a timeline."""
 
     def __init__(self, node_count: int = 3, world: str = "simulated") -> None:
         self.timeline = Timeline()
@@ -80,7 +80,7 @@ class Story:
     def mark(self, name: str) -> None:
         self.marks[name] = self.last
 
-    # -------------------------------------------------------------------------------------------------- membership
+    # Membership
 
     def boot(self) -> None:
         for node in self.members:
@@ -123,7 +123,7 @@ class Story:
         quorum = self.node_count // 2 + 1
         return corosync.QuorumChanged(len(members) >= quorum, len(members), self.node_count, quorum, ring, members)
 
-    # ------------------------------------------------------------------------------------------------------- token
+    # Token
 
     def successor(self, node: int) -> int:
         return self.members[(self.members.index(node) + 1) % len(self.members)]
@@ -132,7 +132,7 @@ class Story:
         self.add(node, totem.TokenReceived(self.ring, self.token_seq, self.seq, self.aru, 0, 0, 0, (), self.aru, 0))
 
     def visit(self, node: int, numbers: tuple[int, ...] = (), held: bool = False, send: bool = True) -> None:
-        """The four stages; `numbers` are the messages sent."""
+        """Add the four stages of a token visit. `numbers` are the sequence numbers of the messages to send."""
         self.receive(node)
         self.wait(4 * US)
         self.add(node, totem.RetransmitChecked((), (), (), 17))
@@ -168,7 +168,7 @@ class Story:
                 self.visit(node)
                 self.arrive(self.successor(node))
 
-    # ------------------------------------------------------------------------------------------------------- write
+    # Write
 
     def write_queued(self, node: int, number: int, path: str) -> None:
         self.add(0, ev.Intervened("write", f"write /etc/pve/{path} on node {node}"), cause=-1)
@@ -193,7 +193,7 @@ class Story:
 
 
 def domino() -> Story:
-    """Boot, idle, a write on A, C's disk stalls with the token at C, the token is lost, A and B go on without C."""
+    """Return a run in which the disk of C stalls during a write, so that A and B continue without C."""
     story = Story()
     story.boot()
     story.rotate(3)
@@ -265,7 +265,7 @@ def domino() -> Story:
 
 
 def recording() -> Story:
-    """What a capture shows: token hops and memberships, no disks, no processes."""
+    """Return a run like a capture, with token hops and memberships, but without disks or processes."""
     story = Story(world="recorded")
     story.wait(5 * MS)
     for node in story.members:
@@ -276,7 +276,7 @@ def recording() -> Story:
 
 
 class Playable(Session):
-    """A session that takes commands, as a simulation does: it keeps what it was told and notes it in the timeline."""
+    """A session that records interventions in its timeline without simulating their effects."""
 
     can_intervene = True
 

@@ -61,6 +61,8 @@ def send_random_input(user: User, random: Random) -> None:
 @pytest.mark.parametrize("name", APPS)
 async def test_random_input_does_not_crash_the_app(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(dialogs, "PROGRESS_DELAY_S", 0.05)  # Long jobs get a dialog, which the input then cancels.
+    for action in "action_quit", "action_suspend_process":  # A click on the footer or in the palette can run these.
+        monkeypatch.setattr(TotemvizApp, action, lambda self: None)
     random, remaining = Random(f"{name}/{os.environ.get('TOTEMVIZ_SEED', '')}"), INPUT_COUNT
     async with drive(APPS[name](), (80, 24)) as user:
         while remaining > 0:

@@ -1,4 +1,4 @@
-"""Every role can be read in every theme there is."""
+"""Text is readable in every theme."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ ROLES = [
     for name, value in vars(spans).items()
     if name.isupper() and isinstance(value, str) and len(value) > 2 and value[0] != "@"
 ]
-GROUNDS = [value for name, value in vars(spans).items() if name.startswith("ON_")]
+BACKGROUNDS = [value for name, value in vars(spans).items() if name.startswith("ON_")]
 MARKS = {spans.FAINT}
-"""Marks and what has not happened yet: it stands back, but it can be seen."""
+"""The roles that need less contrast, because they are used only for marks."""
 
 
-def luminance(colour: Color) -> float:
-    """Relative luminance (WCAG 2)."""
-    parts = [part / 255 for part in colour.get_truecolor()]
+def luminance(color: Color) -> float:
+    """Return the relative luminance as defined by WCAG 2."""
+    parts = [part / 255 for part in color.get_truecolor()]
     linear = [part / 12.92 if part <= 0.03928 else ((part + 0.055) / 1.055) ** 2.4 for part in parts]
     return 0.2126 * linear[0] + 0.7152 * linear[1] + 0.0722 * linear[2]
 
@@ -32,7 +32,7 @@ def contrast(one: Color, other: Color) -> float:
 
 
 @pytest.mark.parametrize("theme", [*THEMES, *BUILTIN_THEMES.values()], ids=lambda theme: theme.name)
-def test_every_role_has_a_look_and_in_our_themes_can_be_read_on_every_ground(theme):
+def test_every_role_has_a_style_with_enough_contrast(theme):
     for role in ROLES:
         style = get_role_style(role, theme)
         assert style.color is not None or style.reverse
@@ -42,13 +42,13 @@ def test_every_role_has_a_look_and_in_our_themes_can_be_read_on_every_ground(the
         own = [style.bgcolor] if style.bgcolor else [Color.parse(theme.background), Color.parse(theme.surface)]
         assert min(contrast(style.color, ground) for ground in own) >= least, role
         if style.bgcolor is None and role not in MARKS:
-            on_grounds = [get_role_style(role + name, theme) for name in GROUNDS]
+            on_grounds = [get_role_style(role + name, theme) for name in BACKGROUNDS]
             grounds = [Color.parse(theme.panel), *(other.bgcolor for other in on_grounds)]
             assert min(contrast(style.color, ground) for ground in grounds) >= least, role
 
 
 @pytest.mark.parametrize("theme", THEMES, ids=lambda theme: theme.name)
-def test_token_trouble_and_yours_differ_in_more_than_hue(theme):
-    token, trouble, you = (get_role_style(role, theme) for role in (spans.TOKEN, spans.ERROR, spans.USER))
-    assert token.color != trouble.color != you.color
-    assert (token.bold, trouble.bold, you.bold) == (True, True, None)
+def test_token_error_and_data_differ_in_more_than_hue(theme):
+    token, error, data = (get_role_style(role, theme) for role in (spans.TOKEN, spans.ERROR, spans.USER))
+    assert token.color != error.color != data.color
+    assert (token.bold, error.bold, data.bold) == (True, True, None)

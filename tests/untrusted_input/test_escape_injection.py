@@ -20,19 +20,21 @@ TEXT_FIELDS = {"title", "name", "text", "letter", "host_model", "disk", "transpo
 
 END, CTRL_P = "\x1b[F", "\x10"
 
-TAB_TEXTS = {
-    "1": "rotations like this",
-    "2": "the token reaches",
-    "4": "target_nodeid",
-    "5": "totemviz/",
-    "6": "ordinary steps",
-    "7": "to_syslog: yes",
-    "8": "send queue",
-    "3": "printed it",
+PAGE_TEXTS = {
+    "3": "similar laps",
+    "4": "event ",
+    "\x10show the packet\r": "target_nodeid",
+    "\x10source code\r": "totemviz/",
+    "\x10show the files\r": "to_syslog: yes",
+    "\x10node's details\r": "send queue",
+    "\x10show the log\r": "Cause: ",
+    "2": "owned",
+    "y": "owned",
+    "1": "logical ring",
 }
-"""The key of each tab, and a text that shows that the tab has been drawn."""
+"""The keys that open each page (`\\x10` is Ctrl+P), and a text that shows that the page has been drawn."""
 
-DIALOG_TEXTS = {"?": "esc leave", "v": "enter compare", "/": "enter keeps it"}
+DIALOG_TEXTS = {"?": "Help and glossary", "\x10compare two\r": "enter compare", "/": "Filter by words"}
 """The keys that open the help, the comparison menu, and the filter, and a text that shows that each is open."""
 
 
@@ -65,21 +67,21 @@ def test_no_tab_or_dialog_emits_injected_escapes(hostile_run, tmp_path):
     env = {"TOTEMVIZ_STATE_DIR": str(tmp_path), "TOTEMVIZ_CONFIG": str(tmp_path / "c.toml")}
     with PtyProcess("replay", str(hostile_run), env=env) as terminal:
         terminal.wait_for_output("owned")
-        terminal.press(END)
+        terminal.press(f"4{END}")
         terminal.wait_for(lambda: re.search(r"event (\d\D\d{3}) of \1", terminal.screen))
         terminal.press("n")
-        for key, expected in TAB_TEXTS.items():
+        for key, expected in PAGE_TEXTS.items():
             terminal.press(key)
             terminal.wait_until_shown(expected)
-        terminal.press("c")
-        terminal.wait_until_shown("Copied")
+        terminal.press(f"{CTRL_P}copy the view\r")
+        terminal.wait_until_shown("has been copied")
         for keys, expected in DIALOG_TEXTS.items():
             terminal.press(keys)
             terminal.wait_until_shown(expected)
             terminal.press(ESCAPE)
             terminal.wait_until_hidden(expected)
         terminal.press(CTRL_P)
-        terminal.wait_until_shown("Search for commands")
+        terminal.wait_until_shown("Search for a command")
         terminal.press("owned")
         terminal.wait_until_shown("No matches found")
         terminal.press(ESCAPE)

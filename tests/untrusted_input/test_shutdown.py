@@ -102,10 +102,10 @@ def test_failed_autosave_warns_and_prints_share_string(tmp_path, options):
         with suppress(OSError):
             (tmp_path / "state" / "filler").write_bytes(bytes(65536))
         with PtyProcess() as terminal:
-            terminal.wait_until_shown("3/3")
+            terminal.wait_until_shown("logical ring")
             terminal.wait_until_hidden(BOOTING_NOTICE)
             terminal.press("w")
-            terminal.wait_until_shown("tab next field")
+            terminal.wait_until_shown("Path in /etc/pve")
             terminal.press("\r")
             terminal.wait_for_output("being saved")
             assert terminal.quit() == 0

@@ -35,18 +35,18 @@ READ_TERMINAL_JS = """(() => {
 READ_PANELS_JS = """lessonOnly => [...document.querySelectorAll(lessonOnly ? "#lesson" : "#lesson, #dialog, #headline")]
     .map(element => element.innerHTML).join()"""
 
-OPEN_TASK_SELECTOR = "body:has(#dialog[hidden]) #lesson > div + div > :not(.done)"
+OPEN_TASK_SELECTOR = "body:has(#dialog[hidden]) #lesson > div + div > :not(.done, .later)"
 ACTION_SELECTORS = (
     "#dialog [data-key=enter]",
     "body:has(#dialog[hidden]) .choice",
-    f"{OPEN_TASK_SELECTOR} [data-key]:not([data-key=F], [data-key=x])",
-    "body:has(#dialog[hidden]) #lesson [data-key=H]",
+    f"{OPEN_TASK_SELECTOR} [data-key]:not([data-key=x])",
+    "body:has(#dialog[hidden]) #lesson [data-key=h]",
 )
 """The buttons that advance a lesson, by priority. The fault menu is skipped, because a hint injects the fault."""
 
 SPEED_UP_SELECTOR = f"{OPEN_TASK_SELECTOR} [data-key=plus]"
 
-MAX_POLLS_BY_KEY = {"space": 300, "enter": 75, "W": 75}
+MAX_POLLS_BY_KEY = {"space": 300, "enter": 75}
 """How many times to poll for the effect of a slow key. Pressing it again too early could start the next lesson."""
 DEFAULT_MAX_POLLS = 15
 
@@ -95,7 +95,7 @@ class BrowserUser:
         lesson = find_lesson(name)
         title = f"{lesson.summary} · totemviz"
         expect(self.page).to_have_title(title, timeout=TIMEOUT_S * 1000)
-        done_text, deadline_s = f"“{lesson.title}” is done", time.monotonic() + LESSON_TIMEOUT_S
+        done_text, deadline_s = f"finished\n{lesson.title}", time.monotonic() + LESSON_TIMEOUT_S
         attempts: dict[str, Iterator[int]] = {}  # The answers to try for each question, in every order.
         # If the title changes, the next lesson has started.
         while done_text not in self.page.inner_text("#lesson") and self.page.title() == title:

@@ -81,9 +81,9 @@ def check_lesson_by_keyboard(user: BrowserUser) -> None:
     user.page.goto("#lesson=domino")
     user.wait_for_text(first_step.title)
     user.press("x")
-    user.wait_for_text("what shall happen?")
-    user.press("s", "Enter")  # The fault menu preselects the node that the task mentions.
-    user.wait_for_text("enter goes on")
+    user.wait_for_text("Inject a fault")
+    user.press("Enter", "Enter")  # The fault menu preselects the fault and the node that the task mentions.
+    user.wait_for_text("to continue.")
     user.press("Enter")
     user.wait_for_text(second_step.title)
 
@@ -91,16 +91,20 @@ def check_lesson_by_keyboard(user: BrowserUser) -> None:
 def check_sharing_and_resuming(user: BrowserUser) -> None:
     page = user.page
     page.evaluate("Object.defineProperty(navigator, 'clipboard', { configurable: true })")  # Imitate plain HTTP.
-    user.press("6", "s")
+    user.press("4")
+    user.wait_for_text("Packet  Source")
+    page.click("[data-command=share]")
     user.wait_for_text("#run=")
     page.goto(page.evaluate("delete navigator.clipboard, navigator.clipboard.readText()"))
     page.wait_for_selector(FREE_PLAY_SELECTOR)
-    user.wait_for_text("W: what if it had not been?")
+    user.wait_for_text("Packet  Source")
     user.press("w")
-    user.wait_for_text("write a file below")
+    user.wait_for_text("Path in /etc/pve")
     user.press("Enter")
-    user.wait_for_text("shows what comes of it")
+    user.wait_for_text("to see what happens")
     page.click("text=Resume a session")
+    user.wait_for_text("enter resume")
+    user.press("Enter")
     user.wait_for_text("you: write", "You: write")
     page.goto("#lesson=domino")
     user.wait_for_text(find_lesson("domino").steps[1].title)

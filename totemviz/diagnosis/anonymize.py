@@ -50,7 +50,9 @@ _DOCUMENTATION_NETWORKS = ("192.0.2", "198.51.100", "203.0.113")
 _MIN_ADDRESS_ID = 1 << 24
 """corosync derives node IDs from this value upward from an IPv4 address."""
 
-_CONF_NAME = re.compile(r"""\b(name|cluster_name|ring\w{0,4}_a\w{0,6}|host|key)([ \t]*[:\uff1a][ \t]*"?)([^\s"#{}/]+)""")
+_CONF_NAME = re.compile(
+    r"""\b(name|cluster_name|ring\w{0,4}_a\w{0,6}|host|key)([ \t]*[:\uff1a][ \t]*"?)([^\s"#{}/]+)"""
+)
 _CONF_NODE_ID = re.compile(r"\bnodeid[ \t]*:[ \t]*([0-9]+)")
 _OTHER_CONF_WORDS = """
 device model net host port tls required algorithm ffsplit lms 2nodelms tie_breaker lowest highest votes timeout

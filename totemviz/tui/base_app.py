@@ -34,6 +34,10 @@ _ORDERED_EVENTS = (events.Key, events.Paste, events.MouseDown, events.MouseUp)
 class BaseApp(App[None]):
     """A Textual app that applies the user's settings, and is safe on slow, limited, or hostile terminals."""
 
+    # Textual's text selection crashes on a click at a widget that has just been removed, such as an expired
+    # notification. Users can select text with their terminal instead.
+    ALLOW_SELECT = False
+
     def __init__(self, settings: Settings) -> None:
         super().__init__()
         self.settings = settings

@@ -167,7 +167,9 @@ COMMANDS = (
     ),
     *_group(
         Group.OPEN,
-        Command("learn", "Learn the protocol", "app.learn", description="Follow the token, one step at a time"),
+        Command(
+            "learn", "Learn the protocol", "app.learn('one-token')", description="Follow the token, one step at a time"
+        ),
         Command(
             "reboot",
             "Why did my node reboot?",

@@ -45,7 +45,7 @@ GLYPH_REPLACEMENTS = str.maketrans({"▲": "", "✖": "", "⏳": "", "✎": "wri
 LEGEND_LABELS = {
     "orf_token": "token",
     "mcast": "message",
-    "memb_join": "who is there?",
+    "memb_join": "join message",
     "memb_commit_token": "commit token",
 }
 LEGEND_SPACING_PX, LEGEND_WIDTH_PX = 130, 640
@@ -74,8 +74,8 @@ class SpaceTimeFigure:
         builder.add_events(timeline[event_ids.start : self.end])
         self.rows = [*collapse_repeats(builder.rows)][-last_rows:]
         if not 0 < len(self.rows) <= MAX_ROWS:
-            description = f"{len(self.rows)} rows, and {MAX_ROWS} fit in a figure" if self.rows else "nothing"
-            raise UserError(f"--diagram: {description} there; choose another stretch with --from and --until")
+            description = f"{len(self.rows)} rows, but only {MAX_ROWS} fit" if self.rows else "no events"
+            raise UserError(f"The diagram would have {description}. Choose another range with --from and --until.")
         self.column_spacing = max(24, min(130, 560 // len(self.names)))
         self.columns = {
             nodeid: LEFT_MARGIN_PX + column * self.column_spacing for column, nodeid in enumerate(self.names)
@@ -178,7 +178,10 @@ class SpaceTimeFigure:
         markup, length = "", 0
         for node_names, label, role, _ in describe_row(row, self.names, self.end):
             text = " ".join(glyphs.replace_node_ids(label, self.nodes).translate(GLYPH_REPLACEMENTS).split())
-            markup += f'{_render_bold(node_names)} <tspan fill="{ROLE_COLORS.get(role, BLACK)}">{escape(escape_controls(text))}</tspan>&#160;&#160; '
+            markup += (
+                f'{_render_bold(node_names)} <tspan fill="{ROLE_COLORS.get(role, BLACK)}">'
+                f"{escape(escape_controls(text))}</tspan>&#160;&#160; "
+            )
             length += len(node_names) + len(text) + 4
         return markup, length
 

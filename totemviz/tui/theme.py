@@ -77,7 +77,7 @@ def _build_styles(theme: Theme) -> dict[str, Style]:
         spans.ON_FORMING: color(Blend(Tone.PAGE, Tone.MEMBERSHIP, TINT)),
         spans.ON_BLOCKED: color(Blend(Tone.PAGE, Tone.PROBLEM, TINT / 2)),
     }
-    bold, underline, reverse = Style(bold=True), Style(underline=True), Style(reverse=True)
+    bold, reverse = Style(bold=True), Style(reverse=True)
     return {
         spans.PLAIN: _make_style(text),
         spans.DIM: _make_style(color(Tone.DIM)) + fainter,
@@ -85,13 +85,9 @@ def _build_styles(theme: Theme) -> dict[str, Style]:
         spans.HEADING: _make_style(color(Tone.HEAD)) + bold,
         spans.TOKEN: _make_style(token) + bold,
         spans.ERROR: _make_style(error) + bold,
-        spans.ALARM: (_make_style(error) + reverse if theme.ansi else _make_style(background, error)) + bold,
         spans.MEMBERSHIP: _make_style(color(Tone.MEMBERSHIP)),
         spans.USER: _make_style(data),
         spans.SUCCESS: _make_style(color(Tone.SUCCESS)),
-        spans.CHANGED: highlight + bold + underline,
-        spans.NOW: (_make_style(token) + reverse if theme.ansi else _make_style(background, token)) + bold,
-        spans.KEY: _make_style(data) + bold,
         spans.CURSOR: highlight + bold,
         spans.CURSOR_DIM: _make_style(text, None if theme.ansi else panel),
         spans.SELECTED: _make_style(text) + bold + reverse,

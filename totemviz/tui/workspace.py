@@ -53,13 +53,12 @@ DEMO_BREAKPOINTS = (
 class Workspace:
     """The session on the screen, and everything that belongs to it.
 
-    Call `refresh` or `finish_move` after any change. The workspace then posts `Changed` to its screen.
+    Call `refresh` or `show_notice` after any change. The workspace then posts `Changed` to its screen.
 
     Attributes:
         session: The session on the screen.
         lesson: The lesson that the session belongs to, or None.
         notice: A message to the user, which stays until the cursor moves.
-        suppress_highlights: Whether the last move was a jump, so that changes aren't highlighted.
         picked_event_id: The event that the user jumped to, which the Why page explains, or -1.
         autosaver: The autosaver of the simulation. It is None for recordings and during lessons.
         has_autosaved: Whether any session has been autosaved since the app started.
@@ -86,11 +85,11 @@ class Workspace:
         self.lesson: LessonRun | None = None
         self.clock = PlaybackClock(time.monotonic, settings.speed)
         self.notice = ""
-        self.suppress_highlights = True
         self.picked_event_id = -1
         self.autosaver: Autosaver | None = None
         self.has_autosaved = False
         self.exit_message = ""
+        self._saved_progress: object = None
         self._demo_end_ns: int | None = None
         self._boot_job: Iterator[int] | None = None
         self._frame_timer: Timer | None = None
@@ -142,11 +141,12 @@ class Workspace:
         while not self._screen.is_active:
             self._screen.app.pop_screen()
         self.session, self.lesson = session, lesson
+        self._saved_progress = lesson.progress_key if lesson is not None else None
         self.picked_event_id, self._demo_end_ns = -1, None
         self.set_autosave(lesson is None)
         self.clock.set_speed(self.settings.speed)
         self._screen.post_message(self.Opened())
-        self.finish_move(self.describe_pause())
+        self.show_notice(self.describe_pause())
         if session.is_growing:
             self._read_in_background(session)
         elif (
@@ -163,11 +163,11 @@ class Workspace:
         for _ in job:
             if time.process_time() >= until_s:
                 self.session.seek_to_simulated_end()
-                self.finish_move(BOOTING_NOTICE)
+                self.show_notice(BOOTING_NOTICE)
                 self._screen.set_timer(BOOT_PAUSE_S, lambda: self._continue_boot(job))
                 return
         self._boot_job = None
-        self.finish_move(self.describe_pause())
+        self.show_notice(self.describe_pause())
 
     def _read_in_background(self, session: Session) -> None:
         """Keep reading a live capture or a large file. A live capture plays, and a file ends with its diagnosis."""
@@ -214,6 +214,7 @@ class Workspace:
     def save_progress(self) -> None:
         """Save the progress in the lesson, and show any warning about the progress files once."""
         if self.lesson is not None:
+            self._saved_progress = self.lesson.progress_key
             self.progress.save(self.lesson)
             if self.progress.warning:
                 self._screen.notify(self.progress.warning, severity="warning", timeout=15, markup=False)
@@ -229,18 +230,14 @@ class Workspace:
     def refresh(self) -> None:
         """Check the lesson's tasks at the cursor, and ask the screen to redraw."""
         if self.lesson is not None:
-            has_completed_task = self.lesson.update()
+            self.lesson.update()
             self.session = self.lesson.session
-            if has_completed_task:
+            if self._saved_progress != self.lesson.progress_key:
                 self.save_progress()
         self._screen.post_message(self.Changed())
 
-    def finish_move(self, notice: str = "", *, is_step: bool = False) -> None:
-        """Replace the notice and redraw after the cursor has moved. Only a step highlights what changed."""
-        self.suppress_highlights = not is_step
-        self.show_notice(notice)
-
     def show_notice(self, text: str) -> None:
+        """Replace the notice, or clear it if `text` is empty, and redraw."""
         self.notice = text
         self.refresh()
 
@@ -369,4 +366,4 @@ class Workspace:
                 f"Paused after {format_thousands(MAX_EVENTS_PER_PLAY)} events, because they use a lot of memory. "
                 f"Press {self.keymap.describe('play')} to continue."
             )
-        self.finish_move(notice)
+        self.show_notice(notice)

@@ -48,7 +48,7 @@ class BranchController:
             workspace.lesson.seek_for_intervention()
         workspace.run_job(
             workspace.simulation.undo_job(),
-            lambda undone: workspace.finish_move(f"Undone: {replace_node_ids(undone, workspace.nodes)}."),
+            lambda undone: workspace.show_notice(f"Undone: {replace_node_ids(undone, workspace.nodes)}."),
         )
 
     def redo(self) -> None:
@@ -59,7 +59,7 @@ class BranchController:
         except ValueError as error:
             self.workspace.show_error(error)
         else:
-            self.workspace.finish_move("Your change has been restored.")
+            self.workspace.show_notice("Your change has been restored.")
 
     def branch_without_cause(self) -> None:
         """Rerun the simulation without the intervention that caused the current event, and compare the runs."""
@@ -78,7 +78,7 @@ class BranchController:
                 lesson.attach(session)  # The lesson continues on the new branch, which is clearer than a table.
             else:
                 self._compare_branches(original, branch)
-            workspace.finish_move(notice)
+            workspace.show_notice(notice)
 
         workspace.run_job(session.what_if_job(chain.first.id), on_branched)
 
@@ -91,7 +91,7 @@ class BranchController:
         original, has_interventions = session.branch, bool(session.world.applied)
 
         def on_branched(branch: Branch) -> None:
-            workspace.finish_move(f"This is the same run in the {other.value} model. {HOST_MODEL_DESCRIPTIONS[other]}")
+            workspace.show_notice(f"This is the same run in the {other.value} model. {HOST_MODEL_DESCRIPTIONS[other]}")
             if has_interventions:
                 names = f"{current.value} model", f"{other.value} model"
                 self._compare_branches(original, branch, names, HOST_MODEL_REMARK)
@@ -115,7 +115,7 @@ class BranchController:
         session, branch = self.workspace.simulation, choice.value
         if choice.key == "enter":
             session.switch_branch(branch)
-            self.workspace.finish_move(f"You are on the branch “{self._format_name(branch)}”.")
+            self.workspace.show_notice(f"You are on the branch “{self._format_name(branch)}”.")
         elif choice.key == "d":
             try:
                 session.branch_tree.remove(branch)

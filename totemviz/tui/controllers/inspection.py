@@ -34,7 +34,7 @@ def show_origins(workspace: Workspace, nodeid: int) -> None:
         workspace.picked_event_id = choice.value
         session.cursor.move_to(choice.value)
         workspace.show_page("why")
-        workspace.finish_move(f"This event set the value. {way_back}")
+        workspace.show_notice(f"This event set the value. {way_back}")
 
     workspace.show_dialog(
         MenuDialog("Where does a value come from?", items, {"enter": "go to the event"}), go_to_origin

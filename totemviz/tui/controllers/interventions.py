@@ -63,7 +63,7 @@ class InterventionController:
                 sentences.append(workspace.describe_pause() or f"Press {step} or {play} to see what happens.")
             else:
                 sentences.append(workspace.describe_pause())
-            workspace.finish_move(" ".join(sentences).strip())
+            workspace.show_notice(" ".join(sentences).strip())
 
         workspace.run_job(session.intervene_job(interventions[0]), on_applied)
 
@@ -102,11 +102,14 @@ class InterventionController:
             PromptDialog("Write to /etc/pve", fields, partial(parse_write, nodes), "write"), self.apply
         )
 
+    def list_fault_groups(self) -> dict[str, tuple[Fault, ...]]:
+        """Return the faults that apply to this cluster, by the name of their group."""
+        has_qdevice = not self.workspace.session.find_intervention_error(CutLinks(nodes=(0,)))
+        return {name: group for name, group in FAULT_GROUPS.items() if has_qdevice or name != QDEVICE_GROUP}
+
     def show_fault_menu(self, nodeid: int, search: str = "") -> None:
         """Open the menu of all faults. `nodeid` is the selected node, or 0."""
-        groups = dict(FAULT_GROUPS)
-        if self.workspace.session.find_intervention_error(CutLinks(nodes=(0,))):
-            del groups[QDEVICE_GROUP]
+        groups = self.list_fault_groups()
         if (run := self.workspace.guiding_lesson) is not None:
             # The faults of the whole lesson are listed first, so that the list doesn't give away this step's answer.
             actions = [

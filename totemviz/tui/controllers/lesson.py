@@ -72,20 +72,23 @@ class LessonController:
             self.workspace.progress.warning = ""
             self.workspace.show_notice(warning)
 
-    def find_next_lesson(self) -> Lesson | None:
-        """Return the first unfinished lesson from the current or most recent lesson on, wrapping around, or None."""
+    def find_next_lesson(self, first: str = "") -> Lesson | None:
+        """Return the first unfinished lesson from the lesson `first` on, wrapping around, or None.
+
+        By default, the search begins at the current or most recent lesson.
+        """
         progress, lessons = self.workspace.progress, sort_in_course_order(self.lessons)
         last = self.run.lesson.name if self.workspace.lesson is not None else next(reversed(progress.records), "")
-        start = next((index for index, lesson in enumerate(lessons) if lesson.name == last), 0)
+        start = next((index for index, lesson in enumerate(lessons) if lesson.name == (first or last)), 0)
         return next(
             (lesson for lesson in (*lessons[start:], *lessons[:start]) if progress.get_glyph(lesson) != GLYPH_FINISHED),
             None,
         )
 
-    def continue_course(self) -> None:
-        """Start the next lesson, or show the course summary if all lessons are finished."""
+    def continue_course(self, first: str = "") -> None:
+        """Start the lesson that `find_next_lesson` returns, or show the course summary if there is none."""
         self.workspace.save_progress()
-        if (lesson := self.find_next_lesson()) is not None:
+        if (lesson := self.find_next_lesson(first)) is not None:
             self.start(lesson)
         else:
             self._show_course_summary()
@@ -195,11 +198,11 @@ class LessonController:
             return
         self.workspace.save_progress()
         if is_prediction and run.phase is Phase.TASK and run.index == index:
-            self.workspace.finish_move(
+            self.workspace.show_notice(
                 f"Your prediction is “{question.format_short_answer(run.predictions[index])}”. Now try it."
             )
         else:
-            self.workspace.finish_move()
+            self.workspace.show_notice("")
 
     def advance(self) -> None:
         """Continue to the next step, host model, or lesson, or say what the user still has to do."""
@@ -219,7 +222,7 @@ class LessonController:
             else:
                 run.next_step()
             workspace.save_progress()
-            workspace.finish_move()
+            workspace.show_notice("")
 
     def _replay_outage(self, run: LessonRun) -> None:
         """Rewind a solved challenge to its first fault, and play it as a demo."""
@@ -239,7 +242,7 @@ class LessonController:
             workspace.refresh()
         else:
             workspace.pause()
-            workspace.run_job(solve_task_job(run), lambda _: workspace.finish_move("The task has been done for you."))
+            workspace.run_job(solve_task_job(run), lambda _: workspace.show_notice("The task has been done for you."))
 
     def toggle_free_play(self) -> None:
         """Switch to free play, or return to the lesson with the cluster as it was before."""
@@ -248,7 +251,7 @@ class LessonController:
         if run.in_free_play:
             workspace.set_autosave(False)
             run.end_free_play()
-            workspace.finish_move("You are back in the lesson. Your experiments are kept as a branch.")
+            workspace.show_notice("You are back in the lesson. Your experiments are kept as a branch.")
             return
         run.start_free_play()
         workspace.save_progress()
@@ -256,4 +259,4 @@ class LessonController:
         notice = f"To return to the lesson, press {workspace.keymap.describe('lesson.next')}."
         if "states" in self.shown_names and not workspace.simulation.scenario.ha.nodes:
             notice += " This cluster has no HA-managed guests, so no node will be fenced."
-        workspace.finish_move(notice)
+        workspace.show_notice(notice)

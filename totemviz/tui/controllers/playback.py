@@ -48,7 +48,7 @@ class PlaybackController:
 
         def on_done(has_moved: bool) -> None:
             notice = workspace.describe_pause() or ("" if has_moved else self._describe_end(size, backward))
-            workspace.finish_move(notice, is_step=True)
+            workspace.show_notice(notice)
 
         self._advance(workspace.session.step_job(size, backward=backward, follow_writes=follow_writes), on_done)
 
@@ -65,7 +65,7 @@ class PlaybackController:
 
         def on_cancel() -> None:
             self.workspace.session.seek_to_simulated_end()
-            self.workspace.finish_move("Canceled. The simulation has run up to this point.")
+            self.workspace.show_notice("Canceled. The simulation has run up to this point.")
 
         self.workspace.pause()
         self.workspace.run_job(job, on_done, "Running the simulation", on_cancel=on_cancel)
@@ -74,14 +74,14 @@ class PlaybackController:
         """Move to the last event at or before `time_ns`."""
         self.workspace.pause()
         self.workspace.session.cursor.seek_time(time_ns)
-        self.workspace.finish_move()
+        self.workspace.show_notice("")
 
     def seek_to_event(self, event_id: int, *, picked: bool = True) -> None:
         """Move to an event. If `picked` is true, the Why page explains that event."""
         self.workspace.pause()
         self.workspace.picked_event_id = event_id if picked else -1
         self.workspace.session.cursor.move_to(event_id)
-        self.workspace.finish_move()
+        self.workspace.show_notice("")
 
     def seek_to_end(self) -> None:
         """Move to the last event. In a live capture, also follow new events."""
@@ -102,12 +102,12 @@ class PlaybackController:
         workspace = self.workspace
         if delta_ns >= 0:
             self._advance(
-                workspace.session.advance_job(delta_ns), lambda _: workspace.finish_move(workspace.describe_pause())
+                workspace.session.advance_job(delta_ns), lambda _: workspace.show_notice(workspace.describe_pause())
             )
         else:
             workspace.pause()
             workspace.session.rewind(-delta_ns)
-            workspace.finish_move()
+            workspace.show_notice("")
 
     def prompt_for_target(self) -> None:
         self.workspace.show_dialog(PromptDialog("Go to", [Field(GO_TO_HELP)], self.parse_target, "go"), lambda go: go())

@@ -1,4 +1,4 @@
-"""A small canvas of terminal cells: curves in braille dots (2 × 4 per cell), text over them."""
+"""A canvas of terminal cells, with lines made of braille dots (2 × 4 per cell) and text on top of them."""
 
 from __future__ import annotations
 
@@ -13,19 +13,19 @@ from totemviz.tui.render.spans import PLAIN, Line, escape_and_measure
 
 BRAILLE = 0x2800
 Point: TypeAlias = tuple[float, float]
-# bit of the dot at (x % 2, y % 4) in a braille character
+# The bit of the dot at (x % 2, y % 4) in a braille character
 _BITS = ((0x01, 0x02, 0x04, 0x40), (0x08, 0x10, 0x20, 0x80))
 _NOTHING = ""
 """The role of a cell without text."""
 
 
 def cell_of(point: Point) -> tuple[int, int]:
-    """The cell that a dot lies in."""
+    """Return the column and row of the cell that contains a dot."""
     return int(point[0]) // 2, int(point[1]) // 4
 
 
 class Canvas:
-    """`width` × `height` cells; dots have coordinates up to 2·width × 4·height."""
+    """A grid of `width` × `height` cells. Dot coordinates go up to 2 × `width` and 4 × `height`."""
 
     def __init__(self, width: int, height: int) -> None:
         self.width = width
@@ -45,7 +45,7 @@ class Canvas:
             self._dot_roles[row][column] = role
 
     def text(self, column: int, row: int, text: str, role: str) -> int:
-        """Write over whatever is there, moved inwards so that it fits; returns the column used."""
+        """Write text, shifting it left if it would not fit, and return its first column."""
         cells = _cells(text, self.width)
         column = max(0, min(column, self.width - len(cells)))
         if 0 <= row < self.height:
@@ -56,23 +56,23 @@ class Canvas:
     def line(
         self, start: Point, end: Point, role: str, share: float = 1.0, *, since: float = 0.0, every: int = 1
     ) -> None:
-        """Draw a straight line between two dots, or the part `since` … `share`; of its dots `every` so many."""
+        """Draw the part of a line between the fractions `since` and `share`, using one in `every` dots."""
         (x1, y1), (x2, y2) = start, end
         row = int(y1) >> 2
         for column, below, bits in _stroke(x1, y1 - 4 * row, x2, y2 - 4 * row, since, share, every):
             self._add(column, row + below, bits, role)
 
     def shade(self, column: int, row: int, width: int, ground: str) -> None:
-        """Lay a ground under cells, whatever is drawn in them."""
+        """Set the background role of a run of cells."""
         for x in range(max(0, column), min(self.width, column + width)):
             self._shades[x, row] = ground
 
     def is_free(self, column: int, row: int, width: int) -> bool:
-        """Whether no text stands there yet."""
+        """Return whether a run of cells contains no text."""
         return not 0 <= row < self.height or not any(self._roles[row][max(0, column) : max(0, column + width)])
 
     def lines(self) -> list[Line]:
-        """The canvas as lines, neighbours of one role joined."""
+        """Return the canvas as lines of spans."""
         roles = [
             [role or dot_role for role, dot_role in zip(*row, strict=True)]
             for row in zip(self._roles, self._dot_roles, strict=True)
@@ -91,7 +91,7 @@ class Canvas:
 def _stroke(
     x1: float, y1: float, x2: float, y2: float, since: float, share: float, every: int
 ) -> tuple[tuple[int, int, int], ...]:
-    """The cells of a line (column, row) with their dots: a picture that scrolls draws the same ones again and again."""
+    """Return (column, row, dots) for each cell of a line. It is cached, because scrolling redraws the same lines."""
     steps = max(1, int(max(abs(x2 - x1), abs(y2 - y1))))
     cells: dict[tuple[int, int], int] = {}
     for step in range(int(steps * since), int(steps * share) + 1, every):
@@ -102,7 +102,7 @@ def _stroke(
 
 @lru_cache(1 << 12)
 def _cells(text: str, most: int) -> tuple[str, ...]:
-    """What stands in each cell of a text: behind a wide character nothing. It is cut if it takes more than `most`."""
+    """Split a text into at most `most` cells. The second cell of a wide character is empty."""
     text, width = escape_and_measure(text)
     if width > most:
         text = set_cell_size(text, most)
@@ -110,7 +110,7 @@ def _cells(text: str, most: int) -> tuple[str, ...]:
 
 
 def _joined(texts: list[str], roles: list[str]) -> Line:
-    """Cells as spans. What a wide character leaves of its next cell belongs to it."""
+    """Merge adjacent cells with the same role into spans."""
     line: Line = []
     end = 0
     for role, cells in groupby(roles):

@@ -24,7 +24,6 @@ class RenderContext(msgspec.Struct, frozen=True):
         playing: Whether playback is running.
         speed: The playback speed, in virtual seconds per real second.
         is_lagging: Whether this computer is too slow for the playback speed.
-        suppress_highlights: Don't highlight changes, because the cursor jumped or is playing.
         hides_cause: A lesson asks what happened, so only the logs and status output can be shown.
         in_lesson: Whether a lesson is guiding the user, which hides branches and takes over Enter.
         event_filter: The predicate for the user's event filter, or None.
@@ -37,7 +36,6 @@ class RenderContext(msgspec.Struct, frozen=True):
     playing: bool = False
     speed: float = 1.0
     is_lagging: bool = False
-    suppress_highlights: bool = False
     hides_cause: bool = False
     in_lesson: bool = False
     event_filter: Callable[[Event], bool] | None = None

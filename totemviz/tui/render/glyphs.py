@@ -27,16 +27,6 @@ from totemviz.tui.render.spans import (
     Span,
 )
 
-SHORT_STATE_NAMES = {
-    "operational": "oper.",
-    "gather": "gather",
-    "recovery": "recov.",
-    "commit": "commit",
-    "starting": "starts",
-}
-
-BEGINNER_STATE_NAMES = {"gather": "searches", "commit": "joins", "recovery": "joins"}
-
 EVENT_GLYPHS: dict[EventGlyph, Span] = {
     "event": ("●", ""),
     "you": ("▲", USER),
@@ -52,11 +42,6 @@ EVENT_GLYPHS: dict[EventGlyph, Span] = {
 def node_letter(node: NodeSnapshot) -> str:
     """Return the letter that labels a node, or its name if it has no letter."""
     return node.info.letter or node.info.name
-
-
-def format_hostname_suffix(node: NodeSnapshot) -> str:
-    """Return the node's hostname with a leading space, or "" if the name is its label or `pve<ID>`."""
-    return "" if node.info.name in (node_letter(node), f"pve{node.info.nodeid}") else f" {node.info.name}"
 
 
 def replace_node_ids(text: str, nodes: Iterable[NodeSnapshot]) -> str:
@@ -90,13 +75,7 @@ def draw_status_glyphs(state: ClusterState, node: NodeSnapshot) -> Line:
     return line
 
 
-def draw_state_name(node: NodeSnapshot, short: bool = False, *, in_lesson: bool = False) -> Span:
-    """Return a span with the name of the node's state, dimmed if it is operational or unknown.
-
-    `short` abbreviates the name. `in_lesson` replaces protocol terms with everyday words.
-    """
+def draw_state_name(node: NodeSnapshot) -> Span:
+    """Return a span with the name of the node's state, dimmed if it is operational or unknown."""
     name = format_node_state(node)
-    role = DIM if name in ("operational", "?") else ERROR if name in ("gather", "silent", "down") else PLAIN
-    if in_lesson:
-        name = BEGINNER_STATE_NAMES.get(name, name)
-    return SHORT_STATE_NAMES.get(name, name) if short else name, role
+    return name, DIM if name in ("operational", "?") else ERROR if name in ("gather", "silent", "down") else PLAIN

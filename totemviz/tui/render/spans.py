@@ -7,7 +7,6 @@ without color.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 from functools import lru_cache
 from itertools import zip_longest
@@ -21,14 +20,14 @@ Span: TypeAlias = tuple[str, str]
 Line: TypeAlias = list[Span]
 
 PLAIN, DIM, FAINT, HEADING = "plain", "dim", "faint", "head"
-TOKEN, ERROR, USER, SUCCESS, CHANGED = "token", "trouble", "you", "good", "changed"
-ALARM, MEMBERSHIP = "alarm", "membership"
-NOW, KEY, CURSOR, CURSOR_DIM, SELECTED = "now", "key", "cursor", "cursor-dim", "chosen"
-ON_CURSOR, ON_ERROR, ON_FORMING, ON_BLOCKED = "@cursor", "@trouble", "@forming", "@blocked"
+TOKEN, ERROR, USER, SUCCESS, MEMBERSHIP = "token", "trouble", "you", "good", "membership"
+"""The roles with a color. `totemviz.narration.event_text` refers to them by these values."""
+CURSOR, CURSOR_DIM, SELECTED = "cursor", "cursor-dim", "selected"
+ON_CURSOR, ON_ERROR, ON_FORMING, ON_BLOCKED = "@cursor", "@error", "@forming", "@blocked"
 """Backgrounds. Append one to a role to shade the cells behind the text."""
 
 OPERATIONAL_GLYPH, GATHER_GLYPH, TOKEN_GLYPH, BLOCKED_GLYPH, DOWN_GLYPH = "○", "◌", "◆", "⏳", "✖"
-DONE_GLYPH, PENDING_GLYPH, UNKNOWN_GLYPH, REQUESTED_GLYPH, ARRIVED_GLYPH = "✓", "·", "?", "?", "•"
+UNKNOWN_GLYPH = "?"
 
 
 class ClickRegion(NamedTuple):
@@ -124,31 +123,6 @@ def wrap_text(text: str, width: int, rows: int) -> list[str]:
         lines.append(current)
         current = word
     return [*lines, current]
-
-
-def wrap_sentences(text: str, width: int, rows: int = 1) -> list[str]:
-    """Wrap `text` into at most `rows` lines, dropping whole sentences or clauses that don't fit.
-
-    If that would leave less than half a line, the text is truncated with an ellipsis instead, but not inside a command
-    in backticks.
-    """
-    parts = re.split(r"(?<=[.;:]) ", escape_controls(text))
-    for count in range(len(parts), 0, -1):
-        short = " ".join(parts[:count])
-        if count < len(parts):
-            short = short.rstrip(".;:") + ("." if text.endswith(".") else "")
-        if cell_len(short) < width // 2:
-            break  # Truncating is better than showing almost nothing.
-        lines = wrap_text(short, width, rows)
-        if cell_len(" ".join(lines)) >= cell_len(short):
-            return lines
-    lines = wrap_text(text, width, rows)
-    before, _, command = " ".join(lines).rpartition("`")
-    return (
-        wrap_text(f"{before.rstrip()} …", width, rows)
-        if command and before.count("`") % 2 == 0 < len(before)
-        else lines
-    )
 
 
 def draw_countdown_bar(fraction: float, width: int) -> Line:

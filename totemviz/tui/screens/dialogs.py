@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import textwrap
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, ClassVar, Generic, NamedTuple, TypeVar
@@ -23,6 +24,7 @@ from totemviz.tui.commands import format_key
 T = TypeVar("T")
 
 MAX_FIELD_CHARS = 65_536
+MIN_DETAIL_WIDTH = 40
 PROGRESS_DELAY_S = 0.2
 """Jobs that finish within this time don't show a progress dialog."""
 
@@ -32,8 +34,6 @@ JOB_SLICES_PER_SECOND = 20
 
 class KeyButton(Static):
     """A key and what it does. A click presses the key."""
-
-    ALLOW_SELECT = False
 
     def __init__(self, key: str, caption: str) -> None:
         super().__init__(Content.assemble((format_key(key), "bold $foreground"), f" {caption}"))
@@ -154,14 +154,15 @@ class MenuItem(NamedTuple, Generic[T]):
 def build_options(items: Sequence[MenuItem[T]], width: int) -> list[Option]:
     """Convert menu items to options. The details form a second column if it fits in `width`, or else a second line."""
     column = max((cell_len(item.label) for item in items if item.detail), default=0) + 2
-    has_columns = all(column + cell_len(item.detail) <= width for item in items)
+    has_columns = width - column >= MIN_DETAIL_WIDTH
     options = []
     for index, (value, label, detail) in enumerate(items):
         if value is None:
             options.append(Option(Content.styled(f"\n{label}" if index else label, "bold $accent"), disabled=True))
         elif detail:
             gap = " " * (column - cell_len(label)) if has_columns else "\n"
-            options.append(Option(Content.assemble((label, "bold"), gap, (detail, "not bold dim"))))
+            text = f"\n{' ' * column}".join(textwrap.wrap(detail, width - column)) if has_columns else detail
+            options.append(Option(Content.assemble((label, "bold"), gap, (text, "not bold dim"))))
         else:
             options.append(Option(Content(label)))
     return options
@@ -186,7 +187,7 @@ class MenuDialog(Dialog[MenuChoice[T] | None]):
 
     AUTO_FOCUS = "OptionList"
     MAX_WIDTH = 104
-    CHROME_WIDTH = 9
+    CHROME_WIDTH = 10
     """The columns that the border, the padding, and the scrollbar need."""
 
     def __init__(

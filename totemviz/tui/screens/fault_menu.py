@@ -31,8 +31,6 @@ ALL_NODES = 0
 class NodeButton(Static):
     """A node that the fault can apply to."""
 
-    ALLOW_SELECT = False
-
     @dataclass
     class Pressed(Message):
         """The user clicked the button."""

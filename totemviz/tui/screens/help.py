@@ -74,7 +74,7 @@ class HelpDialog(Dialog[None]):
         Binding("up", "scroll_text(-2)", show=False),
         Binding("pagedown", "scroll_text(12)", show=False),
         Binding("pageup", "scroll_text(-12)", show=False),
-        Binding("enter,question_mark,f1", "cancel", show=False, priority=True),
+        Binding("enter,f1", "cancel", show=False, priority=True),
     ]
 
     def __init__(self, keymap: Keymap, view_help: tuple[str, str] | None = None) -> None:
@@ -111,6 +111,8 @@ class HelpDialog(Dialog[None]):
 
     @on(Input.Changed)
     def search(self, event: Input.Changed) -> None:
+        if event.value.endswith("?"):  # The key that opens the help also closes it.
+            self.action_cancel()
         self._search = event.value.strip().lower()
         self._draw()
         self.query_one(VerticalScroll).scroll_home(animate=False)

@@ -200,7 +200,6 @@ class SimulatorScreen(Screen[None]):
             playing=clock.playing,
             speed=clock.speed,
             is_lagging=clock.playing and clock.is_lagging,
-            suppress_highlights=workspace.suppress_highlights,
             hides_cause=self.hides_cause,
             in_lesson=workspace.guiding_lesson is not None,
             event_filter=self.event_filter,

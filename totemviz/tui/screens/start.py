@@ -107,17 +107,17 @@ class StartScreen(Screen[None]):
     def _record_write(self) -> Job[None]:
         """Return a job that simulates one write, and notes the events that the picture shows in a loop."""
         from totemviz.sim.interventions import WriteFile  # noqa: PLC0415 - not needed for the first frame
-        from totemviz.sim.scenario import build_cluster_conf, make_default_scenario  # noqa: PLC0415
+        from totemviz.sim.scenario import Scenario, build_cluster_conf  # noqa: PLC0415
 
-        scenario = make_default_scenario()
+        scenario = Scenario()
         session = Simulation(scenario, build_cluster_conf(scenario))
         for _ in session.iter_warm_up():
             yield 0.0
         session.intervene(WriteFile(node=1))
         end_ns = session.cursor_time_ns + 2 * MS
         while len(self._frames) < MAX_FRAMES and session.cursor_time_ns < end_ns:
-            self._frames.append(session.cursor.position)
             yield from session.step_job(StepSize.ACTIVITY)
+            self._frames.append(session.cursor.position)
         self._session = session
 
     def _prepare_picture(self, runner: JobRunner) -> None:

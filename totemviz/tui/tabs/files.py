@@ -50,8 +50,8 @@ class FilesPanel(ScrollablePanel):
     """A directory tree on the left, and the content or diff of the selected entry on the right."""
 
     help_text = (
-        "/etc/pve of the chosen node as its pmxcfs has it, compared with another node: ≠ differs, + only "
-        "here, − only there; on the right what the entry holds or how it differs."
+        "/etc/pve on the selected node, compared with another node. An entry can differ (≠), exist only on this node "
+        "(+), or exist only on the other node (−). The right side shows its content or the differences."
     )
 
     def __init__(self, *, id: str | None = None) -> None:
@@ -68,9 +68,13 @@ class FilesPanel(ScrollablePanel):
         tree = self._trees.get_tree(nodeid, context.position)
         if tree is None:
             source = detect_recording_source(context.timeline)
-            reason = f"a {source} does not show it" if context.is_recording else "pmxcfs does not run there"
+            reason = f"a {source} doesn't contain them" if context.is_recording else "pmxcfs isn't running"
             return Drawing(
-                [clip_line([(f" No tree of /etc/pve is known of {format_node(state, nodeid)}: {reason}.", DIM)], width)]
+                [
+                    clip_line(
+                        [(f" The files of {format_node(state, nodeid)} are unknown, because {reason}.", DIM)], width
+                    )
+                ]
             )
         peer_id = self._choose_peer(context, nodeid)
         peer_tree = self._trees.get_tree(peer_id, context.position) if peer_id else None
@@ -138,7 +142,7 @@ def _draw_heading(
         different = sum(mark != SAME for mark in marks.values())
         line += [("   compared with ", DIM), (glyphs.node_letter(peer), HEADING), (f" (version {peer.version}): ", DIM)]
         line.append(
-            (f"{different} differ{'s' if different == 1 else ''}", ERROR) if different else ("the same", SUCCESS)
+            (f"{different} differ{'s' if different == 1 else ''}", ERROR) if different else ("identical", SUCCESS)
         )
     return line
 
@@ -167,7 +171,7 @@ def _draw_diff(local: TreeEntry | None, remote: TreeEntry | None) -> list[Line]:
     """Draw a line diff of two entries, with `+` for lines only in `local` and `−` for those in `remote`."""
     lines: list[Line] = []
     if local is not None and remote is not None:
-        lines.append([(f"version {local.version} here, {remote.version} there", DIM)])
+        lines.append([(f"version {local.version} on this node, {remote.version} on the other node", DIM)])
     for line in difflib.ndiff(_decode_lines(remote), _decode_lines(local)):
         if line[0] != "?":
             sign = {"+": ONLY_LOCAL, "-": ONLY_ON_PEER}.get(line[0], " ")

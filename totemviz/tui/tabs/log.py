@@ -21,8 +21,8 @@ class LogPanel(EventListPanel):
     """The log messages of the selected node, or of all nodes if none is selected."""
 
     help_text = (
-        "What corosync and pmxcfs write to their logs; of the chosen node, if one is chosen. Under it: "
-        "what the line looked at means, and which function prints it."
+        "The log of the selected node, or of all nodes. The bottom rows explain the current line, and name the "
+        "function that logged it."
     )
 
     def __init__(self, *, id: str | None = None) -> None:
@@ -60,11 +60,11 @@ class LogPanel(EventListPanel):
     def format_empty_message(self) -> str:
         if self.render_context is not None and self.render_context.hides_cause:
             return (
-                f"{format_node(self.render_context.state, self._node)} wrote nothing."
+                f"{format_node(self.render_context.state, self._node)} logged nothing."
                 if self._node
-                else "Nobody wrote anything."
+                else "No node logged anything."
             )
-        return "no log line yet"
+        return "The log is empty."
 
     # Drawing
 
@@ -106,8 +106,8 @@ def draw_log_explanation(event: Event, context: RenderContext, width: int) -> li
     from totemviz.logcatalog.matcher import find_template  # noqa: PLC0415 - the catalog is slow to load
 
     meaning = find_template(body)
-    explanation = meaning.text if meaning is not None else "This line is in no table."
-    heading: Line = [("─ ", FAINT), (meaning.source if meaning is not None else "?", HEADING), (" printed it ", DIM)]
+    explanation = meaning.text if meaning is not None else "There is no explanation for this line."
+    heading: Line = [("─ ", FAINT), (meaning.source if meaning is not None else "Unknown source", HEADING), (" ", DIM)]
     heading.append(("─" * max(0, width - line_width(heading)), FAINT))
     texts = wrap_text(explanation, width - 2, EXPLANATION_ROWS)
     lines = [clip_line(heading, width), *([(f" {text}", PLAIN)] for text in texts)]
@@ -115,7 +115,6 @@ def draw_log_explanation(event: Event, context: RenderContext, width: int) -> li
     if context.hides_cause:
         return [*lines, []]
     cause = context.timeline[event.cause] if event.cause >= 0 else None
-    cause_text = describe_event(cause, context.state) if cause is not None else "nothing that is shown"
-    key_hint = "" if context.in_lesson else "   (enter goes there)"
-    lines.append(clip_line([(" behind it: ", DIM), (cause_text, PLAIN), (key_hint, FAINT)], width))
+    cause_text = describe_event(cause, context.state) if cause is not None else "unknown"
+    lines.append(clip_line([(" Cause: ", DIM), (cause_text, PLAIN)], width))
     return lines

@@ -56,7 +56,7 @@ MIN_WIDTH_FOR_TWO_COLUMNS = 110
 class NodeDetailsPanel(TextPanel):
     """The details of one node. During a challenge, it shows the output of status commands instead."""
 
-    help_text = "More about the chosen node."
+    help_text = "The state, timers, quorum, and disk of the selected node."
 
     def __init__(self, *, id: str | None = None) -> None:
         super().__init__(id=id)
@@ -74,12 +74,10 @@ class NodeDetailsPanel(TextPanel):
             return Drawing(draw_status_commands(context, nodeid, self._trees))
         if not self._relevant_events.sync(context.timeline):
             self.set_timer(0.02, self.redraw)
-        head: Line = [(f" {glyphs.node_letter(node)} ", HEADING), (f"{node.info.name}, node id {nodeid}", PLAIN)]
-        hint = "" if context.selected_node else "   (click a node or press n to choose another)"
-        head += [(f", {format_count(node.info.votes, 'vote')}", DIM), (hint, DIM)]
+        head: Line = [(f" {glyphs.node_letter(node)} ", HEADING), (f"{node.info.name}, node ID {nodeid}", PLAIN)]
+        head += [(f", {format_count(node.info.votes, 'vote')}", DIM)]
         recent_events = self._list_recent_events(context, nodeid)
-        column_width = width if width < MIN_WIDTH_FOR_TWO_COLUMNS else width // 2
-        totem_lines = _draw_totem_state(node, context, column_width)
+        totem_lines = _draw_totem_state(node, context)
         service_lines = [
             *_draw_cpg_groups(context, recent_events),
             *_draw_quorum_and_pmxcfs(node, context),
@@ -110,7 +108,7 @@ def _draw_cpg_groups(context: RenderContext, recent_events: list[Event]) -> list
     for event in recent_events:
         if isinstance(event.body, CpgConfchg):
             members = (f"{format_node(context.state, member.nodeid)}/{member.pid}" for member in event.body.members)
-            groups[event.body.group] = " ".join(members) or "nobody"
+            groups[event.body.group] = " ".join(members) or "no members"
         elif isinstance(event.body, ev.ProcessKilled) and event.body.process in ("corosync", "pmxcfs"):
             groups.clear()
     lines = [_draw_field("", f"{group}: {members}") for group, members in sorted(groups.items())]
@@ -131,7 +129,7 @@ def _draw_fsync_history(now_ns: int, recent_events: list[Event]) -> list[Line]:
             case ev.ProcessKilled(process=process):
                 waiting.pop(process, None)
     queue = ", ".join(f"{process} for {format_duration(now_ns - event.time_ns)}" for process, event in waiting.items())
-    lines = [_draw_field("disk queue", queue or "none of its programs waits", PLAIN if queue else DIM)]
+    lines = [_draw_field("disk queue", queue or "empty", PLAIN if queue else DIM)]
     if durations_ns:
         heights = (
             round(2 * math.log10(max(1, took_ns) / (MS / 10))) for took_ns in durations_ns[-FSYNC_HISTORY_LENGTH:]
@@ -153,7 +151,7 @@ def _draw_timers(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     for timer in list_running_timers(node, context.state, context.timeline, context.now_ns):
         left_ns = max(0, timer.deadline_ns - context.now_ns)
         fraction = left_ns / timer.length_ns
-        text = f" {format_duration(left_ns)} of {format_duration(timer.length_ns)}" if left_ns else " ran out"
+        text = f" {format_duration(left_ns)} of {format_duration(timer.length_ns)}" if left_ns else " expired"
         urgent = fraction < 0.25 and timer.name in CRITICAL_TIMERS
         lines.append(
             [
@@ -165,7 +163,7 @@ def _draw_timers(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     return lines
 
 
-def _draw_messages(node: NodeSnapshot, context: RenderContext, width: int) -> list[Line]:
+def _draw_messages(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     """Draw the node's aru and the highest sequence number in its membership."""
     nodeid = node.info.nodeid
     multicasts = context.state.multicasts
@@ -176,7 +174,7 @@ def _draw_messages(node: NodeSnapshot, context: RenderContext, width: int) -> li
     return [_draw_field("messages", f"aru {format_optional_number(aru)}, highest seq {format_optional_number(newest)}")]
 
 
-def _draw_totem_state(node: NodeSnapshot, context: RenderContext, width: int) -> list[Line]:
+def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     state, now_ns = context.state, context.now_ns
     state_name, role = glyphs.draw_state_name(node)
     reason = f": {GATHER_REASONS.get(node.state_text, node.state_text)}" if node.state_text else ""
@@ -185,40 +183,41 @@ def _draw_totem_state(node: NodeSnapshot, context: RenderContext, width: int) ->
     ]
     lines.append(
         _draw_field(
-            "ring", f"{node.ring_id} of {format_nodes(state, node.ring_members)}" if node.ring_members else "none"
+            "membership",
+            f"{node.ring_id} with {format_nodes(state, node.ring_members)}" if node.ring_members else "none",
         )
     )
     if node.proc and node.state != "OPERATIONAL":
         lines.append(_draw_field("candidates", format_nodes(state, node.proc)))
     if node.failed and node.state != "OPERATIONAL":
-        lines.append(_draw_field("given up on", format_nodes(state, node.failed), ERROR))
+        lines.append(_draw_field("failed nodes", format_nodes(state, node.failed), ERROR))
     if node.is_blocked:
         blocked = " and ".join(node.blocked_processes) or "a thread"
         since = format_duration(now_ns - node.blocked_since_ns)
         lines.append(_draw_field("blocked", f"{blocked} for {since}: {node.blocked_reason}", ERROR))
-        lines.append(_draw_field("", f"{format_count(node.queued_packets, 'input')} waiting", ERROR))
+        lines.append(_draw_field("", f"{format_count(node.queued_packets, 'packet')} queued", ERROR))
     lines += _draw_timers(node, context)
     lines.append(_draw_field("send queue", f"{format_optional_number(node.queue)} waiting"))
-    return lines + _draw_messages(node, context, width)
+    return lines + _draw_messages(node, context)
 
 
 def _draw_quorum_and_pmxcfs(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     if node.quorate is None:
-        lines = [_draw_field("quorum", "?" if context.is_recording else "not told yet", DIM)]
+        lines = [_draw_field("quorum", "?" if context.is_recording else "unknown", DIM)]
     else:
-        status = (" ✓", SUCCESS) if node.quorate else (" ✖ /etc/pve is read-only here", ERROR)
+        status = (" ✓", SUCCESS) if node.quorate else (" ✖ /etc/pve is read-only", ERROR)
         members = [context.state.nodes[nodeid] for nodeid in node.members if nodeid in context.state.nodes]
         parts = [(glyphs.node_letter(member), member.info.votes) for member in members]
-        parts += [("quorum device", node.qdevice_votes)] if node.qdevice_votes else []
+        parts += [("QDevice", node.qdevice_votes)] if node.qdevice_votes else []
         is_sum = len(parts) > 1 and sum(count for _, count in parts) == node.votes
         summed = f"{' + '.join(f'{name} {count}' for name, count in parts)} = " if is_sum else ""
         lines = [[*_draw_field("quorum", f"{summed}{format_votes(node)}"), status]]
     mode = node.dcdb_mode.lower().replace("_", " ") or (
-        "runs" if node.pmxcfs_alive else "?" if context.is_recording else "down"
+        "running" if node.pmxcfs_alive else "?" if context.is_recording else "down"
     )
     lines.append(_draw_field("pmxcfs", mode, ERROR if mode == "down" else PLAIN))
-    text = f"version {format_optional_number(node.version)}, durable up to {format_optional_number(node.durable_version)} · 7: its tree"
-    lines.append(_draw_field("/etc/pve", text, PLAIN if node.version == node.durable_version else ERROR))
+    version, durable = map(format_optional_number, (node.version, node.durable_version))
+    lines.append(_draw_field("/etc/pve", f"version {version}, durable up to version {durable}"))
     if node.lrm_state:
         lines.append(_draw_ha_status(node, context.now_ns))
     if node.clock_ahead_ns:
@@ -230,11 +229,11 @@ def _draw_ha_status(node: NodeSnapshot, now_ns: int) -> Line:
     """Draw the state of the node's LRM and the time left on its watchdog."""
     text = node.lrm_state.replace("_", " ")
     if node.watchdog_fed_ns < 0:
-        return _draw_field("HA manager", text)
+        return _draw_field("LRM", text)
     text += f", fed its watchdog {format_duration(now_ns - node.watchdog_fed_ns)} ago"
     if (countdown := get_watchdog_countdown(node, now_ns)) is not None:
-        text += f": this node is reset in {format_duration(countdown.left_ns)}"
-    return _draw_field("HA manager", text, ERROR if countdown is not None else PLAIN)
+        text += f", will be fenced in {format_duration(countdown.left_ns)}"
+    return _draw_field("LRM", text, ERROR if countdown is not None else PLAIN)
 
 
 def _draw_disk(node: NodeSnapshot, now_ns: int) -> list[Line]:
@@ -245,15 +244,17 @@ def _draw_disk(node: NodeSnapshot, now_ns: int) -> list[Line]:
     if node.stalled_until_ns > now_ns:
         fault = f"stalled for another {format_duration(node.stalled_until_ns - now_ns)}"
     if node.loaded_until_ns > now_ns:
-        fault = fault or f"others on the host take it for another {format_duration(node.loaded_until_ns - now_ns)}"
+        fault = fault or f"under heavy load for another {format_duration(node.loaded_until_ns - now_ns)}"
     lines = [_draw_field("disk", f"{node.disk}, {fault}" if fault else node.disk, ERROR if fault else PLAIN)]
     if node.fsync_since_ns >= 0 and node.state != "DOWN":
         waits_ns = now_ns - node.fsync_since_ns
         lines.append(
-            _draw_field("fsync", f"waits for {format_duration(waits_ns)}", ERROR if waits_ns > SLOW_FSYNC_NS else PLAIN)
+            _draw_field(
+                "fsync", f"waiting for {format_duration(waits_ns)}", ERROR if waits_ns > SLOW_FSYNC_NS else PLAIN
+            )
         )
     elif node.last_fsync_ns >= 0:
-        lines.append(_draw_field("fsync", f"the last of {node.fsync_count} took {format_duration(node.last_fsync_ns)}"))
+        lines.append(_draw_field("fsync", f"the last call took {format_duration(node.last_fsync_ns)}"))
     return lines
 
 
@@ -264,7 +265,7 @@ def draw_status_commands(context: RenderContext, nodeid: int, trees: FileTreeInd
     node = context.state.nodes[nodeid]
     name = node.info.name
     if not (node.corosync_alive or node.pmxcfs_alive):
-        return [[(f" {name} does not answer: it is off, or booting.", PLAIN)]]
+        return [[(f" {name} doesn't respond, because it is powered off or booting.", PLAIN)]]
     tree = trees.get_tree(nodeid, context.position)
     last = find_last_event(context.timeline, "quorum_changed", nodeid, context.position)
     quorum = context.timeline[last].body if last is not None else None

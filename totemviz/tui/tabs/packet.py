@@ -24,7 +24,9 @@ MAX_DUMP_BYTES = 512
 RING_ID_FIELDS = "ring_id.rep:I ring_id.seq:Q"
 HEADER_FIELDS = "magic:H version:B type:B encapsulated:B nodeid:I target_nodeid:I"
 BODY_FIELDS = {
-    "orf_token": f"seq:I token_seq:I aru:I aru_addr:I {RING_ID_FIELDS} backlog:I fcc:I retrans_flg:i rtr_list_entries:i",
+    "orf_token": (
+        f"seq:I token_seq:I aru:I aru_addr:I {RING_ID_FIELDS} backlog:I fcc:I retrans_flg:i rtr_list_entries:i"
+    ),
     "mcast": f"system_from:I seq:I this_seqno:i {RING_ID_FIELDS} node_id:I guarantee:i",
     "memb_merge_detect": f"system_from:I {RING_ID_FIELDS}",
     "memb_join": "system_from:I proc_list_entries:I failed_list_entries:I ring_seq:Q",
@@ -90,12 +92,12 @@ def find_related_packet(timeline: Timeline, position: int) -> Event | None:
 class PacketPanel(TextPanel):
     """A table of the offset, bytes, name, and value of each field in the current packet."""
 
-    help_text = "What the datagram of the event says, layer by layer, and its bytes."
+    help_text = "The fields and bytes of the packet that led to the current event."
 
     def draw_content(self, context: RenderContext, width: int) -> Drawing:
         event = find_related_packet(context.timeline, context.position)
         if event is None or not isinstance(event.body, ev.DatagramSent):
-            return Drawing([[(" No datagram led to this event.", DIM)]])
+            return Drawing([[(" No packet led to this event.", DIM)]])
         body = event.body
         route = f"{format_node(context.state, body.source)} → {format_node(context.state, body.target)}"
         size = f", {len(body.data)} bytes" + ("" if event.id == context.position else f" (event {event.id})")
@@ -107,7 +109,7 @@ class PacketPanel(TextPanel):
         try:
             fields = list(dissect_packet(body.data))
         except wire.WireError as error:
-            return Drawing([head, [(f" corosync drops it: {error}", ERROR)], *_draw_hex_dump(body.data, 0)])
+            return Drawing([head, [(f" corosync drops this packet: {error}", ERROR)], *_draw_hex_dump(body.data, 0)])
         field_lines: list[Line] = [
             [
                 (f" {field.offset:>4}  ", FAINT),
@@ -153,5 +155,5 @@ def _draw_hex_dump(data: bytes, start: int) -> list[Line]:
         text = "".join(chr(byte) if 32 <= byte < 127 else "·" for byte in row)
         lines.append([(f" {offset:>4}  ", FAINT), (f"{row.hex(' '):<48} ", DIM), (text, PLAIN)])
     if len(data) - start > MAX_DUMP_BYTES:
-        lines.append([(f"       … {len(data) - start - MAX_DUMP_BYTES} bytes more", DIM)])
+        lines.append([(f"       … {len(data) - start - MAX_DUMP_BYTES} more bytes", DIM)])
     return lines

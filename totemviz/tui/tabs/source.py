@@ -250,7 +250,7 @@ def highlight_syntax(function: SourceFunction) -> tuple[Line, ...]:
 class SourcePanel(TextPanel):
     """The source code of the functions that could have emitted the current event."""
 
-    help_text = "Our function that said what the event says, and its name in corosync or pmxcfs."
+    help_text = "The function in totemviz that produced the current event, and its counterpart in corosync or pmxcfs."
 
     def draw_content(self, context: RenderContext, width: int) -> Drawing:
         event = context.state.last_event
@@ -258,8 +258,8 @@ class SourcePanel(TextPanel):
             return Drawing([[(" Nothing has happened yet.", DIM)]])
         functions = find_event_sources(event)[:MAX_FUNCTIONS]
         if not functions:
-            return Drawing([[(f" No function of ours says {get_event_kind(event.body)}.", DIM)]])
-        note = "the machine that said this ran on a real node; this is what ours would have run"
+            return Drawing([[(f" No function in totemviz produces the event {get_event_kind(event.body)}.", DIM)]])
+        note = "This event was recorded on a real node. The code below is the equivalent in totemviz."
         lines: list[Line] = []
         for function in functions:
             lines += _draw_function(
@@ -277,9 +277,9 @@ def _draw_function(function: SourceFunction, upstream_reference: str, note: str,
     """Draw a heading and the numbered source lines of a function."""
     head: Line = [("─ ", FAINT), (f"totemviz/{function.path}: {function.name}", HEADING)]
     if upstream_reference:
-        head += [("  in the real one ", DIM), (upstream_reference, TOKEN)]
+        head += [("  upstream: ", DIM), (upstream_reference, TOKEN)]
     else:
-        head.append(("  only a simulation has this", DIM))
+        head.append(("  simulator only", DIM))
     if note:
         head.append((f"  {note}", DIM))
     head.append((" ", DIM))

@@ -85,11 +85,11 @@ LIFELINE_STYLES = {
 
 
 class SpaceTimePanel(ScrollablePanel):
-    """A space-time diagram that follows the cursor. The arrow keys step by row, and `r` zooms."""
+    """A space-time diagram that follows the cursor. The arrow keys step by row."""
 
     help_text = (
-        "Time runs as you read. The token ◆ goes to the right, and from the last node on in the next "
-        "row; thin lines are messages from ● to everybody, grounds are states. ↑ ↓ go from row to row."
+        "Time runs from top to bottom, and each node has a column. The thick line is the path of the token ◆. "
+        "A thin line is a message from ● to all other nodes. A shaded column means that the node isn't operational."
     )
 
     def __init__(self, *, id: str | None = None) -> None:
@@ -163,7 +163,16 @@ class SpaceTimePanel(ScrollablePanel):
             or width < TIME_COLUMN_WIDTH + MIN_COLUMN_SPACING * len(context.nodes)
         ):
             return Drawing(
-                [[(" nothing yet" if context.event_filter is None else " nothing like that near here", DIM)]]
+                [
+                    [
+                        (
+                            " There are no events yet."
+                            if context.event_filter is None
+                            else " No nearby event matches the filter.",
+                            DIM,
+                        )
+                    ]
+                ]
             )
         top = max(0, min(current - above, len(rows) - height + 1))
         next_ids = [*(row.first.id for row in rows[top + 1 : top + height]), end]

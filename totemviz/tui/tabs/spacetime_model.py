@@ -213,7 +213,7 @@ class RowBuilder:
             self._packets[event.id] = packet, number
             self._last_receive_row[node] = max(self._last_receive_row[node], number)
             if event.time_ns - packet.sent.time_ns >= LATE_ARRIVAL_NS:
-                self._add_label(event, (f"gets {PACKET_LABELS[body.kind]} only now", PLAIN))
+                self._add_label(event, (f"receives {PACKET_LABELS[body.kind]} late", PLAIN))
 
     def _add_label(self, event: Event, label: Span) -> None:
         number = len(self.rows) - 1
@@ -259,7 +259,7 @@ def describe_row(row: DiagramRow, names: Mapping[int, str], position: int) -> It
     Nodes with the same label are listed together. The names are "" if they repeat those of the previous label.
     """
     if row.kind == "orf_token" and row.repeat_count > 1:
-        yield "", f"{row.repeat_count} rotations like this", DIM, row.first.id > position
+        yield "", f"{row.repeat_count} similar laps", DIM, row.first.id > position
         return
     entries = [(event.id, event.node, label) for event, label in row.labels]
     if packet_text := _describe_packets(row):
@@ -278,7 +278,7 @@ def _describe_packets(row: DiagramRow) -> str:
     """Return the label for the packets in a row, or "" for a regular token or a row without packets."""
     if row.kind in ("", "orf_token"):
         return ""
-    text = PACKET_LABELS.get(row.kind, "the token again")
+    text = PACKET_LABELS.get(row.kind, "retransmitted token")
     if row.kind == "mcast":
         payloads = [packet.sent.body.data for packet in row.packets]  # type: ignore[attr-defined]
         carried = [_extract_encapsulated(data) for data in payloads]
@@ -306,7 +306,7 @@ def get_event_label(event: Event) -> Span | None:
 
 def _label_finished_write(body: ev.WriteFinished) -> Span:
     if body.result is None:
-        return f"{format_write_number(body.write)} ✖ dies", ERROR
+        return f"{format_write_number(body.write)} ✖ aborted", ERROR
     if body.result < 0:
         return f"{format_write_number(body.write)} ✖ failed", ERROR
     return f"{format_write_number(body.write)} ✓ {format_duration(body.took_ns)}", SUCCESS
@@ -315,25 +315,25 @@ def _label_finished_write(body: ev.WriteFinished) -> Span:
 _LABELS: dict[type, Callable[[Any], Span | None]] = {
     ev.Intervened: lambda body: (f"▲ {body.text}", USER) if body.action != "write" else None,
     ev.ProcessStarted: lambda body: (f"{body.process} starts", PLAIN),
-    ev.ProcessKilled: lambda body: (f"✖ {body.process} dies", ERROR),
+    ev.ProcessKilled: lambda body: (f"✖ {body.process} exits", ERROR),
     ev.ProcessBlocked: lambda body: (f"⏳ {body.reason}", ERROR),
-    ev.ProcessResumed: lambda body: (f"goes on after {format_duration(body.blocked_ns)}", PLAIN),
+    ev.ProcessResumed: lambda body: (f"resumes after {format_duration(body.blocked_ns)}", PLAIN),
     ev.FsyncFinished: lambda body: (
         (f"fsync {format_duration(body.took_ns)}", ERROR) if body.took_ns > SLOW_FSYNC_NS else None
     ),
-    ev.TimerExpired: lambda body: (f"{body.timer} timer", ERROR) if body.timer in FATAL_TIMERS else None,
-    ev.QdeviceVoted: lambda body: ("quorum device ✓", SUCCESS) if body.votes else (f"quorum device {body.vote}", ERROR),
+    ev.TimerExpired: lambda body: (f"{body.timer} timeout", ERROR) if body.timer in FATAL_TIMERS else None,
+    ev.QdeviceVoted: lambda body: ("QDevice ✓", SUCCESS) if body.votes else (f"QDevice {body.vote}", ERROR),
     ev.WriteStarted: lambda body: (f"{format_write_number(body.write)} ✎ {body.path.rsplit('/', 1)[-1]}", USER),
     ev.WriteFinished: _label_finished_write,
     totem.StateEntered: lambda body: STATE_LABELS.get(body.state),
-    totem.MembershipInstalled: lambda body: (f"ring {body.ring_id} of {len(body.members)}", HEADING),
+    totem.MembershipInstalled: lambda body: (f"new membership of {len(body.members)}", HEADING),
     totem.RetransmitChecked: lambda body: (
-        (f"asks for {format_seqs(body.requested)}", ERROR) if body.requested else None
+        (f"requests {format_seqs(body.requested)}", ERROR) if body.requested else None
     ),
     corosync.QuorumChanged: lambda body: ("quorum ✓", SUCCESS) if body.quorate else ("quorum lost", ERROR),
-    corosync.DaemonExited: lambda body: ("corosync ends", ERROR),
+    corosync.DaemonExited: lambda body: ("corosync exits", ERROR),
     pmxcfs.ChangeApplied: lambda body: (
-        (f"{body.operation} → v{body.version}", PLAIN) if body.result >= 0 else (f"{body.operation} refused", ERROR)
+        (f"{body.operation} → v{body.version}", PLAIN) if body.result >= 0 else (f"{body.operation} failed", ERROR)
     ),
     pmxcfs.DfsmModeChanged: lambda body: (
         (f"pmxcfs {body.mode.lower()}", DIM) if body.machine == "dcdb" and body.mode in ("SYNCED", "ERROR") else None

@@ -16,42 +16,9 @@ from textual.widget import Widget
 
 from totemviz.tui.messages import NodeClicked, SeekToEvent
 from totemviz.tui.render.context import RenderContext
-from totemviz.tui.render.spans import CHANGED, DIM, PLAIN, ClickRegion, Drawing, Line, clip_line, escape_and_measure
+from totemviz.tui.render.spans import DIM, ClickRegion, Drawing, Line, clip_line, escape_and_measure
 from totemviz.tui.terminal.line_filters import SanitizingFilter
 from totemviz.tui.theme import get_role_style
-
-
-class ChangeHighlighter:
-    """A tracker that finds the values in a panel that changed since the previous cursor position.
-
-    Call `begin` before each drawing. Redrawing the same position, for example after a resize, compares with the same
-    previous values, so highlights remain until the next step.
-    """
-
-    def __init__(self) -> None:
-        self._position: int | None = None
-        self._previous: dict[str, str] = {}
-        self._current: dict[str, str] = {}
-        self._suppressed = True
-
-    def begin(self, position: int, suppress: bool = False) -> None:
-        """Start a drawing for the cursor position `position`. If `suppress` is true, highlight nothing."""
-        if position != self._position:
-            self._previous, self._current = self._current, {}
-            self._position = position
-            self._suppressed = suppress
-
-    def record(self, name: str, text: str) -> str | None:
-        """Record the text of the value called `name`. Return its previous text if it changed, or None."""
-        self._current[name] = text
-        if self._suppressed:
-            return None
-        previous = self._previous.get(name)
-        return previous if previous is not None and previous != text else None
-
-    def make_span(self, name: str, text: str, role: str = PLAIN) -> tuple[str, str]:
-        """Record a value and return it as a span, with the `CHANGED` role if it changed."""
-        return (text, CHANGED if self.record(name, text) is not None else role)
 
 
 class Navigable:
@@ -73,8 +40,6 @@ class Navigable:
 class Panel(Widget):
     """A widget that draws a `RenderContext`. Subclasses implement `draw`."""
 
-    ALLOW_SELECT = False
-
     help_text: ClassVar[str] = ""
     """A description of the panel, which the help shows while the panel is visible."""
 
@@ -84,7 +49,6 @@ class Panel(Widget):
         super().__init__(id=id)
         self.drawing = Drawing([])
         self._drawn_size = Size()  # The size of the last drawing, or zero if the panel was hidden.
-        self.changes = ChangeHighlighter()
         self._strips: dict[int, Strip] = {}
         self._painted: tuple[Region, list[Strip]] | None = None
         self._drawn_theme: tuple[str, Style] | None = None
@@ -107,7 +71,6 @@ class Panel(Widget):
         if self.render_context is None or not width or not height or not self.is_on_screen:
             return
         self._drawn_size = size
-        self.changes.begin(self.render_context.position, self.render_context.suppress_highlights)
         drawing, before = self.draw(self.render_context, width, height), self.drawing.lines
         after = [
             row if row == self._get_row(before, y) else self._escape_line(row) for y, row in enumerate(drawing.lines)

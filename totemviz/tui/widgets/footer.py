@@ -43,8 +43,6 @@ class KeyFooter(Widget):
     Textual's own footer can't drop the less useful keys on a narrow screen.
     """
 
-    ALLOW_SELECT = False
-
     hints: reactive[tuple[KeyHint, ...]] = reactive(())
     """The keys to show, in order. Of two keys with the same priority, the later key is dropped first."""
 

@@ -1,4 +1,4 @@
-"""The code page shows the function that really said it: the lines are looked up and compared with a real run."""
+"""The Source page shows the function that produced each event of a real run."""
 
 from __future__ import annotations
 
@@ -30,8 +30,8 @@ def one_of_each(timeline):
     return list(found.values())
 
 
-def test_the_four_stages_are_told_by_what_does_them():
-    """A helper that only makes the struct would be shown instead: such structs are made where the work is done."""
+def test_each_stage_is_attributed_to_the_function_that_performs_it():
+    """Events must be created where the work is done. Otherwise, the page would show a helper function."""
     stages = ("TokenReceived", "RetransmitChecked", "MessagesMulticast", "TokenPassed")
     assert [[function.name for function in find_callers(stage)] for stage in stages] == [
         ["handle_token"],
@@ -41,7 +41,7 @@ def test_the_four_stages_are_told_by_what_does_them():
     ]
 
 
-def test_every_event_of_a_run_has_a_function_with_lit_lines(run):
+def test_every_event_of_a_run_has_a_function_with_highlighted_lines(run):
     for event in one_of_each(run):
         functions = find_event_sources(event)
         assert functions, get_event_kind(event.body)
@@ -49,14 +49,14 @@ def test_every_event_of_a_run_has_a_function_with_lit_lines(run):
         assert all(function.first <= min(function.marked) <= function.last for function in functions)
 
 
-def test_what_a_protocol_says_has_a_name_in_the_real_programs(run):
+def test_protocol_events_have_an_upstream_reference(run):
     for event in one_of_each(run):
         if type(event.body).__module__ in PROTOCOL:
             names = [find_upstream_reference(event, function) for function in find_event_sources(event)]
             assert any(names), (get_event_kind(event.body), find_event_sources(event))
 
 
-def test_a_state_is_said_by_the_function_that_enters_it(run):
+def test_state_change_is_attributed_to_the_function_that_enters_it(run):
     for event in run:
         if isinstance(event.body, totem.StateEntered):
             names = [function.name for function in find_event_sources(event)]
@@ -74,7 +74,7 @@ def test_a_log_line_is_found_by_its_text(run):
         assert {find_event_sources(event)[0].name for text, event in lines.items() if text.startswith(begin)} == {name}
 
 
-def test_the_page_shows_the_lit_lines_at_every_event():
+def test_page_shows_the_highlighted_lines_at_every_event():
     session, panel = Playable(domino().timeline), SourcePanel()
     for position in range(0, len(session.timeline), 5):
         session.cursor.move_to(position)

@@ -1,4 +1,4 @@
-"""The space-time diagram says what the timeline says: who sent what to whom, when, and what state everybody was in."""
+"""The Sequence view shows every packet, and the state of every node, as the timeline has them."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def rows_of(timeline: Timeline, nodes: int = 3, *, every: bool = False) -> list[
     return rows.rows
 
 
-def test_lifelines_agree_with_the_fold_at_every_event():
+def test_lifelines_match_the_cluster_state_at_every_event():
     story = domino()
     lives = LifelineIndex()
     assert lives.sync(story.timeline)
@@ -55,46 +55,46 @@ def test_lifelines_agree_with_the_fold_at_every_event():
 
 @pytest.mark.parametrize("zoom", [ZOOM_NOTABLE_EVENTS, ZOOM_ROTATIONS, ZOOM_ALL_PACKETS])
 @pytest.mark.parametrize("height", [2, 3, 8, 30])
-def test_the_cursor_is_in_sight_at_every_event(zoom, height):
+def test_cursor_is_visible_at_every_event(zoom, height):
     story, stepping = domino(), SpaceTimePanel()
     for position in range(0, len(story.timeline), 9):
         _, lines = panel_at(story, position, height, zoom)
-        assert panel_at(story, position, height, zoom, stepping)[1] == lines, "what it keeps of the step before is true"
+        assert panel_at(story, position, height, zoom, stepping)[1] == lines, "the cache must not change the result"
         assert len(lines) <= height
         assert all(len(line) <= WIDTH for line in lines)
         assert sum(line.startswith("▸") for line in lines) == 1
 
 
-def test_what_a_node_does_stands_under_what_it_had_heard_and_done():
+def test_actions_of_a_node_appear_below_its_earlier_events():
     session = started(nodes=5)
     begin = len(session.timeline)
     session.intervene(WriteFile(node=2))
     session.advance(20 * MS)
     session.intervene(CutLinks(nodes=(4, 5)))
     session.advance(14 * SECOND)
-    things: list[tuple[int, int, int, bool]] = []
+    entries: list[tuple[int, int, int, bool]] = []
     for number, row in enumerate(rows_of(session.timeline, 5)):
-        things += [(event.id, event.node, number, True) for event, _ in row.labels]
+        entries += [(event.id, event.node, number, True) for event, _ in row.labels]
         for flight in row.packets:
-            things.append((flight.sent.id, flight.sent.node, number, True))
+            entries.append((flight.sent.id, flight.sent.node, number, True))
             for nodeid, end in flight.outcomes.items():
                 if not isinstance(end.body, ev.DatagramDropped):
-                    things.append((end.id, nodeid, number, False))
+                    entries.append((end.id, nodeid, number, False))
     latest: dict[int, int] = {}
-    for event_id, nodeid, number, does in sorted(things):
+    for event_id, nodeid, number, is_action in sorted(entries):
         if event_id >= begin:
-            assert not does or number >= latest.get(nodeid, 0), f"event {event_id} stands too high"
+            assert not is_action or number >= latest.get(nodeid, 0), f"event {event_id} is drawn too high"
             latest[nodeid] = max(number, latest.get(nodeid, 0))
 
 
-def test_every_datagram_is_drawn_once():
+def test_every_packet_is_drawn_once():
     story = domino()
     sent = [event.id for event in story.timeline if isinstance(event.body, ev.DatagramSent)]
     drawn = [flight.sent.id for row in rows_of(story.timeline, every=True) for flight in row.packets]
     assert sorted(drawn) == sent
 
 
-def test_a_rotation_is_a_row_and_idle_ones_are_counted():
+def test_each_lap_is_a_row_and_idle_laps_are_collapsed():
     story = Story()
     story.rotate(20)
     rows = rows_of(story.timeline)
@@ -102,11 +102,11 @@ def test_a_rotation_is_a_row_and_idle_ones_are_counted():
     assert [row.repeat_count for row in collapse_repeats(rows)] == [20]
     assert [row.repeat_count for row in collapse_repeats(rows, {rows[5]})] == [5, 1, 14]
     _, lines = panel_at(story, len(story.timeline) - 1, 10)
-    assert "14 rotations like this" in lines[1]
-    assert sum("◆━" in line for line in lines) == 7, "no more are counted than must be"
+    assert "14 similar laps" in lines[1]
+    assert sum("◆━" in line for line in lines) == 7, "only as many laps as necessary are collapsed"
 
 
-def test_two_rings_turn_side_by_side():
+def test_two_rings_share_rows():
     story = Story(node_count=4)
     rings = (1, 2), (3, 4)
     for _ in range(2):
@@ -119,7 +119,7 @@ def test_two_rings_turn_side_by_side():
     assert [[flight.sent.node for flight in row.packets] for row in rows_of(story.timeline, 4)] == [[1, 3, 2, 4]] * 2
 
 
-def test_zoomed_out_the_whole_story_is_there_without_the_token():
+def test_zooming_out_hides_the_token_and_shows_more_events():
     story = domino()
     end = len(story.timeline) - 1
     near, far = ("\n".join(panel_at(story, end, 12, zoom)[1]) for zoom in (ZOOM_ROTATIONS, ZOOM_NOTABLE_EVENTS))
@@ -127,7 +127,7 @@ def test_zoomed_out_the_whole_story_is_there_without_the_token():
     assert "corosync starts" in far and "corosync starts" not in near
 
 
-def test_a_click_leads_to_the_event():
+def test_click_region_refers_to_the_event_of_its_node():
     story = domino()
     session = Playable(story.timeline)
     session.cursor.move_to(story.marks["applied"])
@@ -138,7 +138,7 @@ def test_a_click_leads_to_the_event():
     assert story.timeline[hit.value].node == B
 
 
-def test_a_filter_leaves_only_what_it_names():
+def test_filter_hides_other_events():
     session = Playable(domino().timeline)
     session.cursor.move_to(len(session.timeline) - 1)
     panel = SpaceTimePanel()
@@ -149,7 +149,7 @@ def test_a_filter_leaves_only_what_it_names():
     assert not any("▸" in text for line in drawn[:-1] for text, _ in line[2:]), "an arrival at B that is filtered out"
 
 
-def test_a_figure_is_plain_xml_whatever_a_node_is_called():
+def test_svg_figure_escapes_node_names():
     story = Story()
     story.timeline = Timeline()
     info = ev.NodeInfo(1, '<script>"&\x1b', letter="")

@@ -1,0 +1,164 @@
+"""Changing the cluster: the fault menu, typed parameters, writes, undo, and branches."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.tui.harness import drive
+from tests.tui.pictures import started
+from totemviz.debugger.steps import StepSize
+from totemviz.pmxcfs.corosync_conf import HOST_PATH
+from totemviz.session.session import Simulation
+from totemviz.sim import interventions as do
+from totemviz.sim.host.threads import HostModel
+from totemviz.sim.interventions import Intervention
+from totemviz.state.node import NodeSnapshot
+from totemviz.trace.events import NodeInfo
+from totemviz.tui.app import TotemvizApp
+from totemviz.tui.faults import ALL_FAULTS, FaultInputError
+from totemviz.units import SECOND, Duration, SignedDuration
+
+NODES = [NodeSnapshot(NodeInfo(index + 1, f"pve{index + 1}", 1, letter="ABC"[index]), 1000) for index in range(3)]
+
+
+def build(label: str, text: str) -> Intervention:
+    """Build the intervention for node C from the fault whose label contains `label`."""
+    return next(fault for fault in ALL_FAULTS if label in fault.label).build_intervention(3, text, NODES)
+
+
+def list_applied(session: Simulation) -> list[Intervention]:
+    return [applied.intervention for applied in session.world.applied]
+
+
+@pytest.mark.parametrize(
+    ("label", "text", "expected"),
+    [
+        ("clock", "10 minutes", do.SkewClock(node=3, offset=SignedDuration(600 * SECOND))),
+        ("clock", "-70s", do.SkewClock(node=3, offset=SignedDuration(-70 * SECOND))),
+        ("Edit", "totem.token=2000", do.EditConf(node=3, key="totem.token", value="2000")),
+        ("Edit", "quorum.two_node= here", do.EditConf(node=3, key="quorum.two_node", file=HOST_PATH)),
+        ("any", "action=create_guest vmid=7 config='memory: 1'", do.CreateGuest(node=3, vmid=7, config="memory: 1")),
+        ("any", "action=partition nodes=a,C", do.CutLinks(nodes=(1, 3))),
+        ("any", "action=kill node=1", do.KillProcess(node=1)),
+        ("any", "action=migrate_guest target=b vmid=101", do.MigrateGuest(node=3, target=2, vmid=101)),
+        ("Slow down", "10000", do.InjectDiskFault(node=3, fault="slow", factor=10_000)),
+        ("Isolate", "", do.CutLinks(nodes=(3,))),
+        ("Partition", "a, pve2", do.CutLinks(nodes=(1, 2))),
+        ("next message", "", do.DropMessage(target=3)),
+        ("packet loss", "20%", do.SetPacketLoss(percent=20.0)),
+        ("Override", "token=1000", do.SetTimeout(key="token", value=1000)),
+        ("Freeze", "1", do.PauseProcess(node=3, duration=Duration(SECOND), process="host")),
+        ("pvecm", "pvecm expected 1", do.SetExpectedVotes(node=3, votes=1)),
+    ],
+)
+def test_typed_parameters_are_parsed(label: str, text: str, expected: Intervention) -> None:
+    assert build(label, text) == expected
+
+
+def test_default_parameters_of_every_fault_are_valid() -> None:
+    for fault in ALL_FAULTS:
+        intervention = fault.build_intervention(1, fault.default.format(half="A"), NODES)
+        assert fault.kind is None or isinstance(intervention, fault.kind), fault.label
+
+
+@pytest.mark.parametrize(
+    ("label", "text", "message"),
+    [
+        ("clock", "soon", "Example: 5min"),
+        ("Edit", "totem.token", "doesn't have the form key=value"),
+        ("Repair the disk", "100", "doesn't have the form field=value"),
+        ("any", "action=create_guest vm=100", "There is no field “vm”"),
+        ("any", "action=create_guest vmid=hundred", "Invalid vmid"),
+        ("any", "action=write path='a", "quotation mark"),
+        ("any", "action=explode", "totemviz run --actions"),
+        ("any", "action=migrate_guest target=Z", "There is no node “Z”"),
+        ("Partition", "A B C", "Leave out at least one node"),
+        ("Stall", "", "Example: 90s"),
+    ],
+)
+def test_invalid_parameters_are_explained(label: str, text: str, message: str) -> None:
+    with pytest.raises(FaultInputError, match=message):
+        build(label, text)
+
+
+async def test_search_finds_a_fault_by_a_keyword_and_a_node_by_its_name() -> None:
+    async with drive(TotemvizApp(session := started())) as user:
+        await user.press("x")
+        assert "QDevice" not in "".join(item.label for item in user.app.screen._items)
+        await user.type("fsync pve3")
+        assert "Stall the disk of C" in user.text
+        assert "Kill corosync" not in user.text
+        await user.type(" xyz")
+        await user.press("enter")
+        assert "No fault matches" in user.text
+        await user.press(*["backspace"] * 4, "down", "enter")
+        assert [(each.node, each.fault) for each in list_applied(session)] == [(3, "stuck")]
+
+
+async def test_invalid_parameter_keeps_the_prompt_open() -> None:
+    async with drive(TotemvizApp(session := started())) as user:
+        await user.press("x")
+        await user.submit("stall")
+        await user.submit("soon")
+        assert "Example: 90s" in user.text
+        await user.press("escape")
+        assert (user.app.screen, list_applied(session)) == (user.simulator, [])
+
+
+async def test_fault_on_all_nodes_is_undone_and_redone_as_one_change() -> None:
+    async with drive(TotemvizApp(session := started())) as user:
+        await user.press("x", "left", "enter")
+        assert [each.node for each in list_applied(session)] == [1, 2, 3]
+        await user.press("u")
+        assert not list_applied(session)
+        await user.command("redo")
+        assert len(list_applied(session)) == 3
+
+
+async def test_write_uses_the_selected_node_and_rejects_a_bad_path() -> None:
+    async with drive(TotemvizApp(session := started())) as user:
+        await user.press("n", "n", "w", "tab")
+        await user.submit("a/../b")
+        assert "isn't a valid path" in user.text
+        await user.press("ctrl+u")
+        await user.submit("/etc/pve/notes")
+        assert [(each.node, each.path) for each in list_applied(session)] == [(2, "notes")]
+
+
+async def test_packet_in_flight_and_links_can_be_changed() -> None:
+    session = started()
+    while not session.cursor.state.packets_in_flight:
+        session.step(StepSize.EVENT)
+    async with drive(TotemvizApp(session)) as user:
+        await user.command("packets")
+        await user.submit("drop")
+        await user.command("links")
+        await user.submit("loss")
+        await user.press("enter")
+        assert [type(each) for each in list_applied(session)] == [do.DropPacket, do.SetPacketLoss]
+
+
+async def test_change_in_the_past_creates_a_branch_that_can_be_compared_and_left() -> None:
+    async with drive(TotemvizApp(session := started())) as user:
+        main = session.branch
+        await user.press("g", *"-1s", "enter", "w", "enter")
+        assert "This is a new branch" in user.text
+        await user.command("branches")
+        await user.press("up", "c")
+        assert "The first event that differs" in user.text
+        await user.press("escape")
+        await user.command("branches")
+        await user.press("up", "enter")
+        assert session.branch is main
+
+
+async def test_what_if_and_host_model_rerun_the_simulation() -> None:
+    async with drive(TotemvizApp(session := started())) as user:
+        await user.press("x", "enter", "g", *"+8s", "enter")
+        await user.command("model")
+        assert session.scenario.host_model is HostModel.ARTICLE
+        assert "Comparison of two branches" in user.text
+        await user.press("escape")
+        await user.command("whatif")
+        assert not list_applied(session)
+        assert "≠" in user.text

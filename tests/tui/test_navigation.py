@@ -1,0 +1,206 @@
+"""Moving through time and between the views, with the keyboard and with the mouse."""
+
+from __future__ import annotations
+
+from itertools import count
+
+import pytest
+from textual import events
+
+from tests.tui.harness import drive
+from tests.tui.pictures import partition, started
+from tests.tui.synthetic import recording
+from totemviz.debugger.steps import StepSize
+from totemviz.session.session import Session
+from totemviz.tui.app import TotemvizApp
+from totemviz.tui.pages import DETAILS_PAGES, Page
+from totemviz.tui.playback_clock import PlaybackClock
+from totemviz.tui.screens import dialogs
+from totemviz.tui.screens.dialogs import ProgressDialog
+from totemviz.units import MS, SECOND
+
+
+async def test_arrow_keys_step_by_the_chosen_size() -> None:
+    async with drive(TotemvizApp(session := started())) as user:
+        await user.press("s", "down", "enter")
+        assert user.simulator.step_size is StepSize.HOP
+        assert "s by hop" in user.text
+        start, holder = session.cursor.position, session.cursor.state.token.node
+        await user.press("right")
+        assert session.cursor.state.token.node == holder % 3 + 1
+        await user.press("left")
+        assert session.cursor.position == start
+
+
+async def test_space_runs_and_pauses_and_no_frame_timer_remains() -> None:
+    async with drive(TotemvizApp(session := started())) as user:
+        start_ns, timers = session.cursor_time_ns, set(user.simulator._timers)
+        await user.press("+", "space")
+        await user.wait_until(lambda: session.cursor_time_ns > start_ns and "▶ 2×" in user.lines[0])
+        await user.press("space")
+        assert "‖" in user.lines[0]
+        assert not [timer for timer in set(user.simulator._timers) - timers if timer._task is not None]
+
+
+@pytest.mark.parametrize(("speed", "backward"), [(1.0, False), (0.001, False), (2.0, True)])
+def test_clock_moves_virtual_time_in_proportion_to_real_time(speed: float, backward: bool) -> None:
+    session, real_s = started(), [0.0]
+    clock, start_ns = PlaybackClock(lambda: real_s[0], speed), session.cursor_time_ns
+    clock.start(start_ns, backward=backward)
+    for _ in range(4):
+        real_s[0] += 0.125
+        assert clock.advance_frame(session)
+    assert session.cursor_time_ns - start_ns == (-1 if backward else 1) * round(speed * 500 * MS)
+
+
+def test_clock_reports_lag_instead_of_blocking_a_frame() -> None:
+    session = started()
+    clock = PlaybackClock(count(step=0.02).__next__, 1000.0)
+    clock.start(session.cursor_time_ns)
+    assert clock.advance_frame(session)
+    assert clock.is_lagging
+
+
+async def test_go_to_accepts_times_offsets_numbers_and_words() -> None:
+    async with drive(TotemvizApp(session := started())) as user:
+
+        async def go_to(target: str) -> None:
+            await user.press("g")
+            await user.submit(target)
+
+        await go_to("3s")
+        assert session.cursor_time_ns == 3 * SECOND
+        await go_to("-500ms")
+        assert session.cursor_time_ns == 2500 * MS
+        await go_to("#7")
+        assert session.cursor.position == 6
+        await go_to("membership_installed")
+        assert type(session.cursor.event.body).__name__ == "MembershipInstalled"
+        await go_to("#99999999")
+        assert "There is no event #99999999" in user.text
+
+
+async def test_breakpoint_pauses_a_jump_and_can_be_deleted() -> None:
+    async with drive(TotemvizApp(session := started())) as user:
+        await user.command("breakpoints")
+        await user.press("enter")
+        await user.submit("time >= 3s")
+        await user.press("escape", "g")
+        await user.submit("5s")
+        assert 3 * SECOND <= session.cursor_time_ns < 4 * SECOND
+        assert "Paused:" in user.text
+        await user.command("breakpoints")
+        await user.press("down", "d")
+        assert not session.breakpoints
+
+
+async def test_long_job_shows_progress_and_can_be_canceled(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(dialogs, "PROGRESS_DELAY_S", 0.0)
+    async with drive(TotemvizApp(session := started())) as user:
+        start_ns = session.now_ns
+        user.send_keys("g", *"90000s", "enter")
+        await user.wait_until(lambda: isinstance(user.app.screen, ProgressDialog) and session.now_ns > start_ns)
+        await user.press("escape")
+        assert "Canceled" in user.text
+        assert start_ns < session.cursor.state.time_ns == session.timeline[-1].time_ns
+        user.send_keys("g", *"+1s", "enter")
+        target_ns = session.cursor_time_ns + SECOND
+        await user.wait_until(lambda: session.cursor_time_ns == target_ns and user.app.screen is user.simulator)
+
+
+async def test_end_of_a_recording_is_explained() -> None:
+    async with drive(TotemvizApp(Session(recording().timeline))) as user:
+        await user.press("end", "right")
+        assert "There is no later step" in user.text
+        await user.press("space")
+        assert "end of the recording" in user.text
+
+
+async def test_problem_commands_go_to_the_membership_change() -> None:
+    async with drive(TotemvizApp(session := partition())) as user:
+        end_ns = session.cursor_time_ns
+        await user.command("problem.back")
+        assert 2 * SECOND < session.cursor_time_ns < end_ns
+
+
+async def test_tab_cycles_the_pages_and_the_details_view_remembers_its_page() -> None:
+    async with drive(TotemvizApp(started())) as user:
+        for page in (*DETAILS_PAGES, *DETAILS_PAGES[:2]):
+            await user.press("tab")
+            assert user.simulator.page is page
+        await user.press("3", "4")
+        assert user.simulator.page is DETAILS_PAGES[1]
+        assert user.workspace.session.panel == DETAILS_PAGES[1]
+
+
+async def test_filter_takes_letters_and_escape_clears_it() -> None:
+    async with drive(TotemvizApp(started())) as user:
+        await user.press("/")
+        await user.submit("B quorum_changed")
+        assert user.simulator.page is Page.EVENTS
+        index = user.simulator.views.current.index
+        assert {user.workspace.session.timeline[index.get_event_id(row)].node for row in range(len(index))} == {2}
+        await user.press("escape")
+        assert len(user.simulator.views.current.index) == len(user.workspace.session.timeline)
+
+
+async def test_event_list_is_browsed_without_moving_until_enter() -> None:
+    async with drive(TotemvizApp(session := started())) as user:
+        position = session.cursor.position
+        await user.press("4", "up", "up")
+        assert session.cursor.position == position
+        await user.press("enter")
+        assert session.cursor.position == position - 2
+
+
+async def test_origin_of_a_value_leads_to_its_event() -> None:
+    async with drive(TotemvizApp(session := started())) as user:
+        position = session.cursor.position
+        await user.command("origins")
+        await user.press("enter")
+        assert session.cursor.position == user.workspace.picked_event_id < position
+
+
+async def test_copy_view_copies_what_is_on_the_screen() -> None:
+    async with drive(TotemvizApp(started())) as user:
+        await user.command("copy")
+        assert all(name in user.app.clipboard for name in ("pve1", "pve3", "corosync"))
+
+
+async def test_mouse_selects_nodes_opens_faults_and_switches_views() -> None:
+    async with drive(TotemvizApp(session := started())) as user:
+        await user.click_text("B pve2")
+        assert user.simulator.selected_node == 2
+        await user.click_text("C pve3", button=3)
+        await user.click_text("Isolate C")
+        assert session.world.applied[0].intervention.nodes == (3,)
+        await user.click_text("3 Sequence")
+        assert user.simulator.page is Page.SEQUENCE
+        await user.click_text("w write")
+        await user.click_text("esc cancel")
+        assert user.app.screen is user.simulator
+        await user.click_text("4 Details")
+        await user.click_text("Packet")
+        assert user.simulator.page is Page.PACKET
+
+
+async def test_dragging_the_time_bar_moves_the_cursor() -> None:
+    async with drive(TotemvizApp(session := started())) as user:
+        y, times_ns = user.simulator.scrubber.region.y, []
+        for kind, x in (events.MouseDown, 10), (events.MouseMove, 40), (events.MouseUp, 40), (events.MouseMove, 3):
+            user.send_mouse(kind, x, y)
+            await user.settle()
+            times_ns.append(session.cursor_time_ns)
+        assert times_ns[0] < times_ns[1] == times_ns[3]
+
+
+async def test_escape_clears_the_selection_before_it_leaves() -> None:
+    async with drive(TotemvizApp(started())) as user:
+        await user.press("up")
+        assert user.simulator.selected_node == 3
+        await user.press("escape")
+        assert (user.simulator.selected_node, user.app.screen) == (0, user.simulator)
+        await user.press("escape")
+        assert "Return to where you were" in user.text
+        await user.press("enter")
+        assert user.app.screen is user.simulator

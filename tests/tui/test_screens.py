@@ -1,0 +1,74 @@
+"""Snapshots of the whole screen. To accept a change, run `pytest tests/tui --snapshot-update` and read the diff."""
+
+from __future__ import annotations
+
+import pytest
+from syrupy.assertion import SnapshotAssertion
+from syrupy.extensions.single_file import SingleFileSnapshotExtension, WriteMode
+
+from tests.tui.harness import User, drive
+from tests.tui.pictures import started
+from tests.tui.test_lessons import open_lesson
+from totemviz.debugger.steps import StepSize
+from totemviz.sim.interventions import WriteFile
+from totemviz.tui.app import TotemvizApp
+from totemviz.tui.settings import Settings
+
+ALL_SIZES = pytest.mark.parametrize("size", [(45, 30), (80, 24), (120, 40), (200, 60)], ids="{0[0]}x{0[1]}".format)
+
+
+class TextSnapshot(SingleFileSnapshotExtension):
+    """Stores each screen in its own text file."""
+
+    file_extension = "txt"
+    _write_mode = WriteMode.TEXT
+
+
+def matches(user: User, snapshot: SnapshotAssertion, name: str) -> bool:
+    return bool(f"{user.text}\n" == snapshot(name=name, extension_class=TextSnapshot))
+
+
+@ALL_SIZES
+async def test_start(size: tuple[int, int], snapshot: SnapshotAssertion) -> None:
+    async with drive(TotemvizApp(start_screen=True), size) as user:
+        await user.wait_until(lambda: "pve1" in user.text)
+        await user.settle()
+        assert matches(user, snapshot, "menu"), user.text
+
+
+@ALL_SIZES
+async def test_simulator(size: tuple[int, int], snapshot: SnapshotAssertion) -> None:
+    session = started()
+    session.intervene(WriteFile(node=1))
+    while not any(packet.kind == "mcast" for packet in session.cursor.state.packets_in_flight.values()):
+        session.step(StepSize.STAGE)
+    changed = []
+    async with drive(TotemvizApp(session), size) as user:
+        for name, key in {"cluster": "1", "sequence": "3", "details": "4", "faults": "x", "help": "?"}.items():
+            await user.press(key)
+            changed += [] if matches(user, snapshot, name) else [user.text]
+            await user.press(*["escape"] * (len(user.app.screen_stack) - 1), "1")
+    assert not changed, "\n".join(changed)
+
+
+@ALL_SIZES
+async def test_lesson(size: tuple[int, int], snapshot: SnapshotAssertion) -> None:
+    async with drive(open_lesson("four-things"), size) as user:
+        await user.press("a", "w", "enter", "right")
+        assert matches(user, snapshot, "task"), user.text
+
+
+@pytest.mark.parametrize(("theme", "no_color"), [("totemviz-light", ""), ("totemviz-dark", "1")])
+async def test_current_view_and_menu_item_stand_out(theme: str, no_color: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    if no_color:
+        monkeypatch.setenv("NO_COLOR", no_color)
+    async with drive(TotemvizApp(started(), Settings(theme=theme))) as user:
+
+        def get_brightness(text: str) -> int:
+            style = user.app.screen.get_style_at(*user.find(text))
+            return sum((style.color if style.reverse else style.bgcolor).get_truecolor())
+
+        assert user.simulator.palette.flat == bool(no_color)
+        assert abs(get_brightness("Cluster") - get_brightness(" 4 ")) > 400
+        await user.press("x")
+        assert abs(get_brightness("Kill corosync") - get_brightness("Start A again")) > 400

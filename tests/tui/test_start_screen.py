@@ -1,0 +1,127 @@
+"""The start screen, and opening, saving, and resuming sessions."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.tui.harness import drive
+from tests.tui.pictures import started
+from totemviz.errors import UserError
+from totemviz.session.serialize import load_share_string
+from totemviz.sim.scenario import load_scenario
+from totemviz.tui.app import TotemvizApp
+from totemviz.tui.screens.start import StartScreen
+
+LOG = Path(__file__).parents[1] / "diagnosis" / "incident" / "golden" / "node-dies.log"
+CONF = """\
+totem {
+  version: 2
+  cluster_name: lab
+}
+quorum {
+  provider: corosync_votequorum
+}
+nodelist {
+  node {
+    name: alpha
+    nodeid: 1
+    ring0_addr: 10.0.0.1
+  }
+  node {
+    name: beta
+    nodeid: 2
+    ring0_addr: 10.0.0.2
+  }
+}
+"""
+
+
+async def test_picture_shows_a_write_and_escape_has_nowhere_to_go() -> None:
+    async with drive(TotemvizApp(start_screen=True)) as user:
+        await user.wait_until(lambda: "100.conf" in user.text)
+        pictures = set()
+        for _ in range(12):
+            user.app.screen._show_next_frame()
+            pictures.add(user.text)
+        assert len(pictures) == 12
+        await user.press("escape", "x", "1")
+        assert isinstance(user.app.screen, StartScreen)
+        assert "Resume" not in user.text
+
+
+@pytest.mark.parametrize(("entry", "lesson"), [("Learn the protocol", "one-token"), ("Why did my node", "rebooted")])
+async def test_entry_opens_its_lesson(entry: str, lesson: str) -> None:
+    async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
+        await user.click_text(entry)
+        assert (user.app.screen, user.workspace.lesson.lesson.name) == (user.simulator, lesson)
+
+
+async def test_demo_pauses_at_its_first_fault() -> None:
+    async with drive(TotemvizApp(start_screen=True)) as user:
+        await user.click_text("Watch a demo")
+        await user.press("enter", "g", *"+60s", "enter")
+        assert type(user.workspace.session.cursor.event.body).__name__ == "Intervened"
+        assert "to continue" in user.workspace.notice
+        assert not user.workspace.autosaver.has_changes
+
+
+async def test_work_is_autosaved_when_something_else_is_opened_and_can_be_resumed() -> None:
+    async with drive(TotemvizApp(first := started())) as user:
+        await user.press("w", "enter", "3")
+        await user.command("sandbox")
+        assert not user.workspace.simulation.world.applied
+        await user.press("escape")
+        await user.click_text("Resume a session")
+        await user.press("enter")
+        assert user.workspace.session is not first
+        assert user.workspace.simulation.world.applied[0].intervention == first.world.applied[0].intervention
+        assert user.simulator.page == "sequence"
+
+
+async def test_run_is_copied_as_a_string_and_saved_as_a_file() -> None:
+    async with drive(TotemvizApp(started())) as user:
+        await user.press("w", "enter")
+        await user.command("share")
+        await user.press("enter")
+        assert len(load_share_string(user.app.clipboard)[0].interventions) == 1
+        assert len(load_scenario(Path("session.toml"))[0].interventions) == 1
+        assert "totemviz session.toml" in user.workspace.exit_message
+
+
+async def test_own_configuration_is_simulated_and_shared_only_after_a_warning() -> None:
+    Path("lab.conf").write_text(CONF)
+    async with drive(TotemvizApp(start_screen=True)) as user:
+        await user.click_text("Open my own files")
+        await user.submit("missing.conf")
+        assert "missing.conf" in str(user.app.screen.query_one("#error").render())
+        await user.press("ctrl+u")
+        await user.submit("lab.conf")
+        assert "HA-managed guests?" in user.text
+        await user.press("down", "enter")
+        assert [node.name for node in user.workspace.simulation.conf.nodes] == ["alpha", "beta"]
+        assert not user.workspace.simulation.world.has_ha
+        await user.command("share")
+        assert not user.app.clipboard
+        await user.submit("yes")
+        assert user.app.clipboard
+
+
+async def test_pasted_log_opens_with_its_diagnosis() -> None:
+    async with drive(TotemvizApp(start_screen=True)) as user:
+        await user.command("open")
+        await user.paste(LOG.read_text())
+        assert "Diagnosis" in user.text
+        await user.press("escape")
+        assert user.app.screen is user.simulator
+        assert not user.workspace.session.can_intervene
+
+
+async def test_error_in_the_initial_session_ends_the_app() -> None:
+    def fail(_: TotemvizApp) -> None:
+        raise UserError("invalid")
+
+    async with drive(TotemvizApp(on_start=fail)) as user:
+        await user.wait_until(lambda: False)
+    assert str(user.app.load_error) == "invalid"
