@@ -91,13 +91,13 @@ async def test_run_is_copied_as_a_string_and_saved_as_a_file() -> None:
 
 
 async def test_own_configuration_is_simulated_and_shared_only_after_a_warning() -> None:
-    Path("lab.conf").write_text(CONF)
+    Path("corosync.conf").write_text(CONF)
     async with drive(TotemvizApp(start_screen=True)) as user:
         await user.click_text("Open my own files")
         await user.submit("missing.conf")
         assert "missing.conf" in str(user.app.screen.query_one("#error").render())
         await user.press("ctrl+u")
-        await user.submit("lab.conf")
+        await user.submit("corosync.conf")
         assert "HA-managed guests?" in user.text
         await user.press("down", "enter")
         assert [node.name for node in user.workspace.simulation.conf.nodes] == ["alpha", "beta"]
