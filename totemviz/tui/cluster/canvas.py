@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
 from itertools import groupby
 from typing import NamedTuple
 
@@ -52,7 +53,7 @@ class Canvas:
         """Draw text and return the column after it. Without `background`, the cells keep their background."""
         cells = _split_into_cells(text)
         end = x + len(cells)
-        start, stop = max(0, x), min(self.width, end)
+        start, stop = x if x > 0 else 0, end if end < self.width else self.width  # Faster than max() and min().
         if 0 <= y < self.height and start < stop:
             count = stop - start
             self._characters[y][start:stop] = cells[start - x : stop - x]
@@ -85,8 +86,10 @@ class Canvas:
 
     def fill(self, region: Region, background: Paint) -> None:
         """Clear a region and give it a background."""
-        for y in region.line_range:
-            self.put(region.x, y, " " * region.width, Tone.TEXT, background)
+        x, top, width, height = region
+        blank = " " * width
+        for y in range(top, top + height):
+            self.put(x, y, blank, Tone.TEXT, background)
 
     def explain(self, x: int, y: int, width: int, term: str) -> None:
         """Attach a glossary entry to a part of a row."""
@@ -127,6 +130,7 @@ class Canvas:
         return segments
 
 
+@lru_cache(maxsize=4096)
 def _split_into_cells(text: str) -> list[str]:
     """Return one string for each cell. Names come from users' files, so they can have control and wide characters."""
     text = escape_controls(text)

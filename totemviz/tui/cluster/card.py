@@ -6,6 +6,7 @@ are gray. A red arrow means "waits for", so following the arrows leads to the ca
 
 from __future__ import annotations
 
+from itertools import takewhile
 from typing import NamedTuple
 
 from textual.geometry import Region
@@ -62,7 +63,9 @@ def place_stops(scene: Scene, node: NodeScene, x: int, width: int) -> list[Stop]
 
 def draw_messages(canvas: Canvas, x: int, y: int, cells: list[tuple[int, Receipt]], cell_width: int) -> None:
     """Draw messages as cells of equal width, so that they line up between nodes."""
-    for seq, receipt in cells:
+    old = [f" {seq:>{cell_width - 2}} " for seq, _ in takewhile(lambda cell: cell[1] is Receipt.OLD, cells)]
+    x = canvas.put(x, y, "".join(old), Tone.FAINT)  # Most messages are old, so draw those in one call.
+    for seq, receipt in cells[len(old) :]:
         number = str(seq).rjust(cell_width - 2)
         if receipt is Receipt.MISSING:
             canvas.put(x, y, f"✕{number} ", Tone.INK, Tone.PROBLEM, bold=True)

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from textual import events
 from textual.content import Content
+from textual.filter import ANSIToTruecolor, LineFilter
 from textual.geometry import Region
 from textual.message import Message
 from textual.reactive import var
@@ -21,6 +23,7 @@ from totemviz.tui.cluster.picture import draw_scene
 from totemviz.tui.cluster.scene import Scene
 from totemviz.tui.palette import Palette, create_palette
 from totemviz.tui.render.context import RenderContext
+from totemviz.tui.terminal.line_filters import SanitizingFilter
 from totemviz.tui.theme import DARK
 
 _RIGHT_BUTTON = 3
@@ -147,6 +150,11 @@ class ClusterView(Widget):
         if not self._is_canvas_current or (self._canvas.width, self._canvas.height) != self.size:
             self._redraw()
         return super().render_lines(crop)
+
+    def get_line_filters(self) -> Sequence[LineFilter]:
+        """Return the app's line filters, without those that have no effect on a canvas and slow down each step."""
+        skipped = (SanitizingFilter,) if self.palette.flat else (SanitizingFilter, ANSIToTruecolor)
+        return [line_filter for line_filter in super().get_line_filters() if not isinstance(line_filter, skipped)]
 
     def render_line(self, y: int) -> Strip:
         canvas = self._canvas
