@@ -14,6 +14,7 @@ from textual.pilot import Pilot
 
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.messages import CommandRequested
+from totemviz.tui.settling import wait_until_settled
 from totemviz.tui.terminal.input_queue import flush_messages
 
 TIMEOUT_S = 120
@@ -43,18 +44,6 @@ class User:
             while self.app.is_running and not self.app._exit and not condition():
                 await asyncio.sleep(0.002)
 
-    def _is_settled(self) -> bool:
-        app, screen = self.app, self.app.screen
-        if not app.input_queue.is_idle or self.workspace.is_booting or screen.outer_size != app.size:
-            return False
-        if any(not worker.is_finished for worker in app.workers):
-            return False
-        widgets = [*screen.walk_children(with_self=True), self.simulator]
-        return not (app.message_queue_size or app._next_callbacks or screen._callbacks) and not any(
-            widget.message_queue_size or widget._layout_required or widget._next_callbacks or not widget.is_mounted
-            for widget in widgets
-        )
-
     async def wait_for_input(self) -> None:
         """Wait until all input has taken effect. Unlike `settle`, this doesn't wait for playback or animations."""
         await flush_messages(self.app)
@@ -63,16 +52,7 @@ class User:
     async def settle(self) -> None:
         """Wait until all input has taken effect and the layout is final."""
         async with asyncio.timeout(TIMEOUT_S):
-            quiet_rounds = 0
-            while quiet_rounds < 2 and self.app.is_running and not self.app._exit:
-                screen = self.app.screen
-                await flush_messages(self.app)
-                await flush_messages(screen)
-                if self.app.screen_stack and screen is self.app.screen and screen.is_running:
-                    with screen._context():
-                        screen._on_timer_update()  # Do the layout now instead of at the next frame.
-                    quiet_rounds = quiet_rounds + 1 if self._is_settled() else 0
-                await asyncio.sleep(0 if quiet_rounds else 0.001)
+            await wait_until_settled(self.app)
 
     def send_keys(self, *keys: str) -> None:
         """Send keys in one burst, without waiting. A key is a Textual name or a character."""

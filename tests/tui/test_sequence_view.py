@@ -14,7 +14,7 @@ from totemviz.sim.interventions import CutLinks, WriteFile
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.render.context import RenderContext
-from totemviz.tui.svg_export import SpaceTimeFigure
+from totemviz.tui.svg.spacetime import SpaceTimeFigure
 from totemviz.tui.tabs.events import compile_event_filter
 from totemviz.tui.tabs.spacetime import ZOOM_ALL_PACKETS, ZOOM_NOTABLE_EVENTS, ZOOM_ROTATIONS, SpaceTimePanel
 from totemviz.tui.tabs.spacetime_model import DiagramRow, LifelineIndex, RowBuilder, collapse_repeats

@@ -14,7 +14,7 @@ from totemviz.cli.errors import format_os_error
 from totemviz.cli.examples import example_option, select_input_files
 from totemviz.cli.lint import print_lint_report
 from totemviz.cli.options import authkey_option, conf_option, report_options
-from totemviz.cli.output import print_line, print_report
+from totemviz.cli.output import print_line, print_report, warn
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
 from totemviz.replay.logs import JOURNALCTL_COMMAND
@@ -88,6 +88,8 @@ def explain(
             _print_status(exit_code, text)
         else:
             print_report(report, output_format, anonymous=anonymous)
+    if example is not None and output_format is None and not check:
+        warn(f"Note: This recording comes from a test cluster. {' '.join(example.limitations)}")
     return exit_code
 
 

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from totemviz.cli.errors import EXIT_BAD_INPUT, EXIT_CHECK_FAILED, EXIT_INTERRUPTED
+from totemviz.cli.figures import FigureOptions, write_figures
 from totemviz.cli.output import print_json, print_line, progress_bar, warn
 from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.atomic import check_directory_writable, check_output_path, write_atomic
@@ -35,7 +36,7 @@ class HeadlessOptions(NamedTuple):
     logs: str | None
     database_exports: tuple[tuple[int, str], ...]
     pcap: str | None
-    diagram: str | None
+    figures: FigureOptions
     start: str | None
     force: bool
 
@@ -101,7 +102,7 @@ def _check_filters(options: HeadlessOptions, conf: CorosyncConf) -> None:
 def _check_output_paths(options: HeadlessOptions) -> None:
     """Raise `UserError` or `OSError` before the run if an output file couldn't be written after it."""
     seen: set[Path] = set()
-    for name in (options.out, options.pcap, options.diagram, *(name for _, name in options.database_exports)):
+    for name in (options.out, options.pcap, *options.figures.paths, *(name for _, name in options.database_exports)):
         if name is None:
             continue
         check_output_path(name, overwrite=options.force)
@@ -180,10 +181,7 @@ def _write_files(world: World, options: HeadlessOptions, event_range: range) -> 
         write_logs(world.timeline, Path(options.logs), world.epoch_s)
     if options.pcap is not None:
         write_capture(Path(options.pcap), iter_packet_blocks(world.timeline, event_range))
-    if options.diagram is not None:
-        from totemviz.tui.svg_export import SpaceTimeFigure
-
-        write_atomic(Path(options.diagram), SpaceTimeFigure(world.timeline, options.start or "", "").render_svg())
+    write_figures(world.timeline, options.figures, event_range, options.start or "", "")
     for nodeid, name in options.database_exports:
         write_atomic(Path(name), world.hosts[nodeid].disk.export(CONFIG_DB), private=True)
 

@@ -20,7 +20,6 @@ authkey_option = click.option(
 pcap_option = click.option(
     "--pcap", metavar="FILE", help="Write the traffic to an unencrypted packet capture, which Wireshark can open."
 )
-diagram_option = click.option("--diagram", metavar="FILE", help="Write a space-time diagram in SVG format.")
 from_option = click.option(
     "--from",
     "start",

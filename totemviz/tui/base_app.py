@@ -76,9 +76,12 @@ class BaseApp(App[None]):
 
     def action_save_svg(self) -> None:
         """Save a screenshot in the current directory."""
+        from totemviz.tui.svg.capture import capture_screen  # noqa: PLC0415 - not needed for the first frame
+        from totemviz.tui.svg.renderer import Frame, render_svg  # noqa: PLC0415
+
         path = Path(f"totemviz-{datetime.now():%Y-%m-%d-%H%M%S}.svg").absolute()
         try:
-            write_atomic(path, self.export_screenshot(title="totemviz"))
+            write_atomic(path, render_svg([Frame(capture_screen(self.screen))], "totemviz", theme=self.ansi_theme))
         except OSError as error:
             self.notify(f"Can't save the screenshot in {path.parent}: {error.strerror}.", severity="error")
         else:

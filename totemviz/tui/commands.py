@@ -163,6 +163,13 @@ COMMANDS = (
         Command("share", "Save or share this run", "share"),
         Command("copy", "Copy the view as text", "copy_view"),
         Command("screenshot", "Save a screenshot", "app.save_svg", description="As an SVG file"),
+        Command("export.timeline", "Export the timeline", "export_timeline", description="As an SVG file"),
+        Command(
+            "export.animation",
+            "Export an animation",
+            "export_animation",
+            description="This view, as an animated SVG file",
+        ),
         Command("theme", "Change the theme", "app.change_theme", description="Dark, light, or color-blind safe"),
     ),
     *_group(
@@ -178,6 +185,10 @@ COMMANDS = (
         ),
         Command("lessons", "All lessons", "app.choose_lesson", description="Choose a lesson and see your progress"),
         Command("demos", "Watch a demo", "app.choose_demo", description="See an outage unfold"),
+        Command(
+            "recordings", "Replay a real cluster", "app.choose_recording", description="Six recordings of real daemons"
+        ),
+        Command("disks", "Compare disks", "app.compare_disks", description="Is a USB stick good enough?"),
         Command("challenges", "Solve a challenge", "app.choose_challenge", description="Find a cause from the logs"),
         Command("open", "Open my own files", "app.open_files", description="Read logs, captures, or corosync.conf"),
         Command("sandbox", "Sandbox", "app.open_sandbox", description="Write files and inject faults"),
@@ -185,7 +196,7 @@ COMMANDS = (
     ),
 )
 
-START_MENU = ("learn", "reboot", "lessons", "demos", "challenges", "open", "sandbox", "resume")
+START_MENU = ("learn", "reboot", "lessons", "demos", "recordings", "disks", "challenges", "open", "sandbox", "resume")
 """The IDs of the commands on the start screen, in order."""
 
 _RENAMED_IDS = {

@@ -111,9 +111,11 @@ class Library:
         demos = [load_scenario(path) for path in list_demo_paths()]
         items = [MenuItem(demo, demo[0].title, " ".join(demo[0].description.split())) for demo in demos]
         menu = MenuDialog("Demos", items, {"enter": "watch"})
-        self.workspace.show_dialog(menu, lambda choice: self._open_demo(*choice.value))
+        self.workspace.show_dialog(menu, lambda choice: self.open_demo(*choice.value))
 
-    def _open_demo(self, scenario: Scenario, conf: CorosyncConf) -> None:
+    def open_demo(self, scenario: Scenario, conf: CorosyncConf | None = None) -> None:
+        """Open a scenario that pauses at each key event. By default, the configuration comes from the scenario."""
+        conf = conf or build_cluster_conf(scenario)
         scripted = tuple(
             msgspec.structs.replace(intervention, scripted=True) for intervention in scenario.interventions
         )

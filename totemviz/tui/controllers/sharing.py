@@ -60,8 +60,8 @@ class SharingController:
             self.workspace.run_job(job, lambda _: self._report_saved(name), "Saving the capture")
 
         label = "File name. The file will contain all traffic so far, without encryption."
-        field = Field(label, _find_unused_filename("capture", ".jsonl.gz"))
-        self.workspace.show_dialog(PromptDialog("Save the capture", [field], _validate_new_filename, "save"), save)
+        field = Field(label, find_unused_filename("capture", ".jsonl.gz"))
+        self.workspace.show_dialog(PromptDialog("Save the capture", [field], validate_new_filename, "save"), save)
 
     def _share(self, scenario: Scenario) -> None:
         text, instructions = (
@@ -76,7 +76,7 @@ class SharingController:
             f"{instructions}\n\n{preview}\n\n"
             "It has been copied to the clipboard, if your terminal allows that. You can also save the run to a file:"
         )
-        field = Field(label, self._saved_path or _find_unused_filename("session", ".toml"))
+        field = Field(label, self._saved_path or find_unused_filename("session", ".toml"))
         prompt = PromptDialog("Save or share this run", [field], partial(self._save, scenario), "save")
         self.workspace.show_dialog(prompt, self._report_saved)
 
@@ -87,7 +87,7 @@ class SharingController:
             ValueError: The file exists or can't be written.
         """
         if not name or name != self._saved_path:
-            _validate_new_filename(name)
+            validate_new_filename(name)
         try:
             write_atomic(
                 Path(name).expanduser(), dump_scenario(scenario), private=bool(describe_private_data(scenario))
@@ -111,13 +111,13 @@ def _require_yes(text: str) -> bool:
     return True
 
 
-def _find_unused_filename(stem: str, suffix: str) -> str:
+def find_unused_filename(stem: str, suffix: str) -> str:
     """Return a file name that doesn't exist yet, such as `session.toml` or `session-2.toml`."""
     names = chain([stem + suffix], (f"{stem}-{number}{suffix}" for number in count(2)))
     return next(name for name in names if not Path(name).exists())
 
 
-def _validate_new_filename(name: str) -> str:
+def validate_new_filename(name: str) -> str:
     """Return `name`, or raise `ValueError` if it is empty or the file already exists."""
     if not name:
         raise ValueError("Enter a file name.")

@@ -29,8 +29,7 @@ from totemviz.units import MS, SECOND, US
 
 LABEL_WIDTH = 9
 MIN_CARD_WIDTH, MAX_CARD_WIDTH = 9, 28
-MIN_HEIGHT = 17
-SPACIOUS_HEIGHT = 27
+SPACIOUS_HEIGHT = 25
 """The height from which there is room for large digits and for blank rows between the sections."""
 
 _BOTTOM_BUCKET, _TOP_BUCKET = get_latency_bucket(100 * US), get_latency_bucket(30 * SECOND)
@@ -61,7 +60,7 @@ def place_cards(comparison: DiskComparison, width: int, height: int) -> list[Car
 
 
 def draw_comparison(comparison: DiskComparison, width: int, height: int, *, flat: bool = False) -> Canvas:
-    """Draw the results so far. The height should be at least `MIN_HEIGHT`."""
+    """Draw the results so far. The height should be at least 17 rows."""
     canvas = Canvas(width, height, flat=flat)
     _TablePainter(canvas, comparison).draw()
     return canvas
@@ -147,15 +146,17 @@ class _TablePainter:
 
     def _shade_plot(self, loop: FsyncLoop, area: Region, axis: _LatencyAxis, background: Tone) -> None:
         """Tint the rows in which most fsyncs lie, because overlapping dots don't show their number."""
-        if self._canvas.flat or loop.count < 100:
+        if self._canvas.flat or not loop.count:
             return
         counts = [0] * area.height
         for bucket, count in loop.histogram.items():
             counts[axis.get_row(bucket)] += count
         width = min(area.width, area.width * loop.elapsed_ns // LOOP_DURATION_NS)
+        timeout_row = axis.get_row(get_latency_bucket(self._comparison.token_timeout_ns))
         for row, count in enumerate(counts):
             if share := round(0.4 * count / max(counts), 1):
-                self._canvas.fill(Region(area.x, area.y + row, width, 1), Blend(background, Tone.DATA, share))
+                tint = Tone.PROBLEM if row < timeout_row else Tone.DATA
+                self._canvas.fill(Region(area.x, area.y + row, width, 1), Blend(background, tint, share))
 
     def _draw_trials(self, host_model: HostModel) -> None:
         comparison, canvas = self._comparison, self._canvas

@@ -16,15 +16,18 @@ from totemviz.sim.host.threads import HostModel
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES, find_similar_profile
 from totemviz.units import SECOND
 
-ADVICE = (
-    "On a real node, a slow system disk doesn't delay the token. If the disk is saturated, it delays new memberships "
-    "and can block /etc/pve almost long enough to fence the node. If it hangs, a node with active HA is usually fenced."
+HEADLINE = (
+    "On a real node, a slow disk doesn't delay the token. But a saturated disk can block /etc/pve almost long enough "
+    "to fence the node."
 )
 
+ADVICE = "A saturated disk also delays new memberships. If the disk hangs, a node with active HA is usually fenced."
+
 METHOD = (
-    f"All figures come from a model, which ignores flash wear. Each dot is one fsync in a {LOOP_DURATION_NS // SECOND} "
-    f"s loop, as in pveperf. Each cluster is one run of {TRIAL_DURATION_NS // SECOND} s with three HA nodes, in which "
-    f"the node with this disk makes {WRITE_COUNT} writes of {WRITE_BYTES // 1024} KiB. “write” is their median."
+    f"All figures come from a model that ignores flash wear. Each dot is one fsync in a {LOOP_DURATION_NS // SECOND} "
+    f"s loop, as in pveperf. Each cluster is one {TRIAL_DURATION_NS // SECOND} s run of three HA nodes, in which "
+    f"the node with this disk writes {WRITE_BYTES // 1024} KiB {WRITE_COUNT} times. The “write” row is the median. "
+    "Other runs can end differently."
 )
 
 MODEL_HEADINGS = {
@@ -78,7 +81,7 @@ def describe_selection(comparison: DiskComparison) -> tuple[str, str]:
         sentences.append(f"In the {host_model} model, {_describe_result(result)}.")
     if profile.name not in DISK_PROFILES:
         similar = find_similar_profile(profile.fsync_per_second)
-        sentences.append(f"The throughput is assumed to be {similar.transfer_mb_per_second} MB/s ({similar.name}).")
+        sentences.append(f"The model assumes a throughput of {similar.transfer_mb_per_second} MB/s.")
     return f"{profile.title}, {'during a backup' if comparison.backup else 'idle'}.", " ".join(sentences)
 
 

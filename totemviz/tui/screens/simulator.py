@@ -181,7 +181,7 @@ class SimulatorScreen(Screen[None]):
 
     def redraw(self) -> None:
         """Take a new snapshot of the workspace, as soon as the terminal has displayed the previous frame."""
-        self._throttle.draw_when_ready(self._take_snapshot)
+        self._throttle.draw_when_ready(self.redraw_now)
 
     watch_selected_node = watch_step_size = watch_event_filter = watch_palette = redraw
 
@@ -191,7 +191,8 @@ class SimulatorScreen(Screen[None]):
         self._details_page = page if page in DETAILS_PAGES else self._details_page
         self.redraw()
 
-    def _take_snapshot(self) -> None:
+    def redraw_now(self) -> None:
+        """Take a new snapshot of the workspace immediately."""
         workspace, clock = self.workspace, self.workspace.clock
         self.render_context = RenderContext(
             workspace.session,
@@ -448,6 +449,20 @@ class SimulatorScreen(Screen[None]):
 
     def action_share(self) -> None:
         self.sharing.share()
+
+    def action_export_timeline(self) -> None:
+        from totemviz.tui.controllers.export import export_timeline
+        from totemviz.tui.svg.timeline import build_incident_scene
+
+        if self._can_inspect():
+            scene = build_incident_scene(self.workspace.session.timeline, self.workspace.session.cursor_time_ns)
+            export_timeline(self.workspace, scene, self.size.width, self.palette)
+
+    def action_export_animation(self) -> None:
+        from totemviz.tui.controllers.export import export_animation
+
+        if self._can_inspect():
+            export_animation(self.workspace, self, self.redraw_now)
 
     # Changing the cluster
 

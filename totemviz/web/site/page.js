@@ -11,8 +11,9 @@ function showStatus(text) {
  * For example, `#lesson=domino` is equivalent to `totemviz lesson domino`.
  */
 function parseCommand(hash) {
-    const [, name, argument] = hash.match(/^#(lesson|run|play|resume)\b=?(.*)/) ?? [];
-    return name && ({ play: [], resume: ["--resume"] }[name] ?? [name, argument].filter(Boolean));
+    const [, name, argument] = hash.match(/^#(lesson|recording|run|play|resume)\b=?(.*)/) ?? [];
+    const commands = { play: [], resume: ["--resume"], recording: ["replay", `--example=${argument}`] };
+    return name && (commands[name] ?? [name, argument].filter(Boolean));
 }
 
 function loadApp(hash) {

@@ -1,0 +1,90 @@
+"""Tests of the Compare disks screen."""
+
+import pytest
+
+from tests.tui.harness import drive
+from totemviz.session import disk_comparison
+from totemviz.session.disk_comparison import DiskComparison, Outcome, TrialResult
+from totemviz.sim.host.threads import HostModel
+from totemviz.tui.app import TotemvizApp
+from totemviz.tui.disks.picture import draw_comparison, place_cards
+from totemviz.tui.disks.text import OUTCOME_LABELS, describe_selection
+from totemviz.units import MS, SECOND
+
+
+@pytest.fixture(scope="module")
+def comparison() -> DiskComparison:
+    """A comparison during a backup, in which every outcome occurs."""
+    comparison = DiskComparison()
+    comparison.backup = True
+    comparison.advance_loops(60 * SECOND)
+    for index, profile in enumerate(comparison.profiles):
+        for host_model in HostModel:
+            result = TrialResult(Outcome(index % len(Outcome)), MS, 47 * SECOND, 0, 0)
+            comparison.results[comparison.get_trial(profile, host_model)] = result
+    return comparison
+
+
+@pytest.mark.parametrize("size", [(44, 17), (79, 17), (100, 25), (120, 28), (200, 50)])
+def test_every_disk_is_readable_without_color(comparison: DiskComparison, size: tuple[int, int]) -> None:
+    for index, profile in enumerate(comparison.profiles):
+        comparison.selected = profile
+        canvas = draw_comparison(comparison, *size, flat=True)
+        cards = dict(place_cards(comparison, *size))
+        assert len(cards) == (3 if size[0] < 79 else 7)
+        region = cards[comparison.selected]
+        assert region.right <= size[0]
+        lines = [canvas.get_text(y)[region.x : region.right].strip() for y in range(size[1])]
+        assert lines[0] == comparison.selected.short_title
+        assert lines[-1] in OUTCOME_LABELS[Outcome(index % len(Outcome))]
+        assert sum(line.endswith("47.0 s") for line in lines) == 2
+
+
+def test_only_fsyncs_longer_than_the_token_timeout_are_above_its_line(comparison: DiskComparison) -> None:
+    canvas = draw_comparison(comparison, 120, 28)
+    lines = [canvas.get_text(y) for y in range(28)]
+    above = lines[: next(y for y, line in enumerate(lines) if "token timeout" in line)]
+    late = [
+        profile.name
+        for profile, region in place_cards(comparison, 120, 28)
+        if any("⠁" <= cell <= "⣿" for line in above for cell in line[region.x : region.right])
+    ]
+    assert late == ["usb-stick", "sd-card"]
+
+
+@pytest.mark.parametrize(
+    ("result", "expected"),
+    [
+        (TrialResult(Outcome.HEALTHY, MS, 34 * MS, 0, 0), "slowest write takes 34 ms, and the cluster stays healthy."),
+        (TrialResult(Outcome.NODE_REMOVED, None, None, 50, 0), "no write completes, and the node is removed"),
+        (TrialResult(Outcome.NODE_FENCED, MS, MS, 48, 3), "only 2 of 50 writes succeed, and 3 nodes are fenced."),
+    ],
+)
+def test_sentence_describes_the_result(result: TrialResult, expected: str) -> None:
+    comparison = DiskComparison()
+    comparison.results[comparison.get_trial(comparison.selected, HostModel.MEASURED)] = result
+    assert expected in describe_selection(comparison)[1]
+
+
+async def test_user_runs_a_cluster_on_their_own_disk(monkeypatch) -> None:
+    def never_finish(_trial):
+        while True:
+            yield 0.0
+
+    monkeypatch.setattr(disk_comparison, "run_trial_job", never_finish)
+    async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
+        await user.click_text("Compare disks")
+        assert any("⠁" <= cell <= "⣿" for cell in user.text), "the plots don't wait for the trials"
+        await user.click_text("HDD")
+        await user.click_text("Backup")
+        assert '2.5" HDD, during a backup.' in user.text
+        await user.press("f")
+        await user.submit("fast")
+        assert "Enter a number from 1 to 100000" in user.text
+        await user.press("ctrl+u")
+        await user.submit("FSYNCS/SECOND: 250.31")
+        assert "Your disk" in user.text
+        await user.press("enter")
+        assert user.app.screen is user.simulator
+        assert [node.disk for node in user.workspace.nodes] == ["nvme", "nvme", "250 fsyncs/s"]
+        assert user.workspace.simulation.scenario.title == "Disk with 250 fsyncs/s, during a backup"

@@ -1,0 +1,116 @@
+"""Tests of the SVG export from Python, the command line, and the command palette."""
+
+import os
+from pathlib import Path
+
+import pytest
+
+from tests.commands import run_totemviz
+from tests.tui.harness import drive
+from tests.tui.pictures import started
+from tests.tui.test_svg_renderer import read_visible_text
+from totemviz.cli.figures import VIEWS
+from totemviz.lessons.catalog import find_lesson
+from totemviz.session.session import Simulation
+from totemviz.sim.interventions import WriteFile
+from totemviz.tui.app import TotemvizApp
+from totemviz.tui.pages import Page
+from totemviz.tui.svg.capture import MAX_FRAMES, choose_moments
+from totemviz.tui.svg.recorder import record
+from totemviz.units import MS, SECOND
+
+POWER_LOSS = '[[interventions]]\nat = "3s"\naction = "power_loss"\nnode = 3\n'
+
+
+def read_screen(svg: str, percent: float | None = None) -> str:
+    return " ".join(read_visible_text(svg, percent))
+
+
+def simulate_write(duration_ns: int) -> tuple[Simulation, range]:
+    """Return a session, and the IDs of the events in the time after a write."""
+    session = started()
+    session.intervene(WriteFile(node=1))
+    first = session.cursor.position
+    session.advance(duration_ns)
+    return session, range(first, session.cursor.position + 1)
+
+
+@pytest.mark.parametrize("duration_ns", [MS // 10, MS, 5 * SECOND])
+def test_moments_cover_the_range_in_order(duration_ns: int) -> None:
+    session, events = simulate_write(duration_ns)
+    moments = choose_moments(session.timeline, events)
+    assert (moments[0].position, moments[-1].position) == (events[0], events[-1])
+    assert 3 <= len(moments) <= MAX_FRAMES
+    assert [moment[:2] for moment in moments] == sorted({moment[:2] for moment in moments})
+    assert (len(moments) == MAX_FRAMES) == (duration_ns > SECOND), "only a long range is a time lapse"
+
+
+async def test_replayed_frame_equals_the_screen_after_seeking() -> None:
+    session, events = simulate_write(MS)
+    async with record(session) as recorder:
+        recorder.replay(events)
+        assert session.cursor.position == events[-1]
+        session.seek(*choose_moments(session.timeline, events)[5][:2])
+        await recorder.refresh()
+        recorder.capture()
+    assert recorder.frames[5].rows == recorder.frames[-1].rows != recorder.frames[4].rows
+
+
+async def test_recording_a_lesson_leaves_no_progress() -> None:
+    lesson = find_lesson("one-token")
+    async with record(lesson) as recorder:
+        recorder.capture()
+        await recorder.step("right", count=2)
+        recorder.app.workspace.save_all()
+        svg = recorder.render("lesson")
+    assert lesson.steps[0].title in read_screen(svg, 0) != read_screen(svg, 99)
+    assert not list(Path(os.environ["TOTEMVIZ_STATE_DIR"]).rglob("*.json"))
+
+
+def test_command_line_writes_the_timeline_and_an_animation(tmp_path: Path) -> None:
+    (tmp_path / "run.toml").write_text(POWER_LOSS)
+    options = "--timeline t.svg --animation a.svg --view log --size 100x24 --from 3s --for 12s"
+    result = run_totemviz("run", "run.toml", "--headless", *options.split(), cwd=tmp_path)
+    assert (result.returncode, result.stderr) == (0, "")
+    assert "loses power" in read_screen((tmp_path / "t.svg").read_text())
+    animation = (tmp_path / "a.svg").read_text()
+    assert 'width="900" height="432"' in animation
+    assert "all data is up to date" in read_screen(animation)
+    assert "cluster continues without C" in read_screen(animation)
+    assert "cluster continues without C" not in read_screen(animation, 0)
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [("--view log", "Add --animation"), ("--size 80x24", "Add --animation"), ("--animation a --size 5x5", "45x20")],
+)
+def test_invalid_options_are_reported(options: str, message: str) -> None:
+    result = run_totemviz("run", "--headless", *options.split())
+    assert result.returncode == 2
+    assert message in result.stderr
+
+
+def test_view_option_names_existing_pages() -> None:
+    assert set(VIEWS) <= set(Page)
+
+
+async def test_palette_exports_the_steps_since_the_last_intervention(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    session, events = simulate_write(MS)
+    async with drive(TotemvizApp(session), (80, 24)) as user:
+        await user.command("export.animation")
+        await user.press("ctrl+u", "ctrl+k")
+        await user.submit("99s")
+        assert "From" in str(user.app.screen.query_one("#error").content)
+        await user.press("escape")
+        for command, name in (("export.animation", "animation.svg"), ("export.timeline", "timeline.svg")):
+            await user.command(command)
+            await user.press("enter")
+            await user.wait_until((tmp_path / name).exists)
+            await user.settle()
+            assert f"Saved the image as {name}" in user.text
+        assert session.cursor.position == events[-1]
+    animation = (tmp_path / "animation.svg").read_text()
+    assert len({read_screen(animation, percent) for percent in range(100)}) > 10
+    assert "Recording the animation" not in animation
+    assert len(animation) < 100_000

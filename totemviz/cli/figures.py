@@ -1,0 +1,116 @@
+"""The options of `run` and `replay` that write SVG images."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import click
+
+from totemviz.cli.options import CommandT
+from totemviz.errors import UserError
+from totemviz.fileio.atomic import write_atomic
+
+if TYPE_CHECKING:
+    from totemviz.trace.timeline import Timeline
+
+VIEWS = ("cluster", "timeline", "sequence", "events", "log", "packet", "files", "node")
+MIN_SIZE, DEFAULT_SIZE, MAX_SIZE = (45, 20), (120, 36), (300, 100)
+
+
+class FigureOptions(NamedTuple):
+    """The file names of the requested images, and the view and size to show. None means not given."""
+
+    diagram: str | None
+    timeline: str | None
+    animation: str | None
+    view: str | None
+    size: tuple[int, int] | None
+
+    @classmethod
+    def pop_from(cls, values: dict[str, Any]) -> FigureOptions:
+        """Remove these options from the parameters of a command, and return them.
+
+        Raises:
+            UserError: An option has no effect.
+        """
+        options = cls(**{name: values.pop(name) for name in cls._fields})
+        if options.view is not None and options.animation is None:
+            raise UserError("--view selects what an animation shows. Add --animation FILE.")
+        if options.size is not None and options.animation is None and options.timeline is None:
+            raise UserError("--size sets the size of an image. Add --animation FILE or --timeline FILE.")
+        return options
+
+    @property
+    def paths(self) -> list[str]:
+        """The names of the files to write."""
+        return [name for name in (self.diagram, self.timeline, self.animation) if name is not None]
+
+
+def _parse_size(_context: click.Context, _option: click.Parameter, text: str | None) -> tuple[int, int] | None:
+    if text is None:
+        return None
+    match = re.fullmatch("([0-9]{1,3})x([0-9]{1,3})", text)
+    size = (int(match[1]), int(match[2])) if match else (0, 0)
+    if not all(low <= value <= high for low, value, high in zip(MIN_SIZE, size, MAX_SIZE, strict=True)):
+        raise click.BadParameter("Use a size from {}x{} to {}x{}.".format(*MIN_SIZE, *MAX_SIZE))
+    return size
+
+
+def figure_options(command: CommandT) -> CommandT:
+    """Add the options that `FigureOptions` holds to a command."""
+    for option in (
+        click.option(
+            "--size",
+            callback=_parse_size,
+            metavar="COLUMNSxROWS",
+            help="Set the size of the animation and the width of the timeline. The default is 120x36.",
+        ),
+        click.option("--view", type=click.Choice(VIEWS), help="Select the view to animate. The default is cluster."),
+        click.option(
+            "--animation",
+            metavar="FILE",
+            help="Write an animated SVG image: step by step for a short time range, and otherwise as a time lapse.",
+        ),
+        click.option("--timeline", metavar="FILE", help="Write the Timeline view of the incident in SVG format."),
+        click.option("--diagram", metavar="FILE", help="Write a space-time diagram in SVG format."),
+    ):
+        command = option(command)
+    return command
+
+
+def write_figures(timeline: Timeline, options: FigureOptions, events: range, start: str, until: str) -> None:
+    """Write the requested images. `start` and `until` are the option values that select `events`, or ""."""
+    size = options.size or DEFAULT_SIZE
+    if options.paths and not events:
+        raise UserError("There are no events to draw. Select a longer time range.")
+    if options.diagram is not None:
+        from totemviz.tui.svg.spacetime import SpaceTimeFigure
+
+        write_atomic(Path(options.diagram), SpaceTimeFigure(timeline, start, until).render_svg())
+    if options.timeline is not None:
+        from totemviz.tui.palette import create_palette
+        from totemviz.tui.svg.timeline import build_incident_scene, render_timeline_svg
+        from totemviz.tui.theme import DARK
+
+        scene = build_incident_scene(timeline, timeline[events.start].time_ns)
+        write_atomic(Path(options.timeline), render_timeline_svg(scene, size[0], create_palette(DARK)))
+    if options.animation is not None:
+        import asyncio
+
+        svg = asyncio.run(_record_animation(timeline, events, options.view or VIEWS[0], size))
+        write_atomic(Path(options.animation), svg)
+
+
+async def _record_animation(timeline: Timeline, events: range, view: str, size: tuple[int, int]) -> str:
+    from totemviz.session.session import Session
+    from totemviz.tui.svg.recorder import record
+
+    session = Session(timeline)
+    session.cursor.move_to(events.start)
+    async with record(session, size) as recorder:
+        recorder.app.simulator.action_show(view)
+        await recorder.refresh()
+        recorder.replay(events)
+        return recorder.render(f"The {view} view of totemviz")

@@ -1,0 +1,88 @@
+"""The controller that exports the Timeline view, or an animation of any view, as an SVG file."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from textual.screen import Screen
+
+from totemviz.debugger.breakpoints import select_event_range
+from totemviz.errors import UserError
+from totemviz.fileio.atomic import write_atomic
+from totemviz.trace.events import Intervened
+from totemviz.tui.controllers.sharing import find_unused_filename, validate_new_filename
+from totemviz.tui.palette import Palette
+from totemviz.tui.screens.dialogs import Field, PromptDialog
+from totemviz.tui.svg.capture import choose_moments, record_moments_job
+from totemviz.tui.svg.renderer import Frame, render_svg
+from totemviz.tui.svg.timeline import render_timeline_svg
+from totemviz.tui.timeline.scene import Scene
+from totemviz.tui.workspace import Workspace
+from totemviz.units import SECOND
+
+MIN_TIMELINE_WIDTH = 120
+
+
+def export_timeline(workspace: Workspace, scene: Scene, width: int, palette: Palette) -> None:
+    """Ask for a file name, and write a scene to that file."""
+    field = Field("File name", find_unused_filename("timeline", ".svg"))
+    workspace.show_dialog(
+        PromptDialog("Export the timeline", [field], validate_new_filename, "export"),
+        lambda name: _write_svg(workspace, name, render_timeline_svg(scene, max(width, MIN_TIMELINE_WIDTH), palette)),
+    )
+
+
+def export_animation(workspace: Workspace, screen: Screen[Any], redraw: Callable[[], None]) -> None:
+    """Ask for a time range and a file name, and write an animation of the screen during that range.
+
+    `redraw` must update the widgets of the screen immediately.
+    """
+    session, suggested = workspace.session, _suggest_event_range(workspace)
+    start_text, end_text = (f"{session.timeline[index].time_ns / SECOND:.6f}s" for index in suggested)
+
+    def parse(start: str, end: str, name: str) -> tuple[range, str]:
+        # Many events can have the same time, so a suggested time stands for its exact event.
+        try:
+            first = suggested[0] if start == start_text else select_event_range(session.timeline, start, None)[1].start
+            last = suggested[1] if end == end_text else select_event_range(session.timeline, start, end)[1].stop - 1
+        except UserError as error:
+            raise ValueError(str(error).replace("--from", "From").replace("--until", "Until")) from None
+        if not 0 <= first < last:
+            raise ValueError("The end must be after the start. If the end is in the future, run the simulation first.")
+        return range(first, last + 1), validate_new_filename(name)
+
+    def record(choice: tuple[range, str]) -> None:
+        def save(frames: list[Frame]) -> None:
+            _write_svg(
+                workspace, choice[1], render_svg(frames, "An animation from totemviz", theme=screen.app.ansi_theme)
+            )
+
+        workspace.notice = ""
+        job = record_moments_job(screen, session, choose_moments(session.timeline, choice[0]), redraw)
+        workspace.run_job(job, save, "Recording the animation")
+
+    workspace.pause()
+    fields = [
+        Field("From (a time such as 4.7s or 00:51:38, or a condition)", start_text),
+        Field("Until", end_text),
+        Field("File name", find_unused_filename("animation", ".svg")),
+    ]
+    workspace.show_dialog(PromptDialog("Export an animation of this view", fields, parse, "export"), record)
+
+
+def _suggest_event_range(workspace: Workspace) -> tuple[int, int]:
+    """Return the IDs of the last intervention (or else the first event) and of the event at the cursor."""
+    timeline, position = workspace.session.timeline, workspace.session.cursor.position
+    last = position if position > 0 else len(timeline) - 1
+    return next((index for index in range(last - 1, 0, -1) if isinstance(timeline[index].body, Intervened)), 0), last
+
+
+def _write_svg(workspace: Workspace, name: str, svg: str) -> None:
+    try:
+        write_atomic(Path(name).expanduser(), svg)
+    except (OSError, RuntimeError, ValueError) as error:
+        workspace.show_notice(f"Can't write {name}: {getattr(error, 'strerror', None) or error}.")
+    else:
+        workspace.show_notice(f"Saved the image as {name}.")

@@ -1,0 +1,191 @@
+"""The Compare disks screen, which runs the experiments and shows their results as they arrive."""
+
+from __future__ import annotations
+
+import time
+from dataclasses import dataclass
+from typing import ClassVar
+
+from textual import events, on
+from textual.app import ComposeResult
+from textual.binding import Binding, BindingType
+from textual.containers import HorizontalGroup, VerticalScroll
+from textual.content import Content
+from textual.geometry import Region
+from textual.message import Message
+from textual.reactive import var
+from textual.screen import Screen
+from textual.strip import Strip
+from textual.widget import Widget
+from textual.widgets import Static
+
+from totemviz.session.disk_comparison import DiskComparison
+from totemviz.sim.host.threads import HostModel
+from totemviz.sim.scenario import Scenario
+from totemviz.sim.storage.disk_profiles import MAX_FSYNCS_PER_SECOND, DiskProfile, get_profile
+from totemviz.tui.cluster.canvas import Canvas
+from totemviz.tui.disks.picture import draw_comparison, place_cards
+from totemviz.tui.disks.text import ADVICE, HEADLINE, METHOD, describe_selection
+from totemviz.tui.palette import Palette, create_palette
+from totemviz.tui.screens.dialogs import Field, KeyButton, PromptDialog
+from totemviz.tui.theme import DARK
+from totemviz.units import MS
+
+FRAME_INTERVAL_S = 0.1
+LOOP_TIME_PER_FRAME_NS = 400 * MS
+TRIAL_INTERVAL_S, TRIAL_SLICE_S = 0.025, 0.015
+"""How often and for how long the trials run. The rest of the time is left for drawing and for input."""
+
+
+class DiskTable(Widget):
+    """Shows one card for each disk."""
+
+    ALLOW_SELECT = False
+
+    @dataclass
+    class Selected(Message):
+        """The user clicked a disk."""
+
+        profile: DiskProfile
+
+    def __init__(self, comparison: DiskComparison, palette: Palette) -> None:
+        super().__init__()
+        self.comparison, self.palette = comparison, palette
+        self._canvas = Canvas(0, 0)
+
+    def render_lines(self, crop: Region) -> list[Strip]:
+        self._canvas = draw_comparison(self.comparison, *self.size, flat=self.palette.flat)
+        return super().render_lines(crop)
+
+    def render_line(self, y: int) -> Strip:
+        if y >= self._canvas.height:
+            return Strip.blank(self._canvas.width)
+        return Strip(self._canvas.render_row(y, self.palette), self._canvas.width)
+
+    def on_click(self, event: events.Click) -> None:
+        for profile, region in place_cards(self.comparison, *self.size):
+            if region.contains(event.x, event.y):
+                self.post_message(self.Selected(profile))
+
+
+class DiskScreen(Screen[Scenario | None]):
+    """Compares all disks. The result is the scenario that the user wants to run, or None."""
+
+    AUTO_FOCUS = ""
+    BINDINGS: ClassVar[list[BindingType]] = [
+        Binding("left", "select(-1)", "Previous disk", priority=True),
+        Binding("right", "select(1)", "Next disk", priority=True),
+        Binding("up,pageup", "scroll(-1)", "Scroll up"),
+        Binding("down,pagedown", "scroll(1)", "Scroll down"),
+        Binding("b,tab", "toggle_backup", "Start or stop the backup"),
+        Binding("f", "enter_rate", "Enter your disk's FSYNCS/SECOND"),
+        Binding("enter", "run_cluster", "Run a cluster on this disk"),
+        Binding("escape", "dismiss", "Go back"),
+    ]
+
+    palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
+
+    def __init__(self, palette: Palette) -> None:
+        super().__init__()
+        self.set_reactive(DiskScreen.palette, palette)
+        self.comparison = DiskComparison()
+        self._table = DiskTable(self.comparison, palette)
+        self._has_new_results = False
+
+    def compose(self) -> ComposeResult:
+        with HorizontalGroup():
+            yield Static("Compare disks", id="title")
+            yield Static("Idle", id="idle", classes="load")
+            yield Static("Backup", id="backup", classes="load")
+            yield Static("Simulated", id="disclaimer")
+        with VerticalScroll(can_focus=False):
+            yield Static(HEADLINE, id="headline")
+            yield self._table
+            yield Static(id="selection")
+            yield Static(ADVICE)
+            yield Static(METHOD, id="method")
+        with HorizontalGroup():
+            yield KeyButton("left", "").add_class("first-of-pair")
+            captions = {"right": "disk", "b": "backup", "f": "my disk", "enter": "run", "escape": "back"}
+            yield from (KeyButton(key, caption) for key, caption in captions.items())
+
+    def on_mount(self) -> None:
+        self._frame_timer = self.set_interval(FRAME_INTERVAL_S, self._advance_frame)
+        self._trial_timer = self.set_interval(TRIAL_INTERVAL_S, self._advance_trials)
+        self._restart()
+
+    def watch_palette(self, palette: Palette) -> None:
+        self._table.palette = palette
+        self._table.refresh()
+
+    def _restart(self) -> None:
+        """Continue the experiments, because a different disk or load might need new results."""
+        self.query_one("#idle").set_class(not self.comparison.backup, "selected")
+        self.query_one("#backup").set_class(self.comparison.backup, "selected")
+        self._has_new_results = True
+        self._frame_timer.resume()
+        self._trial_timer.resume()
+        self._advance_frame()
+
+    def _advance_trials(self) -> None:
+        until_s = time.monotonic() + TRIAL_SLICE_S
+        while self.comparison.advance_trials():
+            self._has_new_results = True
+            self._frame_timer.resume()
+            if time.monotonic() >= until_s:
+                return
+        self._trial_timer.pause()
+
+    def _advance_frame(self) -> None:
+        if not (self.comparison.advance_loops(LOOP_TIME_PER_FRAME_NS) or self._has_new_results):
+            self._frame_timer.pause()
+            return
+        self._has_new_results = False
+        self._table.refresh()
+        heading, results = describe_selection(self.comparison)
+        label, text = self.query_one("#selection", Static), Content.assemble((heading, "bold $secondary"), " ", results)
+        if label.content != text:
+            label.update(text)
+
+    def action_select(self, step: int) -> None:
+        profiles = self.comparison.profiles
+        self._select(profiles[(profiles.index(self.comparison.selected) + step) % len(profiles)])
+
+    def on_disk_table_selected(self, message: DiskTable.Selected) -> None:
+        self._select(message.profile)
+
+    def _select(self, profile: DiskProfile) -> None:
+        self.comparison.selected = profile
+        self._restart()
+
+    def action_scroll(self, pages: int) -> None:
+        self.query_one(VerticalScroll).scroll_relative(y=pages * self.size.height // 2, animate=False)
+
+    def action_toggle_backup(self) -> None:
+        self.comparison.backup = not self.comparison.backup
+        self._restart()
+
+    @on(events.Click, ".load")
+    def choose_load(self, event: events.Click) -> None:
+        if event.widget is not None and not event.widget.has_class("selected"):
+            self.action_toggle_backup()
+
+    def action_enter_rate(self) -> None:
+        def add_disk(profile: DiskProfile | None) -> None:
+            if profile is not None:
+                self.comparison.set_custom_disk(profile)
+                self._restart()
+
+        field = Field("Run pveperf on your node, and enter the FSYNCS/SECOND figure that it reports.")
+        self.app.push_screen(PromptDialog("Add your disk", [field], _parse_rate, "add"), add_disk)
+
+    def action_run_cluster(self) -> None:
+        self.dismiss(self.comparison.get_trial(self.comparison.selected, HostModel.MEASURED).create_scenario())
+
+
+def _parse_rate(text: str) -> DiskProfile:
+    """Return the profile for a rate. The text can be the whole line from `pveperf`."""
+    try:
+        return get_profile(f"{text.removeprefix('FSYNCS/SECOND:').strip()} fsyncs/s")
+    except ValueError:
+        raise ValueError(f"Enter a number from 1 to {MAX_FSYNCS_PER_SECOND}, such as 250.") from None

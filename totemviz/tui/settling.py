@@ -1,0 +1,40 @@
+"""Waits until an app has handled all input and finished its layout, without depending on timing."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING
+
+from textual.widget import Widget
+
+from totemviz.tui.terminal.input_queue import flush_messages
+
+if TYPE_CHECKING:
+    from totemviz.tui.app import TotemvizApp
+
+
+def _is_settled(app: TotemvizApp) -> bool:
+    screen = app.screen
+    if not app.input_queue.is_idle or app.workspace.is_booting or screen.outer_size != app.size:
+        return False
+    if any(not worker.is_finished for worker in app.workers):
+        return False
+    widgets = [*screen.walk_children(Widget, with_self=True), app.simulator]
+    return not (app.message_queue_size or app._next_callbacks or screen._callbacks) and not any(
+        widget.message_queue_size or widget._layout_required or widget._next_callbacks or not widget.is_mounted
+        for widget in widgets
+    )
+
+
+async def wait_until_settled(app: TotemvizApp) -> None:
+    """Wait until all input has taken effect and the layout is final, or until the app has exited."""
+    quiet_rounds = 0
+    while quiet_rounds < 2 and app.is_running and not app._exit:
+        screen = app.screen
+        await flush_messages(app)
+        await flush_messages(screen)
+        if app.screen_stack and screen is app.screen and screen.is_running:
+            with screen._context():
+                screen._on_timer_update()  # Do the layout now instead of at the next frame.
+            quiet_rounds = quiet_rounds + 1 if _is_settled(app) else 0
+        await asyncio.sleep(0 if quiet_rounds else 0.001)

@@ -1,0 +1,25 @@
+"""Export of the Timeline view as a still SVG image that is tall enough for all of its lanes."""
+
+from __future__ import annotations
+
+from totemviz.analysis.history import History
+from totemviz.trace.timeline import Timeline
+from totemviz.tui.palette import Palette
+from totemviz.tui.svg.renderer import Frame, render_svg
+from totemviz.tui.timeline.picture import draw_timeline
+from totemviz.tui.timeline.scene import Run, Scene
+
+
+def build_incident_scene(timeline: Timeline, start_ns: int = 0) -> Scene:
+    """Return a scene with the cursor at the end of the incident around `start_ns`, or else at the end of the run."""
+    history = History(timeline)
+    history.update()
+    incident = history.find_incident(start_ns)
+    return Scene((Run(history),), max((domino.last_ns for domino in incident), default=history.end_ns))
+
+
+def render_timeline_svg(scene: Scene, width: int, palette: Palette) -> str:
+    """Return the SVG image of a scene that is `width` cells wide."""
+    canvas = draw_timeline(scene, width, None, flat=palette.flat).canvas
+    rows = [canvas.render_row(y, palette) for y in range(canvas.height)]
+    return render_svg([Frame(rows)], f"Timeline: {scene.runs[0].history.chronicle.start.title}")
