@@ -56,6 +56,15 @@ async def test_replayed_frame_equals_the_screen_after_seeking() -> None:
     assert recorder.frames[5].rows == recorder.frames[-1].rows != recorder.frames[4].rows
 
 
+async def test_time_lapse_advances_the_clock_in_each_frame() -> None:
+    session = started()
+    start_ns = session.cursor_time_ns
+    async with record(session) as recorder:
+        await recorder.play(3 * SECOND, frame_count=3)
+    assert session.cursor_time_ns == start_ns + 3 * SECOND
+    assert len({"".join(segment.text for segment in frame.rows[0]) for frame in recorder.frames}) == 3
+
+
 async def test_recording_a_lesson_leaves_no_progress() -> None:
     lesson = find_lesson("one-token")
     async with record(lesson) as recorder:

@@ -54,6 +54,7 @@ def test_site_works_in_chromium(tmp_path: Path) -> None:
         check_lesson_by_keyboard(user)
         check_sharing_and_resuming(user)
         check_keyboard_can_leave_the_terminal(user)
+        check_example_recording(user)
         check_captures_and_downloads(user, tmp_path)
         check_log_analyzer(user, tmp_path)
         check_updates_and_offline_use(user, tmp_path / "site")
@@ -120,6 +121,17 @@ def check_keyboard_can_leave_the_terminal(user: BrowserUser) -> None:
     assert page.inner_text(":focus") == "Step ▶"
     user.press("F6")
     assert page.locator("#terminal :focus").count() == 1
+
+
+def check_example_recording(user: BrowserUser) -> None:
+    """Only the recording that the user opens is downloaded, and its captures are decrypted."""
+    assert not [url for url in user.requested_urls if "recording-" in url]
+    user.page.goto("#recording=one-write")
+    user.wait_for_text("The idle token wakes up")
+    assert [url.rpartition("/")[2] for url in user.requested_urls if "recording-" in url] == [
+        "recording-one-write.bundle"
+    ]
+    user.press("Escape")
 
 
 def check_captures_and_downloads(user: BrowserUser, directory: Path) -> None:

@@ -80,7 +80,7 @@ class Recorder:
         """Advance by `duration_ns` of virtual time in equal parts, and add a frame after each part."""
         for _ in range(frame_count):
             self.app.workspace.session.advance(duration_ns // frame_count)
-            self.app.workspace.finish_move()
+            self.app.workspace.show_notice("")
             await wait_until_settled(self.app)
             self.capture(duration_s)
 
