@@ -26,7 +26,7 @@ from totemviz.sim.interventions import RenameFile, RunHaManager, StartNode
 from totemviz.trace.events import GuestStopped
 from totemviz.units import SECOND
 
-THREE_AM = find_lesson("three-am")
+DIAGNOSE = find_lesson("diagnose")
 
 _TABLES = tomllib.loads((Path(__file__).parent / "data" / "challenge_expectations.toml").read_text(encoding="utf-8"))
 EXPECTED_FINDINGS, EXPECTED_CHAINS = _TABLES["findings"], _TABLES["chains"]
@@ -61,10 +61,10 @@ def test_challenge_chain_is_complete_and_explain_agrees(name: str, tmp_path: Pat
     number = list(EXPECTED_FINDINGS).index(name)
     if name not in QUICK_SUBSET and os.environ.get("TOTEMVIZ_SEARCH") != "deep":
         pytest.skip("set TOTEMVIZ_SEARCH=deep to run all challenges")
-    variant = next(variant for variant in THREE_AM.variants if variant.name == name)
+    variant = next(variant for variant in DIAGNOSE.variants if variant.name == name)
     orders = [order for order in permutations(range(1, variant.node_count + 1)) if order[1] != HA_MASTER]
     order = orders[number % len(orders)]
-    run = LessonRun.open(THREE_AM.for_variant(variant, order))
+    run = LessonRun.open(DIAGNOSE.for_variant(variant, order))
     assert all(len(step.saw.choices) == 5 for step in run.lesson.steps)
     while run.phase is not Phase.EXPLAIN:
         complete_phase(run)
@@ -100,7 +100,7 @@ def test_challenge_chain_is_complete_and_explain_agrees(name: str, tmp_path: Pat
 
 
 def test_each_variant_is_a_challenge_with_a_name_that_hides_the_cause() -> None:
-    challenges = list_challenges(THREE_AM)
+    challenges = list_challenges(DIAGNOSE)
     lessons = [challenge.build_lesson() for challenge in challenges]
     assert sorted(lesson.variant.name for lesson in lessons) == sorted(EXPECTED_FINDINGS)
     assert [lesson.variant.call for lesson in lessons] == [challenge.summary for challenge in challenges]

@@ -70,10 +70,10 @@ def test_concurrent_instances_keep_each_others_progress(tmp_path: Path) -> None:
     stale_store = ProgressStore(tmp_path)
     run = play_until(1)
     ProgressStore(tmp_path).save(run)
-    stale_store.save(LessonRun.open(find_lesson("four-things")))
+    stale_store.save(LessonRun.open(find_lesson("four-stages")))
     assert {name: record.completed_steps for name, record in ProgressStore(tmp_path).records.items()} == {
         "domino": 1,
-        "four-things": 0,
+        "four-stages": 0,
     }
     unchanged_run = stale_store.resume(run.lesson)
     assert unchanged_run.step_counter == run.step_counter
@@ -90,7 +90,7 @@ def test_outdated_record_restarts_the_lesson(tmp_path: Path) -> None:
     progress.save(run)
     file = progress.get_path("domino")
     text = file.read_text()
-    for old, new in (('"steps": 4', '"steps": 5'), ('"1": 1', '"1": 7'), ("seed = 7", "sed = 7")):
+    for old, new in ((run.lesson.steps[0].title, "Another title"), ('"1": 1', '"1": 7'), ("seed = 7", "sed = 7")):
         assert old in text
         file.write_text(text.replace(old, new))
         assert ProgressStore(tmp_path).resume(run.lesson).step_counter == (1, 4)
@@ -117,8 +117,7 @@ def test_progress_with_review_dates_and_daily_outages_still_loads(tmp_path: Path
     shutil.copytree(Path(__file__).parent / "data" / "progress-7eb13f9a", tmp_path, dirs_exist_ok=True)
     progress = ProgressStore(tmp_path)
     assert progress.warning == ""
-    assert progress.get_glyph(find_lesson("four-things")) == "✓"
+    assert progress.get_glyph(find_lesson("four-stages")) == "✓"
     resumed = progress.resume(find_lesson("domino"))
-    assert resumed.index == 1
-    assert resumed.session.cursor.position == progress.records["domino"].position
+    assert resumed.index == 0, "the lesson has been rewritten, so it starts again"
     assert not list(tmp_path.rglob("*.broken-*"))

@@ -182,7 +182,7 @@ def test_invalid_duration_is_rejected(typed: str) -> None:
 
 
 def test_hints_omit_completed_actions() -> None:
-    run = LessonRun.open(load_all_lessons()["majority"])
+    run = LessonRun.open(load_all_lessons()["quorum"])
     run.session.intervene(CutLinks(nodes=(3,)))
     run.update()
     assert run.reveal_hint()

@@ -24,8 +24,8 @@ from totemviz.units import SECOND, Duration
 
 LESSONS = load_all_lessons()
 SLOW_LESSONS = (
-    *("dead-all-the-same", "domino", "dead-node", "error", "forced-vote", "lights-out"),
-    *("majority", "planned-work", "stuck-neighbour", "switch", "vms-again", "watchdog", "wrong-clock"),
+    *("domino", "dead-node", "ha-error", "expected-votes", "write-safety"),
+    *("quorum", "maintenance", "partition", "failover", "watchdog"),
 )
 SOURCE = find_lesson("domino").path
 
@@ -43,7 +43,7 @@ def test_bundled_lesson_is_valid(name: str) -> None:
 @pytest.mark.parametrize("steps", range(11))
 def test_first_lesson_tolerates_extra_steps_and_undo(steps: int) -> None:
     """Check that the scripted write still counts if it ends early, and that undo doesn't remove it."""
-    run = LessonRun.open(find_lesson("one-token"))
+    run = LessonRun.open(find_lesson("token"))
     while run.step is not None:
         if run.phase is Phase.TASK:
             run_job(perform_actions_job(run, [StepForwardAction("hop", steps)] * bool(steps)))
@@ -152,7 +152,7 @@ def test_validation_reports_broken_steps(old: str, new: str, fragment: str) -> N
 
 def test_validation_finds_an_order_dependent_dead_end() -> None:
     """Check a task that waits for a scripted write, which can finish before the learner's write."""
-    text = find_lesson("one-token").path.read_text()
+    text = find_lesson("token").path.read_text()
     colleague = 'event = "message_ordered"\nnode = 3\n'
     assert text.count(colleague) == 1
     text = text.replace(colleague, f'{colleague}after = "mine"\n')

@@ -50,7 +50,7 @@ def test_headline_at_key_moment(name: str, at_s: float, expected: str) -> None:
 
 
 def test_cleanly_closed_watchdog_shows_no_countdown() -> None:
-    lesson = find_lesson("planned-work")
+    lesson = find_lesson("maintenance")
     maintenance = RunHaManager(at=Duration(12 * SECOND), node=1, command="crm-command node-maintenance enable pve3")
     world = World(msgspec.structs.replace(lesson.scenario, interventions=(maintenance,)), lesson.conf)
     world.run_until(72 * SECOND)

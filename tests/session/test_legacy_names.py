@@ -110,7 +110,7 @@ def test_an_event_pattern_keeps_the_field_names_of_the_event():
 
 
 def test_a_lesson_with_former_names_loads():
-    path = LESSONS / "lights-out.toml"
+    path = LESSONS / "write-safety.toml"
     current = path.read_text(encoding="utf-8")
     former = re.sub(r"\bpower_loss\b", "power_cut", current)
     assert former != current

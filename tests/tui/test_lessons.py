@@ -66,7 +66,7 @@ async def test_lesson_can_be_finished_on_a_small_screen(name: str) -> None:
     assert ProgressStore().records[name].ever_finished
 
 
-@pytest.mark.parametrize("name", ["one-token", "four-things", "lost-packet", "resting"])
+@pytest.mark.parametrize("name", ["token", "four-stages", "lost-packet"])
 async def test_arrow_key_completes_the_tasks_that_ask_for_it(name: str) -> None:
     """The lesson must choose a step size with which a few presses reach the goal."""
     async with drive(open_lesson(name), (80, 24)) as user:
@@ -86,7 +86,7 @@ async def test_arrow_key_completes_the_tasks_that_ask_for_it(name: str) -> None:
 
 
 async def test_question_freezes_the_cluster_until_a_click_answers_it() -> None:
-    async with drive(open_lesson("four-things")) as user:
+    async with drive(open_lesson("four-stages")) as user:
         run, position = user.workspace.lesson, user.workspace.session.cursor.position
         for key in ("right", "space", "w", "x", "end", "f"):
             await user.press(key)
@@ -98,7 +98,7 @@ async def test_question_freezes_the_cluster_until_a_click_answers_it() -> None:
 
 
 async def test_step_size_follows_the_open_task() -> None:
-    async with drive(open_lesson("four-things")) as user:
+    async with drive(open_lesson("four-stages")) as user:
         await user.press("a", "w", "enter")
         assert user.simulator.step_size is StepSize.HOP
         await user.press("right", "right", "right")
@@ -114,7 +114,7 @@ async def test_fault_menu_lists_the_faults_of_the_lesson_first() -> None:
 
 
 async def test_free_play_lifts_the_freeze_and_returns_to_the_question() -> None:
-    async with drive(open_lesson("four-things")) as user:
+    async with drive(open_lesson("four-stages")) as user:
         position = user.workspace.session.cursor.position
         await user.command("lesson.free")
         await user.press("right", "w", "enter")
@@ -126,10 +126,10 @@ async def test_free_play_lifts_the_freeze_and_returns_to_the_question() -> None:
 
 
 async def test_progress_is_resumed_and_can_be_restarted() -> None:
-    async with drive(open_lesson("one-token")) as user:
+    async with drive(open_lesson("token")) as user:
         while user.workspace.lesson.index < 1:
             await finish_phase(user)
-    async with drive(open_lesson("one-token")) as user:
+    async with drive(open_lesson("token")) as user:
         assert "step 2 of" in user.text
         await user.command("lessons")
         await user.press("r")

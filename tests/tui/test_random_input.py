@@ -34,7 +34,7 @@ APPS = {
     "start screen": lambda: TotemvizApp(start_screen=True),
     "simulation": lambda: TotemvizApp(started()),
     "recording": lambda: TotemvizApp(Session(recording().timeline)),
-    "lesson": lambda: TotemvizApp(on_start=lambda app: app.simulator.lessons.start(find_lesson("four-things"))),
+    "lesson": lambda: TotemvizApp(on_start=lambda app: app.simulator.lessons.start(find_lesson("four-stages"))),
 }
 
 

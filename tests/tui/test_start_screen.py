@@ -9,6 +9,7 @@ import pytest
 from tests.tui.harness import drive
 from tests.tui.pictures import started
 from totemviz.errors import UserError
+from totemviz.lessons.tracks import COURSE_ORDER
 from totemviz.session.serialize import load_share_string
 from totemviz.sim.scenario import load_scenario
 from totemviz.tui.app import TotemvizApp
@@ -51,10 +52,12 @@ async def test_picture_shows_a_write_and_escape_has_nowhere_to_go() -> None:
         assert "Resume" not in user.text
 
 
-@pytest.mark.parametrize(("entry", "lesson"), [("Learn the protocol", "one-token"), ("Why did my node", "rebooted")])
-async def test_entry_opens_its_lesson(entry: str, lesson: str) -> None:
+@pytest.mark.parametrize(("entry", "lesson"), [("How a cluster stays", COURSE_ORDER[0]), ("Failures and", "rebooted")])
+async def test_track_offers_its_first_lesson(entry: str, lesson: str) -> None:
     async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
         await user.click_text(entry)
+        assert "(0 of " in user.text
+        await user.press("enter")
         assert (user.app.screen, user.workspace.lesson.lesson.name) == (user.simulator, lesson)
 
 

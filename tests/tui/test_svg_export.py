@@ -66,7 +66,7 @@ async def test_time_lapse_advances_the_clock_in_each_frame() -> None:
 
 
 async def test_recording_a_lesson_leaves_no_progress() -> None:
-    lesson = find_lesson("one-token")
+    lesson = find_lesson("token")
     async with record(lesson) as recorder:
         recorder.capture()
         await recorder.step("right", count=2)

@@ -37,18 +37,23 @@ def lesson(name: str | None, check: bool, new: bool) -> Coroutine[None, None, in
 
 
 def _print_lesson_list() -> None:
-    from totemviz.lessons.catalog import load_all_lessons, sort_in_course_order
+    from totemviz.lessons.catalog import load_all_lessons
     from totemviz.lessons.challenges import CHALLENGE_LESSON, list_challenges
+    from totemviz.lessons.progress import GLYPH_FINISHED, GLYPH_NOT_STARTED, ProgressStore
+    from totemviz.lessons.tracks import TRACKS
 
-    lessons = load_all_lessons()
-    width = max(map(len, lessons), default=0)
-    print_line("Lessons")
-    for entry in sort_in_course_order(lessons):
-        print_line(f"{entry.place or '·':>2}  {entry.name:<{width}}  {entry.minutes:>2} min  {entry.summary}")
-    print_line()
-    print_line("Challenges")
-    for challenge in list_challenges(lessons[CHALLENGE_LESSON]):
-        print_line(f"    {challenge.name:<{width}}  {challenge.summary}")
+    lessons, progress = load_all_lessons(), ProgressStore()
+    width, finished = max(map(len, lessons), default=0), progress.finished_names
+    for track in TRACKS.values():
+        print_line(f"{track.title} ({track.describe_progress(finished)})")
+        for entry in (lessons[name] for name in track.lessons):
+            print_line(f"  {progress.get_glyph(entry)} {entry.name:<{width}}  {entry.minutes:>2} min  {entry.summary}")
+        print_line()
+    challenges = list_challenges(lessons[CHALLENGE_LESSON])
+    print_line(f"Challenges ({sum(each.name in finished for each in challenges)} of {len(challenges)} solved)")
+    for challenge in challenges:
+        glyph = GLYPH_FINISHED if challenge.name in finished else GLYPH_NOT_STARTED
+        print_line(f"  {glyph} {challenge.name:<{width}}  {challenge.summary}")
     print_line()
     print_line("To start a lesson or a challenge, run: totemviz lesson NAME")
 

@@ -3,7 +3,8 @@
 Each lesson is a TOML file in the top-level `lessons/` directory. Its tasks are checked against the events in the
 timeline.
 
-`schema` loads and validates a lesson file, and `catalog` lists the lessons. `runner.LessonRun` tracks a learner's way
-through one lesson, using `checks` for tasks and `quiz` for questions. `progress` saves the result between sessions. For
-lesson authors, `scaffold` generates a lesson from a saved run, and `validate` plays every path through a lesson.
+`schema` loads and validates a lesson file, `catalog` lists the lessons, and `tracks` puts them in order.
+`runner.LessonRun` follows a learner through one lesson, using `checks` for tasks and `quiz` for questions.
+`progress` saves the result between sessions. For lesson authors, `scaffold` generates a lesson from a saved run, and
+`validate` plays every path through a lesson.
 """

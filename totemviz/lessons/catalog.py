@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from pathlib import Path
 
 from totemviz.errors import suggest_names
 from totemviz.lessons.challenges import CHALLENGE_LESSON, CHALLENGE_PREFIX, list_challenges
 from totemviz.lessons.resources import find_lessons_dir
 from totemviz.lessons.schema import Lesson, LessonError, load_lesson
+from totemviz.lessons.tracks import RENAMED_LESSONS
 
 
 def load_all_lessons() -> dict[str, Lesson]:
@@ -31,14 +31,10 @@ def find_lesson(name: str) -> Lesson:
                 return challenge.build_lesson()
         raise LessonError(f"there is no challenge {name!r}; use {challenges[0].name} to {challenges[-1].name}")
     paths = {path.stem: path for path in _list_lesson_paths()}
+    name = RENAMED_LESSONS.get(name, name)
     if name not in paths:
         raise LessonError(f"there is no lesson {name!r}; {suggest_names(paths, name)}, or a file.toml of your own")
     return load_lesson(paths[name])
-
-
-def sort_in_course_order(lessons: Mapping[str, Lesson]) -> list[Lesson]:
-    """Return the lessons in course order, followed by the other lessons in alphabetical order."""
-    return sorted(lessons.values(), key=lambda lesson: (not lesson.place, lesson.place, lesson.name))
 
 
 def list_demo_paths() -> list[Path]:

@@ -1,6 +1,6 @@
 """Challenges: outages that the learner diagnoses from logs and status output.
 
-Each challenge is one variant of the lesson `three-am`. Challenges are numbered in the order of the variants file,
+Each challenge is one variant of the lesson `diagnose`. Challenges are numbered in the order of the variants file,
 because the name of a variant would give away its cause.
 """
 
@@ -15,7 +15,7 @@ import msgspec
 from totemviz.lessons.schema import Lesson
 from totemviz.lessons.variants import LessonVariant
 
-CHALLENGE_LESSON = "three-am"
+CHALLENGE_LESSON = "diagnose"
 """The lesson whose variants are the challenges."""
 
 CHALLENGE_PREFIX = "challenge-"
@@ -47,7 +47,7 @@ class Challenge(NamedTuple):
     def build_lesson(self) -> Lesson:
         """Return the lesson that plays this challenge. The result is the same every time."""
         scenario = msgspec.structs.replace(self.base.scenario, title=self.title.lower())
-        lesson = msgspec.structs.replace(self.base, path=Path(self.name), title=self.title, place=0, scenario=scenario)
+        lesson = msgspec.structs.replace(self.base, path=Path(self.name), title=self.title, scenario=scenario)
         lesson = lesson.for_variant(self._variant, self._node_order).with_shuffled_choices(self.number)
         return msgspec.structs.replace(lesson, variants=())  # Otherwise, a second attempt would pick another variant.
 

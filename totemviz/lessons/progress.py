@@ -19,11 +19,11 @@ from totemviz.corosync.conf import ConfError
 from totemviz.lessons.quiz import QuizAnswer
 from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.schema import Lesson
-from totemviz.session.paths import get_state_dir, write_private_file
+from totemviz.lessons.tracks import RENAMED_LESSONS
+from totemviz.session.paths import PROGRESS_SUBDIR, get_state_dir, write_private_file
 from totemviz.sim.scenario import ScenarioError, dump_scenario, parse_scenario, validate_scenario
 from totemviz.trace.events import Event
 
-PROGRESS_SUBDIR = "lessons"
 LEGACY_PROGRESS_FILE = "lessons.json"
 """The file in which version 0.1.0 stored the progress of all lessons."""
 
@@ -58,6 +58,7 @@ class ProgressRecord(msgspec.Struct, frozen=True, omit_defaults=True, rename=_JS
         scenario: The run, as scenario TOML.
         position: The cursor position in the run.
         times_finished: How many times the lesson was finished. This selects the next variant.
+        step_titles: The titles of the steps, which show whether the lesson has been rewritten since.
     """
 
     completed_steps: int
@@ -70,6 +71,7 @@ class ProgressRecord(msgspec.Struct, frozen=True, omit_defaults=True, rename=_JS
     scenario: str = ""
     position: int = -1
     times_finished: int = 0
+    step_titles: tuple[str, ...] = ()
 
     @property
     def finished(self) -> bool:
@@ -102,7 +104,15 @@ class ProgressStore:
         for path in sorted((self._state_dir / PROGRESS_SUBDIR).glob("*.json"), key=_get_mtime_ns):
             if (record := self._read_json(path, ProgressRecord)) is not None:
                 records[path.stem] = record
+        for old_name, name in RENAMED_LESSONS.items():
+            if old_name in records:
+                records.setdefault(name, records.pop(old_name))
         self.records = records | self._unsaved
+
+    @property
+    def finished_names(self) -> set[str]:
+        """The names of the lessons and challenges that the learner has ever finished."""
+        return {name for name, record in self.records.items() if record.ever_finished}
 
     def save(self, run: LessonRun) -> None:
         """Save the progress of a run if it has changed.
@@ -121,7 +131,8 @@ class ProgressStore:
                 del self._unsaved[name]
         except OSError as error:
             self._save_error = (
-                f"What you learn is not kept! {self._state_dir / PROGRESS_SUBDIR}: {error.strerror}. Make room there."
+                f"Can't save your progress in {self._state_dir / PROGRESS_SUBDIR}: {error.strerror}. "
+                "Check the free space and the permissions."
             )
             if self._save_error != previous_error:
                 self.warning = self._save_error
@@ -150,7 +161,7 @@ class ProgressStore:
         record = self.records.get(lesson.name)
         lesson = lesson.for_attempt(record.times_finished if record is not None else 0)
         run = None
-        if record is not None and not record.finished and record.total_steps == len(lesson.steps):
+        if record is not None and not record.finished and record.step_titles == _list_step_titles(lesson):
             run = _restore_run(lesson, record)
         return run if run is not None else LessonRun.open(lesson)
 
@@ -164,14 +175,14 @@ class ProgressStore:
         except FileNotFoundError:
             return None
         except (OSError, msgspec.MsgspecError) as error:
-            reason = error.strerror if isinstance(error, OSError) else f"not a progress file ({error})"
+            reason = error.strerror if isinstance(error, OSError) else f"This is not a valid progress file ({error})"
             self.warning = f"{path}: {reason}"
         number = 1
         while (backup := path.with_name(f"{path.name}.broken-{number}")).exists():
             number += 1
         with suppress(OSError):
             path.rename(backup)
-            self.warning += f"; it is now {backup.name}, what it was about starts afresh"
+            self.warning += f". The file was renamed to {backup.name}, and the progress in it was reset."
         return None
 
 
@@ -179,6 +190,10 @@ def _get_mtime_ns(path: Path) -> int:
     with suppress(OSError):  # The file might have been deleted since it was listed.
         return path.stat().st_mtime_ns
     return 0
+
+
+def _list_step_titles(lesson: Lesson) -> tuple[str, ...]:
+    return tuple(step.title for step in lesson.steps)
 
 
 def _make_record(run: LessonRun, previous: ProgressRecord | None) -> ProgressRecord:
@@ -196,6 +211,7 @@ def _make_record(run: LessonRun, previous: ProgressRecord | None) -> ProgressRec
         position,
         times_finished=(previous.times_finished if previous is not None else 0)
         + (run.finished and not (previous and previous.finished)),
+        step_titles=_list_step_titles(run.lesson),
     )
 
 

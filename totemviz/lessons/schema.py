@@ -123,8 +123,6 @@ class _LessonFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_
     steps: tuple[Step, ...]
     answer: str = ""
     home: str = ""
-    place: int = 0
-    way: str = ""
     scenario: Scenario = Scenario()
     variants_file: str = msgspec.field(default="", name="variants")
     minutes: int = 10
@@ -140,8 +138,6 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
 
     Attributes:
         start: The virtual time at which the lesson begins.
-        place: The position of the lesson in the course, or 0 if it isn't part of the course.
-        way: The question that offers this lesson to newcomers as a starting point, if any.
         variants: All variants of the lesson.
         variant: The selected variant, or None if the lesson has no variants.
     """

@@ -10,6 +10,9 @@ from totemviz.fileio import atomic
 
 APP_NAME = "totemviz"
 
+PROGRESS_SUBDIR = "lessons"
+"""The directory, within the state directory, that holds the progress of the lessons."""
+
 
 def get_state_dir() -> Path:
     """Return the directory for lesson progress and autosaves. `TOTEMVIZ_STATE_DIR` overrides it."""

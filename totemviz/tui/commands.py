@@ -12,6 +12,8 @@ from typing import NamedTuple
 
 from textual.binding import Binding
 
+from totemviz.lessons.tracks import TRACKS
+
 
 class Group(StrEnum):
     """A section of the help."""
@@ -174,14 +176,9 @@ COMMANDS = (
     ),
     *_group(
         Group.OPEN,
-        Command(
-            "learn", "Learn the protocol", "app.learn('one-token')", description="Follow the token, one step at a time"
-        ),
-        Command(
-            "reboot",
-            "Why did my node reboot?",
-            "app.open_lesson('rebooted')",
-            description="See how a node gets fenced",
+        *(
+            Command(f"track.{name}", track.title, f"app.choose_lesson('{name}')", description=track.summary)
+            for name, track in TRACKS.items()
         ),
         Command("lessons", "All lessons", "app.choose_lesson", description="Choose a lesson and see your progress"),
         Command("demos", "Watch a demo", "app.choose_demo", description="See an outage unfold"),
@@ -189,14 +186,23 @@ COMMANDS = (
             "recordings", "Replay a real cluster", "app.choose_recording", description="Six recordings of real daemons"
         ),
         Command("disks", "Compare disks", "app.compare_disks", description="Is a USB stick good enough?"),
-        Command("challenges", "Solve a challenge", "app.choose_challenge", description="Find a cause from the logs"),
+        Command("challenges", "Challenges", "app.choose_challenge", description="Find a cause from the logs"),
         Command("open", "Open my own files", "app.open_files", description="Read logs, captures, or corosync.conf"),
         Command("sandbox", "Sandbox", "app.open_sandbox", description="Write files and inject faults"),
         Command("resume", "Resume a session", "app.resume", description="Continue an autosaved simulation"),
     ),
 )
 
-START_MENU = ("learn", "reboot", "lessons", "demos", "recordings", "disks", "challenges", "open", "sandbox", "resume")
+START_MENU = (
+    *(f"track.{name}" for name in TRACKS),
+    "challenges",
+    "demos",
+    "recordings",
+    "disks",
+    "open",
+    "sandbox",
+    "resume",
+)
 """The IDs of the commands on the start screen, in order."""
 
 _RENAMED_IDS = {

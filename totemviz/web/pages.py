@@ -8,7 +8,8 @@ from string import Template
 
 from markdown_it import MarkdownIt
 
-from totemviz.lessons.catalog import load_all_lessons, sort_in_course_order
+from totemviz.lessons.catalog import load_all_lessons
+from totemviz.lessons.tracks import TRACKS
 from totemviz.session.session import Simulation
 from totemviz.sim.interventions import CutLinks
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
@@ -78,7 +79,15 @@ def _render_example_ring() -> str:
 
 
 def _render_lesson_list() -> str:
-    return "\n".join(
-        f'<li><a href="#lesson={lesson.name}">{escape(lesson.summary)} <small>{lesson.minutes} min</small></a></li>'
-        for lesson in sort_in_course_order(load_all_lessons())
-    )
+    """Return a heading and a numbered list of lessons for each track."""
+    lessons, lines = load_all_lessons(), []
+    for track in TRACKS.values():
+        minutes = sum(lessons[name].minutes for name in track.lessons)
+        lines += [f"<h3>{escape(track.title)} <small>{minutes} min</small></h3>", '<ol class="lessons">']
+        lines += [
+            f'<li><a href="#lesson={name}">{escape(lessons[name].summary)} '
+            f"<small>{lessons[name].minutes} min</small></a></li>"
+            for name in track.lessons
+        ]
+        lines.append("</ol>")
+    return "\n".join(lines)

@@ -2,24 +2,43 @@
 
 from __future__ import annotations
 
-from totemviz.lessons.catalog import sort_in_course_order
-from totemviz.lessons.challenges import CHALLENGE_LESSON, list_challenges
+from collections.abc import Collection, Sequence
+
+from totemviz.lessons.challenges import CHALLENGE_LESSON, CHALLENGE_PREFIX, list_challenges
 from totemviz.lessons.progress import GLYPH_FINISHED, GLYPH_NOT_STARTED
 from totemviz.lessons.schema import Lesson
+from totemviz.lessons.tracks import TRACKS, Track
+from totemviz.tui.commands import Command
 from totemviz.tui.controllers.lesson import LessonController
 from totemviz.tui.screens.dialogs import MenuChoice, MenuDialog, MenuItem
 
 
-def choose_lesson(controller: LessonController) -> None:
-    """List all lessons with the user's progress, and start the chosen lesson."""
-    workspace = controller.workspace
+def add_progress(entry: Command, finished: Collection[str]) -> Command:
+    """Add the user's progress to an entry of the start menu, if the entry opens a track or the challenges."""
+    if (track := TRACKS.get(entry.id.removeprefix("track."))) is not None:
+        count = f"{sum(name in finished for name in track.lessons)}/{len(track.lessons)}"
+        return entry._replace(title=f"{entry.title} ({count})")
+    if entry.id == "challenges":
+        return entry._replace(
+            title=f"{entry.title} ({sum(name.startswith(CHALLENGE_PREFIX) for name in finished)} solved)"
+        )
+    return entry
+
+
+def choose_lesson(controller: LessonController, tracks: Sequence[Track]) -> None:
+    """List the lessons of some tracks with the user's progress, and start the chosen lesson."""
+    workspace, progress = controller.workspace, controller.workspace.progress
     workspace.save_progress()
-    workspace.progress.reload()
+    progress.reload()
+    headings = [f"{track.title} ({track.describe_progress(progress.finished_names)})" for track in tracks]
     items: list[MenuItem[Lesson]] = []
-    for lesson in sort_in_course_order(controller.lessons):
-        if lesson.way:
-            items.append(MenuItem(None, lesson.way))
-        items.append(MenuItem(lesson, f"{workspace.progress.get_glyph(lesson)} {lesson.title}", lesson.summary))
+    for track, heading in zip(tracks, headings, strict=True):
+        if len(tracks) > 1:
+            items.append(MenuItem(None, heading))
+        lessons = [controller.lessons[name] for name in track.lessons]
+        items += [MenuItem(each, f"{progress.get_glyph(each)} {each.title}", each.summary) for each in lessons]
+    unfinished = (controller.lessons[name] for name in tracks[0].lessons if name not in progress.finished_names)
+    selected = controller.find_next_lesson() if len(tracks) > 1 else next(unfinished, None)
 
     def start(choice: MenuChoice[Lesson]) -> None:
         if choice.key == "r":
@@ -28,13 +47,13 @@ def choose_lesson(controller: LessonController) -> None:
         controller.start(choice.value)
 
     keys = {"enter": "open", "r": "restart"}
-    workspace.show_dialog(MenuDialog("Lessons", items, keys, controller.find_next_lesson()), start)
+    workspace.show_dialog(MenuDialog("Lessons" if len(tracks) > 1 else headings[0], items, keys, selected), start)
 
 
 def choose_challenge(controller: LessonController) -> None:
     """List all challenges, beginning at the first unsolved challenge, and start the chosen one."""
     challenges = list_challenges(controller.lessons[CHALLENGE_LESSON])
-    solved = {name for name, record in controller.workspace.progress.records.items() if record.ever_finished}
+    solved = controller.workspace.progress.finished_names
     unsolved = [challenge for challenge in challenges if challenge.name not in solved]
     items = [
         MenuItem(

@@ -10,13 +10,13 @@ from functools import cached_property
 
 from totemviz.debugger.steps import StepSize
 from totemviz.lessons.actions import WhatIfAction
-from totemviz.lessons.catalog import load_all_lessons, sort_in_course_order
+from totemviz.lessons.catalog import load_all_lessons
 from totemviz.lessons.challenges import is_challenge
-from totemviz.lessons.progress import GLYPH_FINISHED
 from totemviz.lessons.quiz import CHOICE_KEYS
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import Lesson
 from totemviz.lessons.solver import solve_task_job
+from totemviz.lessons.tracks import COURSE_ORDER
 from totemviz.session.session import Simulation
 from totemviz.sim.interventions import Intervention, WriteFile
 from totemviz.sim.scenario import build_cluster_conf, make_default_scenario
@@ -72,23 +72,18 @@ class LessonController:
             self.workspace.progress.warning = ""
             self.workspace.show_notice(warning)
 
-    def find_next_lesson(self, first: str = "") -> Lesson | None:
-        """Return the first unfinished lesson from the lesson `first` on, wrapping around, or None.
-
-        By default, the search begins at the current or most recent lesson.
-        """
-        progress, lessons = self.workspace.progress, sort_in_course_order(self.lessons)
+    def find_next_lesson(self) -> Lesson | None:
+        """Return the first unfinished lesson from the current or most recent lesson on, wrapping around, or None."""
+        progress = self.workspace.progress
         last = self.run.lesson.name if self.workspace.lesson is not None else next(reversed(progress.records), "")
-        start = next((index for index, lesson in enumerate(lessons) if lesson.name == (first or last)), 0)
-        return next(
-            (lesson for lesson in (*lessons[start:], *lessons[:start]) if progress.get_glyph(lesson) != GLYPH_FINISHED),
-            None,
-        )
+        start = COURSE_ORDER.index(last) if last in COURSE_ORDER else 0
+        names = (*COURSE_ORDER[start:], *COURSE_ORDER[:start])
+        return next((self.lessons[name] for name in names if name not in progress.finished_names), None)
 
-    def continue_course(self, first: str = "") -> None:
+    def continue_course(self) -> None:
         """Start the lesson that `find_next_lesson` returns, or show the course summary if there is none."""
         self.workspace.save_progress()
-        if (lesson := self.find_next_lesson(first)) is not None:
+        if (lesson := self.find_next_lesson()) is not None:
             self.start(lesson)
         else:
             self._show_course_summary()

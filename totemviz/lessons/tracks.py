@@ -1,0 +1,32 @@
+"""The tracks of the course, which put the bundled lessons in order."""
+
+from __future__ import annotations
+
+import tomllib
+from collections.abc import Collection
+from pathlib import Path
+from typing import NamedTuple
+
+
+class Track(NamedTuple):
+    """A series of lessons about one subject. `lessons` holds their names, in order."""
+
+    name: str
+    title: str
+    summary: str
+    lessons: list[str]
+
+    def describe_progress(self, finished: Collection[str]) -> str:
+        """Return a text such as "2 of 7 done", given the names of all finished lessons."""
+        return f"{sum(name in finished for name in self.lessons)} of {len(self.lessons)} done"
+
+
+_COURSE = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
+
+TRACKS = {table["name"]: Track(**table) for table in _COURSE["tracks"]}
+"""The tracks by name, in the order of the course."""
+
+COURSE_ORDER = [name for track in TRACKS.values() for name in track.lessons]
+
+RENAMED_LESSONS: dict[str, str] = _COURSE["renamed"]
+"""The current name of a lesson, by the name that it had in an earlier version."""
