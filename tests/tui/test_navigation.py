@@ -135,7 +135,7 @@ async def test_tab_cycles_the_pages_and_the_details_view_remembers_its_page() ->
 
 async def test_filter_takes_letters_and_escape_clears_it() -> None:
     async with drive(TotemvizApp(started())) as user:
-        await user.press("/")
+        await user.command("filter")
         await user.submit("B quorum_changed")
         assert user.simulator.page is Page.EVENTS
         index = user.simulator.views.current.index

@@ -41,10 +41,10 @@ async def test_save_prompt_rejects_invalid_names_and_stays_open(app, tmp_path):
     assert {path.name for path in tmp_path.glob("*") if path.is_file()} == {"mine.txt", "n" * 250}
 
 
-@pytest.mark.parametrize("key", ["g", "slash"])
-async def test_huge_paste_is_truncated_and_sanitized(app, key):
+@pytest.mark.parametrize("command_id", ["goto", "filter"])
+async def test_huge_paste_is_truncated_and_sanitized(app, command_id):
     async with drive(app) as user:
-        await user.press(key)
+        await user.command(command_id)
         await user.paste("a\x1b[2Jb\nc" * 131_072)
         value = app.focused.value
         assert (value[:8], value.isprintable()) == ("a[2Jb ca", True)

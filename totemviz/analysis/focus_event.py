@@ -1,4 +1,4 @@
-"""Selection of the event that the Why tab explains, based on the current headline."""
+"""Selection of the event that the Timeline view explains, based on the current headline."""
 
 from __future__ import annotations
 

@@ -62,7 +62,9 @@ class ExampleRecording:
         from totemviz.session.inputs import InputOpener  # noqa: PLC0415 - Listing the recordings must stay fast.
 
         with InputOpener() as opener:
-            return opener.open_inputs(self.list_input_paths()).open_session(load_fully=True)
+            session = opener.open_inputs(self.list_input_paths()).open_session(load_fully=True)
+        session.example_name = self.name
+        return session
 
     def load_scenario(self) -> tuple[Scenario, CorosyncConf]:
         """Return the scenario that simulates the recording, and its corosync configuration."""

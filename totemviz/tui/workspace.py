@@ -59,7 +59,7 @@ class Workspace:
         session: The session on the screen.
         lesson: The lesson that the session belongs to, or None.
         notice: A message to the user, which stays until the cursor moves.
-        picked_event_id: The event that the user jumped to, which the Why page explains, or -1.
+        picked_event_id: The event that the user jumped to, which the Timeline view can explain, or -1.
         autosaver: The autosaver of the simulation. It is None for recordings and during lessons.
         has_autosaved: Whether any session has been autosaved since the app started.
         exit_message: The text to print in the terminal after the app exits.

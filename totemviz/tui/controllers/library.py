@@ -21,9 +21,12 @@ from totemviz.session.serialize import prepare_session, restore_session
 from totemviz.session.session import Session, Simulation
 from totemviz.sim.scenario import Scenario, build_cluster_conf, load_scenario, make_default_scenario
 from totemviz.state.node import NodeSnapshot
+from totemviz.tui.pages import Page
 from totemviz.tui.render.glyphs import replace_node_ids
 from totemviz.tui.screens.dialogs import Field, MenuChoice, MenuDialog, MenuItem, PromptDialog, TextDialog
 from totemviz.tui.workspace import Workspace
+
+MAX_EVENTS_BEFORE_OPENING = 100_000
 
 OPEN_FILES_HELP = """\
 1. On each node, save the log:
@@ -69,6 +72,8 @@ class Library:
             return
         if session.cursor.position < 0 and not session.can_intervene:
             session.cursor.move_to(0)
+        if not session.can_intervene and not session.is_live and len(session.timeline):
+            _open_on_timeline_if_troubled(session)
         workspace.open(session)
         workspace.show_report()
         if isinstance(session, Simulation) and session.scenario == make_default_scenario(session.conf):
@@ -170,6 +175,15 @@ class Library:
                 return partial(self.open_session, inputs.open_session())
         except OSError as error:
             raise ValueError(f"Can't read {error.filename}: {error.strerror or error}.") from None
+
+
+def _open_on_timeline_if_troubled(session: Session) -> None:
+    """Let a recording open on the Timeline view if something went wrong, or if it is too long to tell right away."""
+    history = session.history
+    if not history.update(session.now_ns, MAX_EVENTS_BEFORE_OPENING) or history.has_problem:
+        session.panel = Page.TIMELINE
+        if history.dominoes and session.cursor.position == 0:
+            session.cursor.move_to(history.dominoes[0].event_id)
 
 
 def _parse_inputs(text: str) -> list[str]:

@@ -71,13 +71,14 @@ class PlaybackController:
         self.workspace.run_job(job, on_done, "Running the simulation", on_cancel=on_cancel)
 
     def seek_to_time(self, time_ns: int) -> None:
-        """Move to the last event at or before `time_ns`."""
+        """Move to `time_ns`, or to the end of the timeline if that is earlier."""
         self.workspace.pause()
-        self.workspace.session.cursor.seek_time(time_ns)
+        session = self.workspace.session
+        session.seek(session.timeline.position_at(time_ns), min(time_ns, session.now_ns))
         self.workspace.show_notice("")
 
     def seek_to_event(self, event_id: int, *, picked: bool = True) -> None:
-        """Move to an event. If `picked` is true, the Why page explains that event."""
+        """Move to an event. If `picked` is true, the Timeline view can explain that event."""
         self.workspace.pause()
         self.workspace.picked_event_id = event_id if picked else -1
         self.workspace.session.cursor.move_to(event_id)

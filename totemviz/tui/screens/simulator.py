@@ -41,6 +41,7 @@ from totemviz.tui.workspace import Workspace
 
 if TYPE_CHECKING:
     from totemviz.tui.controllers.branches import BranchController
+    from totemviz.tui.controllers.comparison import ComparisonController
     from totemviz.tui.controllers.interventions import InterventionController
     from totemviz.tui.controllers.lesson import LessonController
     from totemviz.tui.controllers.sharing import SharingController
@@ -50,9 +51,10 @@ HIDDEN_CAUSE_TEXT = "You see only what an admin would see: the log and the statu
 ANSWER_KEYS = "abcdef"
 _PAGE_KEYS = {
     Page.CLUSTER: (KeyHint("down", "node"), KeyHint("tab.why")),
-    Page.TIMELINE: (KeyHint("down"), KeyHint("zoom")),
+    Page.TIMELINE: (KeyHint("compare.next"), KeyHint("down", "domino"), KeyHint("zoom"), KeyHint("tab.why")),
+    Page.WHY: (KeyHint("down", "cause"), KeyHint("back", "whole timeline"), KeyHint("page.down")),
     Page.SEQUENCE: (KeyHint("down", "row"), KeyHint("zoom")),
-    Page.EVENTS: (KeyHint("tab.next"), KeyHint("filter"), KeyHint("down")),
+    Page.EVENTS: (KeyHint("tab.next"), KeyHint("down")),
     Page.LOG: (KeyHint("tab.next"), KeyHint("node.next"), KeyHint("down")),
     Page.FILES: (KeyHint("tab.next"), KeyHint("node.next"), KeyHint("down")),
     Page.NODE: (KeyHint("tab.next"), KeyHint("node.next"), KeyHint("down", "scroll")),
@@ -109,6 +111,12 @@ class SimulatorScreen(Screen[None]):
         from totemviz.tui.controllers.branches import BranchController
 
         return BranchController(self.workspace)
+
+    @cached_property
+    def comparison(self) -> ComparisonController:
+        from totemviz.tui.controllers.comparison import ComparisonController
+
+        return ComparisonController(self.workspace)
 
     @cached_property
     def sharing(self) -> SharingController:
@@ -218,8 +226,16 @@ class SimulatorScreen(Screen[None]):
             self._banner.update(Content(notice or HIDDEN_CAUSE_TEXT), layout=False)
         self.narration.palette, self.narration.revealed, self.narration.notice = self.palette, revealed, notice
         self.narration.render_context = context if context.state.nodes and not context.hides_cause else None
+        self._update_comparison()
         self.views.show(context, self.palette, revealed, time.monotonic() if context.playing else 0.0)
         self.footer.hints = self._choose_key_hints(context)
+
+    def _update_comparison(self) -> None:
+        """Let the second run of the Timeline view catch up, over several frames if necessary."""
+        if self.page is Page.TIMELINE and (timeline := self.views.timeline) is not None:
+            if not self.comparison.update():
+                self.call_after_refresh(self.redraw)
+            timeline.comparison, timeline.note = self.comparison.run, self.comparison.note
 
     def _choose_key_hints(self, context: RenderContext) -> tuple[KeyHint, ...]:
         session, page_keys = context.session, _PAGE_KEYS.get(self.page, _DEFAULT_PAGE_KEYS)
@@ -407,9 +423,11 @@ class SimulatorScreen(Screen[None]):
             self.set_focus(None)
 
     def action_back(self) -> None:
-        """Clear the filter, or else the selection, or else go to the start screen."""
+        """Clear the filter, or else leave an explanation, or else clear the selection, or else go to the start screen."""
         if self._filter.display:
             self._clear_filter()
+        elif self.page is Page.WHY and self.workspace.guiding_lesson is None:
+            self.action_show(Page.TIMELINE)
         elif self.selected_node:
             self.selected_node = 0
         else:
@@ -424,6 +442,15 @@ class SimulatorScreen(Screen[None]):
     def action_compare(self) -> None:
         if self._can_inspect():
             self.branches.choose_comparison(self.selected_node)
+
+    def action_compare_runs(self, choose: bool = False) -> None:
+        if self._can_inspect():
+            (self.comparison.choose if choose else self.comparison.show_next)()
+
+    def action_explain(self) -> None:
+        if self.page is Page.WHY and self.views.timeline is not None:
+            self.views.timeline.fit()
+        self.action_show(Page.WHY)
 
     def action_show_report(self) -> None:
         if self._allow("" if self.workspace.session.format_report else "Only logs and captures have a diagnosis."):

@@ -158,15 +158,17 @@ def _list_domino_moments(scene: Scene) -> list[int]:
 def _choose_period(scene: Scene, moments_ns: list[int]) -> tuple[int, int]:
     earliest_ns, latest_ns = min(-run.origin_ns for run in scene.runs), max(run.end_ns for run in scene.runs)
     outlook_ns = HA_OUTLOOK_NS if any(map(_has_watchdogs, scene.runs)) else OUTLOOK_NS
+    if is_scripted := latest_ns <= scene.planned_end_ns <= 2 * HA_OUTLOOK_NS:
+        outlook_ns = round(scene.planned_end_ns * 1.08)
     if not moments_ns:
-        start_ns = max(earliest_ns, scene.cursor_ns - outlook_ns // 4)
+        start_ns = earliest_ns if is_scripted else max(earliest_ns, scene.cursor_ns - outlook_ns // 4)
         return start_ns, start_ns + outlook_ns
     first_ns, last_ns = min(moments_ns), max(moments_ns)
     margin_ns = min(8 * SECOND, max(3 * SECOND, (last_ns - first_ns) // 10))
     start_ns = max(earliest_ns, min(first_ns - margin_ns, scene.cursor_ns - SECOND))
     end_ns = max(min(last_ns + 2 * margin_ns, latest_ns + margin_ns), last_ns + margin_ns, scene.cursor_ns + margin_ns)
     if scene.can_grow and scene.explanation is None and latest_ns < start_ns + outlook_ns:
-        end_ns = max(end_ns, start_ns + outlook_ns)
+        end_ns = max(end_ns, (earliest_ns if is_scripted else start_ns) + outlook_ns)
     return start_ns, end_ns
 
 

@@ -148,7 +148,7 @@ def _place_cards(surface: Surface, cards: list[Card], gaps: list[int]) -> None:
 def draw_badge(surface: Surface, x: int, y: int, card: Card) -> None:
     """Draw the number of a card at a position on the canvas."""
     if card.is_ahead:
-        surface.canvas.put(x, y, card.badge, tint(card.tone, 0.7), tint(card.tone, 0.15), bold=True)
+        surface.canvas.put(x, y, card.badge, card.tone, tint(card.tone, 0.2), bold=True)
     else:
         surface.canvas.put(x, y, card.badge, Tone.INK, card.tone, bold=True)
     _add_target(surface, Region(x, y, 1, 1), card)
@@ -174,10 +174,11 @@ def _draw_card(surface: Surface, top: int, height: int, card: Card) -> None:
     canvas, x, role = surface.canvas, card.x, card.domino.type.role
     is_current = card.domino.time_ns == surface.cursor_ns and card.domino.event_id >= 0
     share = 0.15 if role in (Role.WARNING, Role.ACTION, Role.NEUTRAL) else 0.26
+    share += 0.16 if is_current else 0
     region = Region(x, top, card.width, height)
-    canvas.fill(region, tint(card.tone, share + 0.16 if is_current else share, is_faded=card.is_ahead))
+    canvas.fill(region, tint(card.tone, share * surface.faded_share if card.is_ahead else share))
     _add_target(surface, region, card)
-    color: Paint = Tone.DIM if card.is_ahead else Tone.HEAD
+    color: Paint = Tone.TEXT if card.is_ahead else Tone.HEAD
     if canvas.flat:
         for y in region.line_range:
             canvas.put(x, y, "┆" if card.is_ahead else "┃", card.tone)
@@ -189,7 +190,7 @@ def _draw_card(surface: Surface, top: int, height: int, card: Card) -> None:
     else:
         canvas.put(x + 1, top, card.subject, color, bold=not card.is_ahead)
         canvas.put(x + 1, top + 1, card.verb, color, bold=not card.is_ahead)
-        canvas.put_right(x + card.width - 1, top + 2, card.time, tint(card.tone, 0.6 if card.is_ahead else 1))
+        canvas.put_right(x + card.width - 1, top + 2, card.time, tint(card.tone, 0.75 if card.is_ahead else 1))
     draw_badge(surface, x, top + 2 if height > 2 else top, card)
 
 

@@ -117,7 +117,7 @@ class LanePainter:
 
     def draw_labels(self, badges: set[tuple[int, int]]) -> None:
         """Draw each label in the widest part of its span that has no badge. Badges are (column, canvas row) pairs."""
-        surface = self._surface
+        surface, known = self._surface, len(self._surface.edges_ns) - 1
         for span, y, choices, color in self._labels:
             stops = sorted(column for column, row in badges if row == y and span.start < column < span.end)
             start, end = max(pairwise([span.start, *stops, span.end]), key=lambda part: part[1] - part[0])
@@ -129,5 +129,8 @@ class LanePainter:
                 surface.put(start + 1, y, f" {text} ", color)
             elif text:
                 surface.put(start + 2, y, text, color)
+            elif span.end == known < surface.axis.width and not choose_label(choices, end - start - 1):
+                # The state has only just begun, so use the empty future.
+                surface.put(known + 1, y, choose_label(choices[-2:], surface.axis.width - known - 1), color)
             elif not is_line:
                 surface.put(start + 1, y, choose_label(choices, end - start - 1), color)

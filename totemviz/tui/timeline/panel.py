@@ -100,7 +100,7 @@ class RunPanel:
         if excess <= 0 or not rows:
             return above, below
         self.hidden_row_count = hidden = min(len(rows), excess + 1)
-        first = min(self.surface.scene.scroll, hidden)
+        first = min(max(0, self.surface.scene.scroll), hidden)
         hint = Row([], [], name=f"{'↕' if 0 < first < hidden else '↑' if first else '↓'} {hidden} more")
         return [*rows[first : first + len(rows) - hidden], *([hint] if excess < len(rows) else [])], []
 

@@ -15,8 +15,8 @@ from totemviz.tui.palette import Palette
 from totemviz.tui.timeline.axis import Axis, fit_incident
 from totemviz.tui.timeline.layout import Detail, choose_detail
 from totemviz.tui.timeline.panel import RunPanel
-from totemviz.tui.timeline.ruler import draw_ruler, draw_steps, list_log_lines
-from totemviz.tui.timeline.scene import Run, Scene
+from totemviz.tui.timeline.ruler import draw_ruler, draw_steps, list_log_lines, wrap_steps
+from totemviz.tui.timeline.scene import Run, Scene, Step
 from totemviz.tui.timeline.surface import Surface, Target
 
 NAME_WIDTH = 11
@@ -35,14 +35,14 @@ class Picture(NamedTuple):
     Attributes:
         left: The canvas column at which the axis begins.
         targets: The areas that react to the mouse. Later ones cover earlier ones.
-        max_scroll: The largest value of `Scene.scroll` that changes the picture.
+        scroll_range: The values of `Scene.scroll` that give different pictures.
     """
 
     canvas: Canvas
     axis: Axis
     left: int
     targets: list[Target]
-    max_scroll: int
+    scroll_range: range
 
 
 def _measure_owner_width(scene: Scene, width: int) -> int:
@@ -83,7 +83,8 @@ def draw_timeline(
     def measure(detail: Detail) -> int:
         return sum(panel.measure(detail) + gap for panel in panels) - gap + ruler_height
 
-    text_height = _reserve_text_rows(scene, height, measure(Detail(card_height=3, token_height=2)))
+    steps = wrap_steps(scene.explanation.steps, axis.width) if scene.explanation is not None else []
+    text_height = _reserve_text_rows(scene, len(steps), height, measure(Detail(card_height=3, token_height=2)))
     detail = choose_detail(measure, None if height is None else height - text_height)
     height = measure(detail) + text_height if height is None else height
     canvas = Canvas(width, height, flat=flat)
@@ -96,33 +97,35 @@ def draw_timeline(
         panel.draw(y, panel_height, detail)
         y, excess = y + panel_height + gap, excess - cut
     draw_ruler(surfaces[0], y - gap, ruler_height)
-    hidden_steps = _draw_text(surfaces[0], y - gap + ruler_height, height)
-    max_scroll = max(hidden_steps, *(panel.hidden_row_count for panel in panels))
+    scroll_range = _draw_text(surfaces[0], steps, y - gap + ruler_height, height)
+    if len(scroll_range) == 1:
+        scroll_range = range(max(panel.hidden_row_count for panel in panels) + 1)
     targets = [target for surface in surfaces for target in surface.targets]
-    return Picture(canvas, axis, surfaces[0].left, targets, max_scroll)
+    return Picture(canvas, axis, surfaces[0].left, targets, scroll_range)
 
 
-def _reserve_text_rows(scene: Scene, height: int | None, essential_height: int) -> int:
-    if scene.explanation is not None:
-        wanted = len(scene.explanation.steps)
-        return wanted if height is None else max(0, min(wanted, max(height // 3, height - essential_height - 4)))
+def _reserve_text_rows(scene: Scene, step_count: int, height: int | None, essential_height: int) -> int:
+    if height is None:
+        return step_count
+    if step_count:
+        return min(step_count, max(height // 3, height - essential_height - 4))
     has_log = len(scene.runs) == 1 and scene.runs[0].history.chronicle.log_event_ids
-    return LOG_ROWS if has_log and height is not None and height - LOG_ROWS >= max(TALL_ROWS, essential_height) else 0
+    return LOG_ROWS if has_log and height - LOG_ROWS >= max(TALL_ROWS, essential_height) else 0
 
 
-def _draw_text(surface: Surface, top: int, bottom: int) -> int:
-    """Fill the remaining rows with the explanation or with log lines, and return how many steps didn't fit."""
-    scene, count = surface.scene, bottom - top
-    if count <= 0:
-        return 0
-    if scene.explanation is None:
-        draw_steps(surface, top + 1, list_log_lines(surface, count - 1))
-        return 0
-    steps = scene.explanation.steps
-    hidden = max(0, len(steps) - count)
-    first = min(scene.scroll, hidden)
+def _draw_text(surface: Surface, steps: list[Step], top: int, bottom: int) -> range:
+    """Fill the remaining rows with the steps of an explanation or with log lines, and return the scroll range."""
+    scene, count = surface.scene, max(0, bottom - top)
+    if not steps:
+        draw_steps(surface, top + 1, list_log_lines(surface, max(0, count - 1)))
+        return range(1)
+    # Without scrolling, the last visible step is the one at the cursor.
+    reached = [index for index, step in enumerate(steps) if 0 <= step.event_id <= scene.cursor_event_id]
+    start = max(0, max(reached, default=0) + 1 - count)
+    scroll_range = range(-start, max(0, len(steps) - count) - start + 1)
+    first = start + min(max(scene.scroll, scroll_range[0]), scroll_range[-1])
     draw_steps(surface, top, steps[first : first + count])
-    return hidden
+    return scroll_range
 
 
 def render_timeline(

@@ -57,6 +57,7 @@ class Step(NamedTuple):
     text: str
     event_id: int = -1
     time_ns: int = 0
+    is_continuation: bool = False
 
 
 class Explanation(NamedTuple):
@@ -73,15 +74,19 @@ class Scene:
     Attributes:
         runs: The runs from top to bottom. The axis is labeled with the clock of the first one.
         cursor_ns: The time of the cursor on the axis.
+        cursor_event_id: The event of the first run at the cursor, or -1 if that doesn't matter.
         can_grow: Whether the runs might continue, so that the axis should leave room for that.
+        planned_end_ns: The time at which a scripted run ends, or 0.
         is_compact: Whether to omit titles and text, as in the history strip.
         explanation: If set, the first run shows only the dominoes that explain one event.
-        scroll: The number of lanes or steps to skip if not all of them fit.
+        scroll: The rows by which the lanes or the steps are scrolled if not all of them fit.
     """
 
     runs: tuple[Run, ...]
     cursor_ns: int
+    cursor_event_id: int = -1
     can_grow: bool = False
+    planned_end_ns: int = 0
     is_compact: bool = False
     explanation: Explanation | None = None
     scroll: int = 0

@@ -15,8 +15,8 @@ from totemviz.tui.palette import Blend, Paint, Tone
 from totemviz.tui.timeline.axis import Axis
 from totemviz.tui.timeline.scene import Run, Scene
 
-FADED_SHARE = 0.4
-"""The share of its color that something keeps if it lies after the cursor."""
+FADED_SHARE, RECORDED_FADED_SHARE = 0.4, 0.7
+"""The share of its color that something keeps after the cursor. A recording opens at its start, so it fades less."""
 
 ROLE_TONES = {
     Role.ACTION: Tone.HEAD,
@@ -45,9 +45,9 @@ class Target(NamedTuple):
     event_id: int = -1
 
 
-def tint(tone: Tone, share: float, *, is_faded: bool = False) -> Blend:
+def tint(tone: Tone, share: float) -> Blend:
     """Return a tone mixed into the background of the view."""
-    return Blend(Tone.CARD, tone, round(share * FADED_SHARE if is_faded else share, 2))
+    return Blend(Tone.CARD, tone, round(share, 2))
 
 
 def choose_label(labels: Iterable[str], width: int) -> str:
@@ -70,6 +70,7 @@ class Surface:
         self.chronicle = run.history.chronicle
         self.cursor_ns = scene.cursor_ns + run.origin_ns
         self.cursor_column = axis.to_column(scene.cursor_ns)
+        self.faded_share = FADED_SHARE if scene.runs[0].history.chronicle.is_simulation else RECORDED_FADED_SHARE
         self.targets: list[Target] = []
         count = bisect_right(axis.edges_ns, run.end_ns, hi=axis.width)
         self.edges_ns = [edge_ns + run.origin_ns for edge_ns in axis.edges_ns[: count + 1]]
@@ -81,7 +82,7 @@ class Surface:
 
     def shade(self, tone: Tone, share: float, column: int) -> Blend:
         """Return a tint for a column of the axis, faded if the column is after the cursor."""
-        return tint(tone, share, is_faded=column > self.cursor_column)
+        return tint(tone, share * self.faded_share if column > self.cursor_column else share)
 
     def put(self, column: int, y: int, text: str, color: Paint, background: Paint | None = None) -> None:
         """Draw text at a column of the axis."""

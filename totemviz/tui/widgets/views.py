@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING, cast
+
 from textual.app import ComposeResult
 from textual.containers import Container, Vertical
 from textual.reactive import var
@@ -14,13 +16,21 @@ from totemviz.tui.palette import Palette
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.widgets.base import Panel
 
+if TYPE_CHECKING:
+    from totemviz.tui.timeline.view import TimelineView
+
+MIN_STRIP_HEIGHT, MAX_STRIP_HEIGHT = 6, 12
+
 
 class ClusterPage(Vertical):
-    """The first view: the cluster, and below it the place for the history strip."""
+    """The first view: the cluster, and below it the history strip if there is room."""
 
     def __init__(self) -> None:
         super().__init__()
         self.cluster = ClusterView()
+        self.strip: TimelineView | None = None
+        self._strip_height = 0
+        self._layout_key: object = None
 
     def compose(self) -> ComposeResult:
         yield self.cluster
@@ -31,16 +41,44 @@ class ClusterPage(Vertical):
         self.cluster.selected_node = context.selected_node
         self.cluster.phase = phase
         self.cluster.render_context = context if context.state.nodes else None
+        self._update_strip()
+
+    def on_resize(self) -> None:
+        self._update_strip()
+
+    def _update_strip(self) -> None:
+        context = self.cluster.render_context
+        if context is not None:
+            # The cards need more or fewer rows from one step to the next, and the strip must not follow that.
+            key = self.size, len(context.state.nodes), bool(context.state.guests), context.in_lesson
+            if key != self._layout_key:
+                spare = 0 if context.in_lesson else self.size.height - self.cluster.ideal_height(self.size.width)
+                self._layout_key, self._strip_height = key, min(spare, MAX_STRIP_HEIGHT)
+        is_shown = context is not None and self._strip_height >= MIN_STRIP_HEIGHT
+        if self.strip is None and is_shown:
+            self.strip = _create_timeline(compact=True)
+            self.mount(self.strip)
+        if self.strip is not None:
+            self.strip.display = is_shown
+            self.strip.styles.height = max(0, self._strip_height)
+            self.strip.palette, self.strip.render_context = self.cluster.palette, context
+
+
+def _create_timeline(*, compact: bool = False, explains: bool = False) -> TimelineView:
+    from totemviz.tui.timeline.view import TimelineView
+
+    return TimelineView(compact=compact, explains=explains)
 
 
 def _create_view(page: Page) -> Widget:
     """Create the widget of a page. The imports are local, because the first frame needs only the Cluster view."""
     if page is Page.CLUSTER:
         return ClusterPage()
-    from totemviz.tui.tabs import events, files, log, node, packet, source, spacetime, why
+    if page.view == Page.TIMELINE:
+        return _create_timeline(explains=page is Page.WHY)
+    from totemviz.tui.tabs import events, files, log, node, packet, source, spacetime
 
     panels: dict[Page, type[Panel]] = {
-        Page.TIMELINE: events.EventListPanel,
         Page.SEQUENCE: spacetime.SpaceTimePanel,
         Page.EVENTS: events.FilteredEventsPanel,
         Page.LOG: log.LogPanel,
@@ -48,7 +86,6 @@ def _create_view(page: Page) -> Widget:
         Page.SOURCE: source.SourcePanel,
         Page.FILES: files.FilesPanel,
         Page.NODE: node.NodeDetailsPanel,
-        Page.WHY: why.WhyPanel,
     }
     return panels[page]()
 
@@ -67,12 +104,19 @@ class ViewSwitcher(Container):
         """The widget of the current page."""
         return self._views[self.page]
 
+    @property
+    def timeline(self) -> TimelineView | None:
+        """The widget of the current page if that belongs to the Timeline view, and otherwise None."""
+        return cast("TimelineView", self.current) if self.page.view == Page.TIMELINE else None
+
     def watch_page(self, previous: Page, page: Page) -> None:
         self._views[previous].display = False
         if page not in self._views:
             self._views[page] = _create_view(page)
             self.mount(self._views[page])
         self._views[page].display = True
+        if self.timeline is not None:
+            self.timeline.fit()
 
     def show(
         self, context: RenderContext, palette: Palette, revealed: frozenset[Layer] = ALL_LAYERS, phase: float = 0.0
@@ -81,5 +125,7 @@ class ViewSwitcher(Container):
         view = self.current
         if isinstance(view, ClusterPage):
             view.show(context, palette, revealed, phase)
+        elif self.timeline is not None:
+            self.timeline.palette, self.timeline.render_context = palette, context
         elif isinstance(view, Panel):
             view.render_context = context

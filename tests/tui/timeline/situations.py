@@ -1,0 +1,98 @@
+"""The scenes that the tests of the Timeline view draw."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from functools import cache
+from pathlib import Path
+
+from tests.analysis.histories import run_demo, simulate
+from tests.interop.qdevice_recorder import build_conf
+from tests.sim.runs import seconds
+from totemviz.analysis.history import History
+from totemviz.lessons.recordings import find_recording
+from totemviz.session.comparison import compare_with_scenario
+from totemviz.session.inputs import InputOpener
+from totemviz.session.jobs import run_job
+from totemviz.sim import interventions as do
+from totemviz.sim.host.threads import HostModel
+from totemviz.sim.scenario import ClusterSpec, HaSpec
+from totemviz.tui.timeline.scene import Run, Scene
+from totemviz.units import SECOND
+
+CASES = Path(__file__).parents[2] / "diagnosis" / "cases"
+HA = HaSpec(nodes=(1, 2, 3))
+
+
+def show(*histories: History, at_s: float | None = None, can_grow: bool = False) -> Scene:
+    """Return a scene of some runs, by default with the cursor at the end of the first one."""
+    cursor_ns = histories[0].end_ns if at_s is None else round(at_s * SECOND)
+    return Scene(tuple(map(Run, histories)), cursor_ns, can_grow=can_grow)
+
+
+def read_files(paths: Iterable[Path]) -> History:
+    with InputOpener() as opener:
+        history = History(opener.open_inputs(map(str, paths)).timeline)
+    history.update()
+    return history
+
+
+def read_logs(recording: str) -> History:
+    return read_files(sorted(find_recording(recording).directory.glob("*.log")))
+
+
+def read_capture(recording: str) -> History:
+    directory = find_recording(recording).directory
+    return read_files([*directory.glob("*.pcap.gz"), directory / "authkey", directory / "corosync.conf"])
+
+
+def stack_logs_and_simulation() -> Scene:
+    recording, logs = find_recording("hung-disk"), read_logs("hung-disk")
+    fault_ns = recording.get_fault_time_ns(logs.timeline)
+    comparison = compare_with_scenario(*recording.load_scenario(), fault_ns)
+    run_job(comparison.advance_job(logs.end_ns))
+    runs = Run(logs, note=recording.fault, note_ns=fault_ns), Run(comparison.history, comparison.offset_ns)
+    return Scene(runs, logs.end_ns)
+
+
+def lose_packets() -> Scene:
+    history = simulate(
+        25,
+        do.WriteFile(at=seconds(3), node=1, count=200, interval=seconds(0.1)),
+        do.SetPacketLoss(at=seconds(6), percent=5),
+        do.SetPacketLoss(at=seconds(21), percent=0),
+    )
+    return show(history, at_s=17)
+
+
+def unplug_one_of_sixteen() -> Scene:
+    return show(simulate(18, do.CutLinks(at=seconds(5), nodes=(11,)), cluster=ClusterSpec(nodes=16)))
+
+
+def split_two_nodes_with_a_qdevice() -> Scene:
+    return show(
+        simulate(30, do.CutLinks(at=seconds(6), nodes=(2,)), cluster=ClusterSpec(conf_text=build_conf(2, "ffsplit")))
+    )
+
+
+_BUILDERS: dict[str, Callable[[], Scene]] = {
+    "hung-disk-midway": lambda: show(run_demo(1, 45), can_grow=True),
+    "hung-disk": lambda: show(run_demo(1)),
+    "two-models": lambda: show(run_demo(1, 90, HostModel.ARTICLE), run_demo(1), at_s=90),
+    "switch-failure": lambda: show(run_demo(2)),
+    "failover": lambda: show(simulate(161, do.CutPower(at=seconds(5), node=3), ha=HA)),
+    "packet-loss": lose_packets,
+    "healthy": lambda: show(simulate(20, ha=HA), can_grow=True),
+    "sixteen-nodes": unplug_one_of_sixteen,
+    "qdevice": split_two_nodes_with_a_qdevice,
+    "capture": lambda: show(read_capture("partition")),
+    "logs-hung-disk": lambda: show(read_logs("hung-disk")),
+    "logs-switch-outage": lambda: show(read_files([CASES / "log-switch-outage-two-fenced" / "journal.txt"]), at_s=75),
+    "real-and-simulated": stack_logs_and_simulation,
+}
+SITUATIONS = tuple(_BUILDERS)
+
+
+@cache
+def get_scene(situation: str) -> Scene:
+    return _BUILDERS[situation]()

@@ -1,0 +1,133 @@
+"""Tests for the Timeline view in the running app."""
+
+from __future__ import annotations
+
+import pytest
+from textual import events
+
+from tests.analysis.histories import DEMOS
+from tests.tui.harness import User, drive
+from totemviz.lessons.recordings import find_recording
+from totemviz.session.serialize import restore_session
+from totemviz.session.session import Simulation
+from totemviz.sim import interventions as do
+from totemviz.sim.scenario import load_scenario
+from totemviz.tui.app import TotemvizApp
+from totemviz.tui.pages import Page
+from totemviz.tui.timeline.axis import Axis
+from totemviz.units import SECOND
+
+
+def run_demo_session(number: int, until_s: int) -> Simulation:
+    session = restore_session(*load_scenario(DEMOS[number - 1]))
+    session.advance(until_s * SECOND - session.cursor_time_ns)
+    return session
+
+
+def get_axis(user: User) -> Axis:
+    return user.simulator.views.timeline.picture.axis
+
+
+async def test_selecting_a_domino_moves_the_cursor_and_the_cluster_view_shows_that_moment():
+    session = run_demo_session(3, 15)
+    async with drive(TotemvizApp(session)) as user:
+        assert user.find("last token")[1] > user.find("logical ring")[1], "the history strip is below the cluster"
+        await user.press("2")
+        await user.click_text("+2.7 s")
+        timeout = next(domino for domino in session.history.dominoes if domino.kind == "token_timeout")
+        assert session.cursor.position == timeout.event_id
+        await user.press("up")
+        assert session.history.chronicle.chain.by_event[session.cursor.position].kind == "token_lost"
+        await user.press("down", "enter")
+        assert (user.simulator.page, session.cursor.position) == (Page.CLUSTER, timeout.event_id)
+
+
+async def test_the_mouse_seeks_and_zooms_and_the_keys_zoom_and_scroll():
+    session = run_demo_session(3, 15)
+    async with drive(TotemvizApp(session)) as user:
+        await user.press("2")
+        fitted, left = get_axis(user), user.simulator.views.timeline.picture.left
+        _, y = user.find("last token")
+        await user.click(left + 20, y)
+        assert fitted.to_column(session.cursor_time_ns) == 20
+        assert get_axis(user) == fitted
+        user.send_mouse(events.MouseScrollUp, left + 20, y)
+        await user.settle()
+        zoomed = get_axis(user)
+        assert zoomed.column_ns < fitted.column_ns
+        assert zoomed.to_column(session.cursor_time_ns) == 20
+        await user.press("z", "pageup")
+        assert get_axis(user).column_ns < zoomed.column_ns
+        assert get_axis(user).to_column(session.cursor_time_ns) > get_axis(user).width - 3
+        await user.press("z", "z", "z")
+        assert get_axis(user) == fitted
+
+
+async def test_one_key_cycles_through_the_comparisons_and_leaves_the_session_alone():
+    session = run_demo_session(1, 16)
+    digest = session.timeline.digest()
+    async with drive(TotemvizApp(session)) as user:
+        await user.press("c")
+        await user.wait_until(lambda: "C removed at +7.9 s" in user.text)
+        assert user.find("MEASURED MODEL")[1] < user.find("ARTICLE MODEL")[1]
+        await user.press("c")
+        assert "Without “C disk hangs”" in user.text
+        await user.wait_until(lambda: user.simulator.comparison.run.end_ns == 16 * SECOND)
+        assert not user.simulator.comparison.run.history.dominoes
+        await user.press("c")
+        assert user.text.count(" MODEL ") == 1
+    assert (session.timeline.digest(), len(session.branches)) == (digest, 1)
+
+
+async def test_the_second_run_gets_the_faults_that_are_injected_later():
+    session = run_demo_session(6, 2)
+    async with drive(TotemvizApp(session)) as user:
+        await user.press("c")
+        session.intervene(do.CutPower(node=3))
+        user.workspace.refresh()
+        await user.wait_until(lambda: user.text.count("loses power") == 2)
+
+
+async def test_another_branch_can_be_the_second_run():
+    session = run_demo_session(3, 13)
+    session.rewind(9 * SECOND)
+    session.intervene(do.CutPower(node=2))
+    session.advance(9 * SECOND)
+    async with drive(TotemvizApp(session)) as user:
+        await user.press("c", "c", "c")
+        await user.wait_until(lambda: "C removed at" in user.text.partition("Branch “main”")[2])
+
+
+async def test_why_shows_only_the_causes_of_the_event_and_keeps_them_while_stepping():
+    session = run_demo_session(5, 22)
+    session.history.update()
+    regained = next(domino for domino in session.history.dominoes if domino.kind == "quorum_regained")
+    async with drive(TotemvizApp(session)) as user:
+        user.simulator.playback.seek_to_event(regained.event_id)
+        await user.press("y")
+        cards = "\n".join(user.lines[: user.find("time since")[1]])
+        assert "pvecm expected" in cards
+        assert "links cut" not in cards
+        await user.press("up", "up", "up")
+        assert session.cursor.position == regained.causes[0].event_id
+        assert "quorate" in user.lines[user.find("run on C")[1]]
+        await user.press("escape")
+        assert "links cut" in user.text
+
+
+@pytest.mark.parametrize(("name", "page"), [("one-write", Page.CLUSTER), ("power-loss", Page.TIMELINE)])
+async def test_a_recording_opens_on_the_timeline_if_something_went_wrong(name, page):
+    session = find_recording(name).open_session()
+    async with drive(TotemvizApp(None, on_start=lambda app: app.library.open_session(session))) as user:
+        await user.press("escape")  # Close the diagnosis.
+        assert user.simulator.page is page
+        await user.press("c")
+        run = user.simulator.comparison.run
+        await user.wait_until(lambda: run.end_ns >= session.now_ns)
+        assert "REAL CAPTURE" in user.text
+        if page is Page.TIMELINE:
+            real, simulated = (
+                next(domino.time_ns for domino in history.dominoes if domino.kind == "removed")
+                for history in (session.history, run.history)
+            )
+            assert abs(real - (simulated - run.origin_ns)) < SECOND

@@ -1,0 +1,148 @@
+"""The controller for the second run in the Timeline view."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import NamedTuple
+
+from totemviz.session import comparison as compare
+from totemviz.session.session import Session, Simulation
+from totemviz.sim.scenario import load_scenario
+from totemviz.tui.controllers.branches import HOST_MODEL_DESCRIPTIONS
+from totemviz.tui.pages import Page
+from totemviz.tui.playback_clock import FRAME_BUDGET_S
+from totemviz.tui.render.glyphs import replace_node_ids
+from totemviz.tui.screens.dialogs import JobRunner, MenuDialog, MenuItem
+from totemviz.tui.timeline.scene import Run
+from totemviz.tui.workspace import Workspace
+from totemviz.units import SECOND
+
+PAUSED_BUDGET_S = 0.15
+"""The time for which the second run is simulated between two frames while playback is paused."""
+
+LOOKAHEAD_NS = 300 * SECOND
+"""How far beyond the cursor the second run is simulated, if the session is known that far."""
+
+
+class _Option(NamedTuple):
+    """Something to compare the session with.
+
+    Attributes:
+        title: The name in the menu, which also identifies the option.
+        create: Returns the second run, or None if the option no longer applies.
+        note: The text and the time of a fault that the recording doesn't show, or None.
+    """
+
+    title: str
+    create: Callable[[], compare.Comparison | None]
+    note: tuple[str, int] | None = None
+
+
+class ComparisonController:
+    """Chooses a second run, and keeps it in step with the workspace's session."""
+
+    def __init__(self, workspace: Workspace) -> None:
+        self.workspace = workspace
+        self._option: _Option | None = None
+        self._comparison: compare.Comparison | None = None
+        self._session: Session | None = None
+        self._scenario: object = None
+
+    @property
+    def run(self) -> Run | None:
+        """The second run, or None."""
+        if self._comparison is None:
+            return None
+        label = replace_node_ids(self._comparison.label, self.workspace.nodes)
+        return Run(self._comparison.history, self._comparison.offset_ns, label)
+
+    @property
+    def note(self) -> tuple[str, int] | None:
+        return None if self._option is None else self._option.note
+
+    def update(self) -> bool:
+        """Run the second simulation for one time slice, and return whether it has caught up with the session."""
+        session = self.workspace.session
+        if session is not self._session:
+            self._start(None)
+        elif self._option is not None and isinstance(session, Simulation):
+            if compare.get_timed_scenario(session) != self._scenario:  # The user has changed the run.
+                self._start(self._option)
+        if self._comparison is None:
+            return True
+        until_ns = min(max(session.now_ns, session.cursor_time_ns), session.cursor_time_ns + LOOKAHEAD_NS)
+        budget_s = FRAME_BUDGET_S if self.workspace.clock.playing else PAUSED_BUDGET_S
+        return JobRunner(self._comparison.advance_job(until_ns)).run_for(budget_s)
+
+    def _start(self, option: _Option | None) -> None:
+        session = self._session = self.workspace.session
+        self._comparison = None if option is None else option.create()
+        self._option = None if self._comparison is None else option
+        self._scenario = compare.get_timed_scenario(session) if isinstance(session, Simulation) else None
+
+    def _list_options(self) -> list[_Option]:
+        """Return the comparisons that need no further input, from the most to the least useful."""
+        session = self.workspace.session
+        if not isinstance(session, Simulation):
+            return self._list_example_options(session)
+        options = [_Option("The same run in the other host model", partial(compare.compare_host_models, session))]
+        if compare.find_root_cause(session) is not None:
+            create = partial(compare.compare_without_root_cause, session)
+            options.append(_Option("The same run without its root cause", create))
+        for branch in session.branches:
+            if branch is not session.branch:
+                name = replace_node_ids(branch.name, self.workspace.nodes)
+                options.append(_Option(f"The branch “{name}”", partial(compare.compare_with_branch, branch)))
+        return options
+
+    @staticmethod
+    def _list_example_options(session: Session) -> list[_Option]:
+        from totemviz.lessons.recordings import find_recording  # noqa: PLC0415 - only for recordings
+
+        if not session.example_name:
+            return []
+        example = find_recording(session.example_name)
+        fault_ns = example.get_fault_time_ns(session.timeline)
+        create = partial(compare.compare_with_scenario, *example.load_scenario(), fault_ns)
+        return [_Option("A simulation of the same fault", create, (example.fault, fault_ns))]
+
+    def show_next(self) -> None:
+        """Switch to the next comparison, or end the comparison after the last one."""
+        self.update()
+        options = self._list_options()
+        titles = [option.title for option in options]
+        if self._option is None and not options:
+            self.choose()
+        elif self._option is None:
+            self._show(options[0])
+        else:
+            following = options[titles.index(self._option.title) + 1 :] if self._option.title in titles else []
+            self._show(following[0] if following else None)
+
+    def choose(self) -> None:
+        """Let the user choose a comparison from a menu. A recording can be compared with any demo."""
+        from totemviz.lessons.catalog import list_demo_paths  # noqa: PLC0415 - the lesson schema is slow to import
+
+        session = self.workspace.session
+        items = [MenuItem(option, option.title) for option in self._list_options()]
+        if not isinstance(session, Simulation):
+            items.append(MenuItem(None, "A demo, with its first fault placed at the cursor"))
+            for scenario, conf in map(load_scenario, list_demo_paths()):
+                create = partial(compare.compare_with_scenario, scenario, conf, session.cursor_time_ns)
+                items.append(MenuItem(_Option(f"The demo “{scenario.title}”", create), scenario.title))
+        self.workspace.pause()
+        menu = MenuDialog("Compare this run with", items, {"enter": "compare"})
+        self.workspace.show_dialog(menu, lambda choice: self._show(choice.value))
+
+    def _show(self, option: _Option | None) -> None:
+        workspace = self.workspace
+        self._start(option)
+        workspace.show_page(Page.TIMELINE)
+        if option is None or self._comparison is None:
+            workspace.show_notice("The comparison has ended.")
+            return
+        model = self._comparison.world.scenario.host_model
+        is_other_model = isinstance(workspace.session, Simulation) and workspace.simulation.scenario.host_model != model
+        remark = HOST_MODEL_DESCRIPTIONS[model] if is_other_model else ""
+        workspace.show_notice(f"Below: {option.title[0].lower()}{option.title[1:]}. {remark}".strip())
