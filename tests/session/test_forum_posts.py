@@ -82,7 +82,7 @@ def test_quoting_a_post_does_not_change_the_report(before, after):
     )
     assert quoted["headline"] == plain["headline"]
     assert quoted["findings"] == plain["findings"]
-    assert {("quorum_lost", "3"), ("split", "pve3")} <= {
+    assert {("quorum_lost", "pve3"), ("split", "pve3")} <= {
         (finding["kind"], *finding["nodes"]) for finding in plain["findings"]
     }
 

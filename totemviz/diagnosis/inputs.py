@@ -23,7 +23,7 @@ from totemviz.replay.loader import Recording, load_recording
 from totemviz.replay.logs import LogError, MergedLogs, read_logs
 from totemviz.replay.logs.combine import combine_evidence
 from totemviz.replay.logs.command_output import parse_command_outputs
-from totemviz.replay.logs.from_capture import convert_capture_to_logs, iter_token_delay_entries
+from totemviz.replay.logs.from_capture import add_capture_to_logs, convert_capture_to_logs
 from totemviz.replay.logs.mixed_text import FILLER_MARKER, FILLER_NODE_PREFIX
 
 MIN_POST_WORDS = 8
@@ -147,11 +147,7 @@ class DiagnosisInputs:
             soon_after_s = status_time_s + 30 * 86_400
             for source in self.sources[FileType.LOG]:
                 source.mtime_s = min(source.mtime_s, soon_after_s)
-        logs = (
-            convert_capture_to_logs(self.recording.notable_events, self.recording.summary.frames)
-            if self._is_capture_only
-            else MergedLogs([], [], {})
-        )
+        logs = convert_capture_to_logs(self.recording) if self._is_capture_only else MergedLogs([], [], {})
         log_error = None
         try:
             logs = logs if self._is_capture_only else read_logs(self.sources[FileType.LOG])
@@ -162,13 +158,10 @@ class DiagnosisInputs:
         sources = [*self.sources[FileType.LOG], *self.sources[FileType.STATUS], *self.sources[FileType.CAPTURE]]
         written_s = max(source.mtime_s for source in sources)
         history = combine_evidence(logs, statuses, self.conf, written_s)
-        if (
-            self.sources[FileType.CAPTURE]
-            and not self._is_capture_only
-            and (capture_entries := [*iter_token_delay_entries(history, self.recording.notable_events)])
-        ):
-            logs.entries = sorted((*logs.entries, *capture_entries), key=lambda entry: entry.time_ns)
-            history = combine_evidence(logs, statuses, self.conf, written_s)
+        if self.sources[FileType.CAPTURE] and not self._is_capture_only:
+            history = combine_evidence(
+                add_capture_to_logs(logs, self.recording, history), statuses, self.conf, written_s
+            )
         history.is_excerpt = self.prose.count(" ") >= MIN_POST_WORDS
         diagnosis = diagnose(history, is_damaged=self.is_damaged)
         diagnosis.conf_errors = _describe_conf_errors(self.conf_errors)

@@ -19,11 +19,11 @@ from totemviz.narration import formatting
 from totemviz.narration.templates import format_host, load_templates, render_template
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.pmxcfs.linux_errno import Errno
-from totemviz.pmxcfs.wire import DCDB_GROUP
+from totemviz.pmxcfs.wire import DCDB_GROUP, DcdbMessageType
 from totemviz.state.cluster import ClusterState
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
-from totemviz.trace.dissect import extract_file_path
+from totemviz.trace.dissect import PVE_PATH_PREFIX, FileChange, extract_file_change
 
 MILESTONE_TIMERS = ("token loss", "consensus", "token warning", "token retransmit")
 
@@ -107,9 +107,29 @@ def _describe_intervened(body: ev.Intervened, _node: str, state: ClusterState) -
 
 def _describe_datagram_sent(body: ev.DatagramSent, node: str, state: ClusterState) -> str:
     """Describe a sent packet. For a recording, which has no write events, name the changed file too."""
-    file = extract_file_path(body.data) if body.kind == "mcast" and not state.is_simulated else ""
+    change = extract_file_change(body.data) if body.kind == "mcast" and not state.is_simulated else None
     kind = formatting.PACKET_LABELS.get(body.kind, f"a datagram of kind {body.kind}")
-    return f"{node} sends {kind} to {formatting.format_node(state, body.target)}{f': /etc/pve/{file}' if file else ''}"
+    text = f"{node} sends {kind} to {formatting.format_node(state, body.target)}"
+    return text if change is None else f"{text}: {_describe_file_change(change)}"
+
+
+def _describe_file_change(change: FileChange) -> str:
+    path = f"{PVE_PATH_PREFIX}{change.path}"
+    match change.operation:
+        case DcdbMessageType.WRITE if change.size:
+            return f"write {formatting.format_count(change.size, 'byte')} to {path}"
+        case DcdbMessageType.WRITE:
+            return f"truncate {path}"
+        case DcdbMessageType.RENAME:
+            directory = f"{change.path.rpartition('/')[0]}/"
+            is_same_directory = change.target.rpartition("/")[0] == directory[:-1]
+            target = change.target.removeprefix(directory) if is_same_directory else f"{PVE_PATH_PREFIX}{change.target}"
+            return f"rename {path} to {target}"
+        case DcdbMessageType.MTIME:
+            return f"update the modification time of {path}"
+        case DcdbMessageType.MKDIR:
+            return f"create the directory {path}"
+    return f"{change.operation.name.lower()} {path}"
 
 
 def _describe_write_finished(body: ev.WriteFinished, node: str, state: ClusterState) -> str:

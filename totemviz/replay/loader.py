@@ -33,6 +33,7 @@ from totemviz.replay.inference.event_builder import EventBuilder
 from totemviz.replay.inference.flows import LINK_PORTS, Traffic
 from totemviz.replay.inference.node_identity import NodeIdentities
 from totemviz.replay.inference.pending_events import PendingEvents
+from totemviz.replay.inference.pmxcfs_activity import CapturedWrite, PmxcfsBlock
 from totemviz.totem import wire
 from totemviz.totem.config import TotemConfig, Transport
 from totemviz.trace.events import (
@@ -81,6 +82,8 @@ class Recording(msgspec.Struct, frozen=True):
     summary: CaptureSummary
     notable_events: list[Event]
     warnings: list[InputWarning]
+    writes: Sequence[CapturedWrite] = ()
+    pmxcfs_blocks: Sequence[PmxcfsBlock] = ()
 
 
 def load_recording(
@@ -216,7 +219,8 @@ class CaptureLoader:
         notable_events = self._builder.pending.notable_events
         warnings = [*self._clock_warnings, *self._iter_damage_warnings(), *self._iter_gap_warnings(notable_events)]
         summary = self._summarize(collect_memberships(notable_events), warnings)
-        return Recording(self.timeline, summary, notable_events, warnings)
+        pmxcfs = self._builder.pmxcfs
+        return Recording(self.timeline, summary, notable_events, warnings, pmxcfs.writes, pmxcfs.blocks)
 
     @property
     def _file_names(self) -> str:

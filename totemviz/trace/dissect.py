@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from enum import IntEnum
 from functools import lru_cache
 from typing import NamedTuple
@@ -32,6 +33,15 @@ class ProtocolLayer(NamedTuple):
     fields: str
 
 
+class FileChange(NamedTuple):
+    """A replicated operation on /etc/pve. The paths are relative, and only a rename has a `target`."""
+
+    operation: pmxcfs.DcdbMessageType
+    path: str
+    target: str
+    size: int
+
+
 def dissect_multicast(message: wire.Mcast) -> Iterator[ProtocolLayer]:
     """Yield the layers of a multicast's payload, outermost first, as far as they can be decoded."""
     if message.encapsulated == wire.ENCAPSULATED:
@@ -52,18 +62,41 @@ def dissect_multicast(message: wire.Mcast) -> Iterator[ProtocolLayer]:
             yield from _dissect_service_message(piece)
 
 
-@lru_cache(1 << 10)
-def extract_file_path(datagram: bytes) -> str:
-    """Return the path, relative to /etc/pve, of the file that a multicast datagram changes.
+def iter_service_messages(message: wire.Mcast) -> Iterator[object]:
+    """Yield the decoded service messages that a multicast contains completely."""
+    try:
+        packet = decode_packet(message.system_from, message.payload)
+    except PacketError:
+        return
+    for piece in packet.pieces[bool(packet.continuation) : len(packet.pieces) - bool(packet.fragmented)]:
+        with suppress(ValueError):
+            yield services.decode_message(piece)[1]
 
-    Returns an empty string if the datagram changes no file or can't be decoded.
-    """
+
+def iter_file_changes(message: wire.Mcast) -> Iterator[FileChange]:
+    """Yield the changes to /etc/pve that a multicast contains completely."""
+    for body in iter_service_messages(message) if message.encapsulated != wire.ENCAPSULATED else ():
+        if isinstance(body, services.CpgMcast) and body.group.rstrip(b"\0") == pmxcfs.DCDB_GROUP.encode():
+            with suppress(ValueError):  # The message is malformed, or its operation is unknown.
+                if isinstance(decoded := pmxcfs.decode_message(body.payload), pmxcfs.NormalMessage):
+                    fuse = pmxcfs.decode_fuse(decoded.payload)
+                    yield FileChange(pmxcfs.DcdbMessageType(decoded.subtype), fuse.path, fuse.to, len(fuse.data))
+
+
+@lru_cache(1 << 10)
+def extract_file_change(datagram: bytes) -> FileChange | None:
+    """Return the first change to /etc/pve in a datagram, or None if it has none or can't be decoded."""
     try:
         message = wire.decode(datagram)
     except wire.WireError:
-        return ""
-    names = [layer.name for layer in dissect_multicast(message)] if isinstance(message, wire.Mcast) else []
-    return next((name.removeprefix(PVE_PATH_PREFIX) for name in names if name.startswith(PVE_PATH_PREFIX)), "")
+        return None
+    return next(iter_file_changes(message), None) if isinstance(message, wire.Mcast) else None
+
+
+def extract_file_path(datagram: bytes) -> str:
+    """Return the path, relative to /etc/pve, of the file that a datagram changes or creates by renaming, or ""."""
+    change = extract_file_change(datagram)
+    return "" if change is None else change.target or change.path
 
 
 def _dissect_service_message(piece: bytes) -> Iterator[ProtocolLayer]:

@@ -32,13 +32,14 @@ COMMAND_OUTPUT_KINDS = {name.partition(".")[0] for name in COMMAND_ERROR_PATTERN
 COMMAND_OUTPUT_KINDS |= {
     "clock_differs",
     "configurations_deleted",
+    "file_written",
     "ha_silent",
     "node_missing",
     "node_not_in_conf",
     "own_address",
     "service_stopped",
 }
-"""Kinds that only come from command output. Their cases are in `tests/session/posts`."""
+"""Kinds that come only from command output or captures. See `tests/session/posts` and `test_recordings.py`."""
 CASES = {
     name: (expected, forbidden, tuple(lines.splitlines()))
     for name, expected, forbidden, lines in re.findall(

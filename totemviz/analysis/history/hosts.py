@@ -194,16 +194,19 @@ class HostTracker:
         chronicle, node = self._chronicle, event.node
         if self._blocks.get((node, body.processes)) is not event:
             return
-        if not body.disk:
-            labels: tuple[str, ...] = ("paused",)
+        if not chronicle.is_simulation:
+            labels: tuple[str, ...] = ("blocked: it sends nothing", "blocked")
+        elif not body.disk:
+            labels = ("paused",)
         elif node in self._synced_files:
             labels = (f"blocked in fsync of {self._synced_files[node]}", "blocked in fsync", "blocked")
         else:
             labels = ("blocked: waiting for the disk", "blocked")
         causes, first = None, None
         for daemon in (daemon for daemon in _DAEMONS if daemon in body.processes):
-            chronicle.set_state(node, daemon, event.time_ns, make_state(Severity.FAULT, *labels, mark=Mark.BLOCKED))
-            if body.disk:  # A pause already has the domino of its intervention.
+            state = make_state(Severity.FAULT, *labels, mark=Mark.BLOCKED, inferred=event.inferred)
+            chronicle.set_state(node, daemon, event.time_ns, state)
+            if body.disk or not chronicle.is_simulation:  # A pause already has the domino of its intervention.
                 domino = chronicle.chain.add(f"{daemon}_blocked", event, [node], causes=causes)
                 causes, first = [domino], first or domino
         if first is not None:
@@ -215,7 +218,7 @@ class HostTracker:
         chronicle, node = self._chronicle, event.node
         block, resumed = self._blocks.pop((node, body.processes), None), []
         for daemon in (daemon for daemon in _DAEMONS if daemon in body.processes):
-            if not chronicle.is_simulation:  # A log reports a stall only when it is over.
+            if not chronicle.is_simulation and block is None:  # A log reports a stall only when it is over.
                 since_ns = max(0, event.time_ns - body.blocked_ns)
                 stalled = make_state(Severity.FAULT, "not scheduled", "stalled", mark=Mark.BLOCKED)
                 chronicle.set_state(node, daemon, since_ns, stalled)

@@ -82,8 +82,10 @@ class NetworkTracker:
 
     def _on_node_silent(self, event: ev.Event, body: ev.NodeSilent) -> None:
         chronicle = self._chronicle
+        cause = chronicle.chain.by_event.get(event.cause)  # The walk through earlier token visits would prove nothing.
+        causes = [] if cause is None else [cause]
         if body.silence_kind in ("kept", "one of them", "lost"):  # No single node is to blame.
-            chronicle.chain.add("token_lost" if body.silence_kind == "lost" else "token_late", event, causes=[])
+            chronicle.chain.add("token_lost" if body.silence_kind == "lost" else "token_late", event, causes=causes)
             return
         if body.silence_kind == "cut off":
             kind, state = "node_isolated", UNKNOWN_STATE  # Nobody can tell what corosync does on an isolated node.
@@ -94,11 +96,10 @@ class NetworkTracker:
             kind, state = "node_stalled", make_state(Severity.FAULT, "stalled")
         else:
             kind, state = "node_silent", make_state(Severity.FAULT, "silent")
-        cause = chronicle.chain.by_event.get(event.cause)  # The walk through earlier token visits would prove nothing.
         if cause is not None and chronicle.offline.issuperset(body.nodes):
             chronicle.chain.by_event[event.id] = cause  # It goes without saying that a node that is offline is silent.
             return
-        chronicle.chain.add(kind, event, body.nodes, causes=[] if cause is None else [cause])
+        chronicle.chain.add(kind, event, body.nodes, causes=causes)
         for node in body.nodes:
             chronicle.set_state(node, Component.COROSYNC, event.time_ns, state)
 

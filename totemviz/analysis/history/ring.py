@@ -197,6 +197,9 @@ class MembershipTracker:
                 domino.kind = "split"
         elif body.unannounced and (latest := chain.get_latest("removed")):
             chain.by_event[event.id] = latest
+            # A capture of an isolated node shows its membership, but not what led to it.
+            found = chain.find_causes(event, can_add=False) if not latest.causes else ()
+            latest.causes += [cause for cause in found if cause.order < latest.order]
         self._departed.update(removed, left)
         if is_majority and (returned := self._departed.intersection(body.members)):
             # The path to a merge can lead through the very stall that it ends, which is no cause of the recovery.

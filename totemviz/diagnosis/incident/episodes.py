@@ -91,9 +91,10 @@ class Episodes:
         finding_type, nodes = FINDING_TYPES[kind], _get_nodes(effect)
         since_ns = effect.time_ns - (EPISODE_TYPES[kind].max_delay_s + finding_type.extra_delay_s) * SECOND
         if _is_token_timeout(effect.body) or isinstance(effect.body, ev.NodeSilent):
-            # A new membership shows that any earlier failure was over.
+            # A new membership with the node shows that any earlier failure was over for it.
             earlier = select_between(self._memberships, since_ns, effect.time_ns - SECOND)
-            since_ns = earlier[-1].time_ns if earlier else since_ns
+            own = [draft for draft in earlier if effect.node in get_membership(draft).members]
+            since_ns = own[-1].time_ns if own else since_ns
         candidates = []
         for cause_kind in finding_type.caused_by:
             cause_type, drafts = FINDING_TYPES[cause_kind], self.by_kind[cause_kind]

@@ -88,7 +88,9 @@ def _find_host_gaps(history: LogHistory, host: HostLog, explained_ids: set[int])
         yield _make_gap("unexplained_start", host.name, since=host.starts[0])
     if host.starts and not host.rings and not host.select(*catalog.PMXCFS_HAS_QUORUM):
         yield _make_gap("no_membership", host.name)
-    if host.entries[-1].template in (*catalog.TOKEN_LATE, *catalog.LINK_DOWN) and host.entries[-1].time_ns != NO_TIME:
+    if host.entries[-1].template in (*catalog.TOKEN_LATE, *catalog.LINK_DOWN) and history.is_outcome_unknown(
+        host, host.entries[-1]
+    ):
         yield _make_gap("ends_with_warning", host.name, message=host.entries[-1].text)
     if unread := [
         entry for entry in host.entries if id(entry) not in explained_ids and _is_unexpected_error(host, entry)

@@ -68,7 +68,7 @@ class Finding(msgspec.Struct):
         evidence: The lines that support the finding.
         case: The variant of the kind's text to use, or "" for the default.
         values: The values that the text can refer to.
-        earlier_ms: How long before its first line the event began.
+        earlier_ms: How long before its first line the event began. It is negative if the line announces the event.
         is_explained: Whether the finding's own lines show its cause.
         is_resolved: Whether the problem is over and needs no action.
         kind: The key into `FINDING_TYPES`. It is set from the rule that yields the finding.

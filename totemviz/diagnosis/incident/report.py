@@ -34,6 +34,7 @@ from totemviz.diagnosis.incident.templates import (
     format_time,
     get_texts,
     render_finding,
+    sort_nodes,
 )
 from totemviz.diagnosis.lint.report import lint_conf
 from totemviz.diagnosis.lint.rules import Severity
@@ -128,7 +129,7 @@ def _describe_finding(diagnosis: Diagnosis, finding: Finding) -> str:
 
 
 def _build_json_fields(diagnosis: Diagnosis, summary: str) -> dict[str, object]:
-    findings = [_finding_to_json(diagnosis, finding) for finding in diagnosis.events]
+    findings = [_finding_to_json(diagnosis, finding) for finding in _list_distinct_findings(diagnosis)]
     if diagnosis.verdict:
         findings.append(make_json_finding(diagnosis.verdict, (), "", summary))
     return {
@@ -145,13 +146,42 @@ def _build_json_fields(diagnosis: Diagnosis, summary: str) -> dict[str, object]:
     }
 
 
+def _list_distinct_findings(diagnosis: Diagnosis) -> list[Finding]:
+    """Return the events in the order in which they began. An event that several nodes logged appears only once."""
+    groups: list[list[Finding]] = []
+    latest: dict[tuple[str, frozenset[str]], list[Finding]] = {}
+    for finding in diagnosis.events:
+        group = latest.setdefault((finding.kind, diagnosis.resolve_names(finding.nodes)), [])
+        if group and not _is_same_event(group, finding):
+            group = latest[finding.kind, diagnosis.resolve_names(finding.nodes)] = []
+        if not group:
+            groups.append(group)
+        group.append(finding)
+    distinct = []
+    for group in groups:
+        first = min(group, key=lambda finding: finding.began_ns)  # The others might lack an estimate of the start.
+        alike = [finding for finding in group if finding.case == first.case and finding is not first]
+        distinct.append(merge_findings(diagnosis, [first, *alike]))
+    if any(finding.time_ns == NO_TIME and not finding.is_current for finding in distinct):
+        return distinct  # Only the order of the lines is known.
+    return sorted(distinct, key=lambda finding: (finding.is_current, 0 if finding.is_current else finding.began_ns))
+
+
+def _is_same_event(group: Sequence[Finding], finding: Finding) -> bool:
+    """Return whether a finding is another node's report of the event that a group of findings describes."""
+    witnesses = {other.first_entry.node for other in group if other.first_entry is not None}
+    is_new_witness = finding.first_entry is not None and finding.first_entry.node not in witnesses
+    return is_new_witness and not finding.is_current and abs(finding.time_ns - group[0].time_ns) <= CLEARLY_LATER_NS
+
+
 def _finding_to_json(diagnosis: Diagnosis, finding: Finding) -> dict[str, object]:
     entry, at = finding.first_entry, ""
     if entry is not None and entry.time_ns != NO_TIME and not entry.stamp.startswith("["):
-        time_ns = entry.time_ns + entry.display_offset_ns - round(finding.earlier_ms) * MS
+        time_ns = entry.time_ns + entry.display_offset_ns - round(finding.earlier_ms * MS)
         at = format_iso_time(time_ns, entry.utc_offset_ns)
+    nodes = sort_nodes(diagnosis.resolve_names(finding.nodes))
     return make_json_finding(
-        finding.kind, finding.nodes, at, render_finding(get_texts(finding).template, finding, diagnosis.history)
+        finding.kind, nodes, at, render_finding(get_texts(finding).template, finding, diagnosis.history)
     )
 
 

@@ -32,7 +32,7 @@ from totemviz.replay.logs import NO_TIME
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.history import LogHistory, TimeBeforeEntry
 from totemviz.replay.logs.ring_changes import RingChange
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 CLEARLY_LATER_NS = 10 * SECOND
 SIMULTANEOUS_NS = 5 * SECOND
@@ -222,11 +222,15 @@ def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Findin
 
 
 def _describe_log_end(history: LogHistory) -> str:
-    """Return a phrase that says when the first log ends. A power failure after that would leave no line."""
+    """Return a phrase that says when the capture or the first log ends. A power failure after that leaves no line."""
     ends = [host.entries[-1] for host in history.hosts if host.entries and host.entries[-1].time_ns != NO_TIME]
     if not ends:
         return ""
-    return f" in the period that the logs cover, which ends at {format_time(min(ends, key=lambda end: end.time_ns))}"
+    end = min(ends, key=lambda end: end.time_ns)
+    if history.logs.captured_ns is not None and (end.channel == CAPTURE_CHANNEL or history.is_captured(end.time_ns)):
+        earlier_ms = (end.time_ns - history.logs.captured_ns[1]) / MS
+        return f" in the period that the capture covers, which ends at {format_time(end, earlier_ms).partition('.')[0]}"
+    return f" in the period that the logs cover, which ends at {format_time(end)}"
 
 
 def _format_time(finding: Finding, dates: bool) -> str:

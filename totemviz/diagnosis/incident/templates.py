@@ -19,6 +19,8 @@ Templates can use these variables, filters, and functions:
                       guests, about several nodes. `_PLURALS` lists the words.
     args              The variable parts of the log line or error message that matched, such as `args[0]`.
     journal_command   A `journalctl` command that shows the log around the time of the finding.
+    has_redundant_link
+                      Whether the cluster's corosync.conf is known and has several links.
     any other name    The value with that name in `Finding.values`.
     quantity("vote")  A filter that formats a count as "2 votes".
     frequency         A filter that formats a count as "once" or "6 times".
@@ -134,6 +136,7 @@ def render_finding(source: str, finding: Finding, history: LogHistory, *, dates:
         "_is_plural": not isinstance(subject, str | int | float | LogEntry | TimeBeforeEntry) and len(subject) > 1,
         "args": [finding.values.get(str(index)) for index in range(_MAX_ARGS)],
         "journal_command": _build_journal_command(finding, history),
+        "has_redundant_link": history.conf is not None and len(history.conf.links) > 1,
         "_history": history,
         "_dates": dates,
     }

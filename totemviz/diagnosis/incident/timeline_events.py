@@ -13,17 +13,17 @@ from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.diagnosis.incident.correlate import SAME_INCIDENT_S, Diagnosis
 from totemviz.diagnosis.incident.episodes import BY_ORDER, SAME_ONSET_NS, Episodes, get_membership, select_between
 from totemviz.diagnosis.incident.finding import Finding
-from totemviz.diagnosis.incident.rules.ha import was_shutdown_planned
+from totemviz.diagnosis.incident.rules.ha import find_pmxcfs_block, was_shutdown_planned
 from totemviz.diagnosis.incident.rules.membership import find_unclean_leavers
-from totemviz.logcatalog.matcher import catalog
+from totemviz.logcatalog.matcher import PMXCFS, catalog
 from totemviz.pmxcfs.effects import LockExpired
-from totemviz.replay.logs import NO_TIME, TOKEN_DELAYED, LogEntry
+from totemviz.replay.logs import NO_TIME, PMXCFS_SILENT, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.events import DraftEvent, LogEvents
 from totemviz.replay.logs.guest_outages import find_guest_outages, find_last_contact_ns
 from totemviz.replay.logs.history import HostLog
 from totemviz.replay.logs.outage_model import OutageCause
 from totemviz.replay.logs.watchdog_resets import find_watchdog_resets
-from totemviz.totem.effects import MembershipInstalled, StateEntered
+from totemviz.totem.effects import MembershipInstalled, RetransmitChecked, StateEntered
 from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
 
@@ -47,6 +47,7 @@ def derive_events(diagnosis: Diagnosis) -> LogEvents:
     handlers: dict[str, Callable[[Episodes, Finding], None]] = {
         "nic_down": _add_nic_failures,
         "disk_fault": _add_disk_fault,
+        "packet_loss": _add_packet_loss,
         "node_left_in_order": _add_shutdown,
         "corosync_gave_up": _add_corosync_exit,
         "power_lost": _add_power_failure,
@@ -55,6 +56,7 @@ def derive_events(diagnosis: Diagnosis) -> LogEvents:
         "split": _add_removal,
         "node_vanished": _add_removal,
         "node_fenced": _add_lock_takeover,
+        "pmxcfs_blocked": _add_blocked_pmxcfs,
         "node_unreachable": _add_unreachable_node,
         "token_lost": partial(_add_stated, body_type=StateEntered),
         "quorum_lost": partial(_add_stated, body_type=QuorumChanged),
@@ -99,6 +101,20 @@ def _add_nic_failures(episodes: Episodes, finding: Finding) -> None:
             episodes.add_episode(finding.kind, [episodes.events.add(entry, node, body)])
 
 
+def _add_packet_loss(episodes: Episodes, finding: Finding) -> None:
+    """Add a period of packet loss as the cause of the lost tokens and retransmissions in it."""
+    (card,) = episodes.create_cards(finding)
+    card.time_ns -= 1  # It must precede its first sign, even if a capture shows that.
+    episodes.add_episode(finding.kind, [card])
+    signs = episodes.events.find_stated(finding.evidence, RetransmitChecked)
+    for entry in finding.evidence:
+        if entry.template == TOKEN_DELAYED:  # In the timeline, the capture's own event takes the place of this one.
+            lost = ev.NodeSilent((), "lost", ev.UNKNOWN, entry.time_ns, entry.time_ns)
+            signs.append(episodes.events.add(entry, ev.WORLD, lost, inferred=True))
+    for sign in signs:
+        sign.cause = card
+
+
 def _add_disk_fault(episodes: Episodes, finding: Finding) -> None:
     errors = [entry for entry in finding.evidence if entry.template not in catalog.HUNG_TASK]
     if not errors:  # A task can hang for other reasons than its disk.
@@ -133,7 +149,8 @@ def _add_shutdown(episodes: Episodes, finding: Finding) -> None:
 
 def _add_corosync_exit(episodes: Episodes, finding: Finding) -> None:
     for node in episodes.find_node_ids(finding):
-        time_ns, position = episodes.events.locate(finding.first_entry)
+        logged_ns, position = episodes.events.locate(finding.first_entry)
+        time_ns = logged_ns - round(finding.earlier_ms * MS) - bool(finding.earlier_ms)  # It precedes its effects.
         exited = episodes.events.add_at(time_ns, position + 0.25, node, DaemonExited("unexpectedly"))
         episodes.add_episode(finding.kind, [episodes.note_onset(exited)])
 
@@ -218,6 +235,22 @@ def _add_unreachable_node(episodes: Episodes, finding: Finding) -> None:
         episodes.add_card(finding)
 
 
+# pmxcfs
+
+
+def _add_block(episodes: Episodes, entry: LogEntry) -> DraftEvent:
+    """Add a block of pmxcfs that a capture shows. In the timeline, the capture's own event takes its place."""
+    body = ev.ProcessBlocked((PMXCFS,), "")
+    return episodes.events.add(entry, episodes.events.node_ids[entry.node], body, inferred=True)
+
+
+def _add_blocked_pmxcfs(episodes: Episodes, finding: Finding) -> None:
+    if finding.evidence[0].template == PMXCFS_SILENT:
+        episodes.add_episode(finding.kind, [_add_block(episodes, finding.evidence[0])])
+    else:
+        episodes.add_card(finding)
+
+
 # High availability
 
 
@@ -233,6 +266,8 @@ def _add_watchdog_episodes(episodes: Episodes, host: HostLog) -> None:
             logged_ns, position = episodes.events.locate(reset.entries[0])
             fenced = [episodes.events.add_at(logged_ns + reset.delay_ns, position + 0.25, node, ev.NodeFenced())]
         steps.append(episodes.note_onset(fenced[0]))
+        if (block := find_pmxcfs_block(host, reset.time_ns)) is not None:
+            steps.append(_add_block(episodes, block))
     countdowns: list[list[DraftEvent]] = []
     for step in sorted(steps, key=BY_ORDER):
         if not countdowns or not _continues_countdown(countdowns[-1], step):
@@ -313,7 +348,7 @@ def _iter_recoveries(is_offline: bool, hung_nics: set[str]) -> Iterator[ev.Body]
 
 def _continues_countdown(episode: list[DraftEvent], step: DraftEvent) -> bool:
     """Return whether a watchdog event is a later stage of the countdown in an episode."""
-    stages = [ev.LrmStateChanged, ev.WatchdogWarned, ev.WatchdogExpired, ev.NodeFenced]
+    stages = [ev.ProcessBlocked, ev.LrmStateChanged, ev.WatchdogWarned, ev.WatchdogExpired, ev.NodeFenced]
     is_later_stage = stages.index(type(step.body)) >= stages.index(type(episode[-1].body))
     is_daemon_death = isinstance(step.body, ev.WatchdogExpired) and not step.body.silent_s
     return is_later_stage and not is_daemon_death and step.time_ns - episode[0].time_ns <= WATCHDOG_EPISODE_NS

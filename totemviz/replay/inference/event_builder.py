@@ -28,6 +28,7 @@ from totemviz.replay.inference.message_table import MessageTable
 from totemviz.replay.inference.node_identity import NodeIdentities
 from totemviz.replay.inference.node_state import NodeObserver
 from totemviz.replay.inference.pending_events import PendingEvent, PendingEvents
+from totemviz.replay.inference.pmxcfs_activity import PmxcfsBlock, PmxcfsObserver
 from totemviz.replay.inference.rings import RingFacts
 from totemviz.replay.inference.token_delay import (
     CAPTURE_GAP_NS,
@@ -48,6 +49,8 @@ from totemviz.trace.events import (
     NodeAdded,
     NodeInfo,
     NodeSilent,
+    ProcessBlocked,
+    ProcessResumed,
 )
 from totemviz.trace.token_runs import TokenRun
 from totemviz.units import MS, SECOND
@@ -68,6 +71,8 @@ A smaller drop is reordering, and a larger drop is a wraparound.
 
 DEFAULT_CONSENSUS_FACTOR = 1.2
 """The default consensus timeout, as a multiple of the token timeout."""
+
+PMXCFS_BLOCK_REASON = "it sends no messages, although the node keeps passing the token"
 
 _FLUSH_INTERVAL_MESSAGES = 4096
 
@@ -112,6 +117,9 @@ class EventBuilder:
         self._nodes = nodes
         self._delay_detector = TokenDelayDetector(token_ms, hold_ns, retransmit_ms)
         self._anomalies: list[CaptureAnomaly] = []
+        self.pmxcfs = PmxcfsObserver()
+        self._pmxcfs_events: list[tuple[int, int, ProcessBlocked | ProcessResumed]] = []
+        """The (Unix time, node, body) of the blocks of pmxcfs that have no event yet, in time order."""
 
     def update_identities(self, cluster: NodeIdentities) -> None:
         """Update the routes and node observers from the current mapping of addresses to nodes."""
@@ -188,12 +196,17 @@ class EventBuilder:
         self._anomalies += self._delay_detector.collect_anomalies(
             traffic.facts, self._nodes, self.pending.epoch_ns, known_ns
         )
+        self._pmxcfs_events += map(_convert_pmxcfs_block, self.pmxcfs.scan(messages))
+        self._pmxcfs_events.sort(key=itemgetter(0))
         isolations = self._estimate_isolations(traffic.facts)
         end = bisect_right(messages.times_ns, FOREVER_NS if until_ns is None else until_ns)
         while index < end:
             time_ns, start = messages.times_ns[index], index
             while self._anomalies and self._anomalies[0].time_ns <= time_ns:
                 self._add_anomaly(traffic.facts, self._anomalies.pop(0))
+            while self._pmxcfs_events and self._pmxcfs_events[0][0] <= time_ns:
+                changed_ns, node, body = self._pmxcfs_events.pop(0)
+                self.pending.add(max(changed_ns, self._complete_until_ns), node, body, inferred=True)
             while isolations and isolations[-1][0] <= time_ns:
                 alone_ns, ring_id = isolations.pop()
                 self._observers[ring_id.rep].handle_isolation(ring_id, alone_ns)
@@ -269,6 +282,7 @@ class EventBuilder:
         if not self._observers[node].is_expecting(wire.decode_token(first)):
             return index
         until_ns = self._anomalies[0].time_ns if self._anomalies else FOREVER_NS
+        until_ns = min([until_ns, *(changed_ns for changed_ns, _, _ in self._pmxcfs_events[:1])])
         end = bisect_left(messages.times_ns, until_ns, index, end)
         indexes = messages.find_token_run(index, end, node, self._flow_senders, self._hold_ns // 2)
         if not indexes:
@@ -409,3 +423,10 @@ class EventBuilder:
         sent = _MessageInTransit(event, sent_to, set())
         self._in_transit.setdefault(key, []).append(sent)
         return sent
+
+
+def _convert_pmxcfs_block(block: PmxcfsBlock) -> tuple[int, int, ProcessBlocked | ProcessResumed]:
+    """Return the (Unix time, node, body) of the event for the start of a block, or for its end if it is over."""
+    if block.has_resumed:
+        return block.until_ns, block.node, ProcessResumed(("pmxcfs",), block.until_ns - block.since_ns, UNKNOWN)
+    return block.since_ns + 1, block.node, ProcessBlocked(("pmxcfs",), PMXCFS_BLOCK_REASON)

@@ -20,13 +20,14 @@ from totemviz.trace.events import (
     Event,
     HostLinkChanged,
     NodeSilent,
+    ProcessBlocked,
     ProcessStarted,
     RunStarted,
 )
 from totemviz.trace.timeline import CompressedTimeline
 from totemviz.trace.token_runs import TokenRun
 
-_NOTABLE_TYPES = (RunStarted, ProcessStarted, MembershipInstalled, NodeSilent, CaptureGap)
+_NOTABLE_TYPES = (RunStarted, ProcessStarted, ProcessBlocked, MembershipInstalled, NodeSilent, CaptureGap)
 
 _POSITIONS_PER_PACKET = 32  # Half come before the packet, and half after it.
 

@@ -6,6 +6,7 @@ because no daemon wrote the line.
 
 from __future__ import annotations
 
+import heapq
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
@@ -14,59 +15,85 @@ from msgspec.structs import replace
 
 from totemviz.logcatalog.matcher import COROSYNC, catalog
 from totemviz.narration.event_text import describe_event
-from totemviz.replay.logs import CAPTURE_GAP, TOKEN_DELAYED, LogEntry, MergedLogs, ParseStats
+from totemviz.narration.formatting import format_node
+from totemviz.replay.loader import Recording
+from totemviz.replay.logs import (
+    CAPTURE_GAP,
+    FILE_WRITTEN,
+    PMXCFS_SILENT,
+    TOKEN_DELAYED,
+    LogEntry,
+    MergedLogs,
+    ParseStats,
+)
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
 from totemviz.replay.logs.history import LogHistory
-from totemviz.replay.logs.to_timeline import estimate_log_offset_ns
+from totemviz.replay.logs.to_timeline import TIME_ZONE_STEP_NS, estimate_log_offset_ns
 from totemviz.state.cluster import ClusterState
 from totemviz.totem.effects import MembershipInstalled, StateEntered
+from totemviz.trace.dissect import PVE_PATH_PREFIX
 from totemviz.trace.events import CaptureGap, Event, HostLinkChanged, NodeSilent, ProcessStarted, RunStarted
-from totemviz.units import MS
+from totemviz.units import MS, SECOND
 
 EquivalentLine = tuple[int, str, tuple[str, ...]]
 """A log line that an event corresponds to: (node ID, template, values)."""
 
 
-def iter_token_delay_entries(history: LogHistory, notable_events: Sequence[Event]) -> Iterator[LogEntry]:
-    """Yield the capture's late-token entries, using the clock and node names of the logs.
+CAPTURE_ONLY_TEMPLATES = (TOKEN_DELAYED, PMXCFS_SILENT, FILE_WRITTEN)
+"""The entries of a capture that add something to the logs, because no daemon logs them."""
 
-    Logs can't show which node was holding a late token.
+
+def convert_capture_to_logs(recording: Recording, history: LogHistory | None = None) -> MergedLogs:
+    """Convert a capture to log entries.
+
+    If `history` is given, the entries use its clock and its node names. Otherwise, their times are in UTC.
     """
-    started = notable_events[0].body
+    first, started = recording.notable_events[0], recording.notable_events[0].body
     assert isinstance(started, RunStarted)
-    nodes = tuple(replace(info, name=history.names.get(str(info.nodeid), info.name)) for info in started.nodes)
-    epoch_ns = started.epoch_ns + estimate_log_offset_ns(notable_events, started.epoch_ns, history)
-    first = replace(notable_events[0], body=replace(started, nodes=nodes, epoch_ns=epoch_ns))
-    yield from (
-        entry
-        for entry in convert_capture_to_logs([first, *notable_events[1:]]).entries
-        if entry.template == TOKEN_DELAYED
-    )
-
-
-def convert_capture_to_logs(notable_events: Sequence[Event], frames: int = 0) -> MergedLogs:
-    """Convert the notable events of a capture, which start with `RunStarted`, to log entries.
-
-    `frames` is the number of captured frames, which is reported in place of a line count.
-    """
-    started = notable_events[0].body
-    assert isinstance(started, RunStarted)
+    offset_ns, utc_offset_ns = 0, 0
+    if history is not None:
+        nodes = tuple(replace(info, name=history.names.get(str(info.nodeid), info.name)) for info in started.nodes)
+        started = replace(started, nodes=nodes)
+        offset_ns = estimate_log_offset_ns(recording.notable_events, started.epoch_ns, history)
+        utc_offset_ns = round(offset_ns / TIME_ZONE_STEP_NS) * TIME_ZONE_STEP_NS
     state = ClusterState()
-    state.apply(notable_events[0])
+    state.apply(replace(first, body=started))
     names = {info.nodeid: info.name.removeprefix("node ") for info in started.nodes}
-    entries = []
-    links: defaultdict[tuple[int, int], set[int]] = defaultdict(set)
-    for event in notable_events:
-        time_ns = started.epoch_ns + event.time_ns
-        text = describe_event(replace(event, inferred=False), state)
+    entries: list[LogEntry] = []
+
+    def add_entry(unix_ns: int, text: str, line: EquivalentLine) -> None:
+        (node, template, values), time_ns = line, unix_ns + offset_ns
         stamp = datetime.fromtimestamp(time_ns // MS / 1000, UTC).isoformat(timespec="milliseconds").partition("+")[0]
-        for node, template, values in _iter_equivalent_lines(event, started, links):
-            fields = (COROSYNC, 0, "", "", text, template, values, 0, 0, stamp, CAPTURE_CHANNEL)
-            entries.append(LogEntry(time_ns, time_ns, names.get(node, str(node)), *fields))
+        fields = (COROSYNC, 0, "", "", text, template, values, 0, 0, stamp, CAPTURE_CHANNEL)
+        entries.append(LogEntry(time_ns, time_ns, names.get(node, str(node)), *fields, utc_offset_ns=utc_offset_ns))
+
+    links: defaultdict[tuple[int, int], set[int]] = defaultdict(set)
+    for event in recording.notable_events:
+        for line in _iter_equivalent_lines(event, started, links):
+            add_entry(started.epoch_ns + event.time_ns, describe_event(replace(event, inferred=False), state), line)
+    for block in recording.pmxcfs_blocks:
+        values = str((block.until_ns - block.since_ns) / MS), "1" * block.has_resumed
+        text = f"pmxcfs on {format_node(state, block.node)} sends a message, and then falls silent"
+        add_entry(block.since_ns, text, (block.node, PMXCFS_SILENT, values))
+    for write in recording.writes:
+        path = f"{PVE_PATH_PREFIX}{write.path}"
+        add_entry(write.time_ns, f"{format_node(state, write.node)} writes {path}", (write.node, FILE_WRITTEN, (path,)))
+    entries.sort(key=lambda entry: entry.time_ns)
+    frames = recording.summary.frames  # The frames are reported in place of lines.
     stats = ParseStats(started.title, frames, known=frames, others=frames, is_unfiltered=True)
     if entries:
         stats.first_ns, stats.last_ns = entries[0].time_ns, entries[-1].time_ns
-    return MergedLogs(entries, [stats], {}, {str(node): name for node, name in names.items()})
+    begin_ns = started.epoch_ns + offset_ns
+    period_ns = begin_ns, begin_ns + round(recording.summary.duration_seconds * SECOND)
+    return MergedLogs(entries, [stats], {}, {str(node): name for node, name in names.items()}, captured_ns=period_ns)
+
+
+def add_capture_to_logs(logs: MergedLogs, recording: Recording, history: LogHistory) -> MergedLogs:
+    """Return logs together with the entries that only a capture can provide. `history` is that of the logs alone."""
+    captured = convert_capture_to_logs(recording, history)
+    added = [entry for entry in captured.entries if entry.template in CAPTURE_ONLY_TEMPLATES]
+    entries = [*heapq.merge(logs.entries, added, key=lambda entry: entry.time_ns)]
+    return replace(logs, entries=entries, captured_ns=captured.captured_ns)
 
 
 def _iter_equivalent_lines(

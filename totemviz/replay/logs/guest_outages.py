@@ -14,7 +14,7 @@ import msgspec
 
 from totemviz.ha.node_status import FENCE_DELAY_S
 from totemviz.logcatalog.matcher import catalog
-from totemviz.replay.logs import BOOT_TEMPLATES, NO_TIME, LogEntry
+from totemviz.replay.logs import BOOT_TEMPLATES, NO_TIME, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.history import MASTER_TAKEOVER_S, HostLog, LogHistory, parse_number
 from totemviz.replay.logs.outage_model import GuestOutage, OutageCause
 from totemviz.replay.logs.watchdog_resets import find_watchdog_resets
@@ -274,10 +274,22 @@ def find_last_contact_ns(history: LogHistory, name: str, after_ns: int, before_n
     losses = list(_iter_contact_losses(history, name, after_ns, before_ns))
     # Each node has its own time of last contact.
     last_ns = max((detected_ns for detected_ns, _ in losses), default=NO_TIME)
-    return min(
+    contact_ns = min(
         (contact_ns for detected_ns, contact_ns in losses if detected_ns > last_ns - _SAME_FAILURE_WINDOW_NS),
         default=NO_TIME,
     )
+    host = history.find_host(name)  # A capture shows the time more precisely.
+    silences = host.select(TOKEN_DELAYED).find_within(contact_ns, 1, 2) if host is not None else ()
+    return silences[0].time_ns if silences else contact_ns
+
+
+def measure_time_to_failure_ms(history: LogHistory, last: LogEntry, restart: LogEntry) -> float:
+    """Return how long after a node's last line the other nodes lost contact with it, or 0 if that is unknown."""
+    if NO_TIME in (last.time_ns, restart.time_ns):
+        return 0.0
+    # A node can be back before the other nodes have formed a membership without it.
+    contact_ns = find_last_contact_ns(history, last.node, last.time_ns, restart.time_ns + _SAME_FAILURE_WINDOW_NS)
+    return (contact_ns - last.time_ns) / 1e6 if last.time_ns < contact_ns < restart.time_ns else 0.0
 
 
 def _find_last_boot_ns(host: HostLog, after_ns: int, before_ns: int) -> int:

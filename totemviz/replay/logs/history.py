@@ -16,7 +16,15 @@ import msgspec
 
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
-from totemviz.replay.logs import BOOT_MARKER, BOOT_TEMPLATES, LAST_LINE_BEFORE_BOOT, NO_TIME, LogEntry, MergedLogs
+from totemviz.replay.logs import (
+    BOOT_MARKER,
+    BOOT_TEMPLATES,
+    FILE_WRITTEN,
+    LAST_LINE_BEFORE_BOOT,
+    NO_TIME,
+    LogEntry,
+    MergedLogs,
+)
 from totemviz.replay.logs.outage_model import GuestOutage
 from totemviz.replay.logs.ring_changes import RingChange, group_ring_changes
 from totemviz.replay.logs.time_index import TimeIndex
@@ -46,6 +54,10 @@ CLEAN_STOP_TEMPLATES = frozenset(
 """The messages that show that corosync was stopped intentionally."""
 _SHUTDOWN_TAIL_NS = 10 * SECOND
 _FAILURE_DETECTION_S = 40
+_WARNING_OUTCOME_NS = 10 * SECOND
+"""If a warning leads to a failure, the other nodes log a new membership within this time."""
+_BOOT_SEQUENCE_S = 120
+"""The longest time from the first line of a boot to the start of corosync."""
 _MAX_GAP_BEFORE_BOOT_NS = 600 * SECOND
 """If a log excerpt has a longer gap before a boot, the excerpt might end before the node went down."""
 MASTER_TAKEOVER_S = 131
@@ -107,6 +119,20 @@ class HostLog(msgspec.Struct, dict=True):
     def is_stopping(self, time_ns: int, before_s: float = 120.0, after_s: float = 10.0) -> bool:
         """Return whether corosync or the node was being stopped intentionally around `time_ns`."""
         return self.stops.has_any_within(time_ns, before_s, after_s)
+
+    def find_pmxcfs_start(self, since_ns: int, corosync_start: LogEntry) -> LogEntry | None:
+        """Return the first line of a pmxcfs process that began after `since_ns`, shortly before corosync started.
+
+        When a node boots, pmxcfs starts first. If only corosync restarts, pmxcfs keeps running, and the result is None.
+        """
+        old_pids = {entry.pid for entry in self._pmxcfs_entries if entry.time_ns <= since_ns}
+        recent = self._pmxcfs_entries.find_within(corosync_start.time_ns, _BOOT_SEQUENCE_S, _BOOT_SEQUENCE_S / 10)
+        new = (entry for entry in recent if entry.pid not in old_pids)
+        return next((entry for entry in new if old_pids or entry.template in catalog.PMXCFS_STARTS), None)
+
+    @cached_property
+    def _pmxcfs_entries(self) -> TimeIndex[LogEntry]:
+        return TimeIndex(entry for entry in self.entries if entry.process == PMXCFS and entry.pid)
 
     def is_starting(self, time_ns: int, before_s: float = 60.0) -> bool:
         """Return whether corosync or the node started within `before_s` before `time_ns`."""
@@ -250,6 +276,20 @@ class LogHistory(msgspec.Struct, dict=True):
                     return NodeRejoin(entry, pids != [pid])
         return None
 
+    def is_captured(self, time_ns: int) -> bool:
+        """Return whether a packet capture covers a time."""
+        return self.logs.captured_ns is not None and self.logs.captured_ns[0] <= time_ns <= self.logs.captured_ns[1]
+
+    def is_outcome_unknown(self, host: HostLog, warning: LogEntry) -> bool:
+        """Return whether a warning is the last line of a log, and no other input shows the seconds after it."""
+        later_ns = warning.time_ns + _WARNING_OUTCOME_NS
+        return (
+            warning.time_ns != NO_TIME
+            and warning is host.entries[-1]
+            and not self.is_captured(warning.time_ns + SECOND)
+            and not any(other.entries.find_first_since(later_ns) for other in self.hosts)
+        )
+
     def get_peer_ids(self, host: HostLog) -> frozenset[str]:
         """Return the IDs of all other nodes that a host's log mentions."""
         return host.mentioned_ids - {host.local_id}
@@ -275,7 +315,8 @@ def build_history(
     """
     by_node: dict[str, list[LogEntry]] = defaultdict(list)
     for entry in logs.entries:
-        by_node[entry.node].append(entry)
+        if entry.template != FILE_WRITTEN:
+            by_node[entry.node].append(entry)
     hosts = [_build_host_log(name, entries) for name, entries in by_node.items()]
     names_by_id = dict(names or {})
     for host in hosts:

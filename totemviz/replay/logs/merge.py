@@ -50,6 +50,7 @@ class MergedLogs(msgspec.Struct):
         names: The host names by node ID that are known without reading any line.
         time_zones: How the timestamps were converted to one time zone.
         is_clock_ambiguous: Whether no majority of the clocks agrees, so each entry displays its original time.
+        captured_ns: The first and last time that a packet capture covers, or None if there is no capture.
     """
 
     entries: list[LogEntry]
@@ -58,6 +59,7 @@ class MergedLogs(msgspec.Struct):
     names: dict[str, str] = {}
     time_zones: TimeZoneSummary = TimeZoneSummary()
     is_clock_ambiguous: bool = False
+    captured_ns: tuple[int, int] | None = None
 
     @property
     def known_line_count(self) -> int:

@@ -73,7 +73,7 @@ class LogEntry(msgspec.Struct, gc=False):
         until_ns: The time of the last line in the series.
         node: The host name, or "" if it is unknown.
         template: The matching catalog template, or one of `BOOT_MARKER`, `LAST_LINE_BEFORE_BOOT`, `UNKNOWN_ERROR`,
-            `TOKEN_DELAYED`, and `CAPTURE_GAP`.
+            `TOKEN_DELAYED`, `PMXCFS_SILENT`, `FILE_WRITTEN`, and `CAPTURE_GAP`.
         values: The text that matched each `{}` in the template.
         file: The index of the file in the input.
         line: The line number in the file, starting from 1.
@@ -130,6 +130,10 @@ TOKEN_DELAYED = "(the token did not come on from here)"
 Its values are the kind of silence, the possible holders, the duration in milliseconds, and the milliseconds until the
 silence ended.
 """
+PMXCFS_SILENT = "(pmxcfs sent nothing while the token kept passing)"
+"""The template of a blocked pmxcfs in a capture. Its values are the milliseconds, and "1" if it resumed or else ""."""
+FILE_WRITTEN = "(a file was written)"
+"""The template of a write in a capture. Its value is the absolute path. These entries belong to no host's log."""
 CAPTURE_GAP = "(a part of the capture is missing)"
 """The template of a gap in a capture. Its value is the length of the gap in milliseconds."""
 UNKNOWN_ERROR = "(an error that is in no table)"

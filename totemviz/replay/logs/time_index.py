@@ -65,3 +65,12 @@ class TimeIndex(list[T]):
         """Return the last item before `before_ns`, or None."""
         index = bisect_left(self._times_ns, before_ns)
         return self._sorted[index - 1] if index else None
+
+
+def split_at_gaps(items: Sequence[T], max_gap_ns: int) -> Iterator[Sequence[T]]:
+    """Split items that are in time order wherever the time between two of them exceeds `max_gap_ns`."""
+    first = 0
+    for index in range(1, len(items) + 1):
+        if index == len(items) or items[index].time_ns - items[index - 1].time_ns > max_gap_ns:
+            yield items[first:index]
+            first = index

@@ -32,7 +32,7 @@ from totemviz.units import SECOND
 UNNAMED_NODE = "this node"
 """The name of the node whose log has no host name."""
 
-_TIME_ZONE_STEP_NS, _CLOCK_TOLERANCE_NS = 900 * SECOND, 1_500_000_000
+TIME_ZONE_STEP_NS, _CLOCK_TOLERANCE_NS = 900 * SECOND, 1_500_000_000
 _MAX_DISTANCE_TO_CAPTURE_NS = 600 * SECOND
 """Logs whose lines are all further from a capture than this belong to another incident."""
 _SAME_EVENT_NS = 3 * SECOND
@@ -136,6 +136,8 @@ def merge_capture_with_logs(capture: Timeline, notable_events: Sequence[ev.Event
             is_recent = failure is not None and begin_ns + event.time_ns - failure.time_ns < _SAME_EVENT_NS
             reason = failure if is_recent else next((draft.cause for draft in drafts), None)
             cause = writer.event_ids.get(reason, cause)
+        elif isinstance(body, ev.ProcessBlocked):
+            cause = next((writer.event_ids[draft.cause] for draft in drafts if draft.cause in writer.event_ids), cause)
         new_ids.append(merged.append(event.time_ns + lead_ns, event.node, cause, body, event.inferred))
         for draft in drafts:
             writer.event_ids[draft] = new_ids[-1]
@@ -195,8 +197,10 @@ def _get_identity(node: int, body: ev.Body) -> Hashable | None:
             return ev.NodeSilent, body.nodes
         case ev.HostLinkChanged():
             return ev.HostLinkChanged, node, body.host, body.link, body.change
-        case ev.ProcessStarted() | ev.ProcessBlocked():
-            return type(body), node, getattr(body, "process", "")
+        case ev.ProcessStarted():
+            return ev.ProcessStarted, node, body.process
+        case ev.ProcessBlocked():
+            return ev.ProcessBlocked, node, body.processes
     return None
 
 
@@ -224,7 +228,8 @@ def _match_captured_events(
 def estimate_log_offset_ns(capture_events: Iterable[ev.Event], epoch_ns: int, history: LogHistory) -> int:
     """Return how far the logs' clock is ahead of the capture's, based on the memberships in both.
 
-    Captures use UTC, so the offset is the logs' time zone unless one of the clocks is wrong.
+    Captures use UTC, so the offset is the logs' time zone unless one of the clocks is wrong. Without a common
+    membership, it is the time zone that the logs state, or else 0.
     """
     formed = {
         (event.node, event.body.ring_id): event.time_ns
@@ -238,8 +243,12 @@ def estimate_log_offset_ns(capture_events: Iterable[ev.Event], epoch_ns: int, hi
         for ring in host.rings
         if (time_ns := formed.get((nodes[host.name], to_ring_id(ring)))) is not None and ring.time_ns != NO_TIME
     ]
-    median_ns = round(median(differences_ns)) if differences_ns else 0
-    zone_ns = round(median_ns / _TIME_ZONE_STEP_NS) * _TIME_ZONE_STEP_NS
+    if not differences_ns:
+        zoned = (entry for entry in history.logs.entries if entry.channel != CAPTURE_CHANNEL)
+        first = next((entry for entry in zoned if entry.utc_offset_ns is not None), None)
+        return 0 if first is None else (first.utc_offset_ns or 0) - first.display_offset_ns
+    median_ns = round(median(differences_ns))
+    zone_ns = round(median_ns / TIME_ZONE_STEP_NS) * TIME_ZONE_STEP_NS
     return zone_ns if abs(median_ns - zone_ns) < _CLOCK_TOLERANCE_NS else median_ns
 
 
@@ -273,7 +282,7 @@ def find_first_anomaly(events: Iterable[ev.Event]) -> tuple[int, bool]:
         elif isinstance(body, StateEntered) and body.state == "GATHER":
             if is_log or body.reason == GatherReason.TOKEN_LOST_OPERATIONAL:
                 return event.id, True
-        elif isinstance(body, ev.WatchdogExpired | ev.NodeSilent):
+        elif isinstance(body, ev.WatchdogExpired | ev.NodeSilent | ev.ProcessBlocked | ev.NicChanged | ev.DiskFaulted):
             return event.id, True
         elif isinstance(body, ev.CaptureGap) or (isinstance(body, ev.HostLinkChanged) and body.change == "down"):
             changed = changed or event.id

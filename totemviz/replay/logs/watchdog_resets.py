@@ -12,7 +12,7 @@ from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, CLIENT_WARNING_S, DEVICE_
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import BOOT_TEMPLATES, NO_TIME, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.history import IMMINENT_RESET_TEMPLATES, HostLog
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 EXPIRY_TO_RESET_NS = (1 + DEVICE_TIMEOUT_S) * SECOND
 """The time from an expiry to the reset. watchdog-mux exits after 1 s, and then the device's timeout runs."""
@@ -35,6 +35,14 @@ class WatchdogReset(NamedTuple):
     def time_ns(self) -> int:
         """The time of the reset, or `NO_TIME`."""
         return NO_TIME if self.entries[0].time_ns == NO_TIME else self.entries[0].time_ns + self.delay_ns
+
+    @property
+    def last_update_ms(self) -> float:
+        """How long before the first line the HA services last updated the watchdog, if it expired."""
+        template = self.entries[0].template
+        if template in catalog.WATCHDOG_FIRES:
+            return 1000.0 * CLIENT_TIMEOUT_S + EXPIRY_TO_RESET_NS / MS
+        return 1000.0 * (CLIENT_WARNING_S if template in catalog.WATCHDOG_ABOUT_TO_EXPIRE else CLIENT_TIMEOUT_S)
 
 
 def find_watchdog_resets(host: HostLog) -> list[WatchdogReset]:

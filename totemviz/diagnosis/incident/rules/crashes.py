@@ -11,7 +11,8 @@ from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, UNKNOWN_ERROR
 from totemviz.replay.logs.command_output import RECORD_CHANNEL
-from totemviz.replay.logs.history import IMMINENT_RESET_TEMPLATES, HostLog, LogHistory, UncleanReboot
+from totemviz.replay.logs.guest_outages import measure_time_to_failure_ms
+from totemviz.replay.logs.history import IMMINENT_RESET_TEMPLATES, HostLog, LogHistory, TimeBeforeEntry, UncleanReboot
 from totemviz.units import SECOND
 
 SIMULTANEOUS_CRASH_NS = 120 * SECOND
@@ -64,7 +65,19 @@ def detect_node_crash(history: LogHistory) -> Iterator[Finding]:
         )
         message = last_errors[-1].text if last_errors else None
         since = None if _is_end_unknown(end) else end.last
-        yield make_finding([host.name], [end.last, end.boot], case, since=since, until=end.boot, last_error=message)
+        later_ms = measure_time_to_failure_ms(
+            history, end.last, host.starts.find_first_since(end.last.time_ns + 1) or end.boot
+        )
+        yield make_finding(
+            [host.name],
+            [end.last, end.boot],
+            case,
+            earlier_ms=-later_ms,
+            since=since,
+            until=end.boot,
+            lost_at=TimeBeforeEntry(end.last, -later_ms) if later_ms else None,
+            last_error=message,
+        )
 
 
 @rule("power_lost")

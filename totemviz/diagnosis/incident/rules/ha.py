@@ -8,15 +8,14 @@ from collections.abc import Iterator
 from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
 from totemviz.diagnosis.incident.rules.nics import find_nic_failures
 from totemviz.logcatalog.matcher import catalog
-from totemviz.replay.logs import BOOT_TEMPLATES, NO_TIME, LogEntry
+from totemviz.replay.logs import NO_TIME, PMXCFS_SILENT, LogEntry
 from totemviz.replay.logs.command_output import HaManagerStatus, QuorumStatus, SystemdUnitStatus
 from totemviz.replay.logs.guest_outages import find_last_contact_ns
 from totemviz.replay.logs.history import WATCHDOG_TIMEOUT_MS, HostLog, LogHistory, TimeBeforeEntry
 from totemviz.replay.logs.time_index import TimeIndex
-from totemviz.units import SECOND
+from totemviz.replay.logs.watchdog_resets import EXPIRY_TO_RESET_NS, WatchdogReset, find_watchdog_resets
+from totemviz.units import MS, SECOND
 
-WARNING_TO_RESET_S = 25
-"""The time from watchdog-mux's warning to the reset: 10 s until expiry, 10 s for the device, and a margin."""
 WATCHDOG_S = WATCHDOG_TIMEOUT_MS / 1000
 _UNRESPONSIVE_STATE = re.compile("dead|unable")
 
@@ -25,13 +24,9 @@ _UNRESPONSIVE_STATE = re.compile("dead|unable")
 def detect_watchdog_reset(history: LogHistory) -> Iterator[Finding]:
     """Detect that the watchdog reset a node, because its HA services stopped or couldn't renew their lock."""
     for host in history.hosts:
-        killed = host.select(*catalog.WATCHDOG_CLIENT_DIED)
-        expired = host.iter_entries(*catalog.WATCHDOG_EXPIRED, *catalog.WATCHDOG_FIRES)
-        lines = [entry for entry in expired if not killed.has_any_within(entry.time_ns, 30, 0)]
-        if lines := lines or ([] if killed else _find_reset_after_warning(host)):
-            case = _classify_watchdog_expiry(host, lines[0])
-            last = TimeBeforeEntry(lines[0], float(WATCHDOG_TIMEOUT_MS))
-            yield make_finding([host.name], lines, case, is_explained=case == "clock_jumped", last_update=last)
+        for reset in find_watchdog_resets(host):
+            if reset.entries[0].template not in catalog.WATCHDOG_CLIENT_DIED:
+                yield _make_reset_finding(host, reset)
         for entry in host.iter_entries(*catalog.WATCHDOG_CLIENT_DIED):
             pid = int("".join(filter(str.isdecimal, "".join(entry.values))) or 0)
             daemon = next((entry.process for entry in host.entries if pid and entry.pid == pid), None)
@@ -43,6 +38,29 @@ def detect_watchdog_reset(history: LogHistory) -> Iterator[Finding]:
                 is_explained=is_sure,
                 daemon=daemon,
             )
+
+
+def _make_reset_finding(host: HostLog, reset: WatchdogReset) -> Finding:
+    """Create the finding for a reset after an expiry. Its time is that of the reset, which follows its lines."""
+    first, block = reset.entries[0], find_pmxcfs_block(host, reset.time_ns)
+    case = "pmxcfs_blocked" if block is not None else _classify_watchdog_expiry(host, first)
+    return make_finding(
+        [host.name],
+        reset.entries,
+        case,
+        earlier_ms=-reset.delay_ns / MS,
+        is_explained=case == "clock_jumped",
+        last_update=TimeBeforeEntry(first, reset.last_update_ms),
+        blocked_at=block,
+        blocked_for=(reset.time_ns - block.time_ns) / MS if block is not None else None,
+    )
+
+
+def find_pmxcfs_block(host: HostLog, reset_ns: int) -> LogEntry | None:
+    """Return the entry in which a capture shows that pmxcfs blocked when the watchdog's countdown began, or None."""
+    last_update_ns = reset_ns - EXPIRY_TO_RESET_NS - WATCHDOG_TIMEOUT_MS * MS
+    blocks = host.select(PMXCFS_SILENT).find_within(last_update_ns, 2, 20) if reset_ns != NO_TIME else ()
+    return next(iter(blocks), None)
 
 
 def _classify_watchdog_expiry(host: HostLog, expired: LogEntry) -> str:
@@ -66,18 +84,6 @@ def _classify_watchdog_expiry(host: HostLog, expired: LogEntry) -> str:
         if host.select(*catalog.RETRY).has_any_within(expired.time_ns, 2 * WATCHDOG_S, 0)
         else "hung"
     )
-
-
-def _find_reset_after_warning(host: HostLog) -> list[LogEntry]:
-    """Return the watchdog warning and the following boot if the log ends right after that warning."""
-    for entry in host.iter_entries(*catalog.WATCHDOG_ABOUT_TO_EXPIRE):
-        following = host.entries[host.entries.index(entry) + 1 :]
-        boot = next((index for index, later in enumerate(following) if later.template in BOOT_TEMPLATES), None)
-        if boot is not None and all(
-            later.time_ns <= entry.time_ns + WARNING_TO_RESET_S * SECOND for later in following[:boot]
-        ):
-            return [entry, following[boot]]
-    return []
 
 
 def was_shutdown_planned(history: LogHistory, node: str, time_ns: int) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
+from functools import cached_property
 
 from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
 from totemviz.diagnosis.incident.rules.membership import find_clean_leavers, find_unclean_leavers
@@ -28,7 +29,7 @@ _MAX_SURVIVABLE_OUTAGE_S = 8
 _MTU_ERROR = re.compile(r"reporting MTU: (\d+) bytes for host (\d+) link (\d+)")
 
 
-class _LinkHistory:
+class LinkHistory:
     """The times at which one node's links went down and came up, and at which its peers left."""
 
     def __init__(self, history: LogHistory, host: HostLog) -> None:
@@ -78,14 +79,22 @@ class _LinkHistory:
         ends_here = self._host.select().find_first_since(entry.time_ns + 5 * SECOND) is None
         return bool(self._ups[peer]) or ends_here
 
-    def measure_survived_outage_ms(self, peer: str, entry: LogEntry) -> float | None:
-        """Return how long there was no link to the peer, or None if the membership changed or a NIC failed."""
-        soon = self._ups[peer].find_within(entry.time_ns, 0, _MAX_SURVIVABLE_OUTAGE_S)
+    def measure_brief_outage_ms(self, entry: LogEntry) -> float | None:
+        """Return how long the peer in a line about lost links was unreachable, or None if it didn't return soon."""
+        soon = self._ups[entry.values[0]].find_within(entry.time_ns, 0, _MAX_SURVIVABLE_OUTAGE_S)
         up = next((up for up in soon if (up.time_ns, up.line) > (entry.time_ns, entry.line)), None)
-        has_other_failure = self._host.rings.has_any_within(
-            entry.time_ns, 2, 2 * _MAX_SURVIVABLE_OUTAGE_S
-        ) or find_nic_failures(self._host)
-        return None if up is None or has_other_failure else (up.time_ns - entry.time_ns) / 1e6
+        return (
+            None if up is None or entry.template not in catalog.NO_ACTIVE_LINKS else (up.time_ns - entry.time_ns) / 1e6
+        )
+
+    def has_survived(self, entry: LogEntry) -> bool:
+        """Return whether a loss of all links to a peer was brief, and neither the membership nor a NIC failed."""
+        has_changed = self._host.rings.has_any_within(entry.time_ns, 2, 2 * _MAX_SURVIVABLE_OUTAGE_S)
+        return self.measure_brief_outage_ms(entry) is not None and not has_changed and not self._has_nic_failed
+
+    @cached_property
+    def _has_nic_failed(self) -> bool:
+        return bool(find_nic_failures(self._host))
 
 
 def _index_by_peer(pairs: Iterable[tuple[str, T]]) -> dict[str, TimeIndex[T]]:
@@ -105,17 +114,26 @@ def _select_affected_nodes(history: LogHistory, host: HostLog, peers: Iterable[s
 # Unreachable nodes
 
 
+def find_link_losses(host: HostLog, links: LinkHistory) -> list[LogEntry]:
+    """Return the lines in which a node has no link to a peer, except when either of them starts or shuts down.
+
+    When corosync resumes after a pause, it reports all its links as down, although the network never failed.
+    """
+    return [
+        entry
+        for entry in host.iter_entries(*catalog.NO_ACTIVE_LINKS, *catalog.NOT_REACHABLE_YET)
+        if not links.is_clean_shutdown(entry.values[0], entry)
+        and not links.is_startup_noise(entry.values[0], entry)
+        and not host.select(*catalog.NOT_SCHEDULED).find_within(entry.time_ns, 1, 1)
+    ]
+
+
 @rule("node_unreachable")
 def detect_unreachable_node(history: LogHistory) -> Iterator[Finding]:
     """Detect that all links to a node are down."""
     for host in history.hosts:
-        links = _LinkHistory(history, host)
-        losses = [
-            entry
-            for entry in host.iter_entries(*catalog.NO_ACTIVE_LINKS, *catalog.NOT_REACHABLE_YET)
-            if not links.is_clean_shutdown(entry.values[0], entry)
-            and not links.is_startup_noise(entry.values[0], entry)
-        ]
+        links = LinkHistory(history, host)
+        losses = [entry for entry in find_link_losses(host, links) if not links.has_survived(entry)]
         reported: set[str] = set()
         while new := [entry for entry in losses if entry.values[0] not in reported]:
             first_ns = min(entry.time_ns for entry in new)
@@ -123,7 +141,7 @@ def detect_unreachable_node(history: LogHistory) -> Iterator[Finding]:
             for entry in losses:
                 if 0 <= entry.time_ns - first_ns <= _SIMULTANEOUS_S * SECOND:
                     simultaneous.setdefault(entry.values[0], entry)
-            yield _make_unreachable_finding(history, host, links, simultaneous)
+            yield _make_unreachable_finding(history, host, simultaneous)
             reported |= simultaneous.keys()
         if address_errors := [
             entry for entry in host.iter_entries(*catalog.ADDRESS_GONE) if not host.is_stopping(entry.time_ns)
@@ -141,31 +159,21 @@ def detect_unreachable_node(history: LogHistory) -> Iterator[Finding]:
             yield make_finding(dead, output.to_entries(*keys), case, observer=own, networks=", ".join(output.addresses))
 
 
-def _make_unreachable_finding(
-    history: LogHistory, host: HostLog, links: _LinkHistory, lost: dict[str, LogEntry]
-) -> Finding:
-    """Create the finding for peers that a node couldn't reach, noting if the membership survived."""
+def _make_unreachable_finding(history: LogHistory, host: HostLog, lost: dict[str, LogEntry]) -> Finding:
+    """Create the finding for peers that a node couldn't reach."""
     lines = sorted(lost.values(), key=lambda entry: entry.time_ns)
-    drops = {
-        entry.line: entry for entry in (*lines, *host.iter_entries(*catalog.NO_ACTIVE_LINKS)) if entry.values[0] in lost
-    }
-    outages_ms = [links.measure_survived_outage_ms(entry.values[0], entry) for entry in drops.values()]
     downs = [
         entry
         for entry in host.iter_entries(*catalog.LINK_DOWN)
         if host.select(*catalog.NO_ACTIVE_LINKS).has_any_within(entry.time_ns, 1, 1)
     ]
     case = "packets_ignored" if all(entry.template in catalog.NOT_REACHABLE_YET for entry in lines) else ""
-    longest = max(filter(None, outages_ms)) if all(outages_ms) else None
     return make_finding(
         _select_affected_nodes(history, host, lost),
         lines,
-        "brief" if longest is not None else case,
-        is_explained=longest is not None,
+        case,
         observer=[host.name],
         others=sorted(lost),
-        longest=longest,
-        times=len(drops),
         all_links_host=[host.name] if len({entry.values[1] for entry in downs}) > 1 else (),
     )
 
@@ -180,7 +188,7 @@ def _find_single_link_failures(
 
     With `repeated`, return the links that went down at least twice. Otherwise, return those that went down once.
     """
-    links = _LinkHistory(history, host)
+    links = LinkHistory(history, host)
     unreachable = _index_by_peer((entry.values[0], entry) for entry in host.iter_entries(*catalog.NO_ACTIVE_LINKS))
     by_link: dict[str, dict[str, list[LogEntry]]] = defaultdict(dict)
     for (peer, link), downs in links.downs.items():

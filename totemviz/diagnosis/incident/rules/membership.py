@@ -8,7 +8,7 @@ from totemviz.diagnosis.incident.finding import Finding, FindingValue, make_find
 from totemviz.diagnosis.incident.rules.ring import PAUSE_MESSAGES, TOKEN_LOSS_MESSAGES
 from totemviz.logcatalog.matcher import COROSYNC, catalog
 from totemviz.replay.logs import BOOT_MARKER, NO_TIME, TOKEN_DELAYED, LogEntry
-from totemviz.replay.logs.command_output import RECORD_CHANNEL, TypedCommand
+from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, RECORD_CHANNEL, TypedCommand
 from totemviz.replay.logs.history import HostLog, LogHistory, TimeBeforeEntry, parse_number
 from totemviz.replay.logs.ring_changes import RingChange
 from totemviz.units import SECOND
@@ -190,15 +190,32 @@ def detect_deleted_guest_configs(history: LogHistory) -> Iterator[Finding]:
         yield make_finding([typed.get_last_value("deleted")], typed.to_entries("command"))
 
 
+def _has_rejoined(history: LogHistory, node: str, after_ns: int, before_ns: int) -> bool:
+    """Return whether another node's log shows that a node joined the membership between two times."""
+    seconds = (before_ns - after_ns) / SECOND
+    return any(
+        node in ring.joined for host in history.hosts for ring in host.rings.find_within(after_ns + 1, 0, seconds)
+    )
+
+
 def _classify_vanished_node(
     history: LogHistory, node: str, ring: RingChange
 ) -> tuple[str, dict[str, FindingValue | None]]:
     """Return the case and values that say whether a vanished node restarted or kept running."""
     host = history.find_host(node)
     start = host.starts.find_first_since(ring.time_ns) if host is not None and ring.time_ns != NO_TIME else None
-    if host is not None and start is not None:
-        before = host.entries.find_last_before(start.time_ns)
-        return "crashed", {"restarted_at": start, "last_line": before}
+    if host is not None and start is not None and not _has_rejoined(history, node, ring.time_ns, start.time_ns):
+        pmxcfs_start = host.find_pmxcfs_start(ring.time_ns, start)
+        first = min(start, pmxcfs_start or start, key=lambda entry: entry.time_ns)
+        last = host.entries.find_last_before(min(first.time_ns, ring.time_ns))
+        is_logged = last is not None and last.channel != CAPTURE_CHANNEL
+        has_gap = is_logged and last is host.entries.find_last_before(first.time_ns)
+        has_booted = pmxcfs_start is not None or start.process == "kernel"
+        return "crashed", {
+            "restarted_at": first,
+            "last_line": last if has_gap else None,
+            "has_booted": has_booted or None,
+        }
     rejoin = history.find_rejoin(node, ring.time_ns)
     if rejoin is None:
         return "", {}

@@ -6,8 +6,9 @@ from collections.abc import Iterator
 
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
-from totemviz.diagnosis.incident.rules.links import detect_unreachable_node
-from totemviz.diagnosis.incident.rules.ring import PAUSE_MESSAGES
+from totemviz.diagnosis.incident.rules.membership import detect_partition
+from totemviz.diagnosis.incident.rules.nics import find_nic_failures
+from totemviz.diagnosis.incident.rules.ring import detect_pause_in_capture, detect_scheduling_pause
 from totemviz.diagnosis.lint.quorum_rules import calculate_votes
 from totemviz.diagnosis.lint.rules import WATCHDOG_MS
 from totemviz.logcatalog.matcher import catalog
@@ -63,17 +64,23 @@ def report_configured_timeouts(history: LogHistory) -> Iterator[Finding]:
         }
         yield make_finding([], [], "", timeouts, quorum=votes.quorum, expected=votes.expected, may_fail=votes.may_fail)
     yield from _compare_pauses_with_timeout(history, conf)
-    if any(history.iter_entries(*IMMINENT_RESET_TEMPLATES)):
+    has_lost_quorum = any(history.iter_entries(*catalog.NOT_QUORATE, *catalog.PMXCFS_LOST_QUORUM))
+    if has_lost_quorum and any(history.iter_entries(*IMMINENT_RESET_TEMPLATES)):
         left_ms = float(max(0, WATCHDOG_MS - totem.failure_detection_ms))
         yield make_finding([], [], "watchdog", detection_time=float(totem.failure_detection_ms), remaining=left_ms)
-    if len(conf.links) == 1 and any(True for _ in detect_unreachable_node(history)):
+    # Another link can't help a node that crashed or hung.
+    has_network_failed = any(detect_partition(history)) or any(map(find_nic_failures, history.hosts))
+    if len(conf.links) == 1 and has_network_failed:
         yield make_finding([], [], "one_link")
 
 
 def _compare_pauses_with_timeout(history: LogHistory, conf: CorosyncConf) -> Iterator[Finding]:
     """Yield a note if a pause exceeded the token timeout, with the cost of a sufficiently long timeout."""
-    pauses = [entry.values for entry in history.iter_entries(*PAUSE_MESSAGES)]
-    pause_ms = max((parse_number(values[-2] if len(values) > 1 else values[0]) for values in pauses), default=0.0)
+    pauses = (
+        finding.values.get("pause")
+        for finding in (*detect_scheduling_pause(history), *detect_pause_in_capture(history))
+    )
+    pause_ms = max((pause for pause in pauses if isinstance(pause, float)), default=0.0)
     if pause_ms > conf.totem.token_ms:
         needed_token_ms = -(-round(pause_ms) // 1000) * 1000 + 1000
         dead_ms = 2.2 * needed_token_ms

@@ -54,7 +54,7 @@ def detect_late_token(history: LogHistory) -> Iterator[Finding]:
             and not no_ring.has_any_within(entry.time_ns, 60, 60)
         ]
         if late:
-            is_last = late[-1] is host.entries[-1] and late[-1].time_ns != NO_TIME
+            is_last = history.is_outcome_unknown(host, late[-1])
             waited_ms = max(round(parse_number(entry.values[0])) for entry in late)
             yield make_finding(
                 [host.name], late, "at_end_of_log" if is_last else "", times=len(late), waited_ms=waited_ms
@@ -108,6 +108,8 @@ def detect_scheduling_pause(history: LogHistory) -> Iterator[Finding]:
     """Detect that corosync wasn't scheduled for a while, so it couldn't pass on the token."""
     for host in history.hosts:
         for entry in host.iter_entries(*catalog.NOT_SCHEDULED):
+            if find_captured_pause(host, entry) is not None:
+                continue
             pause_ms, threshold_ms = parse_number(entry.values[-2]), parse_number(entry.values[-1])
             yield make_finding(
                 [host.name],
@@ -131,14 +133,26 @@ def detect_scheduling_pause(history: LogHistory) -> Iterator[Finding]:
                 yield make_finding([host.name], ring.entries, "inferred", others=ring.returned)
 
 
+def find_captured_pause(host: HostLog, report: LogEntry) -> LogEntry | None:
+    """Return the entry in which a capture shows the pause that a log line reports, or None.
+
+    The capture is more precise, because corosync counts from the last expiry of a timer, up to a second earlier.
+    """
+    delays = host.select(TOKEN_DELAYED).find_within(report.time_ns, parse_number(report.values[-2]) / 1000 + 1, 0)
+    return next((entry for entry in reversed(delays) if entry.values[0] == "stood still"), None)
+
+
 @rule("process_not_scheduled")
-def _detect_pause_in_capture(history: LogHistory) -> Iterator[Finding]:
+def detect_pause_in_capture(history: LogHistory) -> Iterator[Finding]:
     """Detect in a capture that a node held the token and answered its queued packets late."""
-    for entry in history.iter_entries(TOKEN_DELAYED):
-        cause, _, lasted_ms, until_ms = entry.values
-        if cause == "stood still":
-            back = TimeBeforeEntry(entry, -float(until_ms))
-            yield make_finding([entry.node], [entry], "held_token", pause=float(lasted_ms), since=entry, until=back)
+    for host in history.hosts:
+        for entry in host.iter_entries(TOKEN_DELAYED):
+            cause, _, lasted_ms, until_ms = entry.values
+            if cause == "stood still":
+                reports = host.iter_entries(*catalog.NOT_SCHEDULED)
+                lines = [entry, *(report for report in reports if find_captured_pause(host, report) is entry)]
+                back = TimeBeforeEntry(entry, -float(until_ms))
+                yield make_finding([host.name], lines, "held_token", pause=float(lasted_ms), since=entry, until=back)
 
 
 @rule("token_late")

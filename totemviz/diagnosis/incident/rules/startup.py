@@ -10,8 +10,9 @@ from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.replay.logs import BOOT_TEMPLATES, LogEntry
 from totemviz.replay.logs.command_output import QuorumStatus, SystemdUnitStatus
+from totemviz.replay.logs.guest_outages import measure_time_to_failure_ms
 from totemviz.replay.logs.history import HostLog, LogHistory
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 EXIT_CODE_CASES = {
     "8": "conf",
@@ -93,12 +94,31 @@ def detect_corosync_exit(history: LogHistory) -> Iterator[Finding]:
             case = "crashed" if crashed else "killed" if KILLED in message else ""
             is_still_down = host.starts.find_first_since(lines[0].time_ns) is None or None
             yield make_finding([host.name], lines, case, message=message, is_down=is_still_down)
-        elif not (lines or _has_known_exit_reason(host)) and (restarts := list(_find_unplanned_restarts(host))):
-            last, restart = restarts[0]
-            times = len(restarts) if len(restarts) > 1 else None
-            yield make_finding(
-                [host.name], [*chain(*restarts)], "new_process", last_line=last, restarted_at=restart, times=times
-            )
+        elif not (lines or _has_known_exit_reason(host)):
+            yield from _detect_unplanned_restarts(history, host)
+
+
+def _detect_unplanned_restarts(history: LogHistory, host: HostLog) -> Iterator[Finding]:
+    """Detect new corosync processes. If pmxcfs is new too, the whole node probably went down."""
+    by_case: dict[str, list[tuple[LogEntry, LogEntry]]] = {}
+    for last, restart in _find_unplanned_restarts(host):
+        has_booted = host.find_pmxcfs_start(last.time_ns, restart) is not None
+        # If other nodes saw the node drop out, the finding about that has the right time.
+        if not (has_booted and measure_time_to_failure_ms(history, last, restart)):
+            by_case.setdefault("all_new_processes" if has_booted else "new_process", []).append((last, restart))
+    for case, restarts in by_case.items():
+        last, restart = restarts[0]
+        # A quiet node's last line can be hours old. Without other logs, only the time of the restart is known.
+        later_ms = measure_time_to_failure_ms(history, last, restart) or (restart.time_ns - last.time_ns) / MS
+        yield make_finding(
+            [host.name],
+            [*chain(*restarts)],
+            case,
+            earlier_ms=-later_ms,
+            last_line=last,
+            restarted_at=restart,
+            times=len(restarts) if len(restarts) > 1 else None,
+        )
 
 
 def _find_unplanned_restarts(host: HostLog) -> Iterator[tuple[LogEntry, LogEntry]]:

@@ -1,0 +1,96 @@
+"""Rules for a network that drops packets: links that fail briefly, lost tokens, and retransmissions."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
+from totemviz.diagnosis.incident.rules.links import LinkHistory, find_link_losses
+from totemviz.diagnosis.incident.rules.ring import PAUSE_MESSAGES
+from totemviz.logcatalog.matcher import catalog
+from totemviz.replay.logs import NO_TIME, TOKEN_DELAYED, LogEntry
+from totemviz.replay.logs.history import LogHistory
+from totemviz.replay.logs.time_index import TimeIndex, split_at_gaps
+from totemviz.units import SECOND
+
+SAME_PERIOD_NS = 30 * SECOND
+"""Signs of packet loss with at most this time between them belong to the same period of loss."""
+SAME_MOMENT_NS = 3 * SECOND // 2
+"""Signs within this time can all result from a single interruption."""
+RECURRING_OUTAGE_NS = 600 * SECOND
+
+
+class _BriefOutage(NamedTuple):
+    """A loss of all links between two nodes that ended soon. `has_survived` means that the membership didn't change."""
+
+    entry: LogEntry
+    ends: frozenset[str]
+    duration_ms: float
+    has_survived: bool
+
+    @property
+    def time_ns(self) -> int:
+        return self.entry.time_ns
+
+
+def _find_brief_outages(history: LogHistory) -> list[_BriefOutage]:
+    outages = []
+    for host in history.hosts:
+        links = LinkHistory(history, host)
+        for entry in find_link_losses(host, links):
+            if (duration_ms := links.measure_brief_outage_ms(entry)) is not None:
+                ends = frozenset((host.name, history.names.get(entry.values[0], entry.values[0])))
+                outages.append(_BriefOutage(entry, ends, duration_ms, links.has_survived(entry)))
+    return sorted(outages, key=lambda outage: outage.time_ns)
+
+
+def _find_common_node(outages: Sequence[_BriefOutage]) -> frozenset[str]:
+    """Return the one node that all failed links have in common, or an empty set."""
+    common = frozenset.intersection(*(outage.ends for outage in outages)) if outages else frozenset()
+    return common if len(common) == 1 else frozenset()
+
+
+@rule("links_interrupted")
+def detect_brief_link_outages(history: LogHistory) -> Iterator[Finding]:
+    """Detect that nodes lost all links to each other so briefly that the membership didn't change."""
+    survived = [outage for outage in _find_brief_outages(history) if outage.has_survived]
+    for outages in split_at_gaps(survived, RECURRING_OUTAGE_NS):
+        ends, common = frozenset().union(*(outage.ends for outage in outages)), _find_common_node(outages)
+        yield make_finding(
+            sorted(common or ends),
+            [outage.entry for outage in outages],
+            others=sorted(ends - common) if common else None,
+            times=len(outages),
+            longest=max(outage.duration_ms for outage in outages),
+        )
+
+
+@rule("packet_loss")
+def detect_packet_loss(history: LogHistory) -> Iterator[Finding]:
+    """Detect a period in which packets were lost repeatedly, unless a paused node explains the signs."""
+    delays = list(history.iter_entries(TOKEN_DELAYED))
+    lost_tokens = [entry for entry in delays if entry.values[0] == "lost"]
+    retransmits = [entry for entry in history.iter_entries(*catalog.RETRANSMIT) if entry.time_ns != NO_TIME]
+    if not (lost_tokens or retransmits):
+        return
+    outages = TimeIndex(_find_brief_outages(history))
+    pauses = TimeIndex(history.iter_entries(*PAUSE_MESSAGES))
+    signs = sorted((*lost_tokens, *retransmits, *(outage.entry for outage in outages)), key=lambda entry: entry.time_ns)
+    for period in split_at_gaps(signs, SAME_PERIOD_NS):
+        duration_s = (period[-1].time_ns - period[0].time_ns) / SECOND
+        failed = outages.find_within(period[0].time_ns, 0, duration_s)
+        tokens = sum(entry.template == TOKEN_DELAYED for entry in period)
+        requests = sum(entry.count for entry in period if entry.template in catalog.RETRANSMIT)
+        moments = len({(entry.time_ns - period[0].time_ns) // SAME_MOMENT_NS for entry in period})
+        # Retransmissions alone can also mean that a node is slow.
+        is_loss = moments >= 2 if tokens else moments >= 3 and failed and requests
+        if is_loss and not pauses.has_any_within(period[0].time_ns, 5, duration_s + 5):
+            yield make_finding(
+                sorted(_find_common_node(failed)),
+                period,
+                duration=1000.0 * duration_s,
+                tokens=tokens or None,
+                requests=requests or None,
+                link_failures=len(failed) or None,
+            )
