@@ -44,9 +44,14 @@ class User:
             while self.app.is_running and not self.app._exit and not condition():
                 await asyncio.sleep(0.002)
 
+    async def _flush_app(self) -> None:
+        flush = asyncio.ensure_future(flush_messages(self.app))
+        await asyncio.wait([flush, self.app.task], return_when=asyncio.FIRST_COMPLETED)
+        flush.cancel()
+
     async def wait_for_input(self) -> None:
         """Wait until all input has taken effect. Unlike `settle`, this doesn't wait for playback or animations."""
-        await flush_messages(self.app)
+        await self._flush_app()
         await self.wait_until(lambda: self.app.input_queue.is_idle)
 
     async def settle(self) -> None:

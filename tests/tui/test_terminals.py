@@ -9,6 +9,7 @@ from textual import events
 
 from tests.tui.harness import drive
 from tests.tui.pictures import started
+from tests.untrusted_input.pty_process import PtyProcess
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.terminal import frame_throttle
 from totemviz.tui.terminal.line_filters import CONSOLE_TRANSLATION
@@ -51,3 +52,12 @@ def test_linux_console_can_display_every_glyph() -> None:
     assert "◆" in glyphs
     assert not {glyph for glyph in glyphs.translate(CONSOLE_TRANSLATION) if glyph > "\xff"} - set(CONSOLE_GLYPHS)
     assert len({glyph.translate(CONSOLE_TRANSLATION) for glyph in "◆○◌✓✖✎●▲■□◧◫"}) == 12, "each must look different"
+
+
+def test_burst_of_keys_on_a_real_terminal_is_handled_in_order() -> None:
+    """The app has a different life cycle outside of Textual's test mode."""
+    with PtyProcess(env={"TOTEMVIZ_TOUR": "true"}) as terminal:
+        terminal.wait_until_shown("Sandbox")
+        terminal.press("\x10sandbox\r\x10theme\r\r\rxisolate c\r")
+        terminal.wait_until_shown("Done: ")
+        assert terminal.quit() == 0

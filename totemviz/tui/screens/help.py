@@ -35,6 +35,7 @@ SYMBOLS = (
     ("?", "A value that the recording doesn't contain."),
 )
 KEY_COLUMN_WIDTH = 36
+MIN_TERM_WIDTH = 6
 MAX_WIDTH = 84
 
 
@@ -48,7 +49,7 @@ class Section(NamedTuple):
 def _draw_section(section: Section, width: int) -> Iterator[Content]:
     """Yield the lines of a section. The terms form a column, or headings if the screen is narrow."""
     yield Content.styled(section.heading, "bold $accent")
-    indent = min(max(cell_len(term) for term, _ in section.entries), width // 4) + 2
+    indent = min(max(MIN_TERM_WIDTH, *(cell_len(term) for term, _ in section.entries)), width // 4) + 2
     for term, text in section.entries:
         label = Content.styled(term, "bold")
         if cell_len(term) >= indent:
@@ -99,7 +100,7 @@ class HelpDialog(Dialog[None]):
         self._text = Static()
 
     def compose_content(self) -> ComposeResult:
-        yield Input(placeholder="Type to search the keys and the glossary", id="search", compact=True)
+        yield Input(placeholder="Type to search", id="search", compact=True)
         with VerticalScroll(can_focus=False):
             yield self._text
 

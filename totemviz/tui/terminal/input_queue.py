@@ -84,7 +84,9 @@ class InputQueue:
 
 
 async def flush_messages(pump: MessagePump) -> None:
-    """Wait until a widget or an app has handled the messages that it has now, or until it has been closed."""
+    """Wait until a widget or an app has handled the messages that it has now, or until the widget is removed."""
     is_flushed = asyncio.get_running_loop().create_future()
     if pump.call_later(is_flushed.set_result, None):
-        await asyncio.wait([is_flushed, pump.task], return_when=asyncio.FIRST_COMPLETED)
+        # A widget's task ends when the widget is removed. The app has no such task.
+        endings = [] if isinstance(pump, App) else [pump.task]
+        await asyncio.wait([is_flushed, *endings], return_when=asyncio.FIRST_COMPLETED)
