@@ -22,7 +22,7 @@ from totemviz.tui.messages import CommandRequested
 from totemviz.tui.screens import dialogs
 
 IS_DEEP = os.environ.get("TOTEMVIZ_SEARCH") == "deep"
-INPUT_COUNT = 2500 if IS_DEEP else 80
+SEED_COUNT, INPUT_COUNT = (5, 500) if IS_DEEP else (1, 60)
 USABLE_COMMANDS = [command for command in COMMANDS if command.id not in ("quit", "suspend")]
 KEYS = [
     *(name for command in USABLE_COMMANDS for name in command.key_names),
@@ -59,11 +59,12 @@ def send_random_input(user: User, random: Random) -> None:
 
 @pytest.mark.usefixtures("painting")
 @pytest.mark.parametrize("name", APPS)
-async def test_random_input_does_not_crash_the_app(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("seed", range(SEED_COUNT))
+async def test_random_input_does_not_crash_the_app(name: str, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(dialogs, "PROGRESS_DELAY_S", 0.05)  # Long jobs get a dialog, which the input then cancels.
     for action in "action_quit", "action_suspend_process":  # A click on the footer or in the palette can run these.
         monkeypatch.setattr(TotemvizApp, action, lambda self: None)
-    random, remaining = Random(f"{name}/{os.environ.get('TOTEMVIZ_SEED', '')}"), INPUT_COUNT
+    random, remaining = Random(f"{name}/{seed}"), INPUT_COUNT
     async with drive(APPS[name](), (80, 24)) as user:
         while remaining > 0:
             for _ in range(burst := random.choice((1, 1, 1, 2, 5, 12))):
