@@ -20,6 +20,7 @@ from pathlib import Path
 import msgspec
 
 from totemviz.corosync.conf_parser import (
+    LINE_BYTES_MAX,
     ConfEntry,
     ConfError,
     ConfSection,
@@ -46,6 +47,7 @@ from totemviz.totem.config import PROCESSOR_COUNT_MAX, TOTEM_KEYS, TotemConfig, 
 __all__ = ["CONF_SCHEMA", "ConfError", "CorosyncConf", "NodeConf", "QuorumOptions", "dump", "load", "parse"]
 
 KNET_NODEID_MAX = 65535
+_MAX_CORRECTIONS = 200  # Each correction parses the file again.
 IP_VERSIONS = {"ipv4": 4, "ipv6": 6}
 _OUT_OF_RANGE_RING_KEY = re.compile(r"ring([89]|[1-9][0-9]{1,8})_addr\Z")
 _TIE_BREAKER = re.compile(r"lowest|highest|[1-9][0-9]{0,9}")
@@ -228,7 +230,7 @@ def parse_leniently(text: str, path: str) -> tuple[CorosyncConf, tuple[ConfError
         except ConfError as error:
             lines = text.split("\n")
             corrected = correct_keyword(fix_common_typos(_get_line(text, error.line)))
-            if lines[error.line - 1] == corrected:
+            if lines[error.line - 1] == corrected or len(corrected_errors) >= _MAX_CORRECTIONS:
                 raise [*corrected_errors, *errors, error][0] from None
             corrected_errors.append(error)
             lines[error.line - 1] = corrected
@@ -236,7 +238,8 @@ def parse_leniently(text: str, path: str) -> tuple[CorosyncConf, tuple[ConfError
 
 
 def _get_line(text: str, number: int) -> str:
-    return text.split("\n")[number - 1]
+    """Return a line of the file, truncated to a length at which it can be examined quickly."""
+    return text.split("\n")[number - 1][: 2 * LINE_BYTES_MAX]
 
 
 def dump(conf: CorosyncConf) -> str:

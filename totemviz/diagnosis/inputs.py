@@ -22,10 +22,12 @@ from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.loader import Recording, load_recording
 from totemviz.replay.logs import LogError, MergedLogs, read_logs
 from totemviz.replay.logs.combine import combine_evidence
-from totemviz.replay.logs.command_output import parse_command_outputs
+from totemviz.replay.logs.command_output import CommandOutput, parse_command_outputs
 from totemviz.replay.logs.from_capture import add_capture_to_logs, convert_capture_to_logs
 from totemviz.replay.logs.mixed_text import FILLER_MARKER, FILLER_NODE_PREFIX
 
+MAX_COMMAND_OUTPUTS = 128
+"""The most command outputs to use from one file. The rules compare each of them with all others."""
 MIN_POST_WORDS = 8
 """The number of words of prose from which the accompanying log lines count as a selected excerpt."""
 
@@ -137,11 +139,7 @@ class DiagnosisInputs:
         """The diagnosis of the incident, based on the logs, captures, and command output."""
         if not (self.sources[FileType.LOG] or self.sources[FileType.STATUS] or self._is_capture_only):
             self._raise_unsupported()
-        statuses = [
-            status
-            for source in self.sources[FileType.STATUS]
-            for status in parse_command_outputs(_read_text(source).split("\n"))
-        ]
+        statuses = self._parse_statuses()
         # Date log lines that have no year by the time of the command output.
         if status_time_s := max((status.time_s for status in statuses), default=0):
             soon_after_s = status_time_s + 30 * 86_400
@@ -166,6 +164,19 @@ class DiagnosisInputs:
         diagnosis = diagnose(history, is_damaged=self.is_damaged)
         diagnosis.conf_errors = _describe_conf_errors(self.conf_errors)
         return diagnosis
+
+    def _parse_statuses(self) -> list[CommandOutput]:
+        """Return the command output in the inputs. If there is too much, add a warning and keep the end."""
+        statuses: list[CommandOutput] = []
+        for source in self.sources[FileType.STATUS]:
+            outputs = parse_command_outputs(_read_text(source).split("\n"))
+            if len(outputs) > MAX_COMMAND_OUTPUTS:
+                message = f"Only the last {MAX_COMMAND_OUTPUTS} of {len(outputs)} command outputs were analyzed."
+                source.warnings.append(InputWarning(source.name, message))
+                first_line = sorted(output.line_numbers[0] for output in outputs)[-MAX_COMMAND_OUTPUTS]
+                outputs = [output for output in outputs if output.line_numbers[0] >= first_line]
+            statuses += outputs
+        return statuses
 
     def anonymize_diagnosis(self, anonymizer: Anonymizer) -> Diagnosis:
         """Return a copy of the diagnosis in which all private names are replaced."""

@@ -19,7 +19,7 @@ from totemviz.corosync.conf import ConfError, CorosyncConf
 from totemviz.debugger.conditions import ConditionError, compile_condition
 from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.streams import read_small_text
-from totemviz.lessons.actions import LessonAction
+from totemviz.lessons.actions import LessonAction, WaitAction
 from totemviz.lessons.event_patterns import EventMatcher, EventPattern, LessonFieldError
 from totemviz.lessons.placeholders import find_placeholder_error
 from totemviz.lessons.quiz import Question, validate_question
@@ -41,6 +41,9 @@ NEAR_MISS_EVENT_NAME = "it"
 
 DEFAULT_PANELS = ("ring", "nodes")
 """The panels that are visible until a step sets `show`. The TUI validates panel names."""
+
+_RUN_LIMITS = {**dict.fromkeys(("start", "during", "duration"), Duration(1800 * SECOND)), "times": 10_000}
+"""The largest value of each key that determines how long the simulation runs."""
 
 
 class LessonError(UserError):
@@ -243,6 +246,7 @@ def parse_lesson(text: str, path: Path) -> Lesson:
     }
     lesson = Lesson(**fields, path=path, conf=conf, variants=variants)
     try:
+        _check_run_times(file)
         _validate_steps((lesson.for_variant(variants[0]) if variants else lesson).steps, conf)
     except LessonFieldError as error:
         raise LessonError(f"{path}:{find_line_number(text, list(error.key_path))}: {error}") from None
@@ -266,6 +270,22 @@ def _error_location(*keys: object) -> Iterator[None]:
         yield
     except LessonFieldError as error:
         raise LessonFieldError((*map(str, keys), *error.key_path), str(error)) from None
+
+
+def _check_run_times(value: object, key_path: tuple[str, ...] = ()) -> None:
+    """Raise `LessonFieldError` if a value at any depth would keep the simulation running for too long."""
+    if isinstance(value, tuple):
+        for index, item in enumerate(value):
+            _check_run_times(item, (*key_path, str(index)))
+    elif isinstance(value, msgspec.Struct):
+        for key in value.__struct_fields__:
+            item = getattr(value, key)
+            limit = _RUN_LIMITS.get(key) if key != "duration" or isinstance(value, WaitAction) else None
+            if limit is not None and isinstance(item, int) and item > limit:
+                raise LessonFieldError(
+                    (*key_path, key), f"{key} = {item} takes too long to simulate. Use at most {limit}."
+                )
+            _check_run_times(item, (*key_path, key))
 
 
 def _validate_steps(steps: tuple[Step, ...], conf: CorosyncConf) -> None:
@@ -296,6 +316,7 @@ def _load_variants(path: Path) -> tuple[LessonVariant, ...]:
         raise LessonError(f"{path}:{error}") from None
     names = [variant.name for variant in variants]
     try:
+        _check_run_times(variants, ("variants",))
         for number, variant in enumerate(variants):
             for end_index, end in enumerate(variant.end):
                 with _error_location("variants", number, "end", end_index):

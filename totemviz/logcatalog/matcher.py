@@ -98,7 +98,10 @@ def _get_first_word(template: str) -> str | None:
 
 @cache
 def _compile_template(template: str) -> re.Pattern[str]:
-    return re.compile("(.*?)".join(re.escape(part) for part in template.split("{}")), re.DOTALL)
+    """Compile a template. Each field ends at the first match of the next literal, so matching takes linear time."""
+    first, *parts = map(re.escape, template.split("{}"))
+    fields = [*(f"(?>(.*?){part})" for part in parts[:-1]), *(f"(.*?){part}" for part in parts[-1:])]
+    return re.compile(first + "".join(fields), re.DOTALL)
 
 
 @cache

@@ -16,6 +16,9 @@ from totemviz.totem.effects import MessagesMulticast, RetransmitChecked, TokenPa
 from totemviz.totem.token import token_event_fields
 from totemviz.trace.events import NO_CAUSE, UNKNOWN, Body, DatagramReceived, DatagramSent, Event
 
+MAX_MESSAGES_PER_VISIT = 16_384
+"""The size of corosync's sort queue. If the sequence number grows by more in one visit, a token is corrupt."""
+
 
 def infer_token_stages(
     incoming: wire.Token,
@@ -33,9 +36,10 @@ def infer_token_stages(
     already_requested = set(incoming.rtr)
     requested = tuple(seq for ring, seq in outgoing.rtr if (ring, seq) not in already_requested)
     is_own_aru = incoming.aru_addr in (0, node) or outgoing.aru_addr == node or outgoing.aru != incoming.aru
+    count = outgoing.seq - incoming.seq & 0xFFFFFFFF
     return (
         RetransmitChecked(resent, requested, (), UNKNOWN),
-        MessagesMulticast(incoming.seq + 1 & 0xFFFFFFFF, outgoing.seq - incoming.seq & 0xFFFFFFFF, UNKNOWN),
+        MessagesMulticast(incoming.seq + 1 & 0xFFFFFFFF, count if count <= MAX_MESSAGES_PER_VISIT else 0, UNKNOWN),
         TokenPassed(*token_event_fields(outgoing), outgoing.aru if is_own_aru else UNKNOWN, target, held),
     )
 

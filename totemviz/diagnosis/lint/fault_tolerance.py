@@ -30,7 +30,19 @@ The cost is the cube of the node count (one trial per node, with traffic between
 Ten nodes with corosync's default timeouts are just below the limit.
 """
 
+BASE_EVENT_BUDGET, EVENT_BUDGET_FACTOR = 50_000, 800
+"""The simulation stops after the base number of events plus this factor times the cube of the node count.
+
+With the default settings, it needs about 600 times the cube. Unusual settings can keep the token from ever resting.
+"""
+
+_MAX_VOTES = 1 << 31  # Votes are sent as 32-bit numbers.
+_TIME_SLICE_NS = 50 * MS
 _NEVER = Duration(10**6 * SECOND)
+
+
+class _BudgetExceededError(Exception):
+    """The simulation needs more events than its budget allows."""
 
 
 class FailureTrial(msgspec.Struct, frozen=True):
@@ -58,6 +70,7 @@ def describe_fault_tolerance(conf: CorosyncConf) -> Iterator[str]:
         )
     elif not trials:
         yield from _describe_from_votes(conf)
+        yield "This is calculated from the votes, because simulating this cluster would take too long."
     else:
         yield from _describe_from_trials({node.nodeid: node.name for node in conf.nodes}, trials)
 
@@ -135,10 +148,15 @@ def simulate_failures(conf: CorosyncConf) -> tuple[FailureTrial, ...]:
     # This speeds up the simulation and doesn't affect which side wins.
     fast_quorum = msgspec.structs.replace(conf.quorum, device_timeout_ms=1000)
     conf = msgspec.structs.replace(conf, quorum=fast_quorum)
+    if calculate_votes(conf).total >= _MAX_VOTES:
+        return ()
     if not conf.has_quorum or len(conf.nodes) ** 3 * _estimate_settle_time_ns(conf) / SECOND > MAX_SIMULATION_COST:
         return ()
     scenario = Scenario(start=StartSpec(pmxcfs_delay=_NEVER))
-    return tuple(_FailureSimulator(World(scenario, conf)).run_trials())
+    try:
+        return tuple(_FailureSimulator(World(scenario, conf)).run_trials())
+    except _BudgetExceededError:
+        return ()
 
 
 def _estimate_settle_time_ns(conf: CorosyncConf) -> int:
@@ -179,7 +197,7 @@ class _FailureSimulator:
     def _sort_by_importance(self) -> tuple[int, ...]:
         tie_breaker = self.conf.quorum.auto_tie_breaker_node
         sign = -1 if tie_breaker == "highest" else 1
-        tie_breaker_rank = {int(nodeid): rank for rank, nodeid in enumerate(tie_breaker.split()) if nodeid.isdigit()}
+        tie_breaker_rank = {int(nodeid): rank for rank, nodeid in enumerate(tie_breaker.split()) if nodeid.isdecimal()}
         order = sorted(
             self.conf.nodes,
             key=lambda node: (
@@ -200,7 +218,12 @@ class _FailureSimulator:
         return trial
 
     def _wait(self) -> None:
-        self.world.run_until(self.world.now_ns + self.settle_ns)
+        world, until_ns = self.world, self.world.now_ns + self.settle_ns
+        budget = BASE_EVENT_BUDGET + EVENT_BUDGET_FACTOR * len(self.conf.nodes) ** 3
+        while (next_ns := world.next_ns) is not None and next_ns <= until_ns:
+            if world.run_until(min(until_ns, next_ns + _TIME_SLICE_NS)) or world.event_count > budget:
+                raise _BudgetExceededError
+        world.run_until(until_ns)
 
     def _has_quorum(self, nodes: Iterable[int]) -> bool:
         daemons = [self.world.hosts[node].daemon for node in nodes]

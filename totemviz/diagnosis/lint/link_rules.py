@@ -93,7 +93,7 @@ def _check_link_numbers(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> 
             for index, section in enumerate(sections)
             if section in unnumbered
         }
-        rings = {index: number for index, number in numbers.items() if int(number) in conf.links}
+        rings = {index: number for index, number in numbers.items() if number in map(str, conf.links)}
         edits = [
             ConfEdit(f"totem.interface.{index}.linknumber", rings[index], "ringnumber" if old else "")
             for index in rings

@@ -191,7 +191,7 @@ class EventBuilder:
         messages, index = traffic.messages, 0
         messages.sort()
         self._delay_detector.scan(messages, self._routes)
-        self._scan_pongs(messages)
+        self._preview_heartbeats(messages)
         known_ns = FOREVER_NS if until_ns is None else until_ns - CAPTURE_GAP_NS
         self._anomalies += self._delay_detector.collect_anomalies(
             traffic.facts, self._nodes, self.pending.epoch_ns, known_ns
@@ -239,15 +239,16 @@ class EventBuilder:
                 isolations.append((time_ns, ring_id))
         return sorted(isolations, key=itemgetter(0), reverse=True)
 
-    def _scan_pongs(self, messages: MessageTable) -> None:
-        """Tell the link observers in advance which pongs their nodes will receive."""
+    def _preview_heartbeats(self, messages: MessageTable) -> None:
+        """Tell the link observers in advance which pings their nodes will send, and which pongs they will receive."""
         for time_ns, flow, data in zip(messages.times_ns, messages.flows, messages.data, strict=True):
             if data[0] == knet.VERSION:
-                route = find_route_at(self._routes[flow], time_ns)
-                for node in route.reached if data[1] != knet.PING else ():
-                    self._links[node].expect_pong(time_ns, route.source, data[knet.LINK_ID_OFFSET])
-                if route.shows_departure and route.source != UNKNOWN:
-                    self._links[route.source].known_until_ns = time_ns
+                route, link = find_route_at(self._routes[flow], time_ns), data[knet.LINK_ID_OFFSET]
+                if data[1] != knet.PING:
+                    for node in route.reached:
+                        self._links[node].preview_heartbeat(time_ns, route.source, link, is_ping=False)
+                elif route.shows_departure and route.source != UNKNOWN:
+                    self._links[route.source].preview_heartbeat(time_ns, route.target, link, is_ping=True)
 
     def _process_message(self, traffic: Traffic, index: int) -> None:
         """Process the message, ping, or pong at `index` in the message table."""

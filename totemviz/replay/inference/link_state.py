@@ -5,7 +5,7 @@ within the ping timeout, which is longer for a new link. A link failure is detec
 link, so its event is a few tenths of a second late.
 
 One lost pong can take a link down, but tcpdump might also have dropped that one frame. A link is therefore reported as
-down only if at least two consecutive pongs are missing.
+down only if the capture shows at least two consecutive pings without a pong.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from collections import defaultdict
 import msgspec
 
 from totemviz.replay.inference.pending_events import PendingEvents
+from totemviz.replay.inference.token_delay import MAX_PONG_DELAY_NS
 from totemviz.trace.events import UNKNOWN, HostLinkChanged
 from totemviz.units import MS, SECOND
 
@@ -30,9 +31,6 @@ PONG_RACE_WINDOW_NS = 5 * MS
 
 Two libknet threads race to decide this case. Data that the node sends afterward shows the outcome.
 """
-
-HEARTBEAT_RESOLUTION_NS = 200 * MS
-"""How often knet checks whether a ping is due. The actual ping interval is rounded up to a multiple of this."""
 
 FOREVER_NS = 1 << 62
 
@@ -53,14 +51,12 @@ class _HeartbeatState(msgspec.Struct):
     """The heartbeat state of one knet link to one host.
 
     `backoff_start_ns` is when knet began to ping the link, and `reported_latency_ns` is the latency in the last event.
-    `ping_interval_ns` is the shortest observed time between two pings, or 0.
     """
 
     backoff_start_ns: int
     down_ns: int = 0
     pongs: int = 0
     ping_ns: int = 0
-    ping_interval_ns: int = 0
     pong_ns: int = 0
     latency_ns: int = UNKNOWN
     up: bool = False
@@ -68,33 +64,28 @@ class _HeartbeatState(msgspec.Struct):
 
 
 class LinkObserver:
-    """An observer that infers the state of one node's knet links from its packets.
-
-    Attributes:
-        known_until_ns: The time up to which `expect_pong` has been called for every pong.
-    """
+    """An observer that infers the state of one node's knet links from its packets."""
 
     def __init__(self, node: int, pending: PendingEvents, token_ms: int) -> None:
-        self.known_until_ns = 0
         self._node, self._pending = node, pending
         self._timeout_ns = token_ms * MS // 2
         self._links: dict[tuple[int, int], _HeartbeatState] = {}
         self._active_links: dict[int, int] = {}
+        self._ping_times_ns: defaultdict[tuple[int, int], list[int]] = defaultdict(list)
         self._pong_times_ns: defaultdict[tuple[int, int], list[int]] = defaultdict(list)
+        self._previewed_until_ns = 0
 
-    def expect_pong(self, time_ns: int, host: int, link: int) -> None:
-        """Record a pong that is in the capture but hasn't been handled yet."""
-        times_ns = self._pong_times_ns[host, link]
-        if not times_ns or time_ns > times_ns[-1]:
+    def preview_heartbeat(self, time_ns: int, host: int, link: int, *, is_ping: bool) -> None:
+        """Record an outgoing ping or an incoming pong that is in the capture but hasn't been handled yet."""
+        times_ns = (self._ping_times_ns if is_ping else self._pong_times_ns)[host, link]
+        if not times_ns or time_ns - times_ns[-1] > MS:  # Several captures can contain the same packet.
             times_ns.append(time_ns)
+        self._previewed_until_ns = max(self._previewed_until_ns, time_ns)
 
     def handle_ping(self, time_ns: int, host: int, link: int) -> None:
         """Record that the node sent a ping to `host`."""
-        state = self._links.setdefault((host, link), _HeartbeatState(time_ns))
-        if state.ping_ns and (interval_ns := time_ns - state.ping_ns) > HEARTBEAT_RESOLUTION_NS // 2:
-            state.ping_interval_ns = min(state.ping_interval_ns or interval_ns, interval_ns)
-        state.ping_ns = time_ns
         self._expire_links(time_ns)
+        self._links.setdefault((host, link), _HeartbeatState(time_ns)).ping_ns = time_ns
 
     def handle_pong(self, time_ns: int, host: int, link: int) -> None:
         """Record that the node received a pong from `host`."""
@@ -132,19 +123,19 @@ class LinkObserver:
             if not state.up or state.pong_ns + self._timeout_ns >= now_ns:
                 continue
             down_ns = _compute_link_down_ns(state.pong_ns, state.backoff_start_ns, self._timeout_ns)
-            if down_ns < now_ns and self._are_two_pongs_missing(host, link, now_ns):
+            if down_ns < now_ns and self._are_two_pongs_missing(host, link):
                 state.pongs, state.backoff_start_ns, state.down_ns, state.latency_ns = 0, now_ns, now_ns, UNKNOWN
                 if self._active_links.get(host) == link:
                     del self._active_links[host]
                 self._report_change(now_ns, host, link, "down")
 
-    def _are_two_pongs_missing(self, host: int, link: int, now_ns: int) -> bool:
-        """Return whether the time between the last pong and the next one is too long for one missing frame."""
-        state, times_ns = self._links[host, link], self._pong_times_ns[host, link]
-        del times_ns[: bisect_right(times_ns, state.pong_ns)]
-        interval_ns = state.ping_interval_ns or self._timeout_ns // 2 + HEARTBEAT_RESOLUTION_NS
-        next_ns = times_ns[0] if times_ns else max(now_ns, self.known_until_ns)
-        return next_ns - state.pong_ns > 2.5 * interval_ns
+    def _are_two_pongs_missing(self, host: int, link: int) -> bool:
+        """Return whether at least two pings went unanswered between the link's last pong and its next one."""
+        pings_ns, pongs_ns = self._ping_times_ns[host, link], self._pong_times_ns[host, link]
+        for times_ns in pings_ns, pongs_ns:
+            del times_ns[: bisect_right(times_ns, self._links[host, link].pong_ns)]
+        next_ns = pongs_ns[0] if pongs_ns else self._previewed_until_ns
+        return bisect_right(pings_ns, next_ns - MAX_PONG_DELAY_NS) >= 2
 
     def _report_change(self, time_ns: int, host: int, link: int, change: str) -> None:
         state = self._links[host, link]

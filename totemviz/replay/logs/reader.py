@@ -20,11 +20,14 @@ It doesn't filter by unit, because `-u` omits the kernel, and `-u` combined with
 """
 PROGRESS_INTERVAL_LINES = 1 << 14
 MAX_LINE_LENGTH = 1 << 16
+MAX_MESSAGE_LENGTH = 1500
+"""The length at which `clean_line` truncates a line. No known message is longer, and it bounds the parsers' work."""
 
 _CONTROL_SEQUENCES = re.compile(
     r"\x1b(?:\[[0-9;?]*[ -/]*[@-~]|\][^\x07]*\x07|.)?"
     r"|[\x00-\x08\x0b-\x1f\x7f-\x9f\u200b-\u200f\u202a-\u202e\u2060\ufeff]"
 )
+_ENDLESS_NUMBER = re.compile(r"(?<!\d)\d{1000}")
 _QUOTE_PREFIX = re.compile(r"[ \t>|│*•`…]+")
 _HTML_ENTITY = re.compile(r"&(?:#\d{1,6}|#x[0-9a-fA-F]{1,5}|[a-zA-Z]{2,8});")
 _HTML_TAGS = re.compile(r"</?(?:br|pre|code|p|div|span)\b[^>]*>")
@@ -45,7 +48,7 @@ def read_numbered_lines(source: InputSource, warnings: list[InputWarning]) -> It
     Raises:
         OSError: The file can't be read.
     """
-    number = 0
+    number, garbled = 0, []
     with source:
         try:
             encoding = "utf-16" if source.file.peek(2)[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8"
@@ -54,14 +57,23 @@ def read_numbered_lines(source: InputSource, warnings: list[InputWarning]) -> It
                 number += 1
                 if not number % PROGRESS_INTERVAL_LINES:
                     source.report_progress()
+                if len(line) > MAX_MESSAGE_LENGTH and _ENDLESS_NUMBER.search(line) is not None:
+                    garbled.append(number)
+                    line = ""
                 yield number, line.rstrip("\n")
         except DecompressionError:
             source.record_decompression_error()
+    if garbled:
+        message = f"Line {garbled[0]} contains an impossibly long number. Lines like that one were skipped."
+        source.warnings.append(InputWarning(source.name, message))
     warnings += source.warnings
 
 
 def clean_line(line: str) -> str:
-    """Remove HTML, forum markup, quote markers, and terminal control characters from a line."""
+    """Remove HTML, forum markup, quote markers, and terminal control characters from a line, and limit its length."""
+    if len(line) > MAX_MESSAGE_LENGTH:
+        line = line.replace("\0", "").strip()  # After a crash, a log can have many zero bytes before a line.
+        line = f"{line[:MAX_MESSAGE_LENGTH]}…" if len(line) > MAX_MESSAGE_LENGTH else line
     if "&" in line:
         line = _HTML_ENTITY.sub(lambda match: html.unescape(match.group()), line)
     if "<" in line:

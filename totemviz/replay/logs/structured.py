@@ -31,6 +31,7 @@ _MESSAGE_FIELDS = ("MESSAGE", "message", "_raw", "messages", "line", "log", "msg
 _UNIX_TIME = re.compile(r"(\d{10})(\d{0,9})(?:\.(\d+))?")
 """A Unix time in seconds, milliseconds, microseconds, or nanoseconds."""
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_MAX_FIELD_LENGTH = 64
 _MAX_OBJECT_LINES = 400
 """Maximum number of lines in one pretty-printed JSON object."""
 
@@ -55,7 +56,9 @@ def is_csv_header(line: str) -> bool:
 
 def _split_csv_line(line: str) -> list[str]:
     separator = max(",;\t", key=line.count)
-    return next(csv.reader([line.replace("\0", "")], delimiter=separator), [])
+    return next(
+        csv.reader([line.replace("\0", "").replace("\r", "")[: csv.field_size_limit()]], delimiter=separator), []
+    )
 
 
 def _parse_column_names(line: str) -> list[str]:
@@ -85,7 +88,7 @@ def read_journal_export(lines: NumberedLines) -> Iterator[tuple[int, SplitLine |
         if (match := _VERBOSE_HEADER.match(line)) is not None:
             if fields:
                 yield number - 1, _convert_record(fields)
-            fields, binary = {"__REALTIME_TIMESTAMP": str(int(match[1], 16))}, ""
+            fields, binary = {"__REALTIME_TIMESTAMP": str(int(match[1][:_MAX_FIELD_LENGTH], 16))}, ""
             continue
         if not line:
             yield number, _convert_record(fields)
@@ -157,10 +160,10 @@ def _convert_record(fields: Mapping[str, Any]) -> SplitLine | None:
     )
     if not message:
         return None
-    kind, stamp = _normalize_timestamp(time)
+    kind, stamp = _normalize_timestamp(time[:_MAX_FIELD_LENGTH])
     header = None if program else split_line(clean_line(message.strip()))
     if header is None:
-        return build_split_line(kind, stamp, node, program, pid, clean_line(message))
+        return build_split_line(kind, stamp, node, program, pid[:_MAX_FIELD_LENGTH], clean_line(message))
     return header if header.stamp_format else header._replace(stamp_format=kind, stamp=stamp, node=header.node or node)
 
 

@@ -40,6 +40,7 @@ _TIME_OF_DAY = re.compile(r"(\d\d):(\d\d):(\d\d)(?:[.,](\d+))?")
 _NUMBERS = re.compile(r"\d+")
 _WORD = re.compile(r"[^\W\d_]+")
 _DAY_NS = 86400 * SECOND
+_MAX_TIME_NS = 1 << 62  # The year 2116.
 _EPOCH, _MICROSECOND = datetime(1970, 1, 1, tzinfo=UTC), timedelta(microseconds=1)
 _ZONE_ABBREVIATIONS = {
     "+00:00": "UTC GMT WET",
@@ -89,7 +90,8 @@ class TimestampParser:
         if stamp != self._last[0]:
             self.offset_ns = None
             try:
-                self._last = stamp, getattr(self, f"_parse_{stamp_format}")(stamp)
+                time_ns = getattr(self, f"_parse_{stamp_format}")(stamp)
+                self._last = stamp, time_ns if 0 <= time_ns < _MAX_TIME_NS else NO_TIME
             except (ValueError, OverflowError, LookupError):
                 self._last = stamp, NO_TIME
         return self._last[1]

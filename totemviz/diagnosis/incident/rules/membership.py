@@ -206,6 +206,8 @@ def _classify_vanished_node(
     start = host.starts.find_first_since(ring.time_ns) if host is not None and ring.time_ns != NO_TIME else None
     if host is not None and start is not None and not _has_rejoined(history, node, ring.time_ns, start.time_ns):
         pmxcfs_start = host.find_pmxcfs_start(ring.time_ns, start)
+        if start.channel == CAPTURE_CHANNEL and pmxcfs_start is None:
+            return "restarted_in_capture", {"restarted_at": start}
         first = min(start, pmxcfs_start or start, key=lambda entry: entry.time_ns)
         last = host.entries.find_last_before(min(first.time_ns, ring.time_ns))
         is_logged = last is not None and last.channel != CAPTURE_CHANNEL
