@@ -31,11 +31,11 @@ class Duration(int):
         """
         match = _DURATION_PATTERN.fullmatch(text.strip())
         if match is None:
-            raise ValueError(f"{text[:60]!r} is not a duration; write a number and a unit, e.g. 250ms, 6s or 2min")
+            raise ValueError(f"{text[:60]!r} is not a duration. Use a number and a unit, such as 250ms, 6s, or 2min.")
         try:
             return cls(round(float(match[1]) * UNITS_NS[match[2]]))
         except OverflowError:
-            raise ValueError(f"{text[:20]}… is longer than the age of the universe; write e.g. 6s or 2min") from None
+            raise ValueError(f"{text[:20]}… is too long. Use a duration such as 6s or 2min.") from None
 
     def __str__(self) -> str:
         for unit in ("h", "min", "s", "ms", "us"):

@@ -75,7 +75,7 @@ def test_share_string_reproduces_the_run_and_can_be_narrated(tmp_path: Path) -> 
     assert (result.returncode, result.stderr) == (0, "")
     _, _, after = result.stdout.partition("you: write /etc/pve/qemu-server/100.conf on A")
     assert re.search(r"\n +3\.\d+ s  C misses \d+ \(visit 1 of 5 before it asks\)\n", after)
-    assert re.search(r"⋮ \d+ visits of the token at which nobody needs anything\n", after)
+    assert re.search(r"⋮ \d+ idle token visits\n", after)
     transcript = run_totemviz("run", scenario, *options).stdout
     assert transcript == run_totemviz("run", shared.stdout.strip(), *options).stdout
     assert "retransmit_checked" in transcript

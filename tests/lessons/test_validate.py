@@ -65,7 +65,7 @@ def test_undo_is_limited_to_the_current_task() -> None:
     run.session.intervene(StallDisk(node=3, duration=Duration(20 * SECOND)))
     assert [step.title for step in run.update()] == ["A disk stops answering"]
     run.next_step()
-    with pytest.raises(ValueError, match="done nothing here"):
+    with pytest.raises(ValueError, match="nothing to undo"):
         run_job(run.session.undo_job())
     assert run.step_counter == (2, 4)
 

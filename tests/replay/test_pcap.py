@@ -160,8 +160,8 @@ def test_invalid_length_or_truncated_gzip_stops_with_a_warning(tmp_path: Path) -
 def test_error_names_the_actual_file_type(tmp_path: Path) -> None:
     path = tmp_path / "x.pcap"
     for content, message in (
-        (b"Nov 22 21:51:51 pve1 corosync notice\n", "text; totemviz explain"),
-        (lzma.compress(b"\x7fELF\x02\x01"), "a program; "),
+        (b"Nov 22 21:51:51 pve1 corosync notice\n", "This is a text file. To open it, run: totemviz explain"),
+        (lzma.compress(b"\x7fELF\x02\x01"), "This is a program"),
         (b"\x1f\x8b\xff\xff\xff", "The compressed data is damaged"),
     ):
         path.write_bytes(content)

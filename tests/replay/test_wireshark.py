@@ -28,7 +28,7 @@ from totemviz.trace.dissect import PVE_PATH_PREFIX, dissect_multicast
 CAN_RUN_LUA = os.geteuid() > 0 or Path("/usr/share/wireshark/init.lua").exists()
 """Wireshark 4.4 and later, which have no init.lua, don't run command-line Lua scripts as root."""
 
-pytestmark = pytest.mark.skipif(not (shutil.which("tshark") and CAN_RUN_LUA), reason="needs tshark, and to be no root")
+pytestmark = pytest.mark.skipif(not (shutil.which("tshark") and CAN_RUN_LUA), reason="needs tshark and a non-root user")
 
 COMMIT_ENTRY_FIELDS = {"ring_id": "old_ring_id", "aru": "old_aru"}
 """The dissector's names for the fields that describe a member's old ring in a commit token."""
@@ -75,7 +75,7 @@ def _add_message_fields(message: wire.TotemMessage, fields: Fields) -> None:
             _add_message_fields(wire.decode(message.payload), fields)
         names = [layer.name for layer in dissect_multicast(message)]
         fields["path"] += [name for name in names if name.startswith(PVE_PATH_PREFIX)]
-        if "part of a message" not in names:  # The dissector also decodes the first fragment of a message.
+        if "message fragment" not in names:  # The dissector also decodes the first fragment of a message.
             fields["service"] += [name.split()[0] for name in names if " to group " in name]
 
 
@@ -117,14 +117,14 @@ def test_display_filters_and_info_column_work(clear: Path) -> None:
     display_filter = "totem3.since_token > 700 or (totem3.type == 3 and totem3.nodeid == 0)"
     assert run_tshark(clear, "-Y", display_filter, "-T", "fields", "-e", "_ws.col.Info") == [
         "Node 1 passes the token to node 2 after 727.1 ms: ring 1.d, seq 15, aru 15",
-        "Node 1 leaves the ring; there remain 2 3",
-        *["Node 2 leaves the ring; there remain 3"] * 2,  # One copy for each other node.
+        "Node 1 leaves the ring; remaining nodes: 2 3",
+        *["Node 2 leaves the ring; remaining nodes: 3"] * 2,  # One copy for each other node.
     ]
 
 
 def test_encrypted_packet_shows_how_to_decrypt(clear: Path) -> None:
     lines = run_tshark(clear.with_name("sealed.pcap"), "-c", "1")
-    assert "Encrypted. To read it: totemviz replay FILE --authkey" in lines[0]
+    assert "Encrypted. To decrypt it, run: totemviz replay FILE --authkey" in lines[0]
 
 
 def test_wireshark_option_prints_dissector_and_install_path() -> None:

@@ -36,7 +36,7 @@ def test_partial_capture_opens_at_the_anomaly_and_keeps_its_position(
     assert session.cursor.event is not None and isinstance(session.cursor.event.body, NodeSilent)
     assert [nodeid for nodeid, node in session.cursor.state.nodes.items() if node.state == "SILENT"] == [3]
     assert len(session.timeline) < len(full_session.timeline)
-    assert session.is_growing and "beginning" in session.warning
+    assert session.is_growing and "start of the capture" in session.warning
     assert session.rewind(moved_ns)
     time_ns = session.cursor_time_ns
     session.grow()

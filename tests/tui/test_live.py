@@ -113,7 +113,7 @@ async def test_killed_node_is_reported_immediately_and_the_capture_can_be_saved(
     pipe, session = open_live_session()
     async with drive(TotemvizApp(session)) as user:
         pipe.send(9.8)
-        await user.wait_until(lambda: "nothing from node 2 for 1." in session.warning)
+        await user.wait_until(lambda: "no packets from node 2 for 1." in session.warning)
         await user.command("share")
         await user.press("enter")
         await user.wait_until(lambda: Path("capture.jsonl.gz").exists() and user.app.screen is user.simulator)
@@ -129,5 +129,5 @@ def test_pipe_that_is_faster_than_real_time_is_treated_as_a_file() -> None:
     recording = LiveSession(CaptureLoader([pipe.path]), time.monotonic).wait_for_start()
     assert recording is not None
     assert recording.summary == load_recording([KILL]).summary
-    with pytest.raises(CaptureError, match="neither text nor a capture"):
+    with pytest.raises(CaptureError, match="an unknown binary file"):
         LiveSession(CaptureLoader(["/dev/zero"]), time.monotonic).wait_for_start()

@@ -157,7 +157,7 @@ def test_svg_figure_escapes_node_names():
     story.rotate(2)
     figure = SpaceTimeFigure(story.timeline, "0s", "happened(token_received, b)").render_svg()
     assert '<script>"&' in "".join(ElementTree.fromstring(figure).itertext())
-    with pytest.raises(UserError, match="never comes"):
+    with pytest.raises(UserError, match="never reached"):
         SpaceTimeFigure(story.timeline, "2s")
 
 

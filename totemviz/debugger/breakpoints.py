@@ -112,7 +112,9 @@ def _seek(cursor: Cursor, option: str, condition_text: str) -> int:
     except ConditionError as error:
         raise UserError(f"{option} {error}") from None
     if (event_id := cursor.seek(condition)) is None:
-        raise UserError(f"{option} {condition_text}: that never comes; name an earlier time, or another condition")
+        raise UserError(
+            f"{option} {condition_text}: This point is never reached. Use an earlier time or another condition."
+        )
     return event_id
 
 

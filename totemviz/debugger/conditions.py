@@ -247,7 +247,7 @@ class _Compiler:
     def compile(self) -> Evaluator:
         source = _STRING_OR_TIME_LITERAL.sub(self._replace_time_literal, self.text)
         if not source.strip():
-            raise ConditionError("an empty condition; write e.g. node(2).state == GATHER or membership_installed")
+            raise ConditionError("The condition is empty. Enter a condition such as node(2).state == GATHER.")
         self._column_offset = len(source) - len(source.lstrip())
         try:
             return self._compile_boolean(ast.parse(source.strip(), mode="eval").body)
@@ -256,10 +256,10 @@ class _Compiler:
         except (SyntaxError, ValueError, MemoryError) as error:
             column = (getattr(error, "offset", None) or 1) + self._column_offset
             raise ConditionError(
-                f"“{self.text}”, column {column}: this cannot be read; write e.g. node(2).state == GATHER"
+                f"“{self.text}”, column {column}: Invalid syntax. Use a form such as node(2).state == GATHER."
             ) from None
         except RecursionError:
-            raise ConditionError(f"“{self.text[:40]}…” is nested too deeply; make it shorter") from None
+            raise ConditionError(f"“{self.text[:40]}…” is nested too deeply. Simplify the condition.") from None
 
     def _replace_time_literal(self, match: re.Match[str]) -> str:
         """Replace a literal such as `2.5s` with a Python name of the same length, to preserve columns."""
@@ -290,7 +290,7 @@ class _Compiler:
         ):
             return lambda context: attribute.get(context.node, context) == term.constant
         if term.constant is not None or term.kind in ENUM_VALUES:
-            raise self._make_error(node, "this alone is always true; compare it, e.g. some(state == GATHER)")
+            raise self._make_error(node, "This value is always true. Use a comparison such as some(state == GATHER).")
         if term.kind == BOOLEAN:
             return term.evaluate
         return lambda context: (term.evaluate(context) or 0) > 0
@@ -319,19 +319,19 @@ class _Compiler:
             case ast.Constant(value=bool() | int() | float() | str() as value):
                 kind = BOOLEAN if isinstance(value, bool) else TEXT if isinstance(value, str) else NUMBER
                 return _make_constant(kind, value)
-        raise self._make_error(node, "this does not belong into a condition; use == != < <= > >=, and, or, not")
+        raise self._make_error(node, "This isn't allowed in a condition. Use == != < <= > >=, and, or, or not.")
 
     def _compile_comparison(
         self, node: ast.AST, left: CompiledExpression, test: Callable[[Any, Any], bool], right: CompiledExpression
     ) -> CompiledExpression:
         """Compile a comparison of two values of the same type, and reject one that can never change."""
         if left.constant is not None and right.constant is not None:
-            raise self._make_error(node, "this never changes; compare what the cluster does, e.g. time > 5s")
+            raise self._make_error(node, "Both sides are constants. Use a value that changes, as in time > 5s.")
         for other, literal in ((left, right), (right, left)):
             if literal.constant is not None and (error := self._check_literal(other.kind, literal)):
                 raise self._make_error(node, error)
         if left.constant is None and right.constant is None and left.kind != right.kind:
-            raise self._make_error(node, f"a {left.kind} cannot be compared with a {right.kind}")
+            raise self._make_error(node, f"Can't compare a {left.kind} with a {right.kind}.")
         return CompiledExpression(BOOLEAN, _make_comparison(left.evaluate, test, right.evaluate))
 
     def _check_literal(self, kind: str, literal: CompiledExpression) -> str:
@@ -340,15 +340,13 @@ class _Compiler:
             return (
                 ""
                 if literal.constant in ENUM_VALUES[kind]
-                else f"no {kind} is called so; use {', '.join(ENUM_VALUES[kind])}"
+                else f"Unknown {kind}. Use one of these: {', '.join(ENUM_VALUES[kind])}"
             )
         if kind == TIME and literal.kind == NUMBER and literal.constant:
-            return f"{literal.constant} of what? Give the time a unit, e.g. {literal.constant}s or {literal.constant}ms"
+            return f"A time needs a unit, such as {literal.constant}s or {literal.constant}ms."
         if kind == NODEID and literal.kind in (NUMBER, TEXT):
             return "" if literal.constant == 0 or self._find_node_id(literal.constant) else self._format_unknown_node()
-        return (
-            "" if literal.kind == kind or not literal.constant else f"a {kind} cannot be compared with a {literal.kind}"
-        )
+        return "" if literal.kind == kind or not literal.constant else f"Can't compare a {kind} with a {literal.kind}."
 
     def _compile_name(self, node: ast.AST, name: str) -> CompiledExpression:
         if self._in_quantifier and name in NODE_ATTRIBUTES:
@@ -370,7 +368,7 @@ class _Compiler:
             return _make_constant(NODEID, nodeid)
         known = f"{', '.join(CLUSTER_ATTRIBUTES)}, {FUNCTIONS_HELP}"
         raise self._make_error(
-            node, f"unknown word “{name}”; known are {known}, states such as GATHER, kinds of events"
+            node, f"Unknown name “{name}”. Use a state such as GATHER, an event kind, or one of these: {known}"
         )
 
     def _find_node_id(self, identifier: object) -> int | None:
@@ -385,7 +383,7 @@ class _Compiler:
 
     def _format_unknown_node(self) -> str:
         known = ", ".join(f"{info.nodeid} ({info.letter or info.name})" for info in self.nodes)
-        return f"there is no such node; the cluster has {known}"
+        return f"Unknown node. The nodes are {known}."
 
     def _compile_lookup(self, attribute: Attribute, owner: Evaluator) -> CompiledExpression:
         self.timed |= attribute.kind == TIME  # Durations grow between events.
@@ -404,9 +402,9 @@ class _Compiler:
             case ast.Call(func=ast.Name(id="write"), args=[ast.Constant(value=int(number))]):
                 table, get_owner = WRITE_ATTRIBUTES, lambda context: context.state.writes.get(number)
             case _:
-                raise self._make_error(node, "only node(…), write(…) and token have parts, e.g. node(2).state")
+                raise self._make_error(node, "Only node(…), write(…), and token have attributes, as in node(2).state.")
         if name not in table:
-            raise self._make_error(node, f"no part “{name}”; known are {', '.join(table)}")
+            raise self._make_error(node, f"Unknown attribute “{name}”. Use one of these: {', '.join(table)}")
         return self._compile_lookup(table[name], get_owner)
 
     def _compile_call(self, node: ast.AST, name: str, args: list[ast.expr]) -> CompiledExpression:
@@ -434,7 +432,7 @@ class _Compiler:
                 return CompiledExpression(BOOLEAN, lambda context: is_sent(context) and context.event.body.kind == kind)  # type: ignore[union-attr]
             case "fsync" | "blocked" | "quorate", [argument]:  # Short for `node(...).NAME`.
                 return self._compile_attribute(node, ast.Call(ast.Name("node"), [argument], []), name)
-        raise self._make_error(node, f"unknown call, or with other values than it takes; known are {FUNCTIONS_HELP}")
+        raise self._make_error(node, f"Unknown function or wrong arguments. Use one of these: {FUNCTIONS_HELP}")
 
     def _compile_event_test(self, kind: str, node_args: Sequence[ast.expr] | None) -> Evaluator:
         body_type, nodeid = BODY_BY_KIND[kind], self._resolve_node(node_args[0]) if node_args else None

@@ -99,7 +99,7 @@ def inspect_database(content: bytes, wal: bytes, name: str) -> DatabaseInspectio
     if problem:
         entries = salvage_entries(content, wal)
         if len(entries) == 1 and not content.startswith(b"SQLite"):
-            raise UserError(f"{name}: This isn't a config.db. If it is a -wal file, pass the config.db next to it.")
+            raise UserError(f"{name}: This isn't a config.db. Check that this is the right file.")
         expected_size = int.from_bytes(content[28:32], "big") * int.from_bytes(content[16:18], "big")
         if len(content) < expected_size and content.startswith(b"SQLite"):
             problem += f"; the file has only {len(content)} of {expected_size} bytes"

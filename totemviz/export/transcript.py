@@ -74,7 +74,7 @@ def narrate_timeline(timeline: Timeline, event_filter: TranscriptFilter = ALL_EV
             state.apply(event)
             if is_narrated and event_filter.matches(event):
                 if idle_visits:
-                    yield f"{'':14}  ⋮ {format_count(idle_visits, 'visit')} of the token at which nobody needs anything"
+                    yield f"{'':14}  ⋮ {format_count(idle_visits, 'idle token visit')}"
                     idle_visits = 0
                 yield f"{event.time_ns / 1e9:12.6f} s  {describe_event(event, state)}"
 

@@ -56,27 +56,39 @@ class FileType(Enum):
         advice: What the user can do with such a file. `FILE` is a placeholder for its name.
     """
 
-    CAPTURE = "a capture", rb"\xd4\xc3\xb2\xa1|\xa1\xb2[\xc3\x3c][\xd4\x4d]|\x4d\x3c\xb2\xa1|\x0a\x0d\x0d\x0a", "replay"
-    SNOOP = "a capture in another form", rb"snoop\0|GMBU|TRSNIFF|XCP\0", "open it in Wireshark, and save it as pcap"
-    DATABASE = "the database of /etc/pve", rb"SQLite format 3\0|%b" % SQL_DUMP_PATTERN, "database"
-    WAL = "the newest part of an SQLite database", rb"\x37\x7f\x06[\x82\x83]", "keep it beside the database"
-    JOURNAL = "the journal's own file", rb"LPKSHHRH", "make it text: journalctl --file FILE -o short-iso-precise > LOG"
-    IMAGE = "a picture", rb"\x89PNG|\xff\xd8\xff|GIF8|RIFF.{4}WEBP|BM.{4}\0{4}|.{4}ftyp", "copy the text into a file"
+    CAPTURE = (
+        "a packet capture",
+        rb"\xd4\xc3\xb2\xa1|\xa1\xb2[\xc3\x3c][\xd4\x4d]|\x4d\x3c\xb2\xa1|\x0a\x0d\x0d\x0a",
+        "replay",
+    )
+    SNOOP = (
+        "a capture in an unsupported format",
+        rb"snoop\0|GMBU|TRSNIFF|XCP\0",
+        "Open it in Wireshark, and save it as pcap.",
+    )
+    DATABASE = "a config.db", rb"SQLite format 3\0|%b" % SQL_DUMP_PATTERN, "database"
+    WAL = "an SQLite write-ahead log", rb"\x37\x7f\x06[\x82\x83]", "Keep it next to config.db, and pass that file."
+    JOURNAL = "a binary journal", rb"LPKSHHRH", "Convert it: journalctl --file FILE -o short-iso-precise > LOG"
+    IMAGE = "an image", rb"\x89PNG|\xff\xd8\xff|GIF8|RIFF.{4}WEBP|BM.{4}\0{4}|.{4}ftyp", "Pass the text instead."
     DOCUMENT = (
         "a document",
         rb"%PDF-|\{\\rtf|\xd0\xcf\x11\xe0|PK\x03\x04.{26}(?:\[Cont|mimetype)",
-        "save it as plain text",
+        "Save it as plain text.",
     )
-    CORE_DUMP = "a core dump", rb"\x7fELF.{12}(?:\x04\0|\0\x04)", "the log of its node says which program crashed"
-    EXECUTABLE = "a program", rb"\x7fELF|MZ\x90", "give what it logged"
-    VM_BACKUP = "the backup of a virtual machine", rb"VMA\0", "qmrestore FILE VMID brings it back"
-    CONTAINER_BACKUP = "the backup of a container", rb".{,4000}\./etc/vzdump/", "pct restore VMID FILE brings it back"
-    DISK_IMAGE = "a disk", rb"QFI\xfb|KDMV|vhdxfile|.{510}\x55\xaa", "give the logs that are on it"
-    ARCHIVE = "an archive", rb"PK\x03\x04|.{257}ustar", "unpack it first"
-    COMPRESSED = "packed", rb"\x1f\x8b|BZh|\xfd7zX|\x28\xb5\x2f|\x04\x22M|7z\xbc|Rar!|\x89LZO", "unpack it first"
-    PEM = "a key or certificate, but not corosync's", rb"-----BEGIN", "that is /etc/corosync/authkey"
-    KEY = "random bytes, perhaps a cluster's key", _is_key, "give it together with the captures that it opens"
-    BINARY = "neither text nor a capture", _is_binary, "give a log, a corosync.conf, or what tcpdump -w wrote"
+    CORE_DUMP = "a core dump", rb"\x7fELF.{12}(?:\x04\0|\0\x04)", "Pass the log of the node instead."
+    EXECUTABLE = "a program", rb"\x7fELF|MZ\x90", "Pass its log instead."
+    VM_BACKUP = "a VM backup", rb"VMA\0", "To restore it, run: qmrestore FILE VMID"
+    CONTAINER_BACKUP = "a container backup", rb".{,4000}\./etc/vzdump/", "To restore it, run: pct restore VMID FILE"
+    DISK_IMAGE = "a disk image", rb"QFI\xfb|KDMV|vhdxfile|.{510}\x55\xaa", "Pass the logs that are on it instead."
+    ARCHIVE = "an archive", rb"PK\x03\x04|.{257}ustar", "Extract it first."
+    COMPRESSED = (
+        "a compressed file",
+        rb"\x1f\x8b|BZh|\xfd7zX|\x28\xb5\x2f|\x04\x22M|7z\xbc|Rar!|\x89LZO",
+        "Extract it first.",
+    )
+    PEM = "a PEM key or certificate", rb"-----BEGIN", "The corosync key is /etc/corosync/authkey."
+    KEY = "probably a corosync key", _is_key, "Pass it together with the captures that it decrypts."
+    BINARY = "an unknown binary file", _is_binary, "Pass a log, a corosync.conf, or a packet capture."
     RUN = "a saved run", rb'\s*\{\s*"id"', "replay"
     LESSON = "a lesson", rb".*^\[\[steps\]\]", "lesson"
     SCENARIO = (
@@ -86,18 +98,18 @@ class FileType(Enum):
     )
     LOG = "a log", rb".*(?:%b)" % _LOG_LINE_PATTERN, "explain"
     # Never matches a whole file. See replay/logs/mixed_text.py.
-    STATUS = "the status of a cluster", rb"(?!)", "explain"
+    STATUS = "the output of a status command", rb"(?!)", "explain"
     CONF = "a corosync.conf", rb".*^[ \t]*(?:totem|nodelist|quorum|logging)[ \t]*\{", "lint"
-    TEXT = "text", rb"", "explain"
+    TEXT = "a text file", rb"", "explain"
 
     def __init__(self, description: str, signature: bytes | Callable[[bytes], bool], command_or_advice: str) -> None:
         self.description, self.signature = description, signature
         self.command = command_or_advice if command_or_advice.isalpha() else ""
-        self.advice = f"totemviz {command_or_advice} FILE reads it" if self.command else command_or_advice
+        self.advice = f"To open it, run: totemviz {command_or_advice} FILE" if self.command else command_or_advice
 
     def format_mismatch(self, name: object) -> str:
         """Return the error message for a file of this type that was passed where another was expected."""
-        return f"{name}: {self.description}; {self.advice.replace('FILE', str(name))}"
+        return f"{name}: This is {self.description}. {self.advice.replace('FILE', str(name))}"
 
     def matches(self, start: bytes) -> bool:
         """Return whether a file that begins with `start` could be of this type."""

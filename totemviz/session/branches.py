@@ -79,9 +79,9 @@ class BranchTree:
     def remove(self, branch: Branch) -> None:
         """Remove a branch. Raise `ValueError` if it is the current branch or has children."""
         if branch is self.current:
-            raise ValueError(f"“{branch.name}” is on screen; go to another branch first")
+            raise ValueError(f"“{branch.name}” is the current branch. Switch to another branch first.")
         if self.children(branch):
-            raise ValueError(f"other branches begin in “{branch.name}”; forget those first")
+            raise ValueError(f"Other branches are based on “{branch.name}”. Delete those first.")
         self.branches.remove(branch)
 
     def children(self, branch: Branch | None) -> list[Branch]:

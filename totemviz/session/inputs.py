@@ -96,7 +96,7 @@ class InputOpener(ExitStack):
 
     def _open(self, name: str) -> TypedSources:
         if is_inline_text(name):
-            label = f'"{shorten(name, 40, placeholder="…")}" (no file)'
+            label = f'"{shorten(name, 40, placeholder="…")}" (text)'
             return self._classify(InputSource("", label, time.time(), name.encode("utf-8", "surrogateescape")))
         if Path(name).is_dir():
             return self._classify_members(

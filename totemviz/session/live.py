@@ -155,14 +155,14 @@ class LiveSession(Session):
             self._now_s() - self._last_input_s,
         )
         if not self.is_live:
-            return "The pipe has ended: this is all there is."
+            return "The live capture has ended."
         if behind_ns > BACKLOG_WARNING_NS:
             return (
-                f"The ring is faster than this machine reads: "
-                f"what you see is {format_duration(behind_ns)} older than it could be."
+                "Packets are arriving faster than totemviz can process them, "
+                f"so the display is {format_duration(behind_ns)} behind."
             )
         if silent_s > PIPE_SILENCE_S:
-            return f"Nothing has come through the pipe for {silent_s:.0f} s: does tcpdump still run?"
+            return f"No packets have arrived for {silent_s:.0f} s. Check that tcpdump is still running."
         return self._format_overdue_warning()
 
     def _format_overdue_warning(self) -> str:
@@ -181,7 +181,7 @@ class LiveSession(Session):
         if not silent:
             return f"{message}."
         return (
-            f"{message}, and nothing from {format_nodes(self.cursor.state, silent)} "
+            f"{message}, and no packets from {format_nodes(self.cursor.state, silent)} "
             f"for {min(silent.values()) / SECOND:.1f} s."
         )
 

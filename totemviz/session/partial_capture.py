@@ -57,7 +57,7 @@ class PartialCaptureSession(Session):
                 pass
             self._full_session = self._make_session(self._recorder.finish())
         except UserError as error:
-            self._error = f"The rest cannot be read: {error}"
+            self._error = f"Can't read the rest of the capture: {error}"
 
     @property
     def is_growing(self) -> bool:
@@ -87,7 +87,7 @@ class PartialCaptureSession(Session):
     def warning(self) -> str:
         if self._error or not self.is_growing:
             return self._error
-        return f"This is only its beginning: the rest is still read ({get_read_fraction(self._sources):.0%})."
+        return f"Showing the start of the capture while the rest loads ({get_read_fraction(self._sources):.0%})."
 
 
 def get_read_fraction(sources: Sequence[InputSource]) -> float:

@@ -118,14 +118,14 @@ def restore_session_job(session: Simulation, saved_session: SavedSession, source
             if sum(len(branch.timeline) - max(0, branch.forked_at) for branch in by_name.values()) > MAX_EVENTS:
                 session.seek_to_simulated_end()
                 session.pause_reason = PauseReason(
-                    f"{MAX_EVENTS} events of the saved run are in memory", session.world.now_ns
+                    f"the saved run reached the limit of {MAX_EVENTS} events", session.world.now_ns
                 )
                 return
         if saved.name != "main":
             session.branch_tree.add(by_name[saved.name])
     if saved_session.current not in by_name:
         raise ScenarioError(
-            f"{source}: there is no branch “{saved_session.current}”; set session.current to one of its names"
+            f"{source}: There is no branch “{saved_session.current}”. Set session.current to a saved branch."
         )
     session.switch_branch(by_name[saved_session.current])
     session.panel = saved_session.panel
@@ -138,7 +138,7 @@ def _restore_breakpoints(session: Simulation, saved_session: SavedSession, sourc
         try:
             session.add_breakpoint(text)
         except ConditionError as error:
-            raise ScenarioError(f"{source}: in session.breakpoints: {error}") from None
+            raise ScenarioError(f"{source}: Invalid entry in session.breakpoints: {error}") from None
 
 
 def _restore_branch_job(
@@ -188,7 +188,7 @@ def _create_branch_job(
 ) -> Job[Branch]:
     parent = by_name.get(saved.parent)
     if saved.name in by_name or parent is None or saved.forked_at >= len(parent.timeline):
-        raise ScenarioError(f"{source}: branch “{saved.name}” does not fit to those before it; save the session again")
+        raise ScenarioError(f"{source}: Branch “{saved.name}” doesn't match its parent. Save the session again.")
     scenario = _make_branch_scenario(base_scenario, saved)
     if saved.forked_at < 0:
         return Branch(saved.name, parent.conf, scenario, parent)
@@ -215,10 +215,10 @@ def _make_branch_scenario(base_scenario: Scenario, saved: SavedBranch) -> Scenar
 def describe_private_data(scenario: Scenario) -> str:
     """Describe the user's own files that are embedded in a scenario, or return "" if there are none."""
     parts = {
-        "the corosync.conf it runs on, with the names and addresses of its nodes": scenario.cluster.conf_text,
-        "the config.db it began with: guests, users, passwords and private keys": scenario.start.database_compressed,
+        "your corosync.conf, with the names and addresses of your nodes": scenario.cluster.conf_text,
+        "your config.db, with guests, users, passwords, and private keys": scenario.start.database_compressed,
     }
-    return "; and ".join(description for description, content in parts.items() if content)
+    return ", and ".join(description for description, content in parts.items() if content)
 
 
 def encode_share_string(scenario: Scenario) -> str:
@@ -246,7 +246,7 @@ def load_share_string(text: str) -> tuple[Scenario, CorosyncConf]:
     """
     body = "".join(text.split()).rpartition(SHARE_STRING_PREFIX)[2]
     damaged = ScenarioError(
-        f"{SHARE_STRING_LABEL}: it is damaged or cut short; copy it again, from {SHARE_STRING_PREFIX}… to its end"
+        f"{SHARE_STRING_LABEL}: The text is damaged or incomplete. Copy all of it, from {SHARE_STRING_PREFIX} onward."
     )
     try:
         payload = base64.b64decode(body + "=" * (-len(body) % 4), altchars=b"-_", validate=True)

@@ -45,7 +45,7 @@ class FileChange(NamedTuple):
 def dissect_multicast(message: wire.Mcast) -> Iterator[ProtocolLayer]:
     """Yield the layers of a multicast's payload, outermost first, as far as they can be decoded."""
     if message.encapsulated == wire.ENCAPSULATED:
-        yield ProtocolLayer(0, "a message of an old ring, sent again in recovery", len(message.payload), "")
+        yield ProtocolLayer(0, "message from an old ring, retransmitted during recovery", len(message.payload), "")
         return
     try:
         packet = decode_packet(message.system_from, message.payload)
@@ -57,7 +57,7 @@ def dissect_multicast(message: wire.Mcast) -> Iterator[ProtocolLayer]:
     for index, piece in enumerate(packet.pieces):
         is_fragment = (index == 0 and packet.continuation) or (index == len(packet.pieces) - 1 and packet.fragmented)
         if is_fragment:
-            yield ProtocolLayer(1, "part of a message", len(piece), "the rest is in another packet")
+            yield ProtocolLayer(1, "message fragment", len(piece), "the rest is in another packet")
         else:
             yield from _dissect_service_message(piece)
 

@@ -18,7 +18,7 @@ local totem3 = Proto("totem3", "Corosync 3 Totem")
 local KNET_TYPES = {[0] = "data", [0x81] = "ping", [0x82] = "pong", [0x83] = "pmtud", [0x84] = "pmtud_reply"}
 local COMPRESSION_MODELS = {[0] = "none", "zlib", "lz4", "lz4hc", "lzo2", "lzma", "bzip2", "zstd"}
 local TYPES = {[0] = "orf_token", "mcast", "memb_merge_detect", "memb_join", "memb_commit_token", "token_hold_cancel"}
-local ENCAPSULATED = {[0] = "not a message", "a message of an old ring, sent again in recovery", "ordinary"}
+local ENCAPSULATED = {[0] = "not applicable", "message from an old ring, retransmitted during recovery", "ordinary"}
 local SIGNATURE_SIZES = {[16] = true, [20] = true, [32] = true, [48] = true, [64] = true} -- HMAC sizes of crypto_hash, in bytes
 local PING_SIZE, KNET_SIZE, MCAST_SIZE, CPG_SIZE = 26, 14, 45, 184
 local MAX_NODES, MAX_RTR_ENTRIES = 384, 30
@@ -34,70 +34,70 @@ local function field(kind, name, label, ...)
   fields[name] = ProtoField[kind]("totem3." .. name, label, ...)
 end
 
-field("uint8", "knet.type", "Packet", base.HEX, KNET_TYPES)
-field("uint16", "knet.host", "Sent by node")
+field("uint8", "knet.type", "Packet type", base.HEX, KNET_TYPES)
+field("uint16", "knet.host", "Sender")
 field("uint8", "knet.link", "Link")
-field("uint16", "knet.seq", "Packet number")
+field("uint16", "knet.seq", "Sequence number")
 field("uint8", "knet.model", "Compression", base.DEC, COMPRESSION_MODELS)
-field("bool", "knet.bcast", "To all nodes")
-field("uint8", "knet.slices", "Slices of the message")
-field("uint8", "knet.slice", "Slice")
+field("bool", "knet.bcast", "Broadcast")
+field("uint8", "knet.slices", "Fragment count")
+field("uint8", "knet.slice", "Fragment number")
 field("uint8", "knet.channel", "Channel")
-field("framenum", "knet.whole_in", "Put together in")
-field("uint32", "knet.size", "Size of the put together message")
+field("framenum", "knet.whole_in", "Reassembled in")
+field("uint32", "knet.size", "Reassembled size")
 field("bool", "encrypted", "Encrypted")
 
 field("uint8", "type", "Type", base.DEC, TYPES)
-field("uint8", "encapsulated", "Carries", base.DEC, ENCAPSULATED)
+field("uint8", "encapsulated", "Encapsulation", base.DEC, ENCAPSULATED)
 field("uint32", "nodeid", "Sender")
 field("uint32", "target", "Target")
-field("uint32", "system_from", "Made by node")
-field("string", "ring_id", "Ring id")
-field("uint64", "ring_seq", "Ring seq")
+field("uint32", "system_from", "Originating node")
+field("string", "ring_id", "Ring ID")
+field("uint64", "ring_seq", "Ring sequence number")
 field("uint32", "seq", "seq")
 field("uint32", "token_seq", "token_seq")
 field("uint32", "aru", "aru")
-field("uint32", "aru_addr", "aru_addr: who holds the aru back")
-field("uint32", "backlog", "backlog: messages that wait")
-field("uint32", "fcc", "fcc: messages of the last rotation")
+field("uint32", "aru_addr", "aru_addr (node that lowered the aru)")
+field("uint32", "backlog", "backlog (queued messages)")
+field("uint32", "fcc", "fcc (messages sent in the last rotation)")
 field("uint32", "retrans_flg", "retrans_flg")
-field("uint32", "rtr_list_entries", "Messages asked for")
-field("uint32", "rtr", "Asks for message")
-field("string", "rtr_ring_id", "of ring")
-field("double", "since_token", "Time since the token was last passed on (ms)")
-field("bool", "again", "Sent again")
+field("uint32", "rtr_list_entries", "Retransmit requests")
+field("uint32", "rtr", "Requested message")
+field("string", "rtr_ring_id", "Ring of the requested message")
+field("double", "since_token", "Time since the previous token (ms)")
+field("bool", "again", "Retransmission")
 field("uint32", "this_seqno", "this_seqno")
 field("uint32", "node_id", "node_id")
 field("uint32", "guarantee", "Guarantee")
 field("uint32", "proc", "Candidate")
-field("uint32", "failed", "Given up")
+field("uint32", "failed", "Failed node")
 field("uint32", "memb_index", "memb_index")
 field("uint32", "addr", "Member")
-field("string", "old_ring_id", "Its old ring")
-field("uint32", "old_aru", "Its aru there")
+field("string", "old_ring_id", "Previous ring")
+field("uint32", "old_aru", "aru in the previous ring")
 field("uint32", "high_delivered", "high_delivered")
 field("uint32", "received_flg", "received_flg")
 
-field("uint8", "fragmented", "fragmented: id of the part that goes on in the next packet")
-field("uint8", "continuation", "continuation: id of the part that the packet before began")
+field("uint8", "fragmented", "fragmented (ID of the fragment that continues in the next packet)")
+field("uint8", "continuation", "continuation (ID of the fragment from the previous packet)")
 field("uint16", "messages", "Messages in the packet")
 field("string", "service", "Service message")
 field("string", "group", "CPG group")
-field("uint32", "pid", "Process")
+field("uint32", "pid", "Process ID")
 field("string", "pmxcfs", "pmxcfs message")
 field("string", "path", "File")
 field("string", "to", "New name")
-field("string", "entry", "Name of file or folder")
+field("string", "entry", "File or directory name")
 field("uint32", "size", "Bytes written")
-field("uint32", "offset", "At byte")
+field("uint32", "offset", "Offset")
 field("string", "key", "Status key")
 
 local list = {}
 for _, proto_field in pairs(fields) do list[#list + 1] = proto_field end
 totem3.fields = list
 
-local damaged = ProtoExpert.new("totem3.damaged", "Cut or damaged", expert.group.MALFORMED, expert.severity.ERROR)
-local resent = ProtoExpert.new("totem3.resent", "Sent again", expert.group.SEQUENCE, expert.severity.NOTE)
+local damaged = ProtoExpert.new("totem3.damaged", "Truncated or damaged", expert.group.MALFORMED, expert.severity.ERROR)
+local resent = ProtoExpert.new("totem3.resent", "Retransmission", expert.group.SEQUENCE, expert.severity.NOTE)
 totem3.experts = {damaged, resent}
 
 -- State that is carried from packet to packet
@@ -152,13 +152,13 @@ end
 
 local DCDB_OPERATIONS = {"write", "mkdir", "delete", "rename", "create", "mtime", "unlock_request", "unlock"}
 local STATE_MESSAGES = { -- the name and description of each DFSM state message
-  {"sync_start", "asks for everybody's state of %s"}, {"state", "tells its state of %s"},
-  {"update", "sends others what they lack of %s"}, {"update_complete", "has sent others all that they lack of %s"},
-  {"verify_request", "asks for a checksum of %s"}, {"verify", "tells its checksum of %s"},
+  {"sync_start", "requests each node's state of %s"}, {"state", "sends its state of %s"},
+  {"update", "sends an update of %s"}, {"update_complete", "has sent all updates of %s"},
+  {"verify_request", "requests a checksum of %s"}, {"verify", "sends its checksum of %s"},
 }
 local OPERATION_TEXTS = {
-  mkdir = "makes the folder %s", delete = "deletes %s", create = "creates %s", mtime = "sets the time of %s",
-  unlock_request = "asks whether the lock %s is too old", unlock = "frees the lock %s",
+  mkdir = "creates the directory %s", delete = "deletes %s", create = "creates %s", mtime = "sets the mtime of %s",
+  unlock_request = "asks whether the lock %s has expired", unlock = "releases the lock %s",
 }
 
 local function dissect_file_operation(tree, data, subtype)
@@ -179,19 +179,19 @@ local function dissect_file_operation(tree, data, subtype)
     return OPERATION_TEXTS[action]:format(path)
   end
   local size, offset = add_number(tree, "size", data, 0), add_number(tree, "offset", data, 4)
-  if data(16, 4):le_uint() == 1 then return "cuts " .. path .. " to " .. offset .. " bytes" end
+  if data(16, 4):le_uint() == 1 then return "truncates " .. path .. " to " .. offset .. " bytes" end
   return "writes " .. size .. " bytes to " .. path
 end
 
 local function dissect_pmxcfs(tree, data, group)
   local type, subtype = data(0, 2):le_uint(), data(2, 2):le_uint()
   if type > 0 then
-    local state, subject = STATE_MESSAGES[type], group == "pve_dcdb_v1" and "/etc/pve" or "the status"
+    local state, subject = STATE_MESSAGES[type], group == "pve_dcdb_v1" and "/etc/pve" or "the cluster status"
     tree:add(fields.pmxcfs, data(0, 2), state[1])
     if state[1] ~= "update" then return state[2]:format(subject) end
     local name = read_string(data, 73, data(68, 4):le_uint()) -- after a 32-byte header and 41 bytes of the entry
     tree:add(fields.entry, data(73), name)
-    return state[2]:format(subject) .. ": " .. (name == "" and "its root" or name)
+    return state[2]:format(subject) .. ": " .. (name == "" and "the root directory" or name)
   elseif group == "pve_dcdb_v1" and DCDB_OPERATIONS[subtype] then
     tree:add(fields.pmxcfs, data(2, 2), DCDB_OPERATIONS[subtype])
     return dissect_file_operation(tree, data(24), subtype)
@@ -199,7 +199,7 @@ local function dissect_pmxcfs(tree, data, group)
     local key = read_string(data, 24, 256)
     tree:add(fields.pmxcfs, data(2, 2), "update")
     tree:add(fields.key, data(24, 256), key)
-    return "tells its " .. key
+    return "broadcasts its " .. key
   end
   tree:add(fields.pmxcfs, data(2, 2), subtype == 3 and "log" or "message " .. subtype)
   return subtype == 3 and "adds to the cluster log" or "pmxcfs message " .. subtype
@@ -208,15 +208,19 @@ end
 -- Corosync service messages
 
 local SERVICES = { -- the name and description of each message, by service and function ID
-  [0x00000] = {"cmap_mcast", "tells its config_version"}, [0x10002] = {"shutdown", "is being stopped"},
-  [0x10003] = {"reload_config", "wants corosync.conf read again"}, [0x10004] = {"crypto_reconfig", "changes the key"},
-  [0x20000] = {"procjoin", "has a process that joins %s"}, [0x20001] = {"procleave", "has a process that leaves %s"},
-  [0x20002] = {"joinlist", "tells which processes it has in which groups"}, [0x20003] = {"mcast", "sends to %s"},
-  [0x20005] = {"downlist", "tells who left"}, [0x20006] = {"partial_mcast", "sends a part of a large message to %s"},
-  [0x50000] = {"nodeinfo", "tells its votes"}, [0x50001] = {"reconfigure", "changes votes"},
-  [0x50002] = {"qdevice_reg", "has a quorum device that comes or goes"},
+  [0x00000] = {"cmap_mcast", "sends its config_version"}, [0x10002] = {"shutdown", "is shutting down"},
+  [0x10003] = {"reload_config", "requests a reload of corosync.conf"},
+  [0x10004] = {"crypto_reconfig", "changes the key"},
+  [0x20000] = {"procjoin", "adds a process to %s"}, [0x20001] = {"procleave", "removes a process from %s"},
+  [0x20002] = {"joinlist", "lists its group members"}, [0x20003] = {"mcast", "sends to %s"},
+  [0x20005] = {"downlist", "lists the nodes that left"},
+  [0x20006] = {"partial_mcast", "sends a fragment of a large message to %s"},
+  [0x50000] = {"nodeinfo", "sends its votes"}, [0x50001] = {"reconfigure", "changes votes"},
+  [0x50002] = {"qdevice_reg", "registers or unregisters a QDevice"},
 }
-local SYNC = {[0] = {"barrier", "is ready with this step of sync"}, {"service_build", "tells what it has to sync"}}
+local SYNC = {
+  [0] = {"barrier", "has completed this synchronization step"}, {"service_build", "lists the services to synchronize"},
+}
 
 local function dissect_service(tree, data)
   local is_sync = data(2, 2):le_uint() == 4 -- the length of the group name, which is "sync" or "a"
@@ -248,11 +252,11 @@ local function dissect_totempg(pinfo, tree, data, sender, this_seqno)
     local branch = tree:add(totem3, piece, "Message " .. index .. " of " .. count)
     if index == 1 and continuation > 0 then
       info.continued = info.continued or unfinished[sender .. "." .. this_seqno - 1] or {}
-      action = info.continued.action and "goes on: " .. info.continued.action or "sends more of a message"
+      action = info.continued.action and "(continued) " .. info.continued.action or "sends a message fragment"
       if info.continued.path then branch:add(fields.path, piece, info.continued.path) end
     else
       local ok, result = pcall(dissect_service, branch, piece)
-      action = ok and result or is_fragment and "begins a message" or "sends what cannot be read"
+      action = ok and result or is_fragment and "starts a fragmented message" or "sends an undecodable message"
     end
     branch:append_text(": " .. action)
     if is_fragment and not pinfo.visited then
@@ -306,12 +310,12 @@ local function dissect_token(pinfo, tree, data, node, target)
   local info, summary = time_token(pinfo, tree, id, node, token_seq), "Node %d passes the token to node %d"
   if info.is_retransmit then
     mark_retransmitted(tree)
-    summary = "Node %d sends the token to node %d again"
+    summary = "Node %d retransmits the token to node %d"
   end
   summary = summary:format(node, target)
   if info.since then summary = summary .. (" after %.1f ms"):format(info.since) end
   summary = summary .. (": ring %s, seq %d, aru %s"):format(id, seq, format_aru(aru))
-  return count > 0 and summary .. ", asks for " .. table.concat(rtr_seqs, " ") or summary
+  return count > 0 and summary .. ", requests " .. table.concat(rtr_seqs, " ") or summary
 end
 
 local function dissect_mcast(pinfo, tree, data, node, _, host)
@@ -323,17 +327,17 @@ local function dissect_mcast(pinfo, tree, data, node, _, host)
   local info = get_frame_info(pinfo)
   if not pinfo.visited then info[id] = requested[id .. "/" .. seq] or host and host ~= from end
   if info[id] then mark_retransmitted(tree) end
-  local suffix = (" (message %d of ring %s%s)"):format(seq, id, info[id] and ", sent again" or "")
+  local suffix = (" (message %d of ring %s%s)"):format(seq, id, info[id] and ", retransmitted" or "")
   if data(4, 1):uint() == 1 then
-    local branch = tree:add(totem3, data(MCAST_SIZE), "A message of an old ring")
-    return "Node " .. from .. " sends again in recovery: " .. dissect_totem(pinfo, branch, data(MCAST_SIZE)) .. suffix
+    local branch = tree:add(totem3, data(MCAST_SIZE), "Message from an old ring")
+    return "Node " .. from .. " resends in recovery: " .. dissect_totem(pinfo, branch, data(MCAST_SIZE)) .. suffix
   end
   return "Node " .. from .. " " .. dissect_totempg(pinfo, tree, data(MCAST_SIZE), from, this_seqno) .. suffix
 end
 
 local function dissect_merge_detect(_, tree, data)
   local from = add_number(tree, "system_from", data, 13)
-  return "Node " .. from .. " asks whether there is another ring than " .. add_ring_id(tree, "ring_id", data, 17)
+  return "Node " .. from .. " sends a merge detect message for ring " .. add_ring_id(tree, "ring_id", data, 17)
 end
 
 local function dissect_join(_, tree, data, node)
@@ -343,9 +347,9 @@ local function dissect_join(_, tree, data, node)
   assert(candidates <= MAX_NODES and failed_count <= MAX_NODES)
   local proc = add_numbers(tree, "proc", data, 33, candidates)
   local failed = add_numbers(tree, "failed", data, 33 + 4 * candidates, failed_count)
-  if node == 0 then return "Node " .. from .. " leaves the ring; there remain " .. proc end
-  local summary = "Node " .. from .. " looks for members: " .. proc
-  return failed_count > 0 and summary .. ", has given up " .. failed or summary
+  if node == 0 then return "Node " .. from .. " leaves the ring; remaining nodes: " .. proc end
+  local summary = "Node " .. from .. " sends a join message with candidates " .. proc
+  return failed_count > 0 and summary .. ", and failed nodes " .. failed or summary
 end
 
 local function dissect_commit_token(_, tree, data, node, target)
@@ -363,11 +367,11 @@ local function dissect_commit_token(_, tree, data, node, target)
     add_number(tree, "high_delivered", data, offset + 16)
     add_number(tree, "received_flg", data, offset + 20)
   end
-  return ("Node %d passes the commit token to node %d: ring %s of %s"):format(node, target, id, members)
+  return ("Node %d passes the commit token to node %d: ring %s, members %s"):format(node, target, id, members)
 end
 
 local function dissect_hold_cancel(_, tree, data, node)
-  return "Node " .. node .. " has something to send: no hold of the token in ring "
+  return "Node " .. node .. " cancels the token hold in ring "
     .. add_ring_id(tree, "ring_id", data, 13)
 end
 
@@ -387,7 +391,7 @@ function dissect_totem(pinfo, tree, data, host)
   local ok, summary = pcall(DISSECTORS[type], pinfo, tree, data, node, target, host)
   if ok then return summary end
   tree:add_proto_expert_info(damaged)
-  return TYPES[type] .. " of node " .. node .. ", cut or damaged"
+  return TYPES[type] .. " from node " .. node .. ", truncated or damaged"
 end
 
 -- knet packets
@@ -435,23 +439,23 @@ local function dissect_knet_data(pinfo, tree, branch, data, host)
     local info = reassemble(pinfo, message, host, seq, count, fragment)
     if info.reassembled_in then branch:add(fields["knet.whole_in"], info.reassembled_in):set_generated() end
     if not info.reassembled then
-      return ("Node %d sends part %d of %d of a large message"):format(host, fragment, count)
+      return ("Node %d sends fragment %d of %d of a large message"):format(host, fragment, count)
     end
-    message = ByteArray.new(info.reassembled, true):tvb("Put together")()
+    message = ByteArray.new(info.reassembled, true):tvb("Reassembled")()
     branch:add(fields["knet.size"], message, message:len()):set_generated()
   end
   if model > 0 then
     local summary = ("Node %d sends a message, compressed with %s"):format(host, COMPRESSION_MODELS[model] or model)
-    return count > 1 and summary or summary .. "; totemviz replay FILE --pcap clear.pcap undoes that"
+    return count > 1 and summary or summary .. "; totemviz replay FILE can decode it"
   elseif not is_totem(message) then
-    return "Node " .. host .. " sends what is no message of Totem"
+    return "Node " .. host .. " sends data that isn't a Totem message"
   end
   return dissect_totem(pinfo, tree:add(totem3, message, "Totem"), message, host)
 end
 
 local CONTROL_TEXTS = {
-  [0x81] = "Node %d asks on link %d: are you there?", [0x82] = "Node %d answers on link %d",
-  [0x83] = "Node %d tries on link %d how large a packet may be", [0x84] = "Node %d had that large packet on link %d",
+  [0x81] = "Node %d sends a ping on link %d", [0x82] = "Node %d sends a pong on link %d",
+  [0x83] = "Node %d probes the path MTU on link %d", [0x84] = "Node %d answers an MTU probe on link %d",
 }
 
 local function dissect_knet(pinfo, tree, data)
@@ -474,7 +478,7 @@ function totem3.dissector(buffer, pinfo, root)
   elseif is_knet(data) then
     pinfo.cols.info = dissect_knet(pinfo, tree, data)
   else
-    local summary = "Encrypted. To read it: totemviz replay FILE --authkey authkey --pcap clear.pcap"
+    local summary = "Encrypted. To decrypt it, run: totemviz replay FILE --authkey authkey --pcap clear.pcap"
     tree:add(fields.encrypted, true):set_generated()
     tree:append_text(": " .. summary)
     pinfo.cols.info = summary

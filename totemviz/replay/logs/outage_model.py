@@ -12,9 +12,9 @@ from totemviz.replay.logs import NO_TIME, LogEntry
 class OutageCause(StrEnum):
     """The reason that a guest was down."""
 
-    FENCED = "its node was given up, and another one started it"
-    NODE = "its node went down, and started it again"
-    CRASHED = "it ended by itself"
+    FENCED = "its node was fenced, and another node started it"
+    NODE = "its node rebooted and started it again"
+    CRASHED = "it exited unexpectedly"
     MOVED = "it was moved to another node"
 
 
