@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 from tests.bench.timed_process import TimedPtyProcess
+from totemviz.tui.workspace import BOOTING_NOTICE
 
 SIZE = (120, 40)
 KEY_PRESSES = 100
@@ -53,6 +54,10 @@ def write_scenario(nodes: int, directory: Path) -> str:
     return str(path)
 
 
+def wait_until_booted(terminal: TimedPtyProcess) -> None:
+    terminal.wait_for(lambda: BOOTED_TEXT in terminal.screen and BOOTING_NOTICE not in terminal.screen)
+
+
 def test_startup_and_key_latency_against_minimal_app(
     benchmark: Any, environment: dict[str, str], tmp_path: Path
 ) -> None:
@@ -65,7 +70,7 @@ def test_startup_and_key_latency_against_minimal_app(
             terminal = TimedPtyProcess(arguments, SIZE, environment, module)
             first = terminal.read_until(FIRST_FRAME_TEXT), terminal.read_cpu_s()
             if arguments:
-                terminal.read_until(BOOTED_TEXT)
+                wait_until_booted(terminal)
             terminal.wait_until_quiet(BOOT_QUIET_S)
             before = terminal.read_cpu_s()
             keys = [terminal.measure_key(RIGHT_ARROW) for _ in range(KEY_PRESSES)]
@@ -90,7 +95,7 @@ def test_startup_and_key_latency_against_minimal_app(
 
 def test_idle_cpu_usage(benchmark: Any, environment: dict[str, str], tmp_path: Path) -> None:
     terminal = TimedPtyProcess(["run", write_scenario(5, tmp_path)], SIZE, environment)
-    terminal.read_until(FIRST_FRAME_TEXT)
+    wait_until_booted(terminal)
     terminal.wait_until_quiet(BOOT_QUIET_S)
 
     def rest() -> None:

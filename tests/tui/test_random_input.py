@@ -75,6 +75,12 @@ async def test_random_input_does_not_crash_the_app(name: str, seed: int, monkeyp
             assert not user.app._exit
 
 
+async def test_paging_a_menu_in_a_tiny_window_is_harmless() -> None:
+    async with drive(TotemvizApp(started()), (1, 1)) as user:
+        await user.press("s", "pagedown", "enter")
+        assert user.app.screen is user.simulator
+
+
 async def test_second_enter_after_choosing_a_theme_is_harmless() -> None:
     async with drive(TotemvizApp(started())) as user:
         await user.press("ctrl+p", *"theme", "enter", "down", "enter", "enter")

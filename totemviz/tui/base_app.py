@@ -14,6 +14,7 @@ from typing import Any
 from textual import events
 from textual.app import App, SuspendNotSupported
 from textual.filter import LineFilter
+from textual.widgets import OptionList
 
 from totemviz.fileio.atomic import write_atomic
 from totemviz.sanitize import escape_controls_multiline, sanitize_paste
@@ -114,7 +115,7 @@ class BaseApp(App[None]):
         if isinstance(event, events.InputEvent | events.Paste) and (self._exit or not self.screen_stack):
             return
         if isinstance(event, _ORDERED_EVENTS) and not event.is_forwarded:
-            if not self.input_queue.admit(event):
+            if not self.input_queue.admit(event) or self._is_paging_an_invisible_list(event):
                 return
             if isinstance(event, events.Paste):
                 screen = self.screen
@@ -123,6 +124,11 @@ class BaseApp(App[None]):
                     return
                 event = events.Paste(self._limit_paste(event.text))
         await super().on_event(event)
+
+    def _is_paging_an_invisible_list(self, event: events.Event) -> bool:
+        """Return whether a key would scroll an `OptionList` that has no size yet, which crashes Textual."""
+        is_paging = isinstance(event, events.Key) and event.key in ("pageup", "pagedown")
+        return is_paging and any(not menu.scrollable_content_region for menu in self.screen.query(OptionList))
 
     def _limit_paste(self, text: str) -> str:
         """Return pasted text as a single line that fits the focused field."""

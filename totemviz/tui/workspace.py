@@ -351,7 +351,7 @@ class Workspace:
     def _play_frame(self) -> None:
         if not self.clock.playing:
             return
-        if not (self._screen.is_active or self.session.is_following):  # Time stands still behind a dialog.
+        if not (self._screen.is_active or self.session.is_following):  # Don't advance behind a dialog.
             self.clock.start(self.clock.time_ns, backward=self.clock.backward)
             return
         notice = self.notice
