@@ -33,8 +33,9 @@ from totemviz.units import MS
 
 FRAME_INTERVAL_S = 0.1
 LOOP_TIME_PER_FRAME_NS = 400 * MS
-TRIAL_INTERVAL_S, TRIAL_SLICE_S = 0.025, 0.015
-"""How often and for how long the trials run. The rest of the time is left for drawing and for input."""
+TRIAL_INTERVAL_S = 0.02
+MIN_TRIAL_SLICE_S, MAX_TRIAL_SLICE_S = 0.03, 0.25
+"""How long the trials run before the app can draw and handle input again."""
 
 
 class DiskTable(Widget):
@@ -91,6 +92,7 @@ class DiskScreen(Screen[Scenario | None]):
         self.comparison = DiskComparison()
         self._table = DiskTable(self.comparison, palette)
         self._has_new_results = False
+        self._slice_end_s = time.monotonic()
 
     def compose(self) -> ComposeResult:
         with HorizontalGroup():
@@ -124,11 +126,15 @@ class DiskScreen(Screen[Scenario | None]):
         self.query_one("#backup").set_class(self.comparison.backup, "selected")
         self._has_new_results = True
         self._frame_timer.resume()
+        self._slice_end_s = time.monotonic()
         self._trial_timer.resume()
         self._advance_frame()
 
     def _advance_trials(self) -> None:
-        until_s = time.monotonic() + TRIAL_SLICE_S
+        """Run the trials for as long as everything else has just taken, so that a slow computer also gets results."""
+        now_s = time.monotonic()
+        until_s = now_s + min(max(now_s - self._slice_end_s, MIN_TRIAL_SLICE_S), MAX_TRIAL_SLICE_S)
+        self._slice_end_s = until_s
         while self.comparison.advance_trials():
             self._has_new_results = True
             self._frame_timer.resume()
