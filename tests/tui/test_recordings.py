@@ -4,6 +4,7 @@ from tests.tui.harness import drive
 from totemviz.errors import UserError
 from totemviz.lessons.recordings import ExampleRecording, find_recording
 from totemviz.tui.app import TotemvizApp
+from totemviz.units import MS
 
 
 async def test_recording_is_two_selections_from_the_start_screen() -> None:
@@ -17,6 +18,23 @@ async def test_recording_is_two_selections_from_the_start_screen() -> None:
         await user.press("escape")
         assert user.app.screen is user.simulator
         assert "18:52:17." in user.lines[0], "the cursor is just before the first write"
+
+
+async def test_one_key_stacks_the_recording_and_its_simulation(tmp_path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    session = find_recording("corosync-paused").open_session()
+    async with drive(TotemvizApp(on_start=lambda app: app.library.open_session(session))) as user:
+        assert "press c." in " ".join(user.text.replace("│", " ").split())
+        await user.press("escape", "c")
+        await user.wait_until(user.simulator.comparison.update)
+        await user.command("export.timeline")
+        await user.press("enter")
+        real, simulated = (
+            next(domino.time_ns - run.origin_ns for domino in run.history.dominoes if domino.kind == "token_timeout")
+            for run in user.simulator.views.timeline.scene.runs
+        )
+    assert abs(real - simulated) < 300 * MS
+    assert "MEASURED MODEL" in (tmp_path / "timeline.svg").read_text()
 
 
 async def test_failed_download_is_reported(monkeypatch) -> None:

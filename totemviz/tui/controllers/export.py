@@ -17,21 +17,31 @@ from totemviz.tui.palette import Palette
 from totemviz.tui.screens.dialogs import Field, PromptDialog
 from totemviz.tui.svg.capture import choose_moments, record_moments_job
 from totemviz.tui.svg.renderer import Frame, render_svg
-from totemviz.tui.svg.timeline import render_timeline_svg
-from totemviz.tui.timeline.scene import Scene
+from totemviz.tui.svg.timeline import build_incident_scene, render_timeline_svg
+from totemviz.tui.timeline.view import TimelineView
 from totemviz.tui.workspace import Workspace
 from totemviz.units import SECOND
 
-MIN_TIMELINE_WIDTH = 120
+DEFAULT_TIMELINE_WIDTH = 120
 
 
-def export_timeline(workspace: Workspace, scene: Scene, width: int, palette: Palette) -> None:
-    """Ask for a file name, and write a scene to that file."""
+def export_timeline(workspace: Workspace, view: TimelineView | None, palette: Palette) -> None:
+    """Ask for a file name, and write the timeline to that file.
+
+    If `view` is the visible Timeline view, the image has its zoom and its second run. If it is None, the image shows
+    the incident at the cursor.
+    """
+
+    def save(name: str) -> None:
+        if view is not None and view.scene is not None and view.picture is not None:
+            svg = render_timeline_svg(view.scene, view.size.width, palette, view.picture.axis)
+        else:
+            scene = build_incident_scene(workspace.session.timeline, workspace.session.cursor_time_ns)
+            svg = render_timeline_svg(scene, DEFAULT_TIMELINE_WIDTH, palette)
+        _write_svg(workspace, name, svg)
+
     field = Field("File name", find_unused_filename("timeline", ".svg"))
-    workspace.show_dialog(
-        PromptDialog("Export the timeline", [field], validate_new_filename, "export"),
-        lambda name: _write_svg(workspace, name, render_timeline_svg(scene, max(width, MIN_TIMELINE_WIDTH), palette)),
-    )
+    workspace.show_dialog(PromptDialog("Export the timeline", [field], validate_new_filename, "export"), save)
 
 
 def export_animation(workspace: Workspace, screen: Screen[Any], redraw: Callable[[], None]) -> None:

@@ -21,6 +21,7 @@ from totemviz.session.serialize import prepare_session, restore_session
 from totemviz.session.session import Session, Simulation
 from totemviz.sim.scenario import Scenario, build_cluster_conf, load_scenario, make_default_scenario
 from totemviz.state.node import NodeSnapshot
+from totemviz.tui.controllers.recordings import introduce_recording
 from totemviz.tui.pages import Page
 from totemviz.tui.render.glyphs import replace_node_ids
 from totemviz.tui.screens.dialogs import Field, MenuChoice, MenuDialog, MenuItem, PromptDialog, TextDialog
@@ -75,7 +76,10 @@ class Library:
         if not session.can_intervene and not session.is_live and len(session.timeline):
             _open_on_timeline_if_troubled(session)
         workspace.open(session)
-        workspace.show_report()
+        if session.example_name:
+            introduce_recording(workspace)
+        else:
+            workspace.show_report()
         if isinstance(session, Simulation) and session.scenario == make_default_scenario(session.conf):
             self._ask_about_ha(session.conf)
 

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from textwrap import wrap
 
 from totemviz.errors import UserError
-from totemviz.lessons.recordings import ExampleRecording, list_recordings
+from totemviz.lessons.recordings import ExampleRecording, find_recording, list_recordings
 from totemviz.session.session import Session
 from totemviz.tui.screens.dialogs import MenuDialog, MenuItem, TextDialog
 from totemviz.tui.workspace import Workspace
@@ -13,14 +14,14 @@ from totemviz.tui.workspace import Workspace
 MAX_TEXT_WIDTH = 76
 
 
-def choose_recording(workspace: Workspace) -> None:
-    """Let the user choose an example recording, and open it."""
+def choose_recording(workspace: Workspace, open_session: Callable[[Session], None]) -> None:
+    """Let the user choose an example recording, and pass its session to `open_session`."""
     items = [MenuItem(recording, recording.title, recording.look_for) for recording in list_recordings()]
     menu = MenuDialog("Recordings of real clusters", items, {"enter": "open"})
-    workspace.show_dialog(menu, lambda choice: _load_recording(workspace, choice.value))
+    workspace.show_dialog(menu, lambda choice: _load_recording(workspace, choice.value, open_session))
 
 
-def _load_recording(workspace: Workspace, recording: ExampleRecording) -> None:
+def _load_recording(workspace: Workspace, recording: ExampleRecording, open_session: Callable[[Session], None]) -> None:
     """Show a message while the recording is read, which can take a few seconds."""
 
     def load() -> None:
@@ -29,22 +30,24 @@ def _load_recording(workspace: Workspace, recording: ExampleRecording) -> None:
         except (UserError, OSError) as error:
             message.app.switch_screen(TextDialog("The recording can't be opened", [str(error)]))
         else:
-            show_recording(workspace, recording, session)
+            open_session(session)
 
     message = TextDialog(recording.title, ["Reading the recording…"])
     workspace.show_dialog(message)
     message.call_after_refresh(message.app.call_later, load)
 
 
-def show_recording(workspace: Workspace, recording: ExampleRecording, session: Session) -> None:
-    """Show the session of a recording, with a dialog about what to look for and what isn't real."""
+def introduce_recording(workspace: Workspace) -> None:
+    """Say what to look for in the example recording that has just been opened, and what isn't real about it."""
+    session = workspace.session
+    recording = find_recording(session.example_name)
     if session.cursor.position <= 0:  # Nothing went wrong, so skip the idle seconds at the start.
         session.cursor.seek_time(recording.get_fault_time_ns(session.timeline))
-    workspace.open(session)
+        workspace.refresh()
     width, describe = min(MAX_TEXT_WIDTH, workspace.text_width), workspace.keymap.describe
     introduction = (
-        f"{recording.look_for} At {recording.fault_time:%H:%M:%S}, {recording.fault}. "
-        f"To see a simulation of the same events below the recording, press {describe('compare')}."
+        f"{recording.look_for} The action starts at {recording.fault_time:%H:%M:%S} (“{recording.fault}”). "
+        f"To compare the recording with a simulation, close this dialog and press {describe('compare.next')}."
     )
     lines = [*wrap(introduction, width), "", *wrap("The daemons are real, but this isn't a production cluster:", width)]
     for limitation in recording.limitations:

@@ -479,11 +479,9 @@ class SimulatorScreen(Screen[None]):
 
     def action_export_timeline(self) -> None:
         from totemviz.tui.controllers.export import export_timeline
-        from totemviz.tui.svg.timeline import build_incident_scene
 
         if self._can_inspect():
-            scene = build_incident_scene(self.workspace.session.timeline, self.workspace.session.cursor_time_ns)
-            export_timeline(self.workspace, scene, self.size.width, self.palette)
+            export_timeline(self.workspace, self.views.timeline, self.palette)
 
     def action_export_animation(self) -> None:
         from totemviz.tui.controllers.export import export_animation

@@ -9,7 +9,7 @@ from rich.segment import Segment
 from textual.screen import Screen
 
 from totemviz.debugger.steps import StepSize
-from totemviz.session.jobs import Job, run_job
+from totemviz.session.jobs import EVENTS_PER_CHUNK, Job, run_job
 from totemviz.session.session import Session
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.svg.renderer import Frame
@@ -86,6 +86,9 @@ def record_moments_job(
         redraw()
         screen.query("*").refresh()  # Some widgets would invalidate their rows only after this job has yielded.
 
+    # The timeline and the history strip would otherwise be incomplete in the first frames.
+    while not session.history.update(session.now_ns, EVENTS_PER_CHUNK):
+        yield 0.0
     try:
         for moment in moments:
             yield len(frames) / len(moments)

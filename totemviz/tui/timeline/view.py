@@ -88,6 +88,11 @@ class TimelineView(Widget, Navigable):
             self._redraw()
         return self._picture
 
+    @property
+    def scene(self) -> Scene | None:
+        """What the picture on the screen shows, or None if there is no picture."""
+        return None if self.picture is None else self._scene
+
     def fit(self) -> None:
         """Undo any zooming and scrolling, and explain the event at the cursor anew."""
         self._viewport.reset()
