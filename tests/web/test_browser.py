@@ -151,7 +151,7 @@ def check_captures_and_downloads(user: BrowserUser, directory: Path) -> None:
 
 
 def check_log_analyzer(user: BrowserUser, directory: Path) -> None:
-    page = user.page
+    page, first_request = user.page, len(user.requested_urls)
     page.evaluate(DROP_FILE_JS, ["pve1.log", (EXAMPLE_LOGS / "node-dies.log").read_text()])
     page.click("text=Copy report and link")
     page.wait_for_selector("text=Copied")
@@ -162,8 +162,8 @@ def check_log_analyzer(user: BrowserUser, directory: Path) -> None:
     with serve(directory) as other_url:
         fetch_js = f"fetch('{other_url}', {{mode: 'no-cors'}}).then(() => 'sent', () => 'blocked')"
         assert [scope.evaluate(fetch_js) for scope in (page, *page.workers)] == ["blocked"] * 3
-    page.click("text=Replay the timeline")
-    assert page.locator("#report figure .OFFLINE").is_visible()
+    assert page.locator("#report figure svg >> text=removed").first.is_visible()
+    assert not [url for url in user.requested_urls[first_request:] if re.search("(later|rare)[.]bundle", url)]
     (link,) = re.findall('href="(.*?)"', html)
     assert markdown.endswith(f"({link})")
     wait_until_cached(user)  # Leaving the page would cancel the delayed registration of the service worker.

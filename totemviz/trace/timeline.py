@@ -31,6 +31,8 @@ _MSGPACK_ENCODER = msgspec.msgpack.Encoder()
 _EVENTS_PER_BLOCK, _MAX_CACHED_BLOCKS = 4096, 32
 """The block size of a compressed timeline, and the number of decompressed blocks to cache."""
 
+_MAX_EVENTS_BEFORE_LOG = 1000
+
 MAX_BLOCK_BYTES_IN_MEMORY = 64 * 1024 * 1024
 """Size above which the compressed blocks move from memory to a private temporary file."""
 
@@ -298,5 +300,7 @@ def detect_recording_source(timeline: Timeline) -> str:
 
     Only a capture reveals the transport.
     """
-    has_lines = any(isinstance(event.body, Log) for event in timeline[1:3])
-    return "log" if has_lines and not getattr(timeline[0].body, "transport", "") else "capture"
+    if getattr(timeline[0].body, "transport", ""):
+        return "capture"
+    # The events that a log implies can precede its first line.
+    return "log" if any(isinstance(event.body, Log) for event in timeline[1:_MAX_EVENTS_BEFORE_LOG]) else "capture"

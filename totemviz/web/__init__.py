@@ -15,7 +15,7 @@ In the browser:
 - The simulator runs in `site/app-worker.js`, which calls `totemviz.cli.run_in_browser`. `driver` connects Textual to
   the xterm.js terminal in `site/app.js`. `html_mirror` also renders lessons and dialogs as HTML, so that they work
   with a touch screen and a screen reader, and `ring_svg` draws the cluster on narrow screens.
-- The log analyzer runs in `site/analyzer-worker.js`. `report` and `outage_chart` render its results as HTML.
+- The log analyzer runs in `site/analyzer-worker.js`. `report` and `timeline_picture` render its results as HTML.
 
 Progress, sessions, and settings are stored in the browser. A content security policy prevents the pages and their
 workers from connecting to any other host.

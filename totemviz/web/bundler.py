@@ -46,7 +46,11 @@ RECORDINGS_ROOT = f"{APP_ROOT}/totemviz/_data/lessons/recordings"
 RECORDING_PREFIX = "recording-"
 """The prefix of the bundle names of the example recordings. `site/app-worker.js` uses the same prefix."""
 
-SAMPLE_LOG = "Mar 10 11:02:12 pve1 corosync[1201]: [TOTEM] A new membership (1.70) was formed. Members left: 3\n"
+SAMPLE_LOG = (
+    "Mar 10 11:02:08 pve1 corosync[1201]: [TOTEM] A processor failed, forming new configuration.\n"
+    "Mar 10 11:02:12 pve1 corosync[1201]: [TOTEM] A new membership (1.70) was formed. Members left: 3\n"
+)
+"""A log with a cause and an effect, so that its analysis imports everything that draws the timeline."""
 
 UNCHECKED_PYC_HEADER = MAGIC_NUMBER + (1).to_bytes(4, "little") + bytes(8)
 """The header of a .pyc file that Python loads without checking it against the source (PEP 552)."""

@@ -14,18 +14,17 @@ from typing import Any
 import msgspec
 
 from totemviz.diagnosis.anonymize import Anonymizer
-from totemviz.diagnosis.incident.outage_chart import OutageChart, build_outage_chart
 from totemviz.diagnosis.report import Report, render_markdown
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
 from totemviz.replay.logs import LogError
 from totemviz.session.inputs import InputOpener, Inputs
-from totemviz.web.outage_chart import render_outage_chart
+from totemviz.web.timeline_picture import TimelinePicture, draw_picture, render_picture
 
 ANALYZER_PAGE = "analyze.html"
 
 CHART_FRAGMENT = "#outage="
-"""The start of the URL fragment that holds a shared outage chart."""
+"""The start of the URL fragment that holds a shared timeline picture."""
 
 MAX_SHARED_CHART_BYTES = 100_000
 """Maximum decompressed size of the chart in a link."""
@@ -38,8 +37,8 @@ def analyze_files(names: list[str]) -> str:
 
     - `error` is a message that says why the input can't be analyzed.
     - `openInSimulator` is true, because the input is a capture, a scenario, or a saved run.
-    - `html` is the report, and `chart` is the outage chart, or "" if there is none. `post` and `anonymousPost` are the
-      report for a forum, each as a pair of Markdown and HTML.
+    - `html` is the report, and `chart` is the timeline as SVG, or "" if there is none. `post` and `anonymousPost` are
+      the report for a forum, each as a pair of Markdown and HTML.
     """
     try:
         with InputOpener() as opener:
@@ -54,10 +53,11 @@ def render_shared_chart(encoded: str) -> str:
     """Decode the chart in a shared link, and return a JSON object with `html` and `chart`, or with `error`."""
     try:
         content = zlib.decompressobj().decompress(base64.urlsafe_b64decode(encoded), MAX_SHARED_CHART_BYTES)
-        headline, chart = msgspec.json.decode(content, type=tuple[str, OutageChart])
+        headline, picture = msgspec.json.decode(content, type=tuple[str, TimelinePicture])
+        svg = render_picture(picture)
     except (ValueError, zlib.error, msgspec.DecodeError):
         return json.dumps({"error": "This link is incomplete or damaged. Copy the entire link and try again."})
-    return json.dumps({"html": f"<h2>{escape(headline)}</h2>", "chart": render_outage_chart(chart)})
+    return json.dumps({"html": f"<h2>{_render_inline(headline)}</h2>", "chart": svg})
 
 
 def _analyze(inputs: Inputs) -> dict[str, Any]:
@@ -66,23 +66,23 @@ def _analyze(inputs: Inputs) -> dict[str, Any]:
     report, chart = inputs.build_report(), _build_chart(inputs)
     return {
         "html": "".join(_render_report(report)),
-        "chart": render_outage_chart(chart) if chart is not None else "",
+        "chart": render_picture(chart) if chart is not None else "",
         "post": _render_forum_post(report, chart),
         "anonymousPost": _render_forum_post(inputs.build_report(anonymous=True), _build_chart(inputs, anonymous=True)),
     }
 
 
-def _build_chart(inputs: Inputs, *, anonymous: bool = False) -> OutageChart | None:
-    """Return the outage chart, or None if the input has no logs or shows no outage."""
-    if inputs.primary_type is not FileType.LOG:
+def _build_chart(inputs: Inputs, *, anonymous: bool = False) -> TimelinePicture | None:
+    """Return the timeline picture, or None if the input shows no sequence of events."""
+    if inputs.primary_type is FileType.CONF:
         return None
     try:
-        return build_outage_chart(inputs.anonymize_diagnosis(Anonymizer()) if anonymous else inputs.diagnosis)
+        return draw_picture(inputs.anonymize_diagnosis(Anonymizer()) if anonymous else inputs.diagnosis)
     except LogError:  # The input is a corosync.conf together with a text file that isn't a log.
         return None
 
 
-def _render_forum_post(report: Report, chart: OutageChart | None) -> tuple[str, str]:
+def _render_forum_post(report: Report, chart: TimelinePicture | None) -> tuple[str, str]:
     """Return the report as Markdown and as HTML, with a link to the analyzer that includes the chart, if any."""
     url, label = os.environ.get("TOTEMVIZ_PAGE", "") + ANALYZER_PAGE, "Analyzed with totemviz"
     if chart is not None:

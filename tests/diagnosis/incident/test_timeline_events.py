@@ -21,6 +21,7 @@ from totemviz.state.cluster import ClusterState
 from totemviz.totem.config import TotemConfig
 from totemviz.totem.effects import Log
 from totemviz.trace import events as ev
+from totemviz.trace.timeline import detect_recording_source
 from totemviz.units import SECOND
 
 ROOT = Path(__file__).parents[3]
@@ -69,6 +70,8 @@ def find_events(inputs: Inputs, body_type: type) -> Sequence[ev.Event]:
 @pytest.mark.parametrize("name", STORIES)
 def test_dominoes_agree_with_the_known_story(name: str) -> None:
     assert list_arrows(open_story(name)) == STORIES[name]
+    is_recording = (ROOT / "lessons" / "recordings" / name).exists()
+    assert detect_recording_source(open_story(name).timeline) == ("capture" if is_recording else "log")
 
 
 def test_every_log_case_with_an_incident_has_a_story() -> None:

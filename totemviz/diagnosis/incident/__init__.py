@@ -7,7 +7,7 @@
 - `evidence_gaps`: finds what the logs don't cover.
 - `timeline_events` and `episodes`: turn findings into events with causes, for the timeline of a recording.
 - `templates`: fills a finding's values into its text.
-- `summary`, `report`, and `outage_chart`: the opening summary, the full report, and the data for the chart.
+- `summary` and `report`: the opening summary and the full report.
 
 To change the wording, edit `kinds/`. To detect something new, define it in `kinds/`, and add a rule if needed.
 """

@@ -40,19 +40,6 @@ class FindingCategory(StrEnum):
     """Background information."""
 
 
-class NodeCondition(StrEnum):
-    """The condition of a node during an outage, from least to most severe.
-
-    The values are the labels in the outage chart, and the names are its CSS classes.
-    """
-
-    PAUSED = "paused"
-    NO_QUORUM = "no quorum"
-    ISOLATED = "isolated"
-    OFFLINE = "offline"
-    FENCED = "fenced"
-
-
 FindingValue: TypeAlias = str | int | float | LogEntry | TimeBeforeEntry | Collection[str]
 """A value for a finding's text.
 
@@ -158,8 +145,6 @@ class FindingType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Whether the problem might have been avoided if all nodes had been online."""
     is_planned_absence: bool = False
     """Whether the affected nodes were taken offline on purpose."""
-    condition: NodeCondition | None = None
-    """How the outage chart draws the affected nodes."""
     messages: tuple[str, ...] = ()
     """Names of messages in `totemviz.logcatalog` that produce this finding without a rule function."""
     message_filter: str = ""

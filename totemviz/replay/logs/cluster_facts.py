@@ -51,7 +51,7 @@ def assign_node_ids(history: LogHistory) -> dict[str, int]:
             for node in candidates[name]:
                 assign(name, node)
     numbers |= {f"node {node}": int(node) for node in unnamed}
-    for name in hosts:
+    for name in sorted(hosts, key=lambda name: (len(name), name)):
         numbers.setdefault(name, max(numbers.values(), default=0) + 1)
     return numbers
 

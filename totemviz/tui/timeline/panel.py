@@ -24,6 +24,9 @@ _RECORDING_CHIPS = {Source.CAPTURE: "REAL CAPTURE", Source.LOG: "REAL LOGS"}
 _EXPECTED_COMPONENTS = (Component.NETWORK, Component.DISK, Component.PMXCFS, Component.QUORUM, Component.WATCHDOG)
 """The components that the legend of a recording lists if nothing is known about them."""
 
+FIRST_DATED_S = 366 * 86_400
+"""Earlier Unix times come from logs whose timestamps have no date."""
+
 
 class RunPanel:
     """One run, which can be measured at any level of detail and then drawn.
@@ -131,8 +134,9 @@ class RunPanel:
         if surface.run.label:
             titles = [surface.run.label, f"{surface.run.label[: max(0, canvas.width - x - 3)]}…"]
         elif not surface.chronicle.is_simulation:
-            day = f"{datetime.fromtimestamp(start.epoch_ns // SECOND, UTC):%Y-%m-%d}"
-            titles = [f"{day} · {start.title}", day]
+            shown_s = (start.epoch_ns + surface.run.origin_ns + surface.scene.cursor_ns) // SECOND
+            day = f"{datetime.fromtimestamp(shown_s, UTC):%Y-%m-%d}" if shown_s > FIRST_DATED_S else ""
+            titles = [" · ".join(filter(None, (day, start.title))), day]
         reserved = cell_len(surface.run.label) + 2  # The label says what is being compared, so it comes first.
         summary = choose_label(self._summarize(), canvas.width - x - 1 - reserved)
         canvas.put_right(canvas.width - 1, y, summary, Tone.HEAD, bold=True)

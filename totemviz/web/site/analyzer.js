@@ -4,7 +4,7 @@ import { copyToClipboard } from "./clipboard.js";
 const ACTIONS_HTML = `
     <p><button id="copy">Copy report and link</button>
     <label><input id="include-names" type="checkbox"> Include host names and addresses</label></p>
-    <p><button id="replay-chart">Replay the timeline</button> <button id="open-logs">Open in the simulator</button></p>`;
+    <p><button id="open-logs">Open in the simulator</button></p>`;
 
 const byId = id => document.getElementById(id);
 const section = byId("report");
@@ -30,7 +30,7 @@ worker.onerror = () => {
 
 /** Send a request to the worker and show the result. Return the result, or {} if a newer request has replaced it. */
 async function showResult(request) {
-    section.textContent = isWorkerReady ? "Analyzing…" : "Loading the log analyzer. The first visit downloads about 6 MB.";
+    section.textContent = isWorkerReady ? "Analyzing…" : "Loading the log analyzer. The first visit downloads about 8 MB.";
     section.className = "loading";
     const isTyping = document.activeElement === byId("pasted"); // Don't scroll the text area out of view.
     if (!isTyping) section.scrollIntoView({ block: "center" });
@@ -60,10 +60,7 @@ export async function analyze(files, openInSimulator) {
         byId("copy").textContent = "Copied";
     };
     byId("open-logs").onclick = () => openInSimulator(files);
-    byId("replay-chart").hidden = !result.chart;
-    // Inserting the chart again restarts its animation.
-    byId("replay-chart").onclick = () => (section.querySelector("figure").innerHTML = result.chart);
 }
 
-/** Show the outage chart that is encoded in a shared link. */
+/** Show the timeline that is encoded in a shared link. */
 export const showSharedChart = sharedChart => showResult({ sharedChart });

@@ -1,0 +1,76 @@
+"""The Timeline picture on the log analyzer's page, and the link that shares it."""
+
+from __future__ import annotations
+
+import base64
+import json
+import re
+import zlib
+from pathlib import Path
+from xml.etree import ElementTree as ET
+
+import pytest
+
+from totemviz.web.report import analyze_files, render_shared_chart
+
+DIAGNOSIS_TESTS = Path(__file__).parents[1] / "diagnosis"
+EXAMPLE_LOGS = DIAGNOSIS_TESTS / "incident" / "golden"
+ALL_LOGS = sorted([*EXAMPLE_LOGS.glob("*.log"), *DIAGNOSIS_TESTS.glob("cases/log-*/*.txt")])
+MAX_LINK_LENGTH = 4000
+
+
+def analyze(log: Path) -> dict[str, str]:
+    return json.loads(analyze_files([str(log)]))
+
+
+def read_text(svg: str) -> str:
+    return " ".join(ET.fromstring(svg).itertext())
+
+
+def open_link(content: object) -> dict[str, str]:
+    return json.loads(
+        render_shared_chart(base64.urlsafe_b64encode(zlib.compress(json.dumps(content).encode())).decode())
+    )
+
+
+def test_picture_shows_the_dominoes_of_the_incident() -> None:
+    text = read_text(analyze(EXAMPLE_LOGS / "card-hangs.log")["chart"])
+    assert all(words in text for words in ("alpha NIC", "hangs", "no quorum", "fenced"))
+
+
+def test_picture_shows_the_incident_that_the_summary_describes(tmp_path: Path) -> None:
+    (tmp_path / "journal.txt").write_text(
+        "2026-03-02T08:00:00+00:00 pve1 corosync[10]:   [TOTEM ] Retransmit List: 35\n"
+        "2026-03-02T10:00:00+00:00 pve1 watchdog-mux[7]: client (PID 9) watchdog expired - disable watchdog updates\n"
+    )
+    assert "fenced" in read_text(analyze(tmp_path / "journal.txt")["chart"])
+
+
+def test_shared_link_has_the_picture_and_hides_names_if_anonymous() -> None:
+    result = analyze(EXAMPLE_LOGS / "card-hangs.log")
+    for (_, html), expected_name in ((result["post"], "alpha"), (result["anonymousPost"], "node-a")):
+        (encoded,) = re.findall(r"#outage=([\w=-]+)", html)
+        shared = json.loads(render_shared_chart(encoded))
+        assert shared["html"] in result["html"].replace("alpha", expected_name)
+        assert {name for name in ("alpha", "node-a") if name in shared["chart"]} == {expected_name}
+        assert (shared["chart"] == result["chart"]) == (expected_name == "alpha")
+    for damaged in ("", "!", encoded[:50], "eJyLjgUAARUAuQ=="):
+        assert "Copy the entire link" in json.loads(render_shared_chart(damaged))["error"]
+
+
+def test_a_forged_link_cannot_inject_markup() -> None:
+    style = ["#ffffff", "#000000", False]
+    assert "<script>" not in open_link(["x", [[style], [[["<script>", 0]]]]])["chart"]
+    for picture in ([[['"><script>', *style[1:]]], [[["a", 0]]]], [[style], [[["a", 1]]]], [[style], [[["", 0]]]]):
+        assert "error" in open_link(["x", picture])
+
+
+def test_log_without_a_sequence_of_events_has_no_picture() -> None:
+    assert not analyze(DIAGNOSIS_TESTS / "cases" / "log-authkey-gone" / "journal.txt")["chart"]
+
+
+@pytest.mark.parametrize("log", ALL_LOGS, ids=lambda log: f"{log.parent.name}-{log.stem}")
+def test_every_picture_is_valid_and_fits_into_a_link(log: Path) -> None:
+    result = analyze(log)
+    assert not result["chart"] or read_text(result["chart"]).strip()
+    assert all(len(link) < MAX_LINK_LENGTH for link in re.findall(r"#outage=[\w=-]+", result["anonymousPost"][1]))

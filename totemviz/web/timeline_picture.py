@@ -1,0 +1,75 @@
+"""The picture on the log analyzer's page: the Timeline view of the main incident, as an SVG image.
+
+A shared link contains the picture itself, as rows of colored text, so it reveals nothing that the picture doesn't show.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated, NamedTuple, TypeAlias
+
+import msgspec
+from rich.segment import Segment
+from rich.style import Style
+
+from totemviz.diagnosis.incident import Diagnosis
+from totemviz.diagnosis.incident.correlate import build_incident_chain
+from totemviz.diagnosis.incident.timeline_events import derive_events
+from totemviz.replay.logs.to_timeline import build_log_timeline
+from totemviz.tui.palette import create_palette
+from totemviz.tui.svg.renderer import Frame, render_svg
+from totemviz.tui.svg.timeline import build_incident_scene
+from totemviz.tui.theme import DARK
+from totemviz.tui.timeline.picture import draw_timeline
+
+PICTURE_COLUMNS = 100
+MAX_PICTURE_ROWS = 400
+
+_Color: TypeAlias = Annotated[str, msgspec.Meta(pattern="^#[0-9a-f]{6}$")]
+_Row: TypeAlias = Annotated[list[tuple[str, Annotated[int, msgspec.Meta(ge=0)]]], msgspec.Meta(min_length=1)]
+
+
+class TimelinePicture(NamedTuple):
+    """A picture in a compact form. The annotations validate a picture that comes from a link.
+
+    Attributes:
+        styles: The (text color, background color, whether it is bold) of each style.
+        rows: The rows, each as a list of (text, index into `styles`).
+    """
+
+    styles: list[tuple[_Color, _Color, bool]]
+    rows: Annotated[list[_Row], msgspec.Meta(min_length=1, max_length=MAX_PICTURE_ROWS)]
+
+
+def draw_picture(diagnosis: Diagnosis) -> TimelinePicture | None:
+    """Draw the incident that the report's summary describes, or return None if the logs show no sequence of events."""
+    if not diagnosis.history.logs.entries:
+        return None
+    timeline, chain = build_log_timeline(derive_events(diagnosis)), build_incident_chain(diagnosis)
+    scene = build_incident_scene(timeline, chain.worst.began_ns - timeline[0].body.epoch_ns if chain is not None else 0)
+    if not (scene.runs[0].history.dominoes and timeline[-1].time_ns):
+        return None
+    canvas, palette = draw_timeline(scene, PICTURE_COLUMNS, None).canvas, create_palette(DARK)
+    styles: dict[tuple[str, str, bool], int] = {}
+    rows = [
+        [(text, styles.setdefault(_pack_style(style), len(styles))) for text, style, _ in Segment.simplify(segments)]
+        for segments in (canvas.render_row(y, palette) for y in range(min(canvas.height, MAX_PICTURE_ROWS)))
+    ]
+    return TimelinePicture(list(styles), rows)
+
+
+def _pack_style(style: Style | None) -> tuple[str, str, bool]:
+    assert style is not None and style.color is not None and style.bgcolor is not None
+    return style.color.get_truecolor().hex, style.bgcolor.get_truecolor().hex, bool(style.bold)
+
+
+def render_picture(picture: TimelinePicture) -> str:
+    """Return the picture as an SVG element. Text from the user's logs is escaped.
+
+    Raises:
+        ValueError: The picture is empty, or refers to a style that it doesn't have.
+    """
+    styles = [Style(color=color, bgcolor=background, bold=is_bold) for color, background, is_bold in picture.styles]
+    if not any(text for text, _ in picture.rows[0]) or any(i >= len(styles) for row in picture.rows for _, i in row):
+        raise ValueError("The picture is damaged.")
+    rows = [[Segment(text, styles[index]) for text, index in row] for row in picture.rows]
+    return render_svg([Frame(rows)], "Timeline of the incident")
