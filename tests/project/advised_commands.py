@@ -59,6 +59,9 @@ ADVISED_COMMANDS = (
     AdvisedCommand("pvesm list STORAGE", "Lists the volumes on a storage", "pvesm(1)"),
     AdvisedCommand("ipmitool sel list", "Shows the hardware event log", "ipmitool(1)"),
     AdvisedCommand("sudo passwd root", "Sets the root password", "passwd(1)"),
+    AdvisedCommand("zpool status", "Shows the state of the ZFS pools and their disks", "zpool-status(8)"),
+    AdvisedCommand("zpool clear POOL", "Resumes a suspended pool whose disks are back", "zpool-clear(8)"),
+    AdvisedCommand("proxmox-boot-tool refresh", "Applies a new kernel command line", "pve-docs: system-booting.adoc"),
     AdvisedCommand("pvecm status", "Shows this node's view of votes, quorum, and members", "pve-docs: pvecm.adoc"),
     AdvisedCommand("pvecm nodes", "Lists the members by name", "pve-docs: pvecm.adoc"),
     AdvisedCommand(

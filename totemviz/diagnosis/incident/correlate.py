@@ -150,7 +150,7 @@ class Diagnosis(msgspec.Struct, dict=True):
         causes = [
             cause
             for cause in self.filter_by_category(FindingCategory.CAUSE)
-            if not cause.is_current and _was_active([cause], finding)
+            if not cause.is_current and can_explain([cause], finding)
         ]
         return [cause for cause in causes if self.find_origin(cause) not in causes]
 
@@ -160,6 +160,14 @@ def is_same_incident(finding: Finding, other: Finding) -> bool:
     return (
         NO_TIME in (finding.time_ns, other.time_ns) or abs(finding.time_ns - other.time_ns) <= SAME_INCIDENT_S * SECOND
     )
+
+
+def can_explain(causes: Sequence[Finding], effect: Finding) -> bool:
+    """Return whether any of the causes, which must all be of one kind, is a plausible reason for `effect`."""
+    cause_type, effect_type = FINDING_TYPES[causes[0].kind], FINDING_TYPES[effect.kind]
+    if (cause_type.is_linked_by_name or effect_type.is_linked_by_name) and causes[0].kind not in effect_type.caused_by:
+        return False
+    return _was_active(causes, effect)
 
 
 def _was_active(causes: Sequence[Finding], effect: Finding) -> bool:
@@ -225,7 +233,7 @@ def _decide_verdict(diagnosis: Diagnosis) -> str:
         by_kind: dict[str, list[Finding]] = defaultdict(list)
         for cause in causes:
             by_kind[cause.kind].append(cause)
-        has_cause = any(_was_active(same_kind, effect) for same_kind in by_kind.values() for effect in failures)
+        has_cause = any(can_explain(same_kind, effect) for same_kind in by_kind.values() for effect in failures)
         return "" if has_cause or all(finding.is_explained for finding in failures) else CAUSE_NOT_LOGGED
     if not all(FINDING_TYPES[cause.kind].is_harmless_alone for cause in causes):
         return ""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from totemviz.diagnosis.incident.finding import FINDING_TYPES, Finding, FindingCategory, FindingValue, make_finding
+from totemviz.diagnosis.incident.rules.pmxcfs import find_unfinished_sync
 from totemviz.logcatalog.matcher import (
     COROSYNC,
     HARMLESS_TEMPLATES,
@@ -14,12 +15,15 @@ from totemviz.logcatalog.matcher import (
     is_error_line,
 )
 from totemviz.replay.logs import CAPTURE_GAP, LAST_LINE_BEFORE_BOOT, NO_TIME, UNKNOWN_ERROR, LogEntry, MergedLogs
-from totemviz.replay.logs.history import HostLog, LogHistory, UncleanReboot
-from totemviz.units import SECOND
+from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, RECORD_CHANNEL
+from totemviz.replay.logs.history import HostLog, LogHistory, TimeBeforeEntry, UncleanReboot
+from totemviz.units import MS, SECOND
 
 MAX_SILENCE_NS = 70 * 60 * SECOND
 """The longest normal gap in a cluster's log. pmxcfs logs a data verification every hour."""
 BOOT_NS = 60 * SECOND
+MAX_EXCERPT_TAIL_NS = 600 * SECOND
+"""A log that ends within this time after an event was probably cut there on purpose."""
 MAX_EXCERPT_LINES = 20
 """A log with no more than this many lines from unrelated services might be a hand-picked excerpt."""
 CLUSTER_DAEMONS = frozenset(
@@ -66,6 +70,8 @@ def _find_cluster_gaps(history: LogHistory, explained_ids: set[int], *, is_healt
     if unknown > known:
         yield _make_gap("mostly_unknown", known=known, lines=known + unknown)
     yield from _find_silent_periods(history.logs)
+    if not is_healthy and (end := _find_unexplained_end(history)) is not None:
+        yield _make_gap("ends_without_shutdown", history.hosts[0].name, last_line=end)
     for capture_gap in history.iter_entries(CAPTURE_GAP):
         yield _make_gap("not_recorded", since=capture_gap, duration=float(capture_gap.values[0]))
 
@@ -92,11 +98,63 @@ def _find_host_gaps(history: LogHistory, host: HostLog, explained_ids: set[int])
         host, host.entries[-1]
     ):
         yield _make_gap("ends_with_warning", host.name, message=host.entries[-1].text)
+    if _ends_during_sync(host):
+        yield _make_gap("ends_during_sync", host.name)
     if unread := [
         entry for entry in host.entries if id(entry) not in explained_ids and _is_unexpected_error(host, entry)
     ]:
         message = f"{unread[0].process}: {unread[0].text}"
         yield _make_gap("unexplained_error", host.name, message=message, more=len(unread) - 1 or None)
+
+
+def _ends_during_sync(host: HostLog) -> bool:
+    """Return whether a log ends before corosync or pmxcfs has finished synchronizing a new membership."""
+    if find_unfinished_sync(host):
+        return True
+    ring = host.rings[-1] if host.rings else None
+    if ring is None or ring.completed or host.is_stopping(ring.time_ns, 0, 120):
+        return False
+    if any(earlier.ring_id and not earlier.completed for earlier in host.rings[:-1]):
+        return False  # This log omits the line that completes a synchronization.
+    # These lines come after the synchronization, so an excerpt that has them only omits the line that completes it.
+    done = host.select(*catalog.MEMBERS, *catalog.SYNC_COMPLETED, *catalog.DATA_SYNCED, *catalog.PMXCFS_MEMBERS)
+    return not done.has_any_within(ring.time_ns, 0, float("inf"))
+
+
+def find_open_end(history: LogHistory, host: HostLog) -> TimeBeforeEntry | None:
+    """Return the time of a node's last log line from any program, unless the log ends with a shutdown."""
+    last = host.entries[-1]
+    if last.time_ns == NO_TIME or last.channel in (CAPTURE_CHANNEL, RECORD_CHANNEL):
+        return None
+    stop = host.stops.find_last_before(last.time_ns + 1)
+    if stop is not None and host.starts.find_first_since(stop.time_ns) is None:
+        return None
+    is_own_file = all(entry.node == host.name for entry in history.logs.entries if entry.file == last.file)
+    end_ns = max(last.time_ns, history.logs.file_stats[last.file].last_ns if is_own_file else 0)
+    return TimeBeforeEntry(last, (last.time_ns - end_ns) / MS)
+
+
+def is_cut_on_purpose(history: LogHistory, end: TimeBeforeEntry) -> bool:
+    """Return whether a log is an excerpt about some event, so that its end says nothing about the node."""
+    stats = history.logs.file_stats[end.entry.file]
+    if stats.is_unfiltered and stats.others > MAX_EXCERPT_LINES:
+        return False
+    since_ns = end.time_ns - MAX_EXCERPT_TAIL_NS if stats.is_unfiltered else NO_TIME
+    return any(
+        entry.time_ns >= since_ns and entry.template not in catalog.BACKGROUND_ACTIVITY
+        for entry in history.logs.entries
+    )
+
+
+def _find_unexplained_end(history: LogHistory) -> TimeBeforeEntry | None:
+    """Return the end of the only log if the node might have gone down then, or None.
+
+    A log that was exported just after its last line is normal. With several logs, the others would show the failure.
+    """
+    if len(history.hosts) != 1 or (end := find_open_end(history, history.hosts[0])) is None:
+        return None
+    is_fresh = abs(history.logs.file_stats[end.entry.file].written_ns - end.time_ns) <= MAX_SILENCE_NS
+    return None if is_fresh or is_cut_on_purpose(history, end) else end
 
 
 def _is_unexpected_error(host: HostLog, entry: LogEntry) -> bool:

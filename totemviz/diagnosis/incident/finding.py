@@ -129,6 +129,11 @@ class FindingType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The kinds that report the same problem in more detail, and so replace this one for the same nodes."""
     caused_by: tuple[str, ...] = ()
     """The kinds that explain this one if they occurred earlier. This finding's advice is then omitted."""
+    is_linked_by_name: bool = False
+    """Whether this is related to another finding only if one of the two lists the other in `caused_by`.
+
+    For other kinds, it is enough that a cause was active at the time of a failure.
+    """
     is_symptom: bool = False
     """Whether this is only a symptom, which adds nothing when there are other findings."""
     window_s: tuple[int, int] | None = None

@@ -16,6 +16,7 @@ from totemviz.diagnosis.incident.correlate import (
     NOTHING_BROKE,
     SAME_EVENT_NS,
     Diagnosis,
+    can_explain,
 )
 from totemviz.diagnosis.incident.finding import FINDING_TYPES, Finding, FindingCategory
 from totemviz.diagnosis.incident.summary import (
@@ -387,6 +388,9 @@ def _collect_advice(diagnosis: Diagnosis) -> Iterator[str]:
         )
     for finding in _select_actionable(diagnosis):
         yield _render_paragraphs(diagnosis, get_texts(finding).advice, finding)
+    for gap in diagnosis.filter_by_category(FindingCategory.EVIDENCE_GAP)[:1]:
+        if advice_text := _render_paragraphs(diagnosis, get_texts(gap).advice, gap):
+            yield advice_text
     for node, ahead_ns in diagnosis.history.logs.ahead_ns.items():
         if abs(ahead_ns) > CLEARLY_LATER_NS and not to_time_zone_hours(ahead_ns):
             yield f"On {node}, run `chronyc tracking` to check whether its clock is synchronized."
@@ -417,6 +421,8 @@ def _select_actionable(diagnosis: Diagnosis) -> list[Finding]:
         for finding in diagnosis.events
         if not (finding.is_resolved or diagnosis.find_superseding(finding) or diagnosis.find_origin(finding))
     ]
+    if failures := diagnosis.filter_by_category(FindingCategory.FAILURE):
+        events = [finding for finding in events if not _is_coincidence(diagnosis, finding, failures)] or events
     # Harmless findings would distract from the serious ones.
     if any(FINDING_TYPES[finding.kind].category is not FindingCategory.HARMLESS for finding in events):
         events = [finding for finding in events if FINDING_TYPES[finding.kind].category is not FindingCategory.HARMLESS]
@@ -432,6 +438,12 @@ def _select_actionable(diagnosis: Diagnosis) -> list[Finding]:
     return [finding for finding in combined if render_finding(get_texts(finding).advice, finding, diagnosis.history)][
         :MAX_ADVICE_ITEMS
     ]
+
+
+def _is_coincidence(diagnosis: Diagnosis, finding: Finding, failures: Sequence[Finding]) -> bool:
+    """Return whether a finding is harmless by itself and explains none of the failures."""
+    is_optional = FINDING_TYPES[finding.kind].is_harmless_alone and not finding.is_current
+    return is_optional and not any(can_explain([finding], failure) for failure in failures)
 
 
 def _list_limitations(diagnosis: Diagnosis, groups: Sequence[list[Finding]]) -> Iterator[str]:

@@ -14,6 +14,7 @@ from totemviz.diagnosis.incident.correlate import (
     build_incident_chain,
     is_same_incident,
 )
+from totemviz.diagnosis.incident.evidence_gaps import find_open_end, is_cut_on_purpose
 from totemviz.diagnosis.incident.finding import FINDING_TYPES, Finding, FindingCategory, FindingValue
 from totemviz.diagnosis.incident.templates import (
     DAY_NS,
@@ -26,7 +27,7 @@ from totemviz.diagnosis.incident.templates import (
     sort_nodes,
     uses_variable,
 )
-from totemviz.logcatalog.matcher import HARMLESS_TEMPLATES
+from totemviz.logcatalog.matcher import HARMLESS_TEMPLATES, catalog
 from totemviz.narration.formatting import join_with_and
 from totemviz.replay.logs import NO_TIME
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
@@ -113,6 +114,7 @@ def finish_sentence(history: LogHistory, text: str) -> str:
         | set(history.names.values())
         | {"pmxcfs", "corosync", "systemd", "totemviz"}
     )
+    names |= {entry.values[0] for entry in history.iter_entries(*catalog.HA_NODE_STATE)}
     names |= {node for output in history.outputs for node in [output.host]}
     capitalized = text if first_word in names or not first_word.isalpha() else f"{text[:1].upper()}{text[1:]}"
     return capitalized if capitalized.endswith((".", "?")) else f"{capitalized}."
@@ -200,7 +202,7 @@ def _describe_minor_events(diagnosis: Diagnosis) -> str:
         gap = finish_sentence(history, render_finding(get_texts(gaps[0]).template, gaps[0], history))
         return " ".join(filter(None, [text, reassurance, gap]))
     if diagnosis.verdict == NOTHING_BROKE:
-        return f"Nothing broke{_describe_log_end(history)}. {text}".strip()
+        return _describe_quiet_logs(diagnosis, text)
     return text
 
 
@@ -221,16 +223,24 @@ def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Findin
     return " ".join(sentences)
 
 
-def _describe_log_end(history: LogHistory) -> str:
-    """Return a phrase that says when the capture or the first log ends. A power failure after that leaves no line."""
-    ends = [host.entries[-1] for host in history.hosts if host.entries and host.entries[-1].time_ns != NO_TIME]
-    if not ends:
-        return ""
-    end = min(ends, key=lambda end: end.time_ns)
-    if history.logs.captured_ns is not None and (end.channel == CAPTURE_CHANNEL or history.is_captured(end.time_ns)):
-        earlier_ms = (end.time_ns - history.logs.captured_ns[1]) / MS
-        return f" in the period that the capture covers, which ends at {format_time(end, earlier_ms).partition('.')[0]}"
-    return f" in the period that the logs cover, which ends at {format_time(end)}"
+def _describe_quiet_logs(diagnosis: Diagnosis, events: str) -> str:
+    """Say that nothing failed, and add what that doesn't rule out if a log ends without a shutdown."""
+    history = diagnosis.history
+    open_ends = {host.name: end for host in history.hosts if (end := find_open_end(history, host)) is not None}
+    captured_ns, entries = history.logs.captured_ns, history.logs.entries
+    if captured_ns is not None and entries and all(end.time_ns <= captured_ns[1] for end in open_ends.values()):
+        end_time = format_time(entries[-1], (entries[-1].time_ns - captured_ns[1]) / MS).partition(".")[0]
+        return f"Nothing broke in the period that the capture covers, which ends at {end_time}. {events}".strip()
+    if not open_ends or diagnosis.filter_by_category(FindingCategory.HEALTHY):
+        return f"Nothing broke in the period that the input covers. {events}".strip()
+    # The log that continues the longest would show if another node had failed.
+    node, end = max(open_ends.items(), key=lambda item: item[1].time_ns)
+    if is_cut_on_purpose(history, end):
+        end_time = format_time(end.entry, end.ms).partition(".")[0]
+        return f"Nothing broke in the period that the logs cover, which ends at {end_time}. {events}".strip()
+    gap = Finding((node,), (), "ends_without_shutdown", {"last_line": end}, kind="not_proven")
+    caveat = finish_sentence(history, render_finding(get_texts(gap).template, gap, history))
+    return " ".join(filter(None, ["No failure is logged.", events, caveat]))
 
 
 def _format_time(finding: Finding, dates: bool) -> str:

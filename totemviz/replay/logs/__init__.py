@@ -7,7 +7,8 @@
 - `merge` combines the entries of several files and corrects clock skew, and `time_zones` aligns their time zones.
 - `history` reconstructs each node's starts, stops, and membership changes (`group_ring_changes`).
 - `command_output` parses the output of status commands, and `combine` adds it to the history.
-- `mixed_text` finds the logs, configuration, and command output in a forum post.
+- `mixed_text` finds the logs, configuration, and command output in a forum post, and `pasted_lines` restores the
+  messages that lack a header.
 - `guest_outages` finds the periods in which HA-managed guests were down (`outage_model`).
 - `watchdog_resets` dates the resets of a node, and `cluster_facts` infers node IDs and timeouts.
 - `events` converts log entries to events, and `to_timeline` puts those into a timeline, with or without a capture.

@@ -33,8 +33,9 @@ SHELL_PROMPT = re.compile(r"\[?(?:\w[\w.-]*@)(?P<host>[\w-]+)[\w.-]*[: ][^#$%>]{
 _CTIME = re.compile(r"[A-Z][a-z]{2} [A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d \d{4}")
 _SEPARATOR_LINE = re.compile(r"[-=]{5,}")
 _TASK_ERROR = "TASK ERROR: "
-_MAX_LINE_GAP = 3
-"""Maximum distance between two consecutive lines of the same output, in lines."""
+_MAX_LINE_GAP = 2
+"""Maximum distance between two consecutive lines of the same output. Quoting can add blank lines, which don't count."""
+_MAX_PROMPT_DISTANCE = 3
 _INHERITED_GROUPS = ("link", "node", "card")
 """Regex groups whose values also apply to the following lines."""
 _NODE_ID_GROUPS = ("id", "own")
@@ -172,15 +173,12 @@ class QuorumStatus(CommandOutput):
 
     @property
     def device_votes(self) -> int:
-        """The number of votes that the QDevice is configured to provide."""
-        return next(
-            (
-                int(fields.get("device_votes", fields["votes"]))
-                for fields in self.get_matches("votes")
-                if fields["id"] == "0"
-            ),
-            0,
-        )
+        """The number of votes that the QDevice is configured to provide.
+
+        If its line was left out, this assumes the one vote that Proxmox VE configures for an even number of nodes.
+        """
+        rows = (fields for fields in self.get_matches("votes") if fields["id"] == "0")
+        return next((int(fields.get("device_votes", fields["votes"])) for fields in rows), int(self.has_device))
 
     @property
     def votes(self) -> dict[str, int]:
@@ -212,11 +210,13 @@ class QuorumStatus(CommandOutput):
 
     @property
     def has_device(self) -> bool:
-        return "Qdevice" in self.lines or "Qdevice" in self.flags
+        return "Qdevice" in self.lines or "Qdevice" in self.flags or bool(self.get_matches("use"))
 
     @property
     def has_device_vote(self) -> bool:
-        return self.votes.get("0", 0) > 0
+        if "0" in self.votes or not self.has_device:
+            return self.votes.get("0", 0) > 0
+        return self.total_votes > self.node_count > 0 or self.total_votes >= self.expected > 0
 
     @property
     def node_count(self) -> int:
@@ -520,6 +520,7 @@ def parse_command_outputs(text: Iterable[str]) -> list[CommandOutput]:
     outputs: list[CommandOutput] = []
     current: CommandOutput | None = None
     host, command, prompt_line = "", "", 0
+    gap = 0
     for number, raw in enumerate(text, 1):
         line = clean_line(raw).strip()
         if (heading := _NODE_HEADING.fullmatch(line)) is not None:
@@ -533,19 +534,21 @@ def parse_command_outputs(text: Iterable[str]) -> list[CommandOutput]:
                 outputs.append(typed)
         if not line or _SEPARATOR_LINE.fullmatch(line):
             continue
-        if current is None or number - current.line_numbers[-1] > _MAX_LINE_GAP or not current.feed(line):
+        gap += 1
+        if current is None or gap > _MAX_LINE_GAP or not current.feed(line):
             output_type = next(
                 (output_type for output_type, pattern in START_PATTERNS.items() if pattern.fullmatch(line)), None
             )
             if output_type is None and (_is_daemon_log_line(line) or match_command_error(line) is None):
                 continue
             # Task logs are copied from the web interface, so a distant prompt might belong to another node.
-            is_elsewhere = line.startswith(_TASK_ERROR) and number - prompt_line > _MAX_LINE_GAP
+            is_elsewhere = line.startswith(_TASK_ERROR) and number - prompt_line > _MAX_PROMPT_DISTANCE
             current = (output_type or CommandErrorOutput)(*("", "") if is_elsewhere else (host, command))
             current.feed(line)
             current.line_numbers += [prompt_line] if prompt_line and not is_elsewhere else []
             outputs.append(current)
         current.line_numbers.append(number)
+        gap = 0
     ids_by_host: dict[str, str] = {}
     for output in outputs:
         if (

@@ -175,6 +175,10 @@ class TimeBeforeEntry(NamedTuple):
     entry: LogEntry
     ms: float
 
+    @property
+    def time_ns(self) -> int:
+        return self.entry.time_ns - round(self.ms * 1e6)
+
 
 class LogHistory(msgspec.Struct, dict=True):
     """The logs of all nodes, together with the command output that describes their current state.

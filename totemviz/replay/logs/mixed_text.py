@@ -10,11 +10,11 @@ import re
 from collections.abc import Iterable, Sequence
 
 from totemviz.fileio.filetypes import FileType
-from totemviz.logcatalog.matcher import TEMPLATES_BY_PROGRAM, match_line, match_truncated_line
 from totemviz.replay.logs.command_output import SHELL_PROMPT, CommandErrorOutput, parse_command_outputs
+from totemviz.replay.logs.pasted_lines import restore_log_lines
 from totemviz.replay.logs.reader import clean_line
 from totemviz.replay.logs.structured import STRUCTURED_FORMATS
-from totemviz.replay.logs.syslog_header import UNRELATED_PROCESS, split_line
+from totemviz.replay.logs.syslog_header import split_line
 
 _NON_LOG_MARKERS = (
     *("Quorate:", "Expected votes:", "Membership information", "Local node ID ", "LINK ID ", "quorum OK", "\nlrm "),
@@ -27,13 +27,6 @@ _CONF_SECTION_START = re.compile(r"(?:totem|nodelist|quorum|logging)[ \t]*\{")
 _ANY_SECTION_START = re.compile(r"[\w.-]+[ \t]*\{")
 _CONF_LINE = re.compile(r"#.*|[\w.-]+[ \t]*\{|\}|[\w.-]+[ \t]*:.*|")
 _CODE_BLOCK_END = re.compile(r"```|\[/\w+\]|</(?:pre|code)>", re.IGNORECASE)
-_INLINE_CODE = re.compile(r'`([^`]{16,400})`|"(\[[A-Z]+ *\] [^"]{8,400})"')
-_QUOTED_TEXT = re.compile(r'["“„]([^"“”]{16,400})["“”]')
-_TIME_OF_DAY = re.compile(r"\b\d\d:\d\d:\d\d(?:\.\d+)?\b")
-_MAX_GENERIC_LITERAL_LENGTH = 12
-"""A template with at most this much literal text, such as `ERROR: `, could match any program."""
-_TRAILING_REMARK = re.compile(r"\s+(?:←|→|<-+|//).*$")
-_KERNEL_MESSAGE_PREFIX = re.compile(r"\w+ [0-9a-f]{4}:[0-9a-f]{2}:[0-9a-f]{2}\.\d |\w+-fs (?:error )?\(")
 FILLER_MARKER, FILLER_NODE_PREFIX = "# not shown", "some-node-"
 _FILLER_NODES = [
     f"node {{\n name: {FILLER_NODE_PREFIX}{n}\n nodeid: {n}\n ring0_addr: 10.0.0.{n}\n}}" for n in (1, 2, 3)
@@ -68,7 +61,7 @@ def split_mixed_text(text: str) -> dict[FileType, str]:
         parts[FileType.CONF] = _complete_conf(
             clean_line(line) if number in conf else "" for number, line in enumerate(lines)
         )
-    if is_small and (restored := _restore_log_lines(rest.split("\n"))):
+    if is_small and (restored := restore_log_lines(rest.split("\n"))):
         parts[FileType.LOG] = "\n".join(restored.get(number, line) for number, line in enumerate(rest.split("\n")))
     elif parts and FileType.LOG.matches(rest.encode("utf-8", "replace")):
         parts[FileType.LOG] = rest
@@ -91,76 +84,6 @@ def split_mixed_text(text: str) -> dict[FileType, str]:
 def _blank_other_lines(lines: Sequence[str], numbers: Iterable[int]) -> str:
     kept = set(numbers)
     return "\n".join(line if number in kept else "" for number, line in enumerate(lines))
-
-
-def _restore_log_lines(lines: Sequence[str]) -> dict[int, str]:
-    """Rewrite the daemon messages that are quoted in prose or tables as proper log lines.
-
-    People often quote a message without its header. Quotations from a log that is also in the text are skipped, and a
-    title above a log is blanked.
-
-    Returns:
-        The replacement lines, by line index.
-    """
-    nonblank = [line for line in lines if line.strip()]
-    if len(nonblank) == 1 and (restored := _restore_truncated_line(clean_line(nonblank[0]).strip())):
-        return {lines.index(nonblank[0]): restored}
-    headers = [split_line(clean_line(line).strip()) for line in lines]
-    log = "\n".join(line for line, header in zip(lines, headers, strict=True) if header is not None and header.channel)
-    title = lines.index(nonblank[0]) if log else 0
-    first = headers[title]
-    replacements = (
-        {title: ""} if log and len(nonblank) > 1 and (first is None or not (first.stamp or first.node)) else {}
-    )
-    for number, (line, header) in enumerate(zip(lines, headers, strict=True)):
-        if (
-            not line.strip()
-            or number in replacements
-            or (header is not None and (header.channel or header.process != UNRELATED_PROCESS))
-        ):
-            continue
-        quoted = [code or tagged for code, tagged in _INLINE_CODE.findall(line)]
-        bare_text = _TRAILING_REMARK.sub("", header.text if header is not None else clean_line(line).strip())
-        is_code = bool(quoted)
-        quoted = quoted or _QUOTED_TEXT.findall(line) or [bare_text]
-        candidates = (_prefix_with_daemon(text.strip(), is_quoted=is_code) for text in quoted if text not in log)
-        if restored := next(filter(None, candidates), ""):
-            clock = _TIME_OF_DAY.search(line)
-            stamp = header.stamp if header is not None else clock.group() if clock is not None else ""
-            replacements[number] = f"{stamp} {restored}".strip()
-    return replacements
-
-
-def _restore_truncated_line(text: str) -> str:
-    """Return the start of a known message as `daemon: text...`, or "" if it is complete or unknown."""
-    program, _, message = text.rpartition(": ") if text.partition(": ")[0] in TEMPLATES_BY_PROGRAM else ("", "", text)
-    for process in [program] if program else TEMPLATES_BY_PROGRAM:
-        if match_line(process, message) is not None or message.count(" ") < 2:
-            return ""
-        if match_truncated_line(process, message, has_cut_marker=True) is not None:
-            return f"{process}: {message}..."
-    return ""
-
-
-def _prefix_with_daemon(text: str, *, is_quoted: bool) -> str:
-    """Return a known message with the name of its daemon in front, or "" if it is unknown.
-
-    Unless `is_quoted` is true, the text must match the literal start of a distinctive template.
-    """
-    if is_quoted and (header := split_line(text)) is not None and header.process != UNRELATED_PROCESS:
-        return text
-    for process in TEMPLATES_BY_PROGRAM:
-        match = match_line(process, text)
-        if match is not None and (
-            is_quoted
-            or (process == "kernel" and _KERNEL_MESSAGE_PREFIX.match(text))
-            or (
-                not match.template.startswith("{}")
-                and len(match.template.replace("{}", "")) > _MAX_GENERIC_LITERAL_LENGTH
-            )
-        ):
-            return f"{process}: {text}"
-    return ""
 
 
 def _complete_conf(lines: Iterable[str]) -> str:

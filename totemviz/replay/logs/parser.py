@@ -7,6 +7,7 @@ Unknown lines are counted and sampled, but their meaning is never guessed.
 from __future__ import annotations
 
 import re
+import time
 from collections import Counter
 from collections.abc import Iterator
 from functools import lru_cache
@@ -38,6 +39,8 @@ _REPEATED = re.compile(r"message repeated (\d+) times: \[ ?(.*?)\]?")
 _LAST_REPEATED = re.compile(r"last message repeated (\d+) times")
 _MIN_TRUNCATED_LENGTH = 24
 """Minimum length for matching a line as truncated if it has no truncation marker."""
+_SHORTENED_PROGRAMS = (COROSYNC, PMXCFS, "watchdog-mux")
+"""The programs whose catalog is complete enough to treat the start of a known message as that message."""
 _TRUNCATION_MARKER = re.compile(r" ?(?:>|…|\.\.\.)$")
 _BOOT_MARKER = re.compile(r"-- (?:Boot|Reboot)\b.*")
 _MAX_CONTINUATION_LINES = 5
@@ -150,7 +153,7 @@ class ParseStats(msgspec.Struct):
         first_ns: The time of the first line from any program, or `NO_TIME`.
         last_ns: The time of the last line from any program, or `NO_TIME`.
         utc_offset_ns: The first UTC offset that a timestamp states, or None.
-        written_ns: The Unix time at which the file was written, or 0 if it is unknown.
+        written_ns: When the file was written, in the log's time zone if it states one, or else in this machine's.
         is_unfiltered: Whether unrelated programs appear, which shows that the log isn't an excerpt.
         is_empty_journal: Whether the file contains the journal's `-- No entries --` marker.
         programs: The known programs that appear in the file.
@@ -182,7 +185,7 @@ class LogFileParser:
     """A parser that converts one log file to entries, and collects statistics in `stats`."""
 
     def __init__(self, source: InputSource, number: int) -> None:
-        self.stats = ParseStats(source.name, written_ns=int(source.mtime_s) * SECOND)
+        self.stats = ParseStats(source.name)
         self._source = source
         self._file_index = number
         self._timestamps = TimestampParser(source.mtime_s)
@@ -228,7 +231,10 @@ class LogFileParser:
                     yield entry
         if (last := self._convert_last_skipped()) is not None and last.time_ns != NO_TIME:
             self.stats.last_ns = last.time_ns
-        self.stats.utc_offset_ns = self._timestamps.first_offset_ns
+        offset_ns = self.stats.utc_offset_ns = self._timestamps.first_offset_ns
+        if offset_ns is None:
+            offset_ns = time.localtime(self._source.mtime_s).tm_gmtoff * SECOND
+        self.stats.written_ns = int(self._source.mtime_s) * SECOND + offset_ns
 
     def _pop_line_before_boot(self) -> LogEntry | None:
         """Return the last skipped line as an entry, because it shows how long the node ran before a boot."""
@@ -487,7 +493,7 @@ def _match_message(process: str, text: str) -> tuple[LineMatch | None, str, bool
             return match, variant, marker is not None
     for variant in variants:
         has_cut_marker = marker is not None
-        can_be_truncated = has_cut_marker or (process in (COROSYNC, PMXCFS) and len(variant) >= _MIN_TRUNCATED_LENGTH)
+        can_be_truncated = has_cut_marker or (process in _SHORTENED_PROGRAMS and len(variant) >= _MIN_TRUNCATED_LENGTH)
         if (
             can_be_truncated
             and process in TEMPLATES_BY_PROGRAM

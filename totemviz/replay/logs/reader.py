@@ -78,9 +78,9 @@ def clean_line(line: str) -> str:
         line = _HTML_ENTITY.sub(lambda match: html.unescape(match.group()), line)
     if "<" in line:
         line = _HTML_TAGS.sub("", line)
-    if "[/" in line or line.startswith("["):
+    if "[/" in line or line.lstrip("> |").startswith("["):
         line = _BBCODE_TAGS.sub("", line)
     if not line.isascii() or not line.isprintable():
         line = _CONTROL_SEQUENCES.sub("", line.replace("\t", " ")).replace("\xa0", " ").replace("\u202f", " ")
     match = _QUOTE_PREFIX.match(line)
-    return line[match.end() :].rstrip(" `") if match is not None else line.rstrip(" `")
+    return line[match.end() :].rstrip(" `|") if match is not None else line.rstrip(" `|")

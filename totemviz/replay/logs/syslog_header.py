@@ -91,6 +91,9 @@ _PREFIX_BEFORE_TIMESTAMP = re.compile(rf"(?:[\"\[]|[\w./-]{{1,200}}?[:-](?:\d{{1
 _FUNCTION_PREFIX = re.compile(r"(?:[a-z]+_[a-z0-9_]+(?:\.c:\d+)?|[a-z]+\.c:\d+) (?=\S)")
 _HA_GUEST_MESSAGE = re.compile(r"(?:recover(?:ing)? )?service '\w+:\d+' |TASK ERROR: .*\b(?:vm|subvol|base)-\d+-")
 """An HA or task message about a guest. Forum posts often quote these without a header."""
+_COLUMN_SEPARATORS = " |-–—→"
+"""Characters that people put between the columns of a handwritten table."""
+_KERNEL_UPTIME = re.compile(r"\s*\[ *\d{1,9}\.\d{1,9}\] ")
 _PMXCFS_DOMAINS = {"main", "database", "dcdb", "status", "quorum", "confdb", "ipcs", "libqb"}
 _COROSYNC_SUBSYSTEMS = {
     "MAIN",
@@ -168,7 +171,7 @@ def build_split_line(stamp_format: str, stamp: str, node: str, program: str, pid
 def _split_program_line(match: re.Match[str], text: str) -> SplitLine:
     pid = match["pid"]
     number = int(pid) if pid and pid.isdecimal() else 0
-    return _split_message("", "", match["node"] or "", match["program"], number, text)
+    return _split_message("", "", (match["node"] or "").strip(_COLUMN_SEPARATORS), match["program"], number, text)
 
 
 def _split_message(stamp_format: str, stamp: str, node: str, program: str, pid: int, text: str) -> SplitLine:
@@ -185,6 +188,8 @@ def _split_message(stamp_format: str, stamp: str, node: str, program: str, pid: 
             return SplitLine(
                 stamp_format, stamp, node, PMXCFS, pid, domain["level"], domain["tag"], domain["text"], "syslog"
             )
+    elif program == "kernel" and (uptime := _KERNEL_UPTIME.match(text)) is not None:
+        text = text[uptime.end() :]
     elif program not in TEMPLATES_BY_PROGRAM and not is_cfs_unavailable_error(text):
         return SplitLine(stamp_format, stamp, node, UNRELATED_PROCESS, pid, "", program, text, "syslog")
     return SplitLine(stamp_format, stamp, node, program, pid, "", program, text, "syslog")

@@ -28,7 +28,7 @@ TIMESTAMP_PATTERN = (
     r"|(?P<ctime>[^\W\d_]{2,4}\.? [^\W\d_]+\.? {1,2}\d{1,2} \d\d:\d\d:\d\d (?:19|20)\d\d)"
     r"|(?P<epoch>\d{9,10}\.\d{3,9})"
     r"|(?P<boot>\[ *\d+\.\d+(?: *<[^>]*>)?\])"
-    r"|(?P<clock>\d\d:\d\d:\d\d(?:[.,]\d+)?)"
+    r"|(?P<clock>\d\d:\d\d:\d\d(?:[.,]\d+)?Z?)"
 )
 """A regular expression that has one named group for each timestamp format."""
 

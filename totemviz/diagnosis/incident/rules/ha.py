@@ -67,7 +67,7 @@ def _classify_watchdog_expiry(host: HostLog, expired: LogEntry) -> str:
     """Return the case that explains, from the node's own log, why its HA lock wasn't renewed."""
     warned = host.select(*catalog.WATCHDOG_ABOUT_TO_EXPIRE).has_any_within(expired.time_ns, 2, 0)
     # Normally, the warning comes 10 seconds before the expiry.
-    if warned and expired.template in catalog.WATCHDOG_EXPIRED:
+    if warned and expired.time_ns != NO_TIME and expired.template in catalog.WATCHDOG_EXPIRED:
         return "clock_jumped"
     # pmxcfs returns this error without quorum.
     refused = [entry for entry in host.iter_entries(*catalog.NO_HA_WRITE) if "Permission denied" in entry.text]

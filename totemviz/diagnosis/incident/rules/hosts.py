@@ -9,17 +9,29 @@ from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import LogEntry
 from totemviz.replay.logs.command_output import ClockStatus, DirectorySizes, DiskFreeOutput, HaManagerStatus
-from totemviz.replay.logs.history import LogHistory
+from totemviz.replay.logs.history import HostLog, LogHistory
 from totemviz.replay.logs.timestamps import to_time_zone_hours
 from totemviz.units import SECOND
 
 DISK_ERROR_MESSAGES = (
     *catalog.DISK_FAULT,
-    *catalog.HUNG_TASK,
+    *catalog.DISK_LOST,
+    *catalog.POOL_SUSPENDED,
     *catalog.DISK_FULL,
     *catalog.RING_ID_NOT_STORED,
     *catalog.DATABASE_WRITE_FAILED,
 )
+RING_ID_EXIT = re.compile(r"\bstatus[= ]21\b")
+"""corosync's exit status when it can't store the ring ID (`COROSYNC_DONE_STORE_RINGID` in `exec/util.h`)."""
+_STORAGE_THREAD = re.compile(
+    r"txg_(?:sync|quiesce)|z_(?:wr|rd)_|zvol|jbd2/|xfsaild/|btrfs-transacti|md\d+_|dmcrypt_write|flush-\d"
+)
+"""The names of kernel threads that write to local disks and wait for little else."""
+_PVE_TASK = re.compile(r"pve(?:proxy|daemon|statd|scheduler|sr|cm|-ha-|-firewall)|(?:qm|pct)$")
+_NOT_A_DISK = re.compile(r"(?:\bdev |\bdevice |\()(?:fd|sr|loop|nbd|rbd)\d")
+"""Matches errors about empty drives and about the volumes of guests."""
+_DISK_IS_FULL = re.compile("disk is full|No space left on device")
+_MAX_LISTED_TASKS = 5
 PMXCFS_MOUNT_POINTS = ("/", "/var", "/var/lib", "/var/lib/pve-cluster")
 _SYSTEM_MOUNT_POINTS = ("/run", "/tmp", "/dev/shm", "/boot", "/boot/efi", "/var/log", "/var/tmp")
 MAX_CLOCK_SKEW_S = 300
@@ -43,25 +55,40 @@ def detect_kernel_panic(history: LogHistory) -> Iterator[Finding]:
 
 @rule("disk_fault")
 def detect_disk_fault(history: LogHistory) -> Iterator[Finding]:
-    """Detect a disk that hung, failed, or is full."""
+    """Detect a disk that failed, disappeared, is full, or blocks the kernel's storage threads."""
     for host in history.hosts:
-        if lines := sorted(
-            filter(_is_real_disk_error, host.iter_entries(*DISK_ERROR_MESSAGES)), key=lambda entry: entry.time_ns
-        ):
-            case = _classify_disk_fault(lines)
-            if case == "full":
-                case = _classify_full_disk(history, host.name, lines[0])
-            yield make_finding([host.name], lines, case)
+        if not (lines := find_disk_errors(host)):
+            continue
+        case = _classify_disk_fault(lines)
+        if case == "full":
+            case = _classify_full_disk(history, host.name, lines[0])
+        pool = next((entry.values[1] for entry in lines if entry.template in catalog.POOL_SUSPENDED), None)
+        exits = host.iter_entries(*catalog.COROSYNC_FAILED, *catalog.COROSYNC_EXITS)
+        # These lines prove nothing by themselves, but they show how long the fault lasted.
+        effects = [*host.iter_entries(*catalog.HUNG_TASK), *(line for line in exits if RING_ID_EXIT.search(line.text))]
+        effects = [entry for entry in effects if entry.time_ns >= lines[0].time_ns]
+        yield make_finding([host.name], [*{id(entry): entry for entry in (*lines, *effects)}.values()], case, pool=pool)
+
+
+def find_disk_errors(host: HostLog) -> list[LogEntry]:
+    """Return the lines that point to a disk, in time order. A hung task counts only if it is a storage thread."""
+    errors = (entry for entry in host.iter_entries(*DISK_ERROR_MESSAGES) if not _NOT_A_DISK.search(entry.text))
+    threads = (entry for entry in host.iter_entries(*catalog.HUNG_TASK) if _STORAGE_THREAD.match(entry.values[1]))
+    return sorted([*errors, *threads], key=lambda entry: (entry.time_ns, entry.line))
 
 
 def _classify_disk_fault(lines: list[LogEntry]) -> str:
-    if all(entry.template in catalog.DISK_FULL or "disk is full" in entry.text for entry in lines):
+    if all(entry.template in catalog.DISK_FULL or _DISK_IS_FULL.search(entry.text) for entry in lines):
         return "full"
     if all(entry.template in catalog.HUNG_TASK for entry in lines):
         return "slow"
-    if any("controller is down" in entry.text for entry in lines):
-        return "nvme_lost"
-    return "controller" if any("Found FW in FAULT state" in entry.text for entry in lines) else ""
+    if any("Found FW in FAULT state" in entry.text for entry in lines):
+        return "controller"
+    if lost := [entry for entry in lines if entry.template in catalog.DISK_LOST]:
+        return "nvme_lost" if any("nvme" in entry.text for entry in lost) else "disk_lost"
+    if any(entry.template in catalog.POOL_SUSPENDED for entry in lines):
+        return "pool_suspended"
+    return "database_write" if lines[0].template in catalog.DATABASE_WRITE_FAILED else ""
 
 
 def _classify_full_disk(history: LogHistory, node: str, entry: LogEntry) -> str:
@@ -73,10 +100,29 @@ def _classify_full_disk(history: LogHistory, node: str, entry: LogEntry) -> str:
     return "was_full" if has_restarted else "space_freed"
 
 
-def _is_real_disk_error(entry: LogEntry) -> bool:
-    """Return whether an error concerns a disk, rather than an empty drive or a task blocked on /etc/pve."""
-    waits_for_pve = entry.template in catalog.HUNG_TASK and entry.values[1].startswith("pve")
-    return not waits_for_pve and re.search(r"\bdev (?:fd|sr|loop)\d", entry.text) is None
+@rule("tasks_hung")
+def detect_hung_tasks(history: LogHistory) -> Iterator[Finding]:
+    """Detect processes that are blocked in the kernel. The message doesn't say what they are waiting for."""
+    for host in history.hosts:
+        lines = [entry for entry in host.iter_entries(*catalog.HUNG_TASK) if not _STORAGE_THREAD.match(entry.values[1])]
+        if lines:
+            tasks = [*dict.fromkeys(entry.values[1].rsplit(":", 1)[0] for entry in lines)]
+            case = "pve_only" if all(_PVE_TASK.match(task) for task in tasks) else ""
+            yield make_finding([host.name], lines, case, tasks=sorted(tasks[:_MAX_LISTED_TASKS]))
+
+
+@rule("file_system_read_only")
+def detect_read_only_file_system(history: LogHistory) -> Iterator[Finding]:
+    """Detect that the kernel made a file system read-only, or that the journal can't be written for that reason."""
+    for host in history.hosts:
+        remounts = [entry for entry in host.iter_entries(*catalog.MADE_READ_ONLY) if not _NOT_A_DISK.search(entry.text)]
+        journal = [
+            entry for entry in host.iter_entries(*catalog.JOURNAL_READ_ONLY) if not host.is_stopping(entry.time_ns)
+        ]
+        if remounts:
+            yield make_finding([host.name], [*remounts, *journal], device=remounts[0].values[1])
+        elif journal:
+            yield make_finding([host.name], journal, "journal")
 
 
 @rule("disk_fault")

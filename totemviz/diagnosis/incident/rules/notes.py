@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
+from totemviz.diagnosis.incident.rules.ha import detect_watchdog_reset
 from totemviz.diagnosis.incident.rules.membership import detect_partition
 from totemviz.diagnosis.incident.rules.nics import find_nic_failures
 from totemviz.diagnosis.incident.rules.ring import detect_pause_in_capture, detect_scheduling_pause
@@ -47,6 +48,13 @@ def detect_bare_majority(history: LogHistory) -> Iterator[Finding]:
     )
     if is_planned and size is not None and 2 * (size - 1) <= count < 2 * size < 2 * count:
         yield make_finding([], [], size=size, count=count)
+
+
+@rule("fencing_scope")
+def report_fencing_scope(history: LogHistory) -> Iterator[Finding]:
+    """Report which nodes fence themselves, because it surprises admins that only some nodes rebooted."""
+    if any(finding.case in ("isolated", "without_quorum") for finding in detect_watchdog_reset(history)):
+        yield make_finding([], [])
 
 
 @rule("own_timeouts")

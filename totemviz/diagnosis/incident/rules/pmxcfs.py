@@ -8,9 +8,9 @@ from itertools import zip_longest
 from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
 from totemviz.diagnosis.incident.rules.startup import KILLED
 from totemviz.logcatalog.matcher import PMXCFS, catalog
-from totemviz.replay.logs import NO_TIME, LogEntry
+from totemviz.replay.logs import BOOT_TEMPLATES, NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import ClusterMembersFile, QuorumStatus
-from totemviz.replay.logs.history import HostLog, LogHistory, parse_number
+from totemviz.replay.logs.history import CLEAN_STOP_TEMPLATES, HostLog, LogHistory, parse_number
 from totemviz.replay.logs.ring_changes import SEQ_STEP
 from totemviz.replay.logs.time_index import TimeIndex
 from totemviz.units import SECOND
@@ -22,6 +22,10 @@ It retries 10 times per second, and a normal membership change causes a few retr
 """
 NOT_SYNCED_AFTER_S = 10.0
 DAY_S = 86_400.0
+_RETRANSMIT_OVERLAP_S = 120
+_SYNC_ENDING_MESSAGES = frozenset(
+    (*BOOT_TEMPLATES, *CLEAN_STOP_TEMPLATES, *catalog.PMXCFS_STOPS, *catalog.COROSYNC_GONE)
+)
 PMXCFS_STARTUP_NS = 10 * SECOND
 
 
@@ -49,18 +53,53 @@ def detect_incomplete_sync(history: LogHistory) -> Iterator[Finding]:
 def detect_blocked_pmxcfs(history: LogHistory) -> Iterator[Finding]:
     """Detect that pmxcfs is running but /etc/pve isn't writable."""
     for host in history.hosts:
+        if lines := find_sync_blocked_by_retransmits(history, host):
+            yield make_finding([host.name], lines, "messages_lost")
+            continue
         for case, lines in _iter_blocking_symptoms(host):
             if lines:
                 yield make_finding([host.name], sorted(lines, key=lambda entry: entry.time_ns), case)
                 break
 
 
+def find_unfinished_sync(host: HostLog) -> list[LogEntry]:
+    """Return the lines of a pmxcfs synchronization that the rest of the log doesn't show to be complete."""
+    pending: dict[str, list[LogEntry]] = {}
+    for entry in host.entries if host.select(*catalog.DATA_SYNCING, *catalog.SYNC_IN_PROGRESS) else ():
+        if entry.template in catalog.DATA_SYNCING or entry.template in catalog.SYNC_IN_PROGRESS:
+            pending.setdefault(entry.tag, []).append(entry)
+        elif entry.template in catalog.DATA_SYNCED:
+            pending.pop(entry.tag, None)
+            pending.pop(PMXCFS, None)  # These lines were quoted without their domain.
+        elif entry.template in _SYNC_ENDING_MESSAGES:
+            pending.clear()
+    return pending.get("dcdb") or pending.get(PMXCFS, [])
+
+
+def find_sync_blocked_by_retransmits(history: LogHistory, host: HostLog) -> list[LogEntry]:
+    """Return the lines that show that pmxcfs waited while corosync was retransmitting, or [] if there are none."""
+    if not (retransmits := TimeIndex(history.iter_entries(*catalog.RETRANSMIT))):
+        return []
+    waits = find_unfinished_sync(host) or _find_stalled_sync(host)
+    if waits and NO_TIME < waits[0].time_ns > host.entries[-1].time_ns - NOT_SYNCED_AFTER_S * SECOND:
+        waits = []  # The log ends too soon to tell.
+    waits = waits or _find_blocked_retries(host)
+    if not waits or host.select(*catalog.NOT_QUORATE).has_any_within(waits[0].time_ns, 60, 60):
+        return []
+    during = retransmits.find_possibly_within(waits[0].time_ns, 10, _RETRANSMIT_OVERLAP_S)
+    return [waits[0], during[0], *waits[1:]] if during else []
+
+
+def _find_blocked_retries(host: HostLog) -> list[LogEntry]:
+    """Return the lines in which pmxcfs had been unable to send for several seconds."""
+    retries = (
+        entry for entry in host.iter_entries(*catalog.RETRY) if entry.values[0] in ("cpg_send_message", "cpg_join")
+    )
+    return [entry for entry in retries if parse_number(entry.values[1]) >= MIN_BLOCKED_RETRIES]
+
+
 def _iter_blocking_symptoms(host: HostLog) -> Iterator[tuple[str, Sequence[LogEntry]]]:
     """Yield (case, lines) for each symptom of a blocked pmxcfs, most reliable first. Lines can be empty."""
-    retries = [
-        entry for entry in host.iter_entries(*catalog.RETRY) if entry.values[0] in ("cpg_send_message", "cpg_join")
-    ]
-    unsent = [entry for entry in retries if parse_number(entry.values[1]) >= MIN_BLOCKED_RETRIES]
     no_quorum = (*catalog.RESYNC, *catalog.NO_QUORUM)
     others = host.iter_entries(
         *catalog.CPG_SEND_FAILED,
@@ -69,7 +108,7 @@ def _iter_blocking_symptoms(host: HostLog) -> Iterator[tuple[str, Sequence[LogEn
         *catalog.NO_LOCK,
         *catalog.NO_CERTIFICATES,
     )
-    lines = unsent + [entry for entry in others if not host.is_stopping(entry.time_ns)]
+    lines = _find_blocked_retries(host) + [entry for entry in others if not host.is_stopping(entry.time_ns)]
     templates = {entry.template for entry in lines}
     if templates & {*catalog.CLUSTER_CONNECTION_STOPPED}:
         yield "disconnected", lines

@@ -48,6 +48,7 @@ def detect_quorum_loss(history: LogHistory) -> Iterator[Finding]:
             for entry in host.iter_entries(*catalog.PMXCFS_LOST_QUORUM)
             if not corosync_losses.has_any_within(entry.time_ns, 5, 5)
         ]
+        lost = lost or [entry for entry in host.iter_entries(*catalog.HA_STATUS) if _is_ha_quorum_loss(entry)]
         has_recovered = bool(lost) and _has_quorum_again(history, host, max(entry.time_ns for entry in lost))
         for entry in lost:
             regained = host.select(*catalog.QUORATE, *catalog.PMXCFS_HAS_QUORUM).find_first_since(entry.time_ns + 1)
@@ -68,6 +69,11 @@ def detect_quorum_loss(history: LogHistory) -> Iterator[Finding]:
                     until=regained,
                     was_not_fenced=spared,
                 )
+
+
+def _is_ha_quorum_loss(entry: LogEntry) -> bool:
+    """Return whether a CRM that was running started to wait for quorum, which it also does after every start."""
+    return entry.values[0] in ("slave", "master", "lost_manager_lock") and entry.values[1] == "wait_for_quorum"
 
 
 @rule("quorum_lost")

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
 from totemviz.diagnosis.incident.finding import Finding, FindingValue, make_finding, rule
+from totemviz.diagnosis.incident.rules.pmxcfs import find_sync_blocked_by_retransmits
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.cluster_facts import PAUSE_THRESHOLD_FRACTION, TOKEN_WARNING_FRACTION
@@ -203,7 +204,7 @@ def find_ring_failures(host: HostLog) -> list[LogEntry]:
 def detect_harmless_retransmits(history: LogHistory) -> Iterator[Finding]:
     """Detect retransmissions that didn't lead to a ring failure."""
     failures = TimeIndex(entry for host in history.hosts for entry in find_ring_failures(host))
-    if any(find_stuck_retransmit(host) for host in history.hosts):
+    if any(find_stuck_retransmit(host) or find_sync_blocked_by_retransmits(history, host) for host in history.hosts):
         return
     for host in history.hosts:
         retransmits = list(host.iter_entries(*catalog.RETRANSMIT))

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from itertools import chain
 
 from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
+from totemviz.diagnosis.incident.rules.hosts import RING_ID_EXIT
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.replay.logs import BOOT_TEMPLATES, LogEntry
 from totemviz.replay.logs.command_output import QuorumStatus, SystemdUnitStatus
@@ -21,11 +22,11 @@ EXIT_CODE_CASES = {
     "17": "lock_file",
     "18": "already_running",
     "20": "service",
-    "21": "ring_id",
 }
-"""The case of `daemon_refuses` for each corosync exit code that identifies a cause (`exec/util.h`)."""
+"""The case of `daemon_refuses` for each exit code that corosync uses only at startup (`exec/util.h`)."""
 CRASHED = re.compile(r"status=[0-9]+/(?:ABRT|BUS|FPE|ILL|SEGV)")
 KILLED = "status=9/KILL"
+MAX_STARTUP_NS = 10 * SECOND
 MIN_REBOOT_S = 20
 """No host comes back from a reset in less than this time."""
 _SIGNAL = re.compile(r"code=(?:killed|dumped), (?:signal|status)=(?:\d+/)?(\w+)")
@@ -76,7 +77,20 @@ def detect_corosync_config_error(history: LogHistory) -> Iterator[Finding]:
         if lines := list(host.iter_entries(*catalog.COROSYNC_CONFIG_ERROR)):
             message = lines[0].text.removeprefix("parse error in config: ").rstrip(".")
             case = next((case for phrase, case in _CONF_ERROR_CASES.items() if phrase in lines[0].text), "")
+            case = "reload" if _kept_running_after(host, lines[0]) else case
             yield make_finding([host.name], lines, case, message=message)
+
+
+def _kept_running_after(host: HostLog, error: LogEntry) -> bool:
+    """Return whether the corosync process that logged an error was running long before it, or went on after it."""
+    return (
+        bool(error.pid)
+        and any(
+            entry.pid == error.pid and entry.process == COROSYNC and abs(entry.time_ns - error.time_ns) > MAX_STARTUP_NS
+            for entry in host.entries.find_within(error.time_ns, 86_400, 86_400)
+        )
+        and not host.is_starting(error.time_ns, 5)
+    )
 
 
 @rule("corosync_gave_up")
@@ -92,8 +106,11 @@ def detect_corosync_exit(history: LogHistory) -> Iterator[Finding]:
             message = _describe_exit(lines)
             crashed = CRASHED.search(message) or any(entry.template in catalog.SEGFAULT for entry in lines)
             case = "crashed" if crashed else "killed" if KILLED in message else ""
+            case = "ring_id" if RING_ID_EXIT.search(message) else case
             is_still_down = host.starts.find_first_since(lines[0].time_ns) is None or None
-            yield make_finding([host.name], lines, case, message=message, is_down=is_still_down)
+            yield make_finding(
+                [host.name], lines, case, is_explained=case == "ring_id", message=message, is_down=is_still_down
+            )
         elif not (lines or _has_known_exit_reason(host)):
             yield from _detect_unplanned_restarts(history, host)
 
@@ -163,7 +180,6 @@ def _has_known_exit_reason(host: HostLog) -> bool:
         *catalog.COROSYNC_CONFIG_ERROR,
         *catalog.CONFIG_VERSION_MISMATCH,
         *catalog.AUTHKEY_TOO_SHORT,
-        *catalog.RING_ID_NOT_STORED,
     )
     return any(True for _ in reasons)
 
@@ -236,6 +252,7 @@ def _detect_failed_unit(history: LogHistory) -> Iterator[Finding]:
         status_text = " ".join(unit.lines.values())
         code, signal = re.search(r"code=exited, status=(\d+)", status_text), _SIGNAL.search(status_text)
         exit_case = EXIT_CODE_CASES.get(code[1], "") if code is not None and unit.name == "corosync" else ""
+        exit_case = "ring_id" if unit.name == "corosync" and RING_ID_EXIT.search(status_text) else exit_case
         case = (
             "signal" if signal is not None else exit_case or ("pve_cluster" if unit.name == "pve-cluster" else "failed")
         )
