@@ -62,6 +62,7 @@ ADVISED_COMMANDS = (
     AdvisedCommand("zpool status", "Shows the state of the ZFS pools and their disks", "zpool-status(8)"),
     AdvisedCommand("zpool clear POOL", "Resumes a suspended pool whose disks are back", "zpool-clear(8)"),
     AdvisedCommand("proxmox-boot-tool refresh", "Applies a new kernel command line", "pve-docs: system-booting.adoc"),
+    AdvisedCommand("journalctl --list-boots", "Lists the start and end of each boot", "journalctl(1)"),
     AdvisedCommand("pvecm status", "Shows this node's view of votes, quorum, and members", "pve-docs: pvecm.adoc"),
     AdvisedCommand("pvecm nodes", "Lists the members by name", "pve-docs: pvecm.adoc"),
     AdvisedCommand(

@@ -242,9 +242,10 @@ def _match_template_prefix(template: str, text: str, has_cut_marker: bool) -> tu
         if part and not literal:
             literal = next((part[:size] for size in range(len(part), 0, -1) if value.endswith(part[:size])), "")
             value = value.removesuffix(literal)
-            if " " in value or not (literal.strip() or has_cut_marker):
+            if (" " in value and len(literal) < _MIN_LITERAL_LENGTH) or not (literal.strip() or has_cut_marker):
                 return None
             values.append(value)
+            literal_length += len(literal) if len(literal) >= _MIN_LITERAL_LENGTH else 0
             break
         values.append(value)
         literal_length += len(literal)

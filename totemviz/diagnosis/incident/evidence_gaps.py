@@ -22,6 +22,7 @@ from totemviz.units import MS, SECOND
 MAX_SILENCE_NS = 70 * 60 * SECOND
 """The longest normal gap in a cluster's log. pmxcfs logs a data verification every hour."""
 BOOT_NS = 60 * SECOND
+MAX_SYNC_NS = 60 * SECOND
 MAX_EXCERPT_TAIL_NS = 600 * SECOND
 """A log that ends within this time after an event was probably cut there on purpose."""
 MAX_EXCERPT_LINES = 20
@@ -114,7 +115,10 @@ def _ends_during_sync(host: HostLog) -> bool:
     ring = host.rings[-1] if host.rings else None
     if ring is None or ring.completed or host.is_stopping(ring.time_ns, 0, 120):
         return False
-    if any(earlier.ring_id and not earlier.completed for earlier in host.rings[:-1]):
+    if ring.entries[0].channel == CAPTURE_CHANNEL:
+        return False  # A capture has no entry for the end of a synchronization.
+    continues = host.entries[-1].time_ns - ring.time_ns > MAX_SYNC_NS
+    if continues or any(earlier.ring_id and not earlier.completed for earlier in host.rings[:-1]):
         return False  # This log omits the line that completes a synchronization.
     # These lines come after the synchronization, so an excerpt that has them only omits the line that completes it.
     done = host.select(*catalog.MEMBERS, *catalog.SYNC_COMPLETED, *catalog.DATA_SYNCED, *catalog.PMXCFS_MEMBERS)

@@ -228,7 +228,7 @@ def _describe_quiet_logs(diagnosis: Diagnosis, events: str) -> str:
     history = diagnosis.history
     open_ends = {host.name: end for host in history.hosts if (end := find_open_end(history, host)) is not None}
     captured_ns, entries = history.logs.captured_ns, history.logs.entries
-    if captured_ns is not None and entries and all(end.time_ns <= captured_ns[1] for end in open_ends.values()):
+    if captured_ns is not None and entries and all(end.entry.time_ns <= captured_ns[1] for end in open_ends.values()):
         end_time = format_time(entries[-1], (entries[-1].time_ns - captured_ns[1]) / MS).partition(".")[0]
         return f"Nothing broke in the period that the capture covers, which ends at {end_time}. {events}".strip()
     if not open_ends or diagnosis.filter_by_category(FindingCategory.HEALTHY):

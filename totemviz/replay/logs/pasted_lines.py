@@ -43,7 +43,11 @@ def restore_log_lines(lines: Sequence[str]) -> dict[int, str]:
     if len(nonblank) == 1 and (restored := _restore_truncated_line(texts[nonblank[0]])):
         return {nonblank[0]: restored}
     headers = [split_line(text) for text in texts]
-    log = "\n".join(text for text, header in zip(texts, headers, strict=True) if header and header.channel)
+    log = "\n".join(
+        text
+        for text, header in zip(texts, headers, strict=True)
+        if header is not None and header.channel and not _might_lack_program(header)
+    )
     replacements = {}
     for number in nonblank:
         header = headers[number]

@@ -16,6 +16,8 @@ from totemviz.units import SECOND
 PARTITION_WINDOW_S = 90.0
 MAX_DAEMON_RESTART_S = 60
 """A restart within this time was a restart of corosync, not a reboot."""
+MAX_QUICK_REJOIN_S = 10
+"""A node that rejoins within this time after its removal is unlikely to have rebooted."""
 RECENT_BOOTS_S = 43_200
 MIN_FAILED_COMMITS = 2
 
@@ -220,7 +222,10 @@ def _classify_vanished_node(
         }
     rejoin = history.find_rejoin(node, ring.time_ns)
     if rejoin is None:
-        return "", {}
+        observer = history.find_host(ring.host)
+        later = observer.rings.find_within(ring.time_ns, 0, MAX_QUICK_REJOIN_S) if observer is not None else ()
+        rejoined = next((other for other in later if node in other.joined and other.seq > ring.seq), None)
+        return ("", {}) if rejoined is None else ("rejoined_quickly", {"until": rejoined.entries[0]})
     return "crashed" if rejoin.has_restarted else "kept_running", {"until": rejoin.entry}
 
 

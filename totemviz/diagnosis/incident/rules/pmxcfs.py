@@ -53,13 +53,22 @@ def detect_incomplete_sync(history: LogHistory) -> Iterator[Finding]:
 def detect_blocked_pmxcfs(history: LogHistory) -> Iterator[Finding]:
     """Detect that pmxcfs is running but /etc/pve isn't writable."""
     for host in history.hosts:
-        if lines := find_sync_blocked_by_retransmits(history, host):
-            yield make_finding([host.name], lines, "messages_lost")
+        if waits := find_sync_blocked_by_retransmits(history, host):
+            yield make_finding([host.name], waits, "messages_lost")
             continue
         for case, lines in _iter_blocking_symptoms(host):
             if lines:
-                yield make_finding([host.name], sorted(lines, key=lambda entry: entry.time_ns), case)
+                ordered = sorted(lines, key=lambda entry: entry.time_ns)
+                is_over = case == "no_quorum" and _regains_quorum_after(host, ordered[-1])
+                yield make_finding([host.name], ordered, case, is_resolved=is_over)
                 break
+
+
+def _regains_quorum_after(host: HostLog, entry: LogEntry) -> bool:
+    """Return whether the last change of a node's quorum is that it regained quorum after the given line."""
+    changes = host.iter_entries(*catalog.PMXCFS_HAS_QUORUM, *catalog.PMXCFS_LOST_QUORUM)
+    last = max([entry, *changes], key=lambda change: (change.time_ns, change.line))
+    return last.template in catalog.PMXCFS_HAS_QUORUM
 
 
 def find_unfinished_sync(host: HostLog) -> list[LogEntry]:

@@ -29,6 +29,8 @@ STUCK_RETRANSMIT_NS = 5 * SECOND
 STUCK_RETRANSMIT_COUNT = 20
 MAX_RETRANSMIT_GAP_NS = 2 * SECOND
 """A longer gap between retransmit requests starts a new series."""
+MIN_BACKLOG_SIZES = 6
+"""A retransmit list that has had this many lengths without losing an entry isn't being served."""
 RETRANSMIT_WINDOW_S = 600.0
 """Retransmissions within this time before a ring failure might have the same cause."""
 _LATE_TOKEN_CASES = {"kept": "held", "one of them": "holder_unknown", "lost": "lost"}
@@ -204,7 +206,10 @@ def find_ring_failures(host: HostLog) -> list[LogEntry]:
 def detect_harmless_retransmits(history: LogHistory) -> Iterator[Finding]:
     """Detect retransmissions that didn't lead to a ring failure."""
     failures = TimeIndex(entry for host in history.hosts for entry in find_ring_failures(host))
-    if any(find_stuck_retransmit(host) or find_sync_blocked_by_retransmits(history, host) for host in history.hosts):
+    if any(
+        find_stuck_retransmit(host) or _find_growing_backlog(host) or find_sync_blocked_by_retransmits(history, host)
+        for host in history.hosts
+    ):
         return
     for host in history.hosts:
         retransmits = list(host.iter_entries(*catalog.RETRANSMIT))
@@ -236,6 +241,18 @@ def find_stuck_retransmit(host: HostLog) -> list[LogEntry]:
     return []
 
 
+def _find_growing_backlog(host: HostLog) -> list[LogEntry]:
+    """Return the first and last line of a retransmit list that only grows until the log ends, or []."""
+    run: list[LogEntry] = []
+    for entry in host.iter_entries(*catalog.RETRANSMIT):
+        if run and not set(run[-1].values[0].split()) <= set(entry.values[0].split()):
+            run = []
+        run.append(entry)
+    has_grown = len({len(entry.values[0].split()) for entry in run}) >= MIN_BACKLOG_SIZES
+    is_unresolved = has_grown and host.entries[-1].time_ns - run[-1].time_ns <= MAX_RETRANSMIT_GAP_NS
+    return [run[0], run[-1]] if is_unresolved else []
+
+
 @rule("message_never_arrived")
 def detect_stuck_retransmit(history: LogHistory) -> Iterator[Finding]:
     """Detect that the same message is requested in every token rotation while the ring stays up."""
@@ -243,6 +260,8 @@ def detect_stuck_retransmit(history: LogHistory) -> Iterator[Finding]:
         if lines := find_stuck_retransmit(host):
             lasted_ms = (lines[1].time_ns - lines[0].time_ns) / 1e6
             yield make_finding([], lines, message=lines[0].values[0].split()[0], duration=lasted_ms)
+        elif lines := _find_growing_backlog(host):
+            yield make_finding([], lines, "backlog", observer=[host.name], messages=len(lines[1].values[0].split()))
 
 
 @rule("failed_to_receive")
