@@ -19,7 +19,9 @@ def _is_settled(app: TotemvizApp) -> bool:
         return False
     if any(not worker.is_finished for worker in app.workers):
         return False
-    widgets = [*screen.walk_children(Widget, with_self=True), app.simulator]
+    if app.simulator.message_queue_size or app.simulator._next_callbacks:
+        return False
+    widgets = screen.walk_children(Widget, with_self=True)  # A covered screen postpones its layout, so skip it.
     return not (app.message_queue_size or app._next_callbacks or screen._callbacks) and not any(
         widget.message_queue_size or widget._layout_required or widget._next_callbacks or not widget.is_mounted
         for widget in widgets
@@ -34,7 +36,8 @@ async def wait_until_settled(app: TotemvizApp) -> None:
         await flush_messages(app)
         await flush_messages(screen)
         if app.screen_stack and screen is app.screen and screen.is_running:
-            with screen._context():
-                screen._on_timer_update()  # Do the layout now instead of at the next frame.
+            for visible in (*app._background_screens, screen):
+                with visible._context():
+                    visible._on_timer_update()  # Do the layout now instead of at the next frame.
             quiet_rounds = quiet_rounds + 1 if _is_settled(app) else 0
         await asyncio.sleep(0 if quiet_rounds else 0.001)
