@@ -39,7 +39,7 @@ class Reassembly(Invariant):
         ring_id = self._ring.get(event.node)
         if ring_id is None or not self.facts.traffic.has_packet(ring_id, body.seq):
             return
-        data = body.payload
+        data = body.payload + bytes(body.omitted_zeros)
         for sent in self.facts.traffic.get_completed_messages(ring_id, body.seq):
             if sent.source != body.nodeid or sent.service != CPG:
                 continue

@@ -114,5 +114,5 @@ MUTANTS = (
     Mutant("joins from failed nodes are processed", membership.process_join, "or sender in my_failed", "", scenarios.ignored_joins),
     # totempg
     Mutant("fragments do not continue", totempg.Packer._emit, "self._continuation = fragmented", "self._continuation = 0", scenarios.large_messages),
-    Mutant("the beginning of a fragmented message is lost", totempg.Reassembler.receive, "assembly.data + complete[0]", "complete[0]", scenarios.large_messages),
+    Mutant("the beginning of a fragmented message is lost", totempg.Reassembler.receive, "_concatenate(assembly.data, complete[0])", "complete[0]", scenarios.large_messages),
 )  # fmt: skip

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from totemviz.sim.world import World
 
 PROGRESS_STEPS = 200
+CHUNKS_PER_UPDATE = 10
 
 
 class HeadlessOptions(NamedTuple):
@@ -40,6 +41,12 @@ class HeadlessOptions(NamedTuple):
     start: str | None
     force: bool
 
+    @property
+    def needs_events(self) -> bool:
+        """Whether the run must keep its events. The summary and the database exports don't need them."""
+        texts = (self.until, self.why, self.out, self.logs, self.pcap, self.start)
+        return self.transcript or self.narrate or any(text is not None for text in texts)
+
 
 def run_headless(scenario: Scenario, conf: CorosyncConf, options: HeadlessOptions) -> int:
     """Run a scenario, write the requested results, and return the exit code.
@@ -52,10 +59,11 @@ def run_headless(scenario: Scenario, conf: CorosyncConf, options: HeadlessOption
         OSError: An output file can't be written.
     """
     from totemviz.debugger.conditions import ConditionError, compile_condition
+    from totemviz.export.summary import SummaryTimeline
     from totemviz.session.jobs import run_world_job
     from totemviz.session.serialize import REPLAYED_BY_TIME_WARNING, extract_current_branch
     from totemviz.session.session import Simulation
-    from totemviz.sim.world import build_node_infos
+    from totemviz.sim.world import World, build_node_infos
 
     _check_filters(options, conf)
     _check_output_paths(options)
@@ -66,6 +74,8 @@ def run_headless(scenario: Scenario, conf: CorosyncConf, options: HeadlessOption
 
     simulation = Simulation(extract_current_branch(scenario), conf)
     world, started_s = simulation.world, time.perf_counter()
+    if not options.needs_events:
+        world = World(simulation.scenario, conf, SummaryTimeline(with_digest=options.as_json))
     end_ns = int(scenario.stop_after) if options.duration_ns is None else options.duration_ns
     job = run_world_job(world, end_ns) if condition is None else simulation.run_until_job(condition, end_ns)
     exit_code = _run_with_progress(job, world)
@@ -125,8 +135,13 @@ def _run_with_progress(job: Job[object], world: World) -> int:
 
     try:
         with progress_bar(PROGRESS_STEPS, "Simulating") as bar:
-            for fraction in job:
+            # Most of the work can fall into a few virtual milliseconds, so show the event count instead of an estimate.
+            bar.show_eta = False
+            for chunk, fraction in enumerate(job):
                 bar.update(round(PROGRESS_STEPS * fraction) - bar.pos)
+                if chunk % CHUNKS_PER_UPDATE == 0:
+                    bar.label = f"Simulating ({world.event_count:,} events)"
+                    bar.render_progress()
                 if world.event_count > MAX_EVENTS:
                     warn(
                         f"The simulation stopped at {world.now_ns / 1e9:.3f} s because it reached {world.event_count} "
@@ -191,7 +206,7 @@ def _print_summary(world: World, elapsed_s: float, *, as_json: bool) -> None:
     from totemviz.export.summary import summarize_run
     from totemviz.sim.world import build_node_infos
 
-    summary = summarize_run(world.timeline, world.now_ns, elapsed_s)
+    summary = summarize_run(world.timeline, world.now_ns, elapsed_s, with_digest=as_json)
     if as_json:
         print_json(summary)
         return

@@ -25,6 +25,7 @@ from totemviz.corosync.sync import SyncService
 from totemviz.corosync.votequorum import LAST_MAN_STANDING_TIMER, Votequorum
 from totemviz.totem import effects as totem
 from totemviz.totem.ring import Ring
+from totemviz.totem.sharing import shared_by_receivers
 from totemviz.totem.totempg import PacketError, Reassembler
 from totemviz.units import MS
 
@@ -37,6 +38,13 @@ JOIN_REQUEST_SIZE, LEAVE_REQUEST_SIZE, MCAST_REQUEST_SIZE = 168, 160, 40
 """The sizes of CPG client requests in bytes, excluding the message payload (`ipc_cpg.h`)."""
 
 RING_ID_LOADED = "Created or loaded sequence id"
+
+
+@shared_by_receivers
+def _decode_service_message(message: bytes) -> tuple[int, wire.ServiceMessage]:
+    """Return the ID of the service that a totempg message is for, and the decoded message."""
+    body = message[len(wire.PREFIX_SERVICES) :]
+    return int.from_bytes(body[2:4], "little"), wire.decode(body)
 
 
 class CorosyncDaemon:
@@ -359,10 +367,9 @@ class CorosyncDaemon:
             if message.startswith(wire.PREFIX_SYNC):
                 self.sync.deliver(delivery.source, wire.decode_sync(message[len(wire.PREFIX_SYNC) :]))
             elif message.startswith(wire.PREFIX_SERVICES):
-                body = message[len(wire.PREFIX_SERVICES) :]
-                service = self._services.get(int.from_bytes(body[2:4], "little"))
-                if service is not None:
-                    service.deliver(delivery.source, wire.decode(body), delivery.seq)
+                service_id, decoded = _decode_service_message(message)
+                if (service := self._services.get(service_id)) is not None:
+                    service.deliver(delivery.source, decoded, delivery.seq)
 
     def _handle_token_sent(self, _: totem.TokenSent) -> None:
         if self._leaving:

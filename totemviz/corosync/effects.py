@@ -59,10 +59,13 @@ class CpgConfchg(Observation, frozen=True, tag="cpg_confchg"):
     joined: tuple[CpgMember, ...]
 
 
-class CpgDelivered(Observation, frozen=True, gc=False, tag="cpg_delivered"):
+class CpgDelivered(Observation, frozen=True, gc=False, omit_defaults=True, tag="cpg_delivered"):
     """A CPG message was delivered to a client in total order.
 
-    `seq` is the Totem sequence number of the packet that completed the message.
+    Attributes:
+        seq: The Totem sequence number of the packet that completed the message.
+        omitted_zeros: The number of zero bytes that a timeline has left out at the end of `payload`. Clients always get
+            the whole payload.
     """
 
     client: int
@@ -71,6 +74,7 @@ class CpgDelivered(Observation, frozen=True, gc=False, tag="cpg_delivered"):
     pid: int
     payload: bytes
     seq: int
+    omitted_zeros: int = 0
 
 
 class QueueLevelChanged(Observation, frozen=True, gc=False, tag="queue_level_changed"):

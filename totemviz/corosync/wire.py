@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Mapping
-from functools import lru_cache
 from typing import Any, ClassVar, Self, TypeAlias
 
 import msgspec
@@ -28,13 +27,6 @@ CMAP, CFG, CPG, QUORUM, PLOAD, VOTEQUORUM, MON, WD = range(8)
 
 GROUP_NAME_MAX = 128
 SERVICES_MAX = 128
-DECODE_CACHE_SIZE = 64
-"""Number of decoded messages to cache.
-
-All members deliver the same message at about the same time, and the timeline keeps every delivery. The cache lets the
-deliveries share one payload.
-"""
-
 _HEADER = struct.Struct("<i4xi4x")
 _NAME = f"I4x{GROUP_NAME_MAX}s"
 
@@ -409,7 +401,6 @@ _SERVICE_MESSAGE_TYPES: Mapping[int, type[KnownMessage]] = {
 _SYNC_MESSAGE_TYPES: Mapping[int, type[KnownMessage]] = {kind.message_id: kind for kind in (Barrier, ServiceBuild)}
 
 
-@lru_cache(maxsize=DECODE_CACHE_SIZE)
 def decode(body: bytes) -> ServiceMessage:
     """Decode the body of a service message (group `a`)."""
     return _decode(body, _SERVICE_MESSAGE_TYPES)

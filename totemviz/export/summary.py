@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Iterable
+from typing import cast
 
 import msgspec
 
 from totemviz.corosync.effects import CpgDelivered
 from totemviz.totem.effects import MembershipInstalled
-from totemviz.trace.events import DatagramSent, Event, FsyncStarted
-from totemviz.trace.timeline import Timeline
+from totemviz.trace.events import Body, DatagramSent, Event, FsyncStarted
+from totemviz.trace.timeline import NullTimeline, Timeline, encode_event
 
 
 class Membership(msgspec.Struct, frozen=True):
@@ -43,23 +45,52 @@ def collect_memberships(events: Iterable[Event]) -> tuple[Membership, ...]:
     )
 
 
-def summarize_run(timeline: Timeline, virtual_ns: int, wall_seconds: float) -> RunSummary:
+class SummaryTimeline(NullTimeline):
+    """A timeline that keeps only the statistics of its events, so that a run needs much less memory."""
+
+    def __init__(self, *, with_digest: bool) -> None:
+        """Create an empty timeline. Without `with_digest`, appending is faster, and the summary's digest is ""."""
+        super().__init__()
+        self._digest = hashlib.sha256() if with_digest else None
+        self._memberships: list[Event] = []
+        self._token_hops = self._deliveries = self._fsyncs = 0
+
+    def append(self, time_ns: int, node: int, cause: int, body: Body, inferred: bool = False) -> int:
+        """Count an event and return its ID."""
+        event_id = self._count
+        self._count = event_id + 1
+        if self._digest is not None:
+            self._digest.update(encode_event(Event(event_id, time_ns, node, cause, body, inferred)))
+        kind = type(body)
+        if kind is CpgDelivered:
+            self._deliveries += 1
+        elif kind is DatagramSent:
+            self._token_hops += cast(DatagramSent, body).kind == "orf_token"
+        elif kind is FsyncStarted:
+            self._fsyncs += 1
+        elif kind is MembershipInstalled:
+            self._memberships.append(Event(event_id, time_ns, node, cause, body, inferred))
+        return event_id
+
+    def summarize(self, virtual_ns: int, wall_seconds: float) -> RunSummary:
+        """Return the statistics of the events so far."""
+        return RunSummary(
+            digest="" if self._digest is None else self._digest.hexdigest(),
+            events=self._count,
+            virtual_seconds=virtual_ns / 1e9,
+            wall_seconds=wall_seconds,
+            token_hops=self._token_hops,
+            memberships=collect_memberships(self._memberships),
+            deliveries=self._deliveries,
+            fsyncs=self._fsyncs,
+        )
+
+
+def summarize_run(timeline: Timeline, virtual_ns: int, wall_seconds: float, *, with_digest: bool = True) -> RunSummary:
     """Compute the statistics of a finished run that lasted `virtual_ns` of virtual time."""
-    counts = {DatagramSent: 0, CpgDelivered: 0, FsyncStarted: 0}
-    hops = 0
+    if isinstance(timeline, SummaryTimeline):
+        return timeline.summarize(virtual_ns, wall_seconds)
+    counted = SummaryTimeline(with_digest=with_digest)
     for event in timeline:
-        kind = type(event.body)
-        if kind in counts:
-            counts[kind] += 1
-            if kind is DatagramSent and event.body.kind == "orf_token":  # type: ignore[attr-defined]
-                hops += 1
-    return RunSummary(
-        digest=timeline.digest(),
-        events=len(timeline),
-        virtual_seconds=virtual_ns / 1e9,
-        wall_seconds=wall_seconds,
-        token_hops=hops,
-        memberships=collect_memberships(timeline),
-        deliveries=counts[CpgDelivered],
-        fsyncs=counts[FsyncStarted],
-    )
+        counted.append(event.time_ns, event.node, event.cause, event.body, event.inferred)
+    return counted.summarize(virtual_ns, wall_seconds)

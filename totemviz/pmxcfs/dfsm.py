@@ -44,6 +44,7 @@ from totemviz.pmxcfs.wire import (
     encode_verify_request,
     read_protocol_version,
 )
+from totemviz.totem.sharing import shared_by_receivers
 
 
 class PendingFuseCall(msgspec.Struct, frozen=True, gc=False):
@@ -59,6 +60,9 @@ class QueuedMessage(msgspec.Struct, frozen=True, gc=False):
 
     sender: ProcessId
     message: NormalMessage
+
+
+_decode_delivery = shared_by_receivers(decode_message)
 
 
 class Dfsm:
@@ -271,7 +275,7 @@ class Dfsm:
             self._notice(f"ignore message with wrong protocol version {version}")
             return
         sender = ProcessId(event.nodeid, event.pid)
-        message = decode_message(event.payload)
+        message = _decode_delivery(event.payload)
         if isinstance(message, NormalMessage):
             yield from self._on_normal(self.sync, QueuedMessage(sender, message))
             return

@@ -10,6 +10,7 @@ from zlib import crc32
 from totemviz.totem.effects import DeliverPacket, PacketDelivered, TotemTimer
 from totemviz.totem.instance import TotemInstance
 from totemviz.totem.seq import U32_MASK, seq_lt
+from totemviz.totem.sharing import shared_by_receivers
 from totemviz.totem.sort_queue import StoredMessage
 from totemviz.totem.states import OPERATIONAL
 from totemviz.totem.wire import ENCAPSULATED, Mcast
@@ -86,9 +87,17 @@ def deliver_messages(node: TotemInstance, end: int, *, skip_holes: bool = False)
         mcast = slot.mcast
         if skip_holes and mcast.system_from not in node.deliver_members:
             continue
-        payload = mcast.payload
-        node.out.append(PacketDelivered(mcast.ring_id, seq, mcast.nodeid, len(payload), crc32(payload)))
-        node.out.append(DeliverPacket(mcast.ring_id, seq, mcast.nodeid, payload))
+        node.out += _make_delivery(mcast, seq)
+
+
+@shared_by_receivers
+def _make_delivery(mcast: Mcast, seq: int) -> tuple[PacketDelivered, DeliverPacket]:
+    """Return the observation and the effect that deliver a message."""
+    payload = mcast.payload
+    return (
+        PacketDelivered(mcast.ring_id, seq, mcast.nodeid, len(payload), crc32(payload)),
+        DeliverPacket(mcast.ring_id, seq, mcast.nodeid, payload),
+    )
 
 
 def free_messages(node: TotemInstance, token_aru: int) -> int:

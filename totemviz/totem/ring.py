@@ -13,9 +13,21 @@ from totemviz.totem import membership, token
 from totemviz.totem.config import STARTUP_DELAY_MS, TotemConfig
 from totemviz.totem.effects import Log, LogLevel, MessageSubmitted, Output, RingId, SetTimer, TotemTimer
 from totemviz.totem.instance import TotemInstance
+from totemviz.totem.sharing import shared_by_receivers
 from totemviz.totem.states import GatherReason
 from totemviz.totem.transitions import RingInput, dispatch_input
-from totemviz.totem.wire import CommitToken, Join, Mcast, MergeDetect, Token, TotemMessage, WireError, decode
+from totemviz.totem.wire import (
+    JOIN,
+    MCAST,
+    CommitToken,
+    Join,
+    Mcast,
+    MergeDetect,
+    Token,
+    TotemMessage,
+    WireError,
+    decode,
+)
 from totemviz.units import MS
 
 
@@ -41,7 +53,7 @@ class Ring(TotemInstance):
             return []
         self.now_ns = now_ns
         try:
-            message = decode(datagram)
+            message = _decode_multicast(datagram) if datagram[3:4] in _IMMUTABLE_TYPES else decode(datagram)
         except WireError as error:
             return [Log(LogLevel.WARNING, "TOTEM", str(error))]
         self._dispatch_message(message, datagram)
@@ -109,6 +121,11 @@ class Ring(TotemInstance):
 
 
 _ORF_TOKEN, _OWN_MCAST = RingInput.ORF_TOKEN, RingInput.OWN_MCAST
+
+_IMMUTABLE_TYPES = (bytes([MCAST]), bytes([JOIN]))
+"""The type bytes of the frequent multicasts. Tokens can't be shared, because their receiver modifies them."""
+
+_decode_multicast = shared_by_receivers(decode)
 
 
 def _handle_pause_timer(node: Ring) -> None:

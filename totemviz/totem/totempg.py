@@ -13,6 +13,7 @@ from functools import cache
 
 import msgspec
 
+from totemviz.totem.sharing import shared_by_receivers
 from totemviz.totem.wire import ORDINARY
 
 HEADER_SIZE = 8
@@ -49,6 +50,7 @@ class PacketError(ValueError):
     """An invalid totempg packet. The message is the line that corosync logs."""
 
 
+@shared_by_receivers
 def decode_packet(source: int, payload: bytes) -> TotempgPacket:
     """Decode a totempg packet that was received from node `source`.
 
@@ -165,6 +167,11 @@ class Packer:
         return packed
 
 
+@shared_by_receivers
+def _concatenate(head: bytes, tail: bytes) -> bytes:
+    return head + tail
+
+
 class _Assembly:
     """The partially received message of one sender."""
 
@@ -208,7 +215,7 @@ class Reassembler:
                 assembly.throw_away = False
         elif packet.continuation == assembly.last_fragment:
             assembly.last_fragment = packet.fragmented
-            delivered = [assembly.data + complete[0], *complete[1:]] if complete else []
+            delivered = [_concatenate(assembly.data, complete[0]), *complete[1:]] if complete else []
         else:
             assembly.throw_away = True
         if not packet.fragmented:
@@ -216,7 +223,7 @@ class Reassembler:
         elif len(packet.pieces) > 1:
             assembly.data = packet.pieces[-1]
         else:
-            assembly.data += packet.pieces[-1]
+            assembly.data = _concatenate(assembly.data, packet.pieces[-1])
         return delivered
 
     def discard_partial_messages(self, left: Sequence[int]) -> None:

@@ -54,7 +54,7 @@ class Token(msgspec.Struct, gc=False, tag="orf_token"):
         return fixed + b"".join(_RTR.pack(ring.rep, ring.seq, seq) for ring, seq in rtr) if rtr else fixed
 
 
-class Mcast(msgspec.Struct, gc=False, tag="mcast"):
+class Mcast(msgspec.Struct, frozen=True, gc=False, tag="mcast"):
     """An ordered multicast message (type 1), which takes 45 bytes plus its payload.
 
     `encapsulated` is 2 for a regular message, and 1 if the payload is a message of the old ring.
@@ -90,7 +90,7 @@ class MergeDetect(msgspec.Struct, gc=False, tag="memb_merge_detect"):
         return _MERGE.pack(_HEADERS[MERGE_DETECT], *numbers, ring.rep, ring.seq)
 
 
-class Join(msgspec.Struct, gc=False, tag="memb_join"):
+class Join(msgspec.Struct, frozen=True, gc=False, tag="memb_join"):
     """A join message (type 3), or a leave message if `nodeid` is 0.
 
     It takes 33 bytes plus 4 bytes for each node ID in `proc` and `failed`.

@@ -41,6 +41,13 @@ class TimelineError(UserError):
     """A timeline file is invalid. The one-line message names the file, the line, and the fix."""
 
 
+def encode_event(event: Event) -> bytes:
+    """Return an event as a newline-terminated JSON line, with control characters escaped."""
+    line = _ENCODER.encode(event)
+    is_safe = line.isascii() and b"\x7f" not in line
+    return (line if is_safe else escape_controls(line.decode()).encode()) + b"\n"
+
+
 class Timeline(Sequence[Event]):
     """An append-only sequence of events, with IDs counting from 0 and nondecreasing times."""
 
@@ -94,12 +101,8 @@ class Timeline(Sequence[Event]):
         return chain
 
     def encode_jsonl(self) -> Iterator[bytes]:
-        """Yield each event as a newline-terminated JSON line, with control characters escaped."""
-        encode = _ENCODER.encode
-        for event in self:
-            line = encode(event)
-            is_safe = line.isascii() and b"\x7f" not in line
-            yield (line if is_safe else escape_controls(line.decode()).encode()) + b"\n"
+        """Return an iterator over the JSON lines of the events."""
+        return map(encode_event, self)
 
     def digest(self) -> str:
         """Return the SHA-256 hash of the JSONL bytes, in hexadecimal."""

@@ -12,6 +12,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, TypeAlias
 
+from msgspec.structs import replace
+
 from totemviz.corosync import effects as corosync
 from totemviz.corosync.daemon import CorosyncDaemon
 from totemviz.corosync.flow_control import REQUESTS_PER_EVENT
@@ -19,6 +21,7 @@ from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.sim.host.processes import IPC_NS, HostProcesses
 from totemviz.sim.host.threads import COROSYNC, PMXCFS, EffectHandlers, ObservationListeners, ThreadTask
 from totemviz.totem.effects import Log, LogLevel
+from totemviz.totem.sharing import shared_by_receivers
 
 ClientEvent: TypeAlias = corosync.CpgConfchg | corosync.CpgDelivered
 CpgResponse: TypeAlias = tuple[corosync.CpgError, list[Any]]
@@ -32,11 +35,21 @@ EVENT_BYTES, MEMBER_BYTES = 184, 24
 """The size of an event's header, and of each member that the event lists (`ipc_cpg.h`)."""
 
 
+_MIN_OMITTED_ZEROS, _KEPT_ZEROS = 1 << 16, 64
+
+
 def get_event_size(event: ClientEvent) -> int:
     """Return the number of bytes that a CPG event occupies in a connection's shared memory."""
     if isinstance(event, corosync.CpgDelivered):
         return EVENT_BYTES + len(event.payload)
     return EVENT_BYTES + MEMBER_BYTES * (len(event.members) + len(event.left) + len(event.joined))
+
+
+@shared_by_receivers
+def _omit_trailing_zeros(payload: bytes) -> bytes:
+    """Return a payload without a long run of zeros at its end. Enough zeros remain to decode the headers."""
+    end = len(payload.rstrip(b"\0")) + _KEPT_ZEROS
+    return payload[:end] if len(payload) - end >= _MIN_OMITTED_ZEROS else payload
 
 
 class _CpgConnection:
@@ -221,10 +234,10 @@ class LocalIpc:
         """The ID of the event at which this node last gained or lost quorum, or -1."""
         self.effect_handlers: EffectHandlers = {
             pmxcfs.CpgCall: self._handle_cpg_call,
+            corosync.CpgDelivered: self._record_delivery,
         }
         self.listeners: ObservationListeners = {
             corosync.CpgConfchg: self._deliver_event,
-            corosync.CpgDelivered: self._deliver_event,
             corosync.QueueLevelChanged: self._resume_requests,
             corosync.SyncCompleted: self._on_sync_completed,
         }
@@ -251,6 +264,20 @@ class LocalIpc:
         return old
 
     # Notifications from corosync
+
+    def _record_delivery(self, process: str, body: corosync.CpgDelivered, cause: int) -> int:
+        """Record a delivery and pass it to pmxcfs.
+
+        In each sync, every node sends its 128 KiB cluster log, which is mostly zeros. In a large cluster, these zeros
+        would take up much of the timeline's memory, so they aren't recorded.
+        """
+        recorded = body
+        if len(body.payload) > _MIN_OMITTED_ZEROS:
+            payload = _omit_trailing_zeros(body.payload)
+            recorded = replace(body, payload=payload, omitted_zeros=len(body.payload) - len(payload))
+        event = self._processes.record(cause, recorded)
+        self._deliver_event(body, event)
+        return event
 
     def _deliver_event(self, body: ClientEvent, event: int) -> None:
         self._connections[body.client].deliver(body, event)

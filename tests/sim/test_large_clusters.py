@@ -1,0 +1,45 @@
+"""Tests for the names and the memory use of large clusters."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.sim.runs import find_events, run_cluster
+from totemviz.corosync.effects import CpgDelivered
+from totemviz.export.summary import SummaryTimeline, summarize_run
+from totemviz.pmxcfs.clusterlog import RING_BYTES
+from totemviz.sim.scenario import ClusterSpec, Scenario, build_cluster_conf
+from totemviz.sim.world import World, build_node_infos
+from totemviz.totem.effects import PacketDelivered
+from totemviz.units import SECOND
+
+
+@pytest.mark.parametrize(("count", "last_label"), [(52, "z"), (53, "pve53"), (64, "pve64")])
+def test_every_node_has_its_own_label(count: int, last_label: str) -> None:
+    infos = build_node_infos(build_cluster_conf(Scenario(cluster=ClusterSpec(nodes=count))))
+    labels = [info.letter or info.name for info in infos]
+    assert len(set(labels)) == count
+    assert labels[-1] == last_label
+
+
+def test_receivers_of_a_multicast_share_one_copy() -> None:
+    bodies = [body for _, body in find_events(run_cluster(2).timeline, PacketDelivered)]
+    assert len({id(body) for body in bodies}) == len(set(bodies)) < len(bodies) / 2
+
+
+def test_timeline_omits_the_unused_part_of_the_cluster_log() -> None:
+    states = [body for _, body in find_events(run_cluster(2).timeline, CpgDelivered) if body.omitted_zeros]
+    assert states
+    assert all(len(body.payload) < 1000 for body in states)
+    assert {len(body.payload) + body.omitted_zeros for body in states} == {RING_BYTES + 32}
+
+
+def test_summary_without_stored_events_matches_the_full_timeline() -> None:
+    full = run_cluster(2)
+    counted = World(full.scenario, full.conf, SummaryTimeline(with_digest=True))
+    counted.run_until(2 * SECOND)
+    summary = summarize_run(counted.timeline, 0, 0)
+    assert not [*counted.timeline]
+    assert (summary.digest, summary.events) == (full.timeline.digest(), len(full.timeline))
+    assert summary.token_hops == full.token_hops
+    assert summary.deliveries == len(find_events(full.timeline, CpgDelivered))
