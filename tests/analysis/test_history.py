@@ -55,7 +55,7 @@ STORIES = {
         network loss ends
         network 50 µs delay
         C rejoined
-        packets lost > C quorate""",
+        C quorate""",
     5: """network links cut
         network links cut > token lost
         token lost > token timeout
@@ -162,6 +162,11 @@ def test_a_clean_stop_of_the_lrm_starts_no_countdown():
     history = simulate(40, do.ShutDownNode(at=seconds(6), node=3), ha=HaSpec(nodes=(1, 2, 3)))
     assert find_events(history.timeline, ev.WatchdogDisarmed, 3)
     assert not any(state.is_problem for state in history.chronicle.lanes[LaneKey(3, Component.WATCHDOG)].states)
+
+
+def test_a_temporary_fault_is_not_the_cause_of_the_recovery():
+    arrows = list_arrows(simulate(25, do.FailSwitch(at=seconds(8), duration=seconds(9))))
+    assert "A B C rejoined" in arrows
 
 
 def test_every_intervention_has_a_card():

@@ -59,7 +59,7 @@ def lose_packets() -> Scene:
     history = simulate(
         25,
         do.WriteFile(at=seconds(3), node=1, count=200, interval=seconds(0.1)),
-        do.SetPacketLoss(at=seconds(6), percent=5),
+        do.SetPacketLoss(at=seconds(6), percent=2),
         do.SetPacketLoss(at=seconds(21), percent=0),
     )
     return show(history, at_s=17)
@@ -71,7 +71,12 @@ def unplug_one_of_sixteen() -> Scene:
 
 def split_two_nodes_with_a_qdevice() -> Scene:
     return show(
-        simulate(30, do.CutLinks(at=seconds(6), nodes=(2,)), cluster=ClusterSpec(conf_text=build_conf(2, "ffsplit")))
+        simulate(
+            30,
+            do.CutLinks(at=seconds(6), nodes=(2,)),
+            cluster=ClusterSpec(conf_text=build_conf(2, "ffsplit")),
+            title="Two nodes and a QDevice",
+        )
     )
 
 

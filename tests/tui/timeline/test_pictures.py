@@ -13,7 +13,7 @@ from rich.cells import cell_len
 
 from tests.analysis.histories import DEMOS, run_demo, start_demo
 from tests.tui.cluster.test_pictures import TextSnapshot
-from tests.tui.timeline.situations import SITUATIONS, get_scene, show
+from tests.tui.timeline.situations import CASES, SITUATIONS, get_scene, read_files, show
 from totemviz.analysis.history import History
 from totemviz.narration.glossary import GLOSSARY
 from totemviz.tui.cluster.canvas import Canvas
@@ -129,3 +129,13 @@ def test_during_playback_the_axis_only_scrolls_and_only_at_its_edge():
     assert len({replace(axis, offset=0) for axis in axes}) == 1
     assert all(0 <= later.offset - earlier.offset <= 2 for earlier, later in pairwise(axes))
     assert axes[85 - 4].offset == 0  # The whole cascade fits before any scrolling.
+
+
+def test_every_log_case_is_drawn_as_logs():
+    cases = sorted(CASES.glob("log-*"))
+    assert cases
+    for case in cases:
+        history = read_files(path for path in sorted(case.iterdir()) if path.name != "case.toml")
+        picture = draw_timeline(show(history, at_s=0), *SMALL)
+        assert "REAL LOGS" in picture.canvas.get_text(0), case.name
+        assert bool(history.dominoes) == any(target.region.height > 1 for target in picture.targets), case.name

@@ -43,7 +43,8 @@ class Chronicle:
     """
 
     def __init__(self, graph: CausalGraph) -> None:
-        self.start: ev.RunStarted = graph.timeline[0].body
+        first = graph.timeline[0].body  # In a file that was edited, this can be any event.
+        self.start = first if isinstance(first, ev.RunStarted) else ev.RunStarted("recorded", "", (), {})
         self.is_simulation = self.start.world == "simulated"
         self.source = Source.SIMULATION if self.is_simulation else Source(detect_recording_source(graph.timeline))
         self.names = {node.nodeid: node.letter or node.name for node in self.start.nodes}

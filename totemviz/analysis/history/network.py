@@ -7,7 +7,7 @@ from collections import defaultdict
 from totemviz.analysis.causal_chain import is_random_loss
 from totemviz.analysis.history.chronicle import Chronicle, Handlers
 from totemviz.analysis.history.hosts import find_action
-from totemviz.analysis.history.lanes import UNKNOWN_STATE, Component, LaneState, Severity, make_state
+from totemviz.analysis.history.lanes import QDEVICE_LANE, UNKNOWN_STATE, Component, LaneState, Severity, make_state
 from totemviz.narration.formatting import format_duration
 from totemviz.trace import events as ev
 from totemviz.units import MS
@@ -125,8 +125,9 @@ class NetworkTracker:
     def _update_lanes(self, time_ns: int) -> None:
         self._is_update_pending = False
         nodes = set(self._chronicle.names)
+        peers = nodes | {QDEVICE_LANE.owner} if QDEVICE_LANE in self._chronicle.lanes else nodes
         isolated = self._silent_and_isolated | {
-            node for node in nodes if len(nodes) > 1 and self._find_cut_peers(node) >= nodes - {node}
+            node for node in nodes if len(nodes) > 1 and self._find_cut_peers(node) >= peers - {node}
         }
         for node in sorted(self._observed | set(self._links) & nodes):
             state = self._describe_fault(node, isolated) or self._describe_degradation(node, isolated)

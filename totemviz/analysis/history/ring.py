@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from totemviz.analysis.history.chronicle import Chronicle, Handlers, Source
-from totemviz.analysis.history.dominoes import Role
+from totemviz.analysis.history.dominoes import Domino, Role
 from totemviz.analysis.history.hosts import find_action
 from totemviz.analysis.history.lanes import (
     BRIEF_NS,
@@ -29,6 +29,7 @@ STARTUP_NS = 5 * SECOND
 """For this long after corosync starts, it is normal to have no quorum."""
 
 _RECOVERY_ROLES = (Role.ACTION, Role.SUCCESS, Role.NEUTRAL)
+_TEMPORARY_FAULTS = ("fail_switch", "flap_link", "pause", "stall_disk")
 _FORMING = make_state(Severity.WARNING, "forming a new membership", "forming", mark=Mark.FORMING)
 _NO_QUORUM = make_state(Severity.FAULT, "no quorum: /etc/pve is read-only", "no quorum")
 
@@ -202,10 +203,13 @@ class MembershipTracker:
             latest.causes += [cause for cause in found if cause.order < latest.order]
         self._departed.update(removed, left)
         if is_majority and (returned := self._departed.intersection(body.members)):
-            # The path to a merge can lead through the very stall that it ends, which is no cause of the recovery.
-            causes = [cause for cause in chain.find_causes(event, can_add=False) if cause.type.role in _RECOVERY_ROLES]
-            chain.add("rejoined", event, sorted(returned), causes=causes)
+            chain.add("rejoined", event, sorted(returned), causes=self._find_recovery_causes(event))
             self._departed -= returned
+
+    def _find_recovery_causes(self, event: ev.Event) -> list[Domino]:
+        """Return the causes of a recovery. Its causal path can lead through the very fault that it ends."""
+        causes = self._chronicle.chain.find_causes(event, can_add=False)
+        return [cause for cause in causes if cause.type.role in _RECOVERY_ROLES and cause.kind not in _TEMPORARY_FAULTS]
 
     def _is_outnumbered(self, body: totem.MembershipInstalled) -> bool:
         """Return whether a new membership has lost more running nodes than it has kept."""
@@ -225,11 +229,15 @@ class MembershipTracker:
         chronicle, rings = self._chronicle, sorted(memberships, key=lambda ring: (-len(ring), min(ring)))
         size, total = len(rings[0]), len(chronicle.names)
         if size >= total:
-            return make_state(Severity.HEALTHY, f"all {size} nodes" if size > 1 else "1 node", f"{size}/{total}")
-        severity = Severity.WARNING if 2 * size > total else Severity.FAULT
+            everyone = {1: "1 node", 2: "both nodes"}.get(size, f"all {size} nodes")
+            return make_state(Severity.HEALTHY, everyone, f"{size}/{total}")
+        # Half of the nodes can be quorate, for example with a QDevice. The quorum lanes show whether they are.
+        severity = Severity.WARNING if 2 * size >= total else Severity.FAULT
         if len(rings) > 1:
             partitions = " │ ".join(chronicle.format_nodes(ring) for ring in rings)
             return make_state(severity, f"split: {partitions}", "split", f"{size}/{total}")
+        if total - size > 2:
+            return make_state(severity, f"{size} of {total} nodes", f"{size}/{total}")
         without = f"without {chronicle.format_nodes(set(chronicle.names) - set(rings[0]))}"
         return make_state(severity, f"{size} of {total} nodes, {without}", without, f"{size}/{total}")
 
@@ -256,7 +264,7 @@ class MembershipTracker:
         was_quorate, self._is_quorate[node] = self._is_quorate.get(node), body.quorate
         if body.quorate:
             if chronicle.get_state(node, Component.QUORUM) == _NO_QUORUM:
-                chronicle.chain.add("quorum_regained", event, [node])
+                chronicle.chain.add("quorum_regained", event, [node], causes=self._find_recovery_causes(event))
             chronicle.set_state(node, Component.QUORUM, event.time_ns)
         elif was_quorate is not False:
             started_ns = self._started_ns.get(node, -STARTUP_NS)

@@ -5,7 +5,6 @@ All periods include their start and exclude their end.
 
 from __future__ import annotations
 
-from array import array
 from bisect import bisect_left
 
 from totemviz.units import MS
@@ -20,9 +19,9 @@ class PeakSeries:
     """Samples whose maximum is of interest, such as latencies."""
 
     def __init__(self) -> None:
-        self._times_ns = array("q")
+        self._times_ns: list[int] = []
         # Level 0 has the samples. Each higher level has the maximum of each block of the level below it.
-        self._levels = [array("q") for _ in range(_LEVEL_COUNT)]
+        self._levels: list[list[int]] = [[] for _ in range(_LEVEL_COUNT)]
 
     def add(self, time_ns: int, value: int) -> None:
         """Add a sample that isn't older than the previous one."""
@@ -56,7 +55,7 @@ class LevelSeries(PeakSeries):
 
     def __init__(self) -> None:
         super().__init__()
-        self._last_values = array("q")
+        self._last_values: list[int] = []
 
     def add(self, time_ns: int, value: int) -> None:
         super().add(time_ns, value)
@@ -79,8 +78,9 @@ class WaitSeries(PeakSeries):
         super().__init__()
         self.open_waits: dict[int, int] = {}
         self._includes_open_waits = includes_open_waits
-        # The long waits that aren't part of a longer one. Both arrays are sorted.
-        self._starts_ns, self._ends_ns = array("q"), array("q")
+        # The long waits that aren't part of a longer one. Both lists are sorted.
+        self._starts_ns: list[int] = []
+        self._ends_ns: list[int] = []
 
     def restart(self, node: int, time_ns: int) -> None:
         """End the wait of a node, if there is one, and begin the next."""
@@ -116,8 +116,8 @@ class CountSeries:
     """Occurrences whose number is of interest, such as retransmits."""
 
     def __init__(self) -> None:
-        self._times_ns = array("q")
-        self._totals = array("q", [0])
+        self._times_ns: list[int] = []
+        self._totals = [0]
 
     def add(self, time_ns: int, count: int = 1) -> None:
         """Add occurrences that aren't older than the previous ones."""

@@ -121,8 +121,8 @@ class NodeOffline(Statement, frozen=True):
 
     Attributes:
         cause: `dead` or `leaving` (a crash or clean shutdown that no other node has noticed yet), `left_cleanly`,
-            `reset` (fenced), `old_conf` (outdated corosync.conf), `removed` (down, and no longer a member), or
-            `out` (removed for an unknown reason).
+            `reset` or `reset_on_hung_disk` (fenced), `old_conf` (outdated corosync.conf), `removed` (down, and no
+            longer a member), or `out` (removed for an unknown reason).
         ago_ns: How long ago the node went offline.
         has_token: Whether the token is in flight to the node.
     """
@@ -154,7 +154,7 @@ def report_offline_node(state: ClusterState, now_ns: int) -> Iterator[Statement]
         if node.state == "DOWN" and node.has_outdated_conf:
             cause = "old_conf"
         elif node.is_fenced:
-            cause, since_ns = "reset", node.fenced_ns
+            cause, since_ns = "reset_on_hung_disk" if node.is_disk_hung(now_ns) else "reset", node.fenced_ns
         elif node.state == "DOWN" and len(find_peers_listing_node(state, nodeid)) == len(running) > 0:
             cause = _classify_unnoticed_exit(node)
         elif node.state == "DOWN" and running and not find_peers_listing_node(state, nodeid):

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from totemviz.session import comparison as compare
 from totemviz.session.session import Session, Simulation
-from totemviz.sim.scenario import load_scenario
+from totemviz.sim.scenario import Scenario, load_scenario
 from totemviz.tui.controllers.branches import HOST_MODEL_DESCRIPTIONS
 from totemviz.tui.pages import Page
 from totemviz.tui.playback_clock import FRAME_BUDGET_S
@@ -47,7 +47,7 @@ class ComparisonController:
         self._option: _Option | None = None
         self._comparison: compare.Comparison | None = None
         self._session: Session | None = None
-        self._scenario: object = None
+        self._scenario: Scenario | None = None
 
     @property
     def run(self) -> Run | None:
@@ -66,9 +66,8 @@ class ComparisonController:
         session = self.workspace.session
         if session is not self._session:
             self._start(None)
-        elif self._option is not None and isinstance(session, Simulation):
-            if compare.get_timed_scenario(session) != self._scenario:  # The user has changed the run.
-                self._start(self._option)
+        elif self._option is not None and self._get_scenario() != self._scenario:  # The user has changed the run.
+            self._start(self._option)
         if self._comparison is None:
             return True
         until_ns = min(max(session.now_ns, session.cursor_time_ns), session.cursor_time_ns + LOOKAHEAD_NS)
@@ -76,10 +75,13 @@ class ComparisonController:
         return JobRunner(self._comparison.advance_job(until_ns)).run_for(budget_s)
 
     def _start(self, option: _Option | None) -> None:
-        session = self._session = self.workspace.session
+        self._session, self._scenario = self.workspace.session, self._get_scenario()
         self._comparison = None if option is None else option.create()
         self._option = None if self._comparison is None else option
-        self._scenario = compare.get_timed_scenario(session) if isinstance(session, Simulation) else None
+
+    def _get_scenario(self) -> Scenario | None:
+        session = self.workspace.session
+        return compare.get_timed_scenario(session) if isinstance(session, Simulation) else None
 
     def _list_options(self) -> list[_Option]:
         """Return the comparisons that need no further input, from the most to the least useful."""

@@ -423,7 +423,7 @@ class SimulatorScreen(Screen[None]):
             self.set_focus(None)
 
     def action_back(self) -> None:
-        """Clear the filter, or else leave an explanation, or else clear the selection, or else go to the start screen."""
+        """Close the filter, the explanation, or the selection. If there is none, go to the start screen."""
         if self._filter.display:
             self._clear_filter()
         elif self.page is Page.WHY and self.workspace.guiding_lesson is None:

@@ -96,6 +96,10 @@ def _make_card(surface: Surface, domino: Domino, height: int) -> Card:
     time = surface.scene.format_domino_time(domino.time_ns - surface.run.origin_ns)
     if domino.kind == "no_timeout":
         time = "so far" if surface.scene.can_grow else ""
+    elif domino.kind == "note":
+        time = "not recorded"
+    elif domino.kind in ("fenced", "powered_off") and surface.run.history.timeline[domino.event_id].inferred:
+        time = f"≈ {time}"
     widths = {
         1: cell_len(subject) + cell_len(verb) + 4,
         2: max(cell_len(subject) + 3, cell_len(verb) + 2),

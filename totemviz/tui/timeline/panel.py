@@ -161,8 +161,6 @@ class RunPanel:
         chronicle = self.surface.chronicle
         unknown = [component for component in _EXPECTED_COMPONENTS if component not in self._rows.components]
         parts = [f"Not recorded: {', '.join(unknown)}."] if unknown else []
-        if self.surface.run.note:
-            parts.append(f"“{self.surface.run.note}” isn't in the recording.")
         if chronicle.source is Source.LOG:
             parts.append("≈ means inferred.")
         texts = ("  ".join(parts[:count]) for count in range(len(parts), 0, -1))

@@ -241,6 +241,6 @@ class TokenPlot:
         labels = [f"{text}: no node waits longer than {format_duration(longest_ns)}", text]
         _annotate(surface, y, whole, labels, tint(Tone.TOKEN, 0.8))
         reduced = [severity is Severity.WARNING for severity in severities]
-        _annotate(surface, y, reduced, ["the new membership has its own token", "a new token"], Tone.DIM)
+        _annotate(surface, y, reduced, ["the new membership has its own token"], Tone.DIM)
         split = [severity is Severity.FAULT for severity in severities]
         _annotate(surface, y, split, ["a token circulates without a majority"], Tone.DIM)

@@ -94,7 +94,7 @@ class TimelineView(Widget, Navigable):
         return None if self.picture is None else self._scene
 
     def fit(self) -> None:
-        """Undo any zooming and scrolling, and explain the event at the cursor anew."""
+        """Undo any zooming and scrolling, and explain the event that is now at the cursor."""
         self._viewport.reset()
         self._explanation, self._scrolled_rows = None, 0
         self._request_redraw()
