@@ -36,8 +36,7 @@ async def wait_until_settled(app: TotemvizApp) -> None:
         await flush_messages(app)
         await flush_messages(screen)
         if app.screen_stack and screen is app.screen and screen.is_running:
-            for visible in (*app._background_screens, screen):
-                with visible._context():
-                    visible._on_timer_update()  # Do the layout now instead of at the next frame.
+            with screen._context():
+                screen._on_timer_update()  # Do the layout now instead of at the next frame.
             quiet_rounds = quiet_rounds + 1 if _is_settled(app) else 0
         await asyncio.sleep(0 if quiet_rounds else 0.001)
