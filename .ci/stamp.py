@@ -16,7 +16,7 @@ class CommitStampHook(BuildHookInterface):
         from totemviz.version import COMMIT_FILE, read_commit  # noqa: PLC0415 - needs the path that was just added
 
         if version != "editable" and Path(self.root, ".git").exists() and (commit := read_commit()):
-            self.directory = TemporaryDirectory()  # The directory exists for as long as the hook does.
-            file = Path(self.directory.name, COMMIT_FILE)
+            self._stamp_dir = TemporaryDirectory()  # The directory exists for as long as the hook does.
+            file = Path(self._stamp_dir.name, COMMIT_FILE)
             file.write_text(f"{commit}\n")
             build_data["force_include"][str(file)] = f"totemviz/{COMMIT_FILE}"
