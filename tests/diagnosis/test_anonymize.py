@@ -15,7 +15,10 @@ from totemviz.diagnosis.anonymize import REVIEW_NOTICE, Anonymizer
 from totemviz.diagnosis.lint.report import lint_conf
 from totemviz.diagnosis.report import render_json, render_markdown, render_text
 from totemviz.errors import UserError
+from totemviz.export.pcapng import write_capture
 from totemviz.logcatalog.matcher import TEMPLATES_BY_PROGRAM
+from totemviz.replay.capture.crypto import Keyring
+from totemviz.replay.capture.decrypted_export import iter_decrypted_packets
 from totemviz.session.inputs import InputOpener
 
 PRIVATE_INPUTS = Path(__file__).with_name("private_inputs")
@@ -83,6 +86,14 @@ def test_names_in_a_capture_and_its_configuration_are_masked(tmp_path: Path) -> 
     report = render_all_formats(recording / "pve1.pcap.gz", recording / "authkey", conf)
     assert "node-c" in report
     assert not re.search(r"zz|pve\d|\bname-[a-z]", report)
+
+
+def test_file_names_in_a_capture_are_masked(tmp_path: Path) -> None:
+    directory = RECORDINGS / "one-write"
+    packets = iter_decrypted_packets([directory / "pve1.pcap.gz"], Keyring.load([directory / "authkey"]))
+    write_capture(tmp_path / "capture", (packet.replace(b"qemu-server", b"zz-customer") for packet in packets))
+    assert "zz-customer" in render_all_formats(tmp_path / "capture", anonymous=False)
+    assert not LEAK.search(render_all_formats(tmp_path / "capture"))
 
 
 def test_advice_is_not_masked_even_if_a_name_appears_in_it(tmp_path: Path) -> None:

@@ -40,7 +40,7 @@ _HARMLESS_WORD = re.compile(
     r"|\d{4}-\d\d-\d\d|\d\.\d{1,2}\.\d{1,3}(?:-\d{1,3})?(?:-pve\d?)?|\d{1,2}-\d{1,2}"  # Dates, versions, USB ports.
     r"|(?:eth|eno|ens|enp|nic|bond|vmbr|vlan|tap|veth|fwbr|fwln|fwpr)\d{1,4}(?:(?:[fsipv.]|np)\d{1,4}){0,4}"
     r"|sd[a-z]\d{0,2}|nvme\d{1,2}(?:n\d(?:p\d)?)?|(?:dm-|zd|md|ata|u|watchdog)\d{1,3}"
-    r"|CS_ERR_[A-Z_]{1,24}|some-node-\d{1,3}",
+    r"|CS_ERR_[A-Z_]{1,24}|some-node-\d{1,3}|(?:vm|subvol|base)-\d{1,7}-disk-\d{1,3}|@1\d{12}|[\u2022\u25cb\u25cf\xd7]",
     re.ASCII,
 )
 _FILE_SUFFIX = re.compile(r"(.+?)(\.(?:conf|cfg|service|target|db|pem|key|pm|c)|\.tmp\.\d{1,7})")

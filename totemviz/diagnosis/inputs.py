@@ -152,7 +152,7 @@ class DiagnosisInputs:
         except LogError as error:
             log_error = error
         if log_error is not None and not statuses:
-            raise log_error
+            raise LogError(str(self.warnings[0])) if self.is_damaged else log_error
         sources = [*self.sources[FileType.LOG], *self.sources[FileType.STATUS], *self.sources[FileType.CAPTURE]]
         written_s = max(source.mtime_s for source in sources)
         history = combine_evidence(logs, statuses, self.conf, written_s)
@@ -180,7 +180,7 @@ class DiagnosisInputs:
 
     def anonymize_diagnosis(self, anonymizer: Anonymizer) -> Diagnosis:
         """Return a copy of the diagnosis in which all private names are replaced."""
-        register_names(anonymizer, self.diagnosis.history)
+        register_names(anonymizer, self.diagnosis)
         masked, errors = anonymize_diagnosis(self.diagnosis, anonymizer), list[str]()
         masked.history.conf = self._parse_confs(errors, anonymizer)
         masked.conf_errors = _describe_conf_errors(errors)

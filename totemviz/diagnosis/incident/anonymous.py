@@ -28,15 +28,16 @@ _OWN_FIELDS = frozenset(("kind", "case", "verdict", "error_name", "programs"))
 _OWN_KEY_FIELDS = frozenset(("values", "matches", "entries_by_template"))
 """The fields whose dictionary keys are identifiers from totemviz."""
 _HA_NODE_NAME = re.compile(r"\bnode (?:= '?|')([A-Za-z][\w-]*)")
-_HEX_NUMBER = re.compile(r"[0-9a-f]{1,6}|[0-9a-f]{1,3}\.[0-9a-f]{1,6}")
+_HEX_NUMBER = re.compile(r"[0-9a-f]{1,6}|[0-9a-f]{1,3}\.[0-9a-f]{1,8}")
 
 
-def register_names(anonymizer: Anonymizer, history: LogHistory) -> None:
-    """Tell the anonymizer what the names in a history stand for, so that their pseudonyms are descriptive."""
+def register_names(anonymizer: Anonymizer, diagnosis: Diagnosis) -> None:
+    """Tell the anonymizer what the names in a diagnosis stand for, so that their pseudonyms are descriptive."""
+    history = diagnosis.history
     names = {host.name for host in history.hosts} | {output.host for output in history.outputs}
     ha_texts = {entry.text for entry in history.logs.entries if entry.process.startswith("pve-ha")}
     names.update(history.names.values(), history.addresses, *map(_HA_NODE_NAME.findall, ha_texts))
-    anonymizer.add_names("node", names)
+    anonymizer.add_names("node", names.union(*(finding.nodes for finding in diagnosis.findings)))
     anonymizer.add_node_ids([*history.ids, *history.names, *(host.local_id for host in history.hosts)])
     anonymizer.add_names("storage", extract_storage_names(history.iter_entries(*catalog.STORAGE_NOT_RESPONDING)))
     anonymizer.add_names("file", (stats.path for stats in history.logs.file_stats))
