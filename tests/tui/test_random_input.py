@@ -16,14 +16,17 @@ from tests.tui.pictures import started
 from tests.tui.synthetic import recording
 from totemviz.lessons.catalog import find_lesson
 from totemviz.session.session import Session
+from totemviz.tui import workspace
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.commands import COMMANDS
+from totemviz.tui.commands import COMMANDS, Group
 from totemviz.tui.messages import CommandRequested
 from totemviz.tui.screens import dialogs
 
 IS_DEEP = os.environ.get("TOTEMVIZ_SEARCH") == "deep"
 SEED_COUNT, INPUT_COUNT = (5, 500) if IS_DEEP else (1, 60)
 USABLE_COMMANDS = [command for command in COMMANDS if command.id not in ("quit", "suspend")]
+COMMAND_WEIGHTS = [1 if each.group is Group.OPEN or each.id.startswith("export") else 10 for each in USABLE_COMMANDS]
+"""The commands that start a new simulation take seconds, so they are chosen less often."""
 KEYS = [
     *(name for command in USABLE_COMMANDS for name in command.key_names),
     *["enter", "escape", "down", "right"] * 4,
@@ -52,7 +55,7 @@ def send_random_input(user: User, random: Random) -> None:
         for event in [events.MouseDown, events.MouseUp] * random.choice((1, 1, 2)):
             user.send_mouse(event, x, y, button)
     elif kind < 0.96:
-        user.app.post_message(CommandRequested(random.choice(USABLE_COMMANDS).id))
+        user.app.post_message(CommandRequested(random.choices(USABLE_COMMANDS, COMMAND_WEIGHTS)[0].id))
     else:
         user.send_resize(*random.choice(SIZES))
 
@@ -62,6 +65,7 @@ def send_random_input(user: User, random: Random) -> None:
 @pytest.mark.parametrize("seed", range(SEED_COUNT))
 async def test_random_input_does_not_crash_the_app(name: str, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(dialogs, "PROGRESS_DELAY_S", 0.05)  # Long jobs get a dialog, which the input then cancels.
+    monkeypatch.setattr(workspace, "FRAMES_PER_SECOND", 2)  # On a busy computer, playback would take all the time.
     for action in "action_quit", "action_suspend_process":  # A click on the footer or in the palette can run these.
         monkeypatch.setattr(TotemvizApp, action, lambda self: None)
     random, remaining = Random(f"{name}/{seed}"), INPUT_COUNT

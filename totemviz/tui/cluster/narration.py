@@ -9,7 +9,6 @@ from rich.segment import Segment
 from textual.geometry import Region
 from textual.reactive import var
 from textual.strip import Strip
-from textual.widget import Widget
 
 from totemviz.narration.headline import Topics, select_statements
 from totemviz.sanitize import escape_controls
@@ -18,6 +17,7 @@ from totemviz.tui.cluster.layers import ALL_LAYERS, HA_LAYERS, Layer
 from totemviz.tui.palette import Palette, Tone, create_palette
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.theme import DARK
+from totemviz.tui.widgets.rows import RowWidget
 
 _MIN_INDENTED_WIDTH = 60
 
@@ -54,7 +54,7 @@ def fit_sentences(sentences: Sequence[str], width: int, height: int) -> list[tup
     return [*((line, True) for line in first), *((line, False) for line in rest)]
 
 
-class NarrationBar(Widget):
+class NarrationBar(RowWidget):
     """Says what is happening at the cursor.
 
     Attributes:

@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 
 from textual import events
 from textual.content import Content
-from textual.filter import ANSIToTruecolor, LineFilter
 from textual.geometry import Region
 from textual.message import Message
 from textual.reactive import var
 from textual.strip import Strip
-from textual.widget import Widget
 
 from totemviz.narration.glossary import GLOSSARY
 from totemviz.tui.cluster.builder import build_scene, is_too_fast_to_follow
@@ -23,13 +20,13 @@ from totemviz.tui.cluster.picture import draw_scene
 from totemviz.tui.cluster.scene import Scene
 from totemviz.tui.palette import Palette, create_palette
 from totemviz.tui.render.context import RenderContext
-from totemviz.tui.terminal.line_filters import SanitizingFilter
 from totemviz.tui.theme import DARK
+from totemviz.tui.widgets.rows import RowWidget
 
 _RIGHT_BUTTON = 3
 
 
-class ClusterView(Widget):
+class ClusterView(RowWidget):
     """Shows every node as a card with its layers, and the ring that runs through the cards.
 
     The widget has no timer and repaints only the rows that change, so it costs nothing while the simulation is paused.
@@ -150,11 +147,6 @@ class ClusterView(Widget):
         if not self._is_canvas_current or (self._canvas.width, self._canvas.height) != self.size:
             self._redraw()
         return super().render_lines(crop)
-
-    def get_line_filters(self) -> Sequence[LineFilter]:
-        """Return the app's line filters, without those that have no effect on a canvas and slow down each step."""
-        skipped = (SanitizingFilter,) if self.palette.flat else (SanitizingFilter, ANSIToTruecolor)
-        return [line_filter for line_filter in super().get_line_filters() if not isinstance(line_filter, skipped)]
 
     def render_line(self, y: int) -> Strip:
         canvas = self._canvas

@@ -24,6 +24,7 @@ from totemviz.tui.cluster.narration import NarrationBar
 from totemviz.tui.cluster.view import ClusterView
 from totemviz.tui.commands import build_bindings
 from totemviz.tui.controllers.playback import PlaybackController
+from totemviz.tui.key_hints import choose_hints, choose_lesson_hints
 from totemviz.tui.messages import Answered, CommandRequested, LessonResized, NodeClicked, SeekToEvent, SeekToTime
 from totemviz.tui.pages import CHALLENGE_PAGES, DETAILS_PAGES, PAGES_BY_NAME, Page
 from totemviz.tui.palette import Palette, create_palette
@@ -49,23 +50,13 @@ if TYPE_CHECKING:
 
 HIDDEN_CAUSE_TEXT = "You see only what an admin would see: the log and the status of each node."
 ANSWER_KEYS = "abcdef"
-_PAGE_KEYS = {
-    Page.CLUSTER: (KeyHint("down", "node"), KeyHint("tab.why")),
-    Page.TIMELINE: (KeyHint("compare.next"), KeyHint("down", "domino"), KeyHint("zoom"), KeyHint("tab.why")),
-    Page.WHY: (KeyHint("down", "cause"), KeyHint("back", "whole timeline"), KeyHint("page.down")),
-    Page.SEQUENCE: (KeyHint("down", "row"), KeyHint("zoom")),
-    Page.EVENTS: (KeyHint("tab.next"), KeyHint("down")),
-    Page.LOG: (KeyHint("tab.next"), KeyHint("node.next"), KeyHint("down")),
-    Page.FILES: (KeyHint("tab.next"), KeyHint("node.next"), KeyHint("down")),
-    Page.NODE: (KeyHint("tab.next"), KeyHint("node.next"), KeyHint("down", "scroll")),
-}
-_DEFAULT_PAGE_KEYS = (KeyHint("tab.next"), KeyHint("down", "scroll"))
 
 
 class SimulatorScreen(Screen[None]):
     """Shows the workspace: the header, the narration, one view, the lesson, the time bar, and the footer."""
 
     AUTO_FOCUS = ""
+    BLANK = True
     BINDINGS: ClassVar[list[BindingType]] = [
         *build_bindings(is_global=False),
         *(Binding(key, f"answer({index})", show=False, priority=True) for index, key in enumerate(ANSWER_KEYS)),
@@ -221,7 +212,8 @@ class SimulatorScreen(Screen[None]):
         run = workspace.guiding_lesson
         self.header.lesson_title = run.lesson.title if run is not None else ""
         self.header.render_context = self.scrubber.render_context = self._tabs.render_context = context
-        self.narration.display, self._banner.display = not context.hides_cause, context.hides_cause
+        if self._banner.display != context.hides_cause:
+            self.narration.display, self._banner.display = not context.hides_cause, context.hides_cause
         if context.hides_cause:
             self._banner.update(Content(notice or HIDDEN_CAUSE_TEXT), layout=False)
         self.narration.palette, self.narration.revealed, self.narration.notice = self.palette, revealed, notice
@@ -238,23 +230,10 @@ class SimulatorScreen(Screen[None]):
             timeline.comparison, timeline.note = self.comparison.run, self.comparison.note
 
     def _choose_key_hints(self, context: RenderContext) -> tuple[KeyHint, ...]:
-        session, page_keys = context.session, _PAGE_KEYS.get(self.page, _DEFAULT_PAGE_KEYS)
-        play = KeyHint("play", "pause" if context.playing else "run", priority=1)
-        if context.in_lesson:
-            command_ids = self.lessons.list_useful_commands()
-            if self.lesson_panel is not None and self.lesson_panel.can_scroll:
-                command_ids.insert(0, "page.down")
-            hints = [KeyHint(command_id, play.caption if command_id == "play" else "") for command_id in command_ids]
-            hints += [*(page_keys if self.page is not Page.CLUSTER else ()), KeyHint("back")]
-            return tuple({hint.command_ids: hint for hint in hints}.values())
-        first = [KeyHint("lesson.next", "lesson", priority=1)] if self.workspace.lesson is not None else []
-        first += [KeyHint("end", priority=1)] if session.is_live and not session.is_following else []
-        rank = int(self.page is Page.CLUSTER)
-        changes: tuple[KeyHint, ...] = (KeyHint("write", priority=rank), KeyHint("fault", priority=rank))
-        changes = changes if session.can_intervene else (KeyHint("problem.next"),)
-        middle = KeyHint("faster") if context.playing else KeyHint("step.size", f"by {self.step_size}")
-        rest = (*changes, *page_keys) if self.page is Page.CLUSTER else (*page_keys, *changes)
-        return *first, KeyHint("step.next", priority=1), middle, play, *rest
+        if not context.in_lesson:
+            return choose_hints(context, self.page, self.step_size, has_lesson=self.workspace.lesson is not None)
+        scroll_keys = ["page.down"] if self.lesson_panel is not None and self.lesson_panel.can_scroll else []
+        return choose_lesson_hints(context, self.page, (*scroll_keys, *self.lessons.list_useful_commands()))
 
     # What is allowed now
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import cache
 from typing import ClassVar
 
 from textual import on
@@ -51,6 +52,29 @@ def _draw_logo(rows: Sequence[tuple[str, str]]) -> Content:
     return Content("\n").join(Content.assemble((totem, "bold $accent"), (viz, "bold")) for totem, viz in rows)
 
 
+@cache
+def _get_write_recorder() -> JobRunner:
+    """Return the runner of `_record_write`, which is shared so that the write is simulated only once."""
+    return JobRunner(_record_write())
+
+
+def _record_write() -> Job[tuple[Simulation, list[int]]]:
+    """Return a job that simulates one write, and returns the session and the IDs of the events to show in a loop."""
+    from totemviz.sim.interventions import WriteFile  # noqa: PLC0415 - not needed for the first frame
+    from totemviz.sim.scenario import Scenario, build_cluster_conf  # noqa: PLC0415
+
+    session = Simulation(Scenario(), build_cluster_conf(Scenario()))
+    for _ in session.iter_warm_up():
+        yield 0.0
+    session.intervene(WriteFile(node=1))
+    frames: list[int] = []
+    end_ns = session.cursor_time_ns + 2 * MS
+    while len(frames) < MAX_FRAMES and session.cursor_time_ns < end_ns:
+        yield from session.step_job(StepSize.ACTIVITY)
+        frames.append(session.cursor.position)
+    return session, frames
+
+
 class StartScreen(Screen[None]):
     """The first screen, to which Escape returns.
 
@@ -87,7 +111,7 @@ class StartScreen(Screen[None]):
 
     def on_mount(self) -> None:
         self._fill_menu()
-        self.call_after_refresh(self._prepare_picture, JobRunner(self._record_write()))
+        self.call_after_refresh(self._prepare_picture, _get_write_recorder())
 
     def on_resize(self) -> None:
         self._fill_menu()
@@ -104,25 +128,10 @@ class StartScreen(Screen[None]):
         self._menu.set_options(build_options(items, self.size.width))
         self._menu.highlighted = highlighted
 
-    def _record_write(self) -> Job[None]:
-        """Return a job that simulates one write, and notes the events that the picture shows in a loop."""
-        from totemviz.sim.interventions import WriteFile  # noqa: PLC0415 - not needed for the first frame
-        from totemviz.sim.scenario import Scenario, build_cluster_conf  # noqa: PLC0415
-
-        scenario = Scenario()
-        session = Simulation(scenario, build_cluster_conf(scenario))
-        for _ in session.iter_warm_up():
-            yield 0.0
-        session.intervene(WriteFile(node=1))
-        end_ns = session.cursor_time_ns + 2 * MS
-        while len(self._frames) < MAX_FRAMES and session.cursor_time_ns < end_ns:
-            yield from session.step_job(StepSize.ACTIVITY)
-            self._frames.append(session.cursor.position)
-        self._session = session
-
     def _prepare_picture(self, runner: JobRunner) -> None:
         """Run the simulation in short slices, so that the menu responds in the meantime."""
-        if runner.run_for(BOOT_SLICE_S):
+        if runner.result is not None or runner.run_for(BOOT_SLICE_S):
+            self._session, self._frames = runner.result
             self._draw_picture()
             self.set_interval(FRAME_INTERVAL_S, self._show_next_frame)
         else:

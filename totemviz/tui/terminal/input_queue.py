@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from typing import Any
+from typing import Any, NamedTuple
 
 from textual import events
 from textual.app import App
@@ -83,10 +83,19 @@ class InputQueue:
         return [*widgets, *reversed(screens), self._app]
 
 
+class _Marker(NamedTuple):
+    """A callback that completes a future. It is a method, because Textual is slow to inspect a new closure."""
+
+    future: asyncio.Future[None]
+
+    def arrive(self) -> None:
+        self.future.set_result(None)
+
+
 async def flush_messages(pump: MessagePump) -> None:
     """Wait until a widget or an app has handled the messages that it has now, or until the widget is removed."""
     is_flushed = asyncio.get_running_loop().create_future()
-    if pump.call_later(is_flushed.set_result, None):
+    if pump.post_message(events.Callback(_Marker(is_flushed).arrive)):
         # A widget's task ends when the widget is removed. The app has no such task.
         endings = [] if isinstance(pump, App) else [pump.task]
         await asyncio.wait([is_flushed, *endings], return_when=asyncio.FIRST_COMPLETED)

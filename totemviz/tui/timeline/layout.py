@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from functools import lru_cache
 from typing import Any
 
 
@@ -71,14 +72,19 @@ COMFORTABLE_UPGRADES = _UPGRADES.index({"token_height": 8}) + 1
 """The number of upgrades after which more rows only add white space."""
 
 
+@lru_cache(1024)
+def _apply_upgrade(detail: Detail, index: int) -> Detail:
+    return replace(detail, **_UPGRADES[index])
+
+
 def choose_detail(measure: Callable[[Detail], int], height: int | None) -> Detail:
     """Return the richest level of detail for which `measure` returns at most `height` rows.
 
     If `height` is None, return a level that shows everything.
     """
     detail = Detail()
-    for upgrade in _UPGRADES[: COMFORTABLE_UPGRADES if height is None else None]:
-        candidate = replace(detail, **upgrade)
+    for index in range(COMFORTABLE_UPGRADES if height is None else len(_UPGRADES)):
+        candidate = _apply_upgrade(detail, index)
         if height is None or measure(candidate) <= height:
             detail = candidate
     return detail

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from textual import events
 from textual.content import Content
-from textual.geometry import Offset
+from textual.geometry import Offset, Region
 from textual.reactive import var
 from textual.strip import Strip
-from textual.widget import Widget
 
 from totemviz.analysis.causal_chain import build_causal_chain, narrate_chain
 from totemviz.analysis.focus_event import find_focus_event
@@ -23,6 +22,7 @@ from totemviz.tui.timeline.scene import Explanation, Run, Scene, Step
 from totemviz.tui.timeline.surface import Target
 from totemviz.tui.timeline.viewport import Viewport
 from totemviz.tui.widgets.base import Navigable
+from totemviz.tui.widgets.rows import RowWidget
 
 EVENTS_PER_FRAME = 40_000
 """The number of events that one frame indexes. A large recording appears from left to right, and keys keep working."""
@@ -35,7 +35,7 @@ WHEEL_ZOOM_FACTOR = 1.5
 WHEEL_SCROLL_COLUMNS = 8
 
 
-class TimelineView(Widget, Navigable):
+class TimelineView(RowWidget, Navigable):
     """Shows the session's run as dominoes, lanes, and plots, optionally with a second run on the same axis.
 
     The widget draws only when Textual paints it. It posts `SeekToEvent` and `SeekToTime` to move the cursor.
@@ -100,8 +100,15 @@ class TimelineView(Widget, Navigable):
         self._request_redraw()
 
     def _request_redraw(self) -> None:
+        """Redraw after the current message, so that setting several attributes draws only once."""
         self._is_current = False
-        self.refresh()
+        self.call_next(self._refresh_changed_rows)
+
+    def _refresh_changed_rows(self) -> None:
+        if not self.size or self.picture is None:
+            self.refresh()
+        elif rows := [y for y in range(self.size.height) if y not in self._strips]:
+            self.refresh(*(Region(0, y, self.size.width, 1) for y in rows))
 
     watch_render_context = watch_comparison = watch_note = _request_redraw
 
@@ -183,7 +190,7 @@ class TimelineView(Widget, Navigable):
     def render_line(self, y: int) -> Strip:
         picture = self.picture
         if picture is None or y >= picture.canvas.height:
-            return Strip.blank(self.size.width)
+            return Strip.blank(self.size.width, self.visual_style.rich_style)
         if y not in self._strips:
             self._strips[y] = Strip(picture.canvas.render_row(y, self.palette)).adjust_cell_length(self.size.width)
         return self._strips[y]

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import ClassVar, Self
+from typing import ClassVar
 
 from rich.segment import Segment
 from rich.style import Style
 from textual import events
-from textual.filter import ANSIToTruecolor, LineFilter
 from textual.geometry import Region, Size
 from textual.reactive import var
 from textual.strip import Strip
@@ -17,8 +15,8 @@ from textual.widget import Widget
 from totemviz.tui.messages import NodeClicked, SeekToEvent
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.render.spans import DIM, ClickRegion, Drawing, Line, clip_line, escape_and_measure
-from totemviz.tui.terminal.line_filters import SanitizingFilter
 from totemviz.tui.theme import get_role_style
+from totemviz.tui.widgets.rows import RowWidget
 
 
 class Navigable:
@@ -37,7 +35,7 @@ class Navigable:
         """Switch to the next level of detail."""
 
 
-class Panel(Widget):
+class Panel(RowWidget):
     """A widget that draws a `RenderContext`. Subclasses implement `draw`."""
 
     help_text: ClassVar[str] = ""
@@ -50,7 +48,6 @@ class Panel(Widget):
         self.drawing = Drawing([])
         self._drawn_size = Size()  # The size of the last drawing, or zero if the panel was hidden.
         self._strips: dict[int, Strip] = {}
-        self._painted: tuple[Region, list[Strip]] | None = None
         self._drawn_theme: tuple[str, Style] | None = None
 
     # Methods for subclasses
@@ -93,25 +90,9 @@ class Panel(Widget):
     def _get_row(lines: list[Line], y: int) -> Line | None:
         return lines[y] if y < len(lines) else None
 
-    def refresh(self, *regions: Region, repaint: bool = True, layout: bool = False, recompose: bool = False) -> Self:
-        """Discard the cached rendering and schedule a repaint."""
-        self._painted = None
-        return super().refresh(*regions, repaint=repaint, layout=layout, recompose=recompose)
-
     def render_lines(self, crop: Region) -> list[Strip]:
-        """Render the panel and its border, with caching, because Textual asks all panels on each update."""
-        if self._painted is None or self._painted[0] != crop:
-            self.on_show()
-            self._painted = crop, super().render_lines(crop)
-        return self._painted[1]
-
-    def get_line_filters(self) -> Sequence[LineFilter]:
-        """Return the app's line filters, without the escaping and color conversion that panels don't need."""
-        return [
-            line_filter
-            for line_filter in super().get_line_filters()
-            if not isinstance(line_filter, SanitizingFilter | ANSIToTruecolor)
-        ]
+        self.on_show()
+        return super().render_lines(crop)
 
     def render_line(self, y: int) -> Strip:
         width = self._drawn_size.width or self.size.width

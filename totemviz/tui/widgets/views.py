@@ -25,12 +25,15 @@ MIN_STRIP_HEIGHT, MAX_STRIP_HEIGHT = 6, 12
 class ClusterPage(Vertical):
     """The first view: the cluster, and below it the history strip if there is room."""
 
+    BLANK = True
+
     def __init__(self) -> None:
         super().__init__()
         self.cluster = ClusterView()
         self.strip: TimelineView | None = None
         self._strip_height = 0
         self._layout_key: object = None
+        self._applied_layout: tuple[bool, int] | None = None
 
     def compose(self) -> ComposeResult:
         yield self.cluster
@@ -59,8 +62,9 @@ class ClusterPage(Vertical):
             self.strip = _create_timeline(compact=True)
             self.mount(self.strip)
         if self.strip is not None:
-            self.strip.display = is_shown
-            self.strip.styles.height = max(0, self._strip_height)
+            if (is_shown, self._strip_height) != self._applied_layout:
+                self._applied_layout = is_shown, self._strip_height
+                self.strip.display, self.strip.styles.height = is_shown, max(0, self._strip_height)
             self.strip.palette, self.strip.render_context = self.cluster.palette, context
 
 
@@ -92,6 +96,8 @@ def _create_view(page: Page) -> Widget:
 
 class ViewSwitcher(Container):
     """Shows one page at a time. Only that page gets the render context, so hidden pages cost nothing."""
+
+    BLANK = True  # The container has nothing of its own to draw, so Textual can skip its styles.
 
     page = var(Page.CLUSTER, init=False)
 

@@ -1,0 +1,51 @@
+"""The choice of keys for the footer of the simulator."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from totemviz.debugger.steps import StepSize
+from totemviz.tui.pages import Page
+from totemviz.tui.render.context import RenderContext
+from totemviz.tui.widgets.footer import KeyHint
+
+_PAGE_KEYS = {
+    Page.CLUSTER: (KeyHint("down", "node"), KeyHint("tab.why")),
+    Page.TIMELINE: (KeyHint("compare.next"), KeyHint("down", "domino"), KeyHint("zoom"), KeyHint("tab.why")),
+    Page.WHY: (KeyHint("down", "cause"), KeyHint("back", "whole timeline"), KeyHint("page.down")),
+    Page.SEQUENCE: (KeyHint("down", "row"), KeyHint("zoom")),
+    Page.EVENTS: (KeyHint("tab.next"), KeyHint("down")),
+    Page.LOG: (KeyHint("tab.next"), KeyHint("node.next"), KeyHint("down")),
+    Page.FILES: (KeyHint("tab.next"), KeyHint("node.next"), KeyHint("down")),
+    Page.NODE: (KeyHint("tab.next"), KeyHint("node.next"), KeyHint("down", "scroll")),
+}
+_DEFAULT_PAGE_KEYS = (KeyHint("tab.next"), KeyHint("down", "scroll"))
+
+
+def _describe_play_key(context: RenderContext) -> str:
+    return "pause" if context.playing else "run"
+
+
+def choose_lesson_hints(context: RenderContext, page: Page, command_ids: Iterable[str]) -> tuple[KeyHint, ...]:
+    """Return the keys for a step of a lesson, beginning with the commands that the step needs."""
+    hints = [KeyHint(each, _describe_play_key(context) if each == "play" else "") for each in command_ids]
+    hints += _PAGE_KEYS.get(page, _DEFAULT_PAGE_KEYS) if page is not Page.CLUSTER else ()
+    return tuple({hint.command_ids: hint for hint in (*hints, KeyHint("back"))}.values())
+
+
+def choose_hints(context: RenderContext, page: Page, step_size: StepSize, *, has_lesson: bool) -> tuple[KeyHint, ...]:
+    """Return the keys for a simulation or a recording. `has_lesson` means that the user can return to a lesson."""
+    session, page_keys = context.session, _PAGE_KEYS.get(page, _DEFAULT_PAGE_KEYS)
+    hints = [KeyHint("lesson.next", "lesson", priority=1)] if has_lesson else []
+    if session.is_live and not session.is_following:
+        hints.append(KeyHint("end", priority=1))
+    hints += [
+        KeyHint("step.next", priority=2),
+        KeyHint("faster") if context.playing else KeyHint("step.size", f"by {step_size}"),
+        KeyHint("play", _describe_play_key(context), priority=2),
+    ]
+    if not session.can_intervene:
+        return *hints, *page_keys, KeyHint("problem.next")
+    if page is Page.CLUSTER:
+        return *hints, KeyHint("write", priority=1), KeyHint("fault", priority=1), *page_keys
+    return *hints, *page_keys, KeyHint("write"), KeyHint("fault")
