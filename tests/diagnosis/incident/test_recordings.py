@@ -140,6 +140,7 @@ def test_a_failure_is_dated_by_the_other_nodes_and_not_by_the_last_line(
     )
     assert list_findings(inputs, kind or "node_vanished") == [(["pve3"], "11:00:00")]
     assert bool(list_findings(inputs, "corosync_gave_up")) == (kind == "corosync_gave_up")
+    assert "11:00:00, corosync on pve3 restarted" not in read_report(inputs)
 
 
 @pytest.mark.parametrize(

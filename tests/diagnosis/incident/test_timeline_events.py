@@ -153,3 +153,9 @@ def test_the_timeline_covers_the_logs_before_the_capture(tmp_path: Path) -> None
     lead_ns = plain.timeline[0].body.epoch_ns - inputs.timeline[0].body.epoch_ns
     assert (shifted.time_ns, shifted.body.until_ns) == (original.time_ns + lead_ns, original.body.until_ns + lead_ns)
     assert inputs.open_session().cursor_time_ns == shifted.time_ns  # The capture shows what the user is interested in.
+
+
+def test_a_planned_reboot_is_not_a_problem() -> None:
+    history = History(open_story("log-upgrade-restarts-corosync-then-reboot").timeline)
+    history.update()
+    assert history.dominoes and not history.has_problem

@@ -23,6 +23,7 @@ ROUTINE_ACTIONS = frozenset({"write", "mkdir", "rename", "delete", "create_guest
 """The interventions that are ordinary use of the cluster, and therefore aren't dominoes."""
 
 CLEAN_EXIT_REASONS = ("signal", "stopped")
+PLANNED_STOP_FINDING = "node_left_in_order"
 
 _DAEMONS = (Component.PMXCFS, Component.COROSYNC)
 _DISK_FAULTS = {
@@ -103,13 +104,14 @@ class HostTracker:
         domino = self._chronicle.chain.add(f"finding:{body.finding}", event, [event.node] if event.node else [])
         subject = body.subject.replace("{", "{{").replace("}", "}}").replace("{{node}}", "{nodes}")
         role, weight = (Role.WARNING, 4) if body.is_harmless else (Role.PROBLEM, 7)
+        role = Role.NEUTRAL if body.finding == PLANNED_STOP_FINDING else role
         domino.custom_type = DominoType(subject, "{detail}", role, weight, body.lane, body.summary)
 
     # Power
 
     def _on_powered_off(self, event: ev.Event, body: ev.NodePoweredOff) -> None:
         cause = self._chronicle.chain.by_event.get(event.cause)
-        is_planned = cause is not None and cause.type.role is Role.WARNING
+        is_planned = cause is not None and cause.type.role is Role.NEUTRAL
         if not (self._chronicle.is_simulation or is_planned):
             self._chronicle.chain.add("powered_off", event, [event.node])
         self._go_offline(event, *(("powered off", "off") if self._chronicle.is_simulation else ("offline",)))

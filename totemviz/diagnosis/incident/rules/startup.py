@@ -126,12 +126,13 @@ def _detect_unplanned_restarts(history: LogHistory, host: HostLog) -> Iterator[F
     for case, restarts in by_case.items():
         last, restart = restarts[0]
         # A quiet node's last line can be hours old. Without other logs, only the time of the restart is known.
-        later_ms = measure_time_to_failure_ms(history, last, restart) or (restart.time_ns - last.time_ns) / MS
+        exit_ms = measure_time_to_failure_ms(history, last, restart)
         yield make_finding(
             [host.name],
             [*chain(*restarts)],
             case,
-            earlier_ms=-later_ms,
+            earlier_ms=-(exit_ms or (restart.time_ns - last.time_ns) / MS),
+            is_dated_by_exit=bool(exit_ms) or None,
             last_line=last,
             restarted_at=restart,
             times=len(restarts) if len(restarts) > 1 else None,
