@@ -1,4 +1,4 @@
-"""Tests that the cost of a diagnosis grows linearly with the log, which can have a million lines."""
+"""Tests that the cost of a diagnosis and its events grows linearly with the log, which can have a million lines."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 from pathlib import Path
 
 from totemviz.diagnosis.incident import diagnose
+from totemviz.diagnosis.incident.timeline_events import derive_events
 from totemviz.replay.logs import read_logs
 from totemviz.replay.logs.combine import combine_evidence
 
@@ -54,7 +55,7 @@ def count_calls(file: Path, incidents: int) -> int:
 
     sys.setprofile(count_call)
     try:
-        diagnose(combine_evidence(logs))
+        derive_events(diagnose(combine_evidence(logs)))
     finally:
         sys.setprofile(None)
     return count
