@@ -69,11 +69,9 @@ def test_planted_names_are_masked_in_every_field_of_every_message(name: str, tmp
     assert sum(name in entry.text for entry in inputs.diagnosis.history.logs.entries) > len(lines)
     texts = [f"{entry.node} {entry.text} {entry.values}" for entry in masked.history.logs.entries]
     assert [text for text in texts if LEAK.search(text)] == []
-    # In a duration or a list of sequence numbers, a name that is also a valid number is rightly reported as a number.
-    is_number = re.fullmatch("[0-9a-f]+", name) is not None
-    numeric_field = re.compile(r"Retransmit|[\da-f] +(?:ms|s|seconds)\b")
-    for line in lines[:: 1 if exhaustive else 40]:
-        if is_number and numeric_field.search(line):
+    # A rule rightly reports a decimal number as a count or duration, and a hexadecimal one as a sequence number.
+    for line in () if name.isdecimal() else lines[:: 1 if exhaustive else 40]:
+        if "Retransmit" in line and re.fullmatch("[0-9a-f]+", name):
             continue
         log.write_text(line.replace(f" {name} ", name))
         assert not LEAK.search(render_all_formats(log)), line

@@ -28,7 +28,8 @@ _OWN_FIELDS = frozenset(("kind", "case", "verdict", "error_name", "programs"))
 _OWN_KEY_FIELDS = frozenset(("values", "matches", "entries_by_template"))
 """The fields whose dictionary keys are identifiers from totemviz."""
 _HA_NODE_NAME = re.compile(r"\bnode (?:= '?|')([A-Za-z][\w-]*)")
-_HEX_NUMBER = re.compile(r"[0-9a-f]{1,6}|[0-9a-f]{1,3}\.[0-9a-f]{1,8}")
+_HEX_SEQ = re.compile(r"[0-9a-f]{1,6}")
+_HEX_RING_ID = re.compile(r"[0-9a-f]{1,3}\.[0-9a-f]{1,8}")
 
 
 def register_names(anonymizer: Anonymizer, diagnosis: Diagnosis) -> None:
@@ -42,8 +43,9 @@ def register_names(anonymizer: Anonymizer, diagnosis: Diagnosis) -> None:
     anonymizer.add_names("storage", extract_storage_names(history.iter_entries(*catalog.STORAGE_NOT_RESPONDING)))
     anonymizer.add_names("file", (stats.path for stats in history.logs.file_stats))
     # These messages start with a ring ID or with sequence numbers, which can look like words.
-    entries = history.iter_entries(*catalog.RETRANSMIT, *catalog.NEW_RING)
-    anonymizer.allow(word for entry in entries for word in entry.values[0].split() if _HEX_NUMBER.fullmatch(word))
+    for templates, pattern in (catalog.RETRANSMIT, _HEX_SEQ), (catalog.NEW_RING, _HEX_RING_ID):
+        entries = history.iter_entries(*templates)
+        anonymizer.allow(word for entry in entries for word in entry.values[0].split() if pattern.fullmatch(word))
 
 
 def anonymize_diagnosis(diagnosis: Diagnosis, anonymizer: Anonymizer) -> Diagnosis:
