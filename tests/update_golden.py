@@ -18,7 +18,7 @@ GENERATORS = {
     "stories": (["-m", "tests.diagnosis.incident.test_golden_reports"], None),
     "screens": ([*PYTEST, "--snapshot-update", "tests/tui"], None),
     "pictures": (["-m", "tests.tui.pictures", "assets"], None),
-    "states": (["-m", "tests.totem.diagram"], "assets/docs/images/membership-states.svg"),
+    "states": (["-m", "tests.totem.diagram", "assets/docs/images/membership-states.svg"], None),
     "ha": (["-m", "tests.ha.states"], "assets/docs/reference/ha-states.md"),
     "paper": (["-m", "totemviz.web.paper_differences"], "assets/docs/accuracy/totem-paper.md"),
     "runbook-tests": (["-m", "tests.interop.runbook_results"], "assets/docs/accuracy/runbook-tests.md"),

@@ -87,7 +87,7 @@ def test_transport_defaults_to_knet_and_sections_may_repeat() -> None:
 def test_duplicate_key_uses_last_value_and_warns() -> None:
     conf = parse(TWO_NODE_CONF.replace("token: 3000", "token: 3000\n    token: 5000"), "c")
     assert conf.totem.token_ms == 5000
-    assert conf.warnings == ("c:4: totem.token again (line 3); the last one counts",)
+    assert conf.warnings == ("c:4: totem.token overrides the same key on line 3",)
 
 
 def test_unknown_keys_are_kept_and_listed() -> None:
@@ -100,7 +100,7 @@ def test_unknown_keys_are_kept_and_listed() -> None:
 def test_top_level_keys_and_unknown_sections_are_ignored() -> None:
     conf = parse("token: 9\nto tem {\n}\n" + TWO_NODE_CONF, "c")
     assert conf.warnings == (
-        "c:1: key token outside a section; corosync ignores it",
+        "c:1: key token is outside a section, so corosync ignores it",
         "c:2: unknown section to tem; corosync ignores it",
     )
     assert conf.totem.token_ms == 3000
@@ -114,14 +114,14 @@ def test_unrecognized_switch_value_warns_about_fallback(key: str, value: str, ta
     conf = parse(TWO_NODE_CONF.replace("token: 3000", f"{key}: {value}"), "c")
     (warning,) = conf.warnings
     assert warning.startswith(f"c:3: totem.{key}: '{value}' is not ")
-    assert warning.endswith(f"corosync takes it as {taken_as}")
+    assert warning.endswith(f"corosync treats it as {taken_as}")
     assert not conf.encrypted
 
 
 def test_second_nodelist_overrides_nodes_by_position() -> None:
     conf = parse(TWO_NODE_CONF + "nodelist {\n    node {\n        nodeid: 7\n        quorum_votes: 3\n    }\n}\n", "c")
     assert [(node.nodeid, node.votes, node.addresses) for node in conf.nodes] == [(7, 3, ("a",)), (2, 1, ("b",))]
-    assert conf.warnings[-1] == "c:19: a second nodelist changes the node of line 6, key by key"
+    assert conf.warnings[-1] == "c:19: a second nodelist overrides keys of the node on line 6"
     assert parse(dump(conf), "c").nodes[0].nodeid == 7
 
 
@@ -151,18 +151,20 @@ def test_links_can_have_gaps_and_only_link_0_increases_token_timeout() -> None:
 
 
 def test_several_links_need_names() -> None:
-    with pytest.raises(ConfError, match=r"c:5: node 1 has no name, and not only ring0_addr; add 'name: NAME'"):
+    with pytest.raises(
+        ConfError, match=r"c:5: node 1 needs a name, because it uses a link other than 0; add 'name: NAME'"
+    ):
         parse(conf_with_links(0, 1, name=""), "c")
-    with pytest.raises(ConfError, match=r"c:5: node 1 has no name"):
+    with pytest.raises(ConfError, match=r"c:5: node 1 needs a name"):
         parse(conf_with_links(1, name=""), "c")
 
 
 @pytest.mark.parametrize(
     ("address", "version", "message"),
     [
-        ("2001:db8::2", "", "c:12: ring0_addr: 2001:db8::2 is of another IP family than 192.0.2.1; use one"),
-        ("2001:db8::2", "ipv4", "c:13: ring0_addr: 2001:db8::2 is no IPv4 address; see totem.ip_version"),
-        ("192.0.2.2", "ipv6", "c:9: ring0_addr: 192.0.2.1 is no IPv6 address; see totem.ip_version"),
+        ("2001:db8::2", "", "c:12: ring0_addr: 2001:db8::2 and 192.0.2.1 mix IPv4 and IPv6; use one family"),
+        ("2001:db8::2", "ipv4", "c:13: ring0_addr: 2001:db8::2 isn't an IPv4 address; see totem.ip_version"),
+        ("192.0.2.2", "ipv6", "c:9: ring0_addr: 192.0.2.1 isn't an IPv6 address; see totem.ip_version"),
     ],
 )
 def test_addresses_of_a_link_must_use_one_ip_version(address: str, version: str, message: str) -> None:
@@ -178,7 +180,7 @@ def test_addresses_of_a_link_must_use_one_ip_version(address: str, version: str,
 
 def test_netmtu_sets_frame_size() -> None:
     assert parse(TWO_NODE_CONF.replace("token: 3000", "netmtu: 9000"), "c").totem.net_mtu == 8910
-    with pytest.raises(ConfError, match="c:3: corosync cannot work with frames of 99 bytes; use 256 to 65536"):
+    with pytest.raises(ConfError, match="c:3: corosync can't use frames of 99 bytes; use 256 to 65536"):
         parse(TWO_NODE_CONF.replace("token: 3000", "netmtu: 99"), "c")
 
 
@@ -215,7 +217,7 @@ def test_error_message_has_file_line_and_fix(old: str, new: str, line: int, mess
 
 def test_nodes_without_ids_cannot_share_an_address() -> None:
     nodes = "node {\nring0_addr: 10.0.0.1\n}\n" * 2
-    with pytest.raises(ConfError, match="no nodeid, and the address of the node in line 6"):
+    with pytest.raises(ConfError, match="no nodeid, and the same address as the node on line 6"):
         parse(f"totem {{\nversion: 2\ntransport: udpu\n}}\nnodelist {{\n{nodes}}}\n", "c")
 
 

@@ -305,20 +305,28 @@ def _messages_per_replace() -> float:
 
 
 MEASUREMENTS = (
-    Measurement("cold boot", "first join to ring of three", "ms", 14, _boot_ms, 0, "the speed at which daemons start"),
+    Measurement(
+        "cold boot",
+        "first join to a membership of three nodes",
+        "ms",
+        14,
+        _boot_ms,
+        0,
+        "depends on how fast the daemons start",
+    ),
     Measurement("writes", "messages per file written and renamed", "", 3, _messages_per_replace),
-    Measurement("writes", "token sends per node after a lone message", "", 34.5, _sends_per_message, 0.08),
-    Measurement("stop 0.5 s", "new rings", "", 0, lambda: len(_rings("stop 0.5 s", 5))),
-    Measurement("stop 1 s", "new rings", "", 0, lambda: len(_rings("stop 1 s", 5))),
-    Measurement("stop 2 s", "new rings", "", 0, lambda: len(_rings("stop 2 s", 5))),
-    Measurement("stop 3 s", "new rings", "", 0, lambda: len(_rings("stop 3 s", 5))),
+    Measurement("writes", "tokens sent per node after a single message", "", 34.5, _sends_per_message, 0.08),
+    Measurement("stop 0.5 s", "new memberships", "", 0, lambda: len(_rings("stop 0.5 s", 5))),
+    Measurement("stop 1 s", "new memberships", "", 0, lambda: len(_rings("stop 1 s", 5))),
+    Measurement("stop 2 s", "new memberships", "", 0, lambda: len(_rings("stop 2 s", 5))),
+    Measurement("stop 3 s", "new memberships", "", 0, lambda: len(_rings("stop 3 s", 5))),
     Measurement("idle", "rotation of an idle ring", "ms", 685.4, lambda: _gap_ms(_visits("idle", 1, 10))),
     Measurement("idle", "rotations per second", "1/s", 1.46, lambda: 1000 / _gap_ms(_visits("idle", 1, 10))),
     Measurement(
         "idle, 5 nodes", "hold time of an idle ring", "ms", 932, lambda: _gap_ms(_visits("idle, 5 nodes", 1, 10))
     ),
     Measurement("lone message", "free rotations before the hold", "rotations", 30, _free_rotations, 0.05),
-    Measurement("lost message", "visits before a hole is requested", "visits", 5, _requested_at_visit),
+    Measurement("lost message", "token visits before a missing message is requested", "visits", 5, _requested_at_visit),
     Measurement("kill", "retransmits of the token by a node", "", 3, _count_token_retransmits),
     Measurement("kill", "between retransmits of the token", "ms", 869, _token_retransmit_interval_ms),
     Measurement(
@@ -336,11 +344,11 @@ MEASUREMENTS = (
         4380,
         lambda: (_gathers("kill", 1)[1] - _gathers("kill", 1)[0]) * 1e3,
     ),
-    Measurement("kill", "kill to ring of two", "s", 7.79, lambda: _rings("kill", 6)[0][0] - _kill_s()),
+    Measurement("kill", "kill to a membership of two nodes", "s", 7.79, lambda: _rings("kill", 6)[0][0] - _kill_s()),
     Measurement("kill", "step of the ring sequence", "", 4, _ring_step),
     Measurement(
         "kill, restart, leave",
-        "log lines in their order, three nodes",
+        "matching log lines, in order, on three nodes",
         "",
         _count_recorded_lines("kill"),
         lambda: _count_matching_lines("kill"),
@@ -348,7 +356,7 @@ MEASUREMENTS = (
     ),
     Measurement(
         "partition, heal",
-        "log lines in their order, three nodes",
+        "matching log lines, in order, on three nodes",
         "",
         _count_recorded_lines("partition"),
         lambda: _count_matching_lines("partition"),
@@ -356,59 +364,64 @@ MEASUREMENTS = (
     ),
     Measurement(
         "restart",
-        "start to ring of three",
+        "start to a membership of three nodes",
         "ms",
         170,
         lambda: (_rings("kill", 30)[-1][0] - 30) * 1e3 - COROSYNC_DELAY_NS / MS,
         0,
-        "mostly the time a real daemon needs to load",
+        "mostly the loading time of the real daemon",
     ),
     Measurement(
         "partition",
-        "cut to the minority's own ring",
+        "partition to the isolated node's own membership",
         "s",
         8.03,
         lambda: _rings("partition", 6, 3)[0][0] - _last_token_s("partition", 3, 5),
     ),
     Measurement(
         "partition",
-        "heal to ring of three, at most",
+        "heal to a membership of three nodes, at most",
         "s",
         0.7,
         lambda: _rings("partition", 25)[-1][0] - 25,
         0,
-        "until the next merge detect, once per hold: anything from 0 to 0.7",
+        "the wait for the next merge detect, which is 0 to 0.7 s",
     ),
     Measurement("50 ms delay", "rotation", "ms", 150, lambda: _gap_ms(_visits("50 ms delay", 1, 8)[:20])),
     Measurement("50 ms delay", "file written and renamed", "ms", 454, _write_ms, STATISTICAL),
-    Measurement("stop 3.5 s", "new rings", "", 0, lambda: len(_rings("stop 3.5 s", 5))),
+    Measurement("stop 3.5 s", "new memberships", "", 0, lambda: len(_rings("stop 3.5 s", 5))),
     Measurement(
         "stop 4 s",
-        "SIGCONT to the same ring again",
+        "SIGCONT to a new membership of the same nodes",
         "ms",
         1.3,
         lambda: _rejoin_after_sigcont_ms("stop 4 s", 4, 3),
         0,
-        "the speed of the machine; no timer is waited for",
+        "depends on CPU speed, because no timer is involved",
     ),
     Measurement(
         "stop 5 s",
-        "SIGCONT to the same ring again",
+        "SIGCONT to a new membership of the same nodes",
         "ms",
         1.3,
         lambda: _rejoin_after_sigcont_ms("stop 5 s", 5, 3),
         0,
-        "the speed of the machine; no timer is waited for",
+        "depends on CPU speed, because no timer is involved",
     ),
     Measurement(
-        "stop 10 s", "stop to the ring without the node", "s", 8.0, lambda: _rings("stop 10 s", 5)[0][0] - _stop_s()
+        "stop 10 s", "pause to the removal of the node", "s", 8.0, lambda: _rings("stop 10 s", 5)[0][0] - _stop_s()
     ),
     Measurement(
-        "stop 10 s", "SIGCONT to ring of three", "ms", 50, lambda: _rejoin_after_sigcont_ms("stop 10 s", 10, 3), 0.05
+        "stop 10 s",
+        "SIGCONT to a membership of three nodes",
+        "ms",
+        50,
+        lambda: _rejoin_after_sigcont_ms("stop 10 s", 10, 3),
+        0.05,
     ),
     Measurement(
         "disk hangs, B restarts after 3 s",
-        "hang to the ring of A and B",
+        "hang to the membership of A and B",
         "s",
         11.43,
         lambda: _rings("disk hangs, B restarts after 3 s", 9, 2)[-1][0] - 5,
@@ -416,15 +429,15 @@ MEASUREMENTS = (
     ),
     Measurement(
         "disk hangs, B restarts after 30 s",
-        "hang to the ring of A and B",
+        "hang to the membership of A and B",
         "s",
         38.34,
         lambda: _rings("disk hangs, B restarts after 30 s", 36, 2)[-1][0] - 5,
         0.02,
     ),
     Measurement(
-        "disk hangs where nobody wrote, B restarts",
-        "C's wait to the ring of A and B (in 13 of 28 real runs 8.0 s: two timers end together)",
+        "idle disk hangs, B restarts",
+        "C's wait to the membership of A and B (8.0 s in 13 of 28 real runs, when two timers expired together)",
         "s",
         16.8,
         _idle_disk_s,
@@ -432,17 +445,17 @@ MEASUREMENTS = (
     ),
     Measurement(
         "disk hangs, HA",
-        "hang to the first change that waits, median of 10",
+        "hang to the first blocked change, median of 10",
         "s",
         4.4,
         lambda: _hung_median_s(ev.ProcessBlocked),
         0,
-        "chance: 0.9 to 7.7 s in ten real runs",
+        "random, 0.9 to 7.7 s in ten real runs",
     ),
     Measurement("disk hangs, HA", "hang to reset, median of 10", "s", 69, lambda: _hung_median_s(ev.NodeFenced), 0.05),
     Measurement(
         "disk hangs, HA",
-        "hang to the ring of two, median of 10",
+        "hang to a membership of two nodes, median of 10",
         "s",
         76,
         lambda: _hung_median_s(MembershipInstalled, 1),
@@ -450,17 +463,17 @@ MEASUREMENTS = (
     ),
     Measurement(
         "stop 5 s, then a backup",
-        "SIGCONT to ring of three, median of 10",
+        "SIGCONT to a membership of three nodes, median of 10",
         "s",
         2.4,
         _back_after_backup_s,
         0,
         "depends on the disk: 2.0 to 2.9 s in four real runs, 11.5 s in one",
     ),
-    Measurement("stop 2 s, 5 nodes", "new rings", "", 0, lambda: len(_rings("stop 2 s, 5 nodes", 5))),
+    Measurement("stop 2 s, 5 nodes", "new memberships", "", 0, lambda: len(_rings("stop 2 s, 5 nodes", 5))),
     Measurement(
         "stop 6 s, 5 nodes",
-        "SIGCONT to the same five again",
+        "SIGCONT to a new membership of the same nodes",
         "ms",
         0,
         lambda: _rejoin_after_sigcont_ms("stop 6 s, 5 nodes", 6, 5),
@@ -480,12 +493,15 @@ def is_within_tolerance(measurement: Measurement, simulated: float) -> bool:
 def format_table() -> str:
     """Return the comparison of all measurements as Markdown."""
     lines = [
-        "# Real and simulated",
+        "# Timing",
         "",
-        "Generated by `python -m tests.sim.fidelity`. Real: corosync 3.1.7 and pmxcfs 9.1.6 in a lab of three and five"
-        " nodes, default timeouts. Tolerance: how far the simulated figure may be off before a test fails.",
+        "The real values come from corosync 3.1.7 and pmxcfs 9.1.6, on three or five"
+        " nodes with the default timeouts. A test fails if a simulated value is outside the tolerance."
+        " The disk scenarios use knet. The others use udpu, which has no link state. For knet, see"
+        " [Real and simulated](real-and-simulated.md)."
+        " To regenerate this page, run `python -m tests.update_golden timing`.",
         "",
-        "| scenario | figure | real | simulated | tolerance |",
+        "| Scenario | Measurement | Real | Simulated | Tolerance |",
         "|---|---|---:|---:|---|",
     ]
     for measurement in MEASUREMENTS:

@@ -166,7 +166,7 @@ def test_guest_creation_fails_without_quorum():
 @pytest.mark.parametrize(
     ("table", "fragment"),
     [
-        ('action = "create_guest"\nnode = 1\nvmid = 7', "7 is no VMID; use 100 to 999999999"),
+        ('action = "create_guest"\nnode = 1\nvmid = 7', "7 isn't a valid VMID; use 100 to 999999999"),
         ('action = "create_guest"\nnode = 1\nkind = "xen"', "Invalid enum value 'xen'; totemviz run --actions"),
         ('action = "migrate_guest"\nnode = 1\ntarget = 1', "a guest migrates to another node"),
         ('action = "migrate_guest"\nnode = 1\ntarget = 9', "there is no node 9"),

@@ -140,14 +140,14 @@ def test_all_keys_except_heartbeat_keys_are_reloadable() -> None:
     assert {host.ring.config.send_join_ms for host in session.world.hosts.values()} == {80}
     assert session.cursor.state.nodes[1].token_ms == 4000
     for key in heartbeat:
-        with pytest.raises(ValueError, match="does not change at a reload"):
+        with pytest.raises(ValueError, match="can't be changed by a reload"):
             session.intervene(do.SetTimeout(key=key, value=60))
 
 
 @pytest.mark.parametrize(
     ("action", "fragment"),
     [
-        (do.SetTimeout(key="transport", value=1), "does not change at a reload; use one of token"),
+        (do.SetTimeout(key="transport", value=1), "can't be changed by a reload; use one of token"),
         (do.SetTimeout(key="join", value=5), "join"),
         (do.DropPacket(sent_event=1, target=9), "no node 9"),
         (do.CutLinkOneWay(source=0, target=1), "no node 0"),

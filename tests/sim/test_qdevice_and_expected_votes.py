@@ -85,7 +85,7 @@ def test_survivor_of_two_nodes_depends_on_qdevice_and_ha(protects: bool, has_dev
 
 def test_qdevice_must_be_configured() -> None:
     session = Simulation(Scenario(), make_conf(3))
-    with pytest.raises(ValueError, match="no quorum device"):
+    with pytest.raises(ValueError, match="no QDevice"):
         session.intervene(do.SetQdevicePower())
     assert list_quorum_changes(run_conf(make_qdevice_conf(), 5), 1)[-1][1:] == (True, 2, 2)
 

@@ -65,11 +65,11 @@ def test_scenario_reads_only_regular_files_in_its_directory(key: str, tmp_path: 
         "../secret": "outside",
         "link": "outside",
         "/dev/zero": "outside",
-        "folder": "no plain file",
-        "pipe": "no plain file",
-        "huge": "no plain file",
+        "folder": "must be a regular file",
+        "pipe": "must be a regular file",
+        "huge": "must be a regular file",
         "round": "cannot read",
-        "a\\u0000b": "no file can have this name",
+        "a\\u0000b": "invalid file name",
         "a" * 5000: "cannot read",
     }
     for name, expected in cases.items():

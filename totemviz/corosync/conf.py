@@ -258,7 +258,7 @@ class _ConfValidator:
 
     def read(self) -> CorosyncConf:
         for entry in self.tree.entries:
-            self.errors.warn(entry, f"key {entry.key} outside a section; corosync ignores it")
+            self.errors.warn(entry, f"key {entry.key} is outside a section, so corosync ignores it")
         self._check_values(self.tree, "")
         totem = self.totem
         if totem.get_int("version") != 2:
@@ -302,11 +302,11 @@ class _ConfValidator:
                 if text:
                     self.errors.warn(entry, f"{path}.{entry.key}: {text}")
             elif path in ALLOWED_KEYS and entry.key not in ALLOWED_KEYS[path]:
-                self.errors.fail(entry, f"{path} may hold {' and '.join(ALLOWED_KEYS[path])} only; remove {entry.key}")
+                self.errors.fail(entry, f"{path} allows only {' and '.join(ALLOWED_KEYS[path])}; remove {entry.key}")
             elif not path.startswith(UNCHECKED_SECTIONS):
                 self.errors.warn(entry, f"unknown key {path}.{entry.key}; corosync ignores it")
             if entry.key in seen:
-                self.errors.warn(entry, f"{path}.{entry.key} again (line {seen[entry.key]}); the last one counts")
+                self.errors.warn(entry, f"{path}.{entry.key} overrides the same key on line {seen[entry.key]}")
             seen[entry.key] = entry.line
         if path in REQUIRED_KEYS and REQUIRED_KEYS[path] not in seen:
             self.errors.fail(section, f"{path} without {REQUIRED_KEYS[path]}; add '{REQUIRED_KEYS[path]}: NAME'")
@@ -330,7 +330,7 @@ class _ConfValidator:
                     nodes.append(section)
                     continue
                 previous = nodes[index]
-                self.errors.warn(section, f"a second nodelist changes the node of line {previous.line}, key by key")
+                self.errors.warn(section, f"a second nodelist overrides keys of the node on line {previous.line}")
                 nodes[index] = ConfSection(
                     "node", previous.line, (*previous.entries, *section.entries), previous.sections
                 )
@@ -341,10 +341,12 @@ class _ConfValidator:
         if not nodes:
             hint = "add 'nodelist {' with one 'node {' per cluster member"
             location = nodelists[0] if nodelists else None
-            self.errors.fail(location, f"no node in the nodelist, and corosync 3 needs one, with multicast too; {hint}")
+            self.errors.fail(
+                location, f"no node in the nodelist, which corosync 3 requires even with multicast; {hint}"
+            )
         if len(nodes) > PROCESSOR_COUNT_MAX:
             extra = nodes[PROCESSOR_COUNT_MAX]
-            self.errors.fail(extra, f"more than {PROCESSOR_COUNT_MAX} nodes; corosync cannot run more in one cluster")
+            self.errors.fail(extra, f"more than {PROCESSOR_COUNT_MAX} nodes; corosync doesn't support larger clusters")
         return nodes
 
     def _read_links(self, sections: list[ConfSection], transport: Transport) -> tuple[int, ...]:
@@ -355,20 +357,21 @@ class _ConfValidator:
         for node, links in zip(sections, used, strict=True):
             if invalid_entry := next((item for item in node.entries if _OUT_OF_RANGE_RING_KEY.match(item.key)), None):
                 self.errors.fail(
-                    invalid_entry, f"{invalid_entry.key}: there are {LINKS_MAX} links; use ring0_addr to ring7_addr"
+                    invalid_entry,
+                    f"{invalid_entry.key}: corosync supports only {LINKS_MAX} links; use ring0_addr to ring7_addr",
                 )
             if not links:
                 self.errors.fail(node, f"{_describe_node(node)} has no ring0_addr; add 'ring0_addr: ADDRESS'")
             elif missing_links := sorted(all_links - {*links}):
                 others = [item.key for item in node.entries if not item.key.endswith("_addr")]
                 similar_keys = get_close_matches(f"ring{missing_links[0]}_addr", others, 1, 0.8)
-                hint = f"it says {similar_keys[0]}: mend that word" if similar_keys else "write it, or take it from all"
+                hint = f"fix the spelling of {similar_keys[0]}" if similar_keys else "add it, or remove it everywhere"
                 add_error(
                     node, f"{_describe_node(node)} has no {_format_ring_keys(missing_links)}, which others have; {hint}"
                 )
         links = tuple(link for link in used[0] if all(link in others for others in used))
         if not links:
-            self.errors.fail(sections[0], "no ringX_addr that all nodes have; give all nodes a ring0_addr")
+            self.errors.fail(sections[0], "the nodes have no ringX_addr in common; give all nodes a ring0_addr")
         if transport is not Transport.KNET and len(links) > 1:
             message = f"{len(links)} links need knet; remove {_format_ring_keys(links[1:])} or 'transport: {transport}'"
             add_error(sections[0], message)
@@ -387,7 +390,7 @@ class _ConfValidator:
             unnamed = unnamed[:1] if links[0] and unnamed[:1] == sections[:1] else []
         for node in unnamed:
             self.errors.add_error(
-                node, f"{_describe_node(node)} has no name, and not only ring0_addr; add 'name: NAME'"
+                node, f"{_describe_node(node)} needs a name, because it uses a link other than 0; add 'name: NAME'"
             )
 
     def _check_interfaces(self, transport: Transport, links: tuple[int, ...]) -> None:
@@ -409,24 +412,26 @@ class _ConfValidator:
                 report = add_error if defines_link else self.errors.warn
                 report(interface, f"interface {number} has no ring{number}_addr in the nodelist; remove it")
             if not multicast and interface.get_int("ttl", 1) != 1:
-                add_error(interface.get("ttl"), f"ttl is for multicast and {transport} has none; remove it")
+                add_error(
+                    interface.get("ttl"), f"ttl applies only to multicast, which {transport} doesn't use; remove it"
+                )
             # A priority of 0 counts as 1.
             if transport is not Transport.KNET and interface.get_int("knet_link_priority") > 1:
                 add_error(
                     interface.get("knet_link_priority"),
-                    f"knet_link_priority needs knet and this is {transport}; remove it",
+                    f"knet_link_priority needs knet, but the transport is {transport}; remove it",
                 )
             group = interface.get_text("mcastaddr")
             if multicast and group and not (_ip_version(group) and ip_address(group).is_multicast):
                 add_error(
                     interface.get("mcastaddr"),
-                    f"mcastaddr {group} is no multicast address; use 239.192.x.y for example",
+                    f"mcastaddr {group} isn't a multicast address; use one such as 239.192.x.y",
                 )
         has_address_source = totem.get("cluster_name") or any(
             interface.get("mcastaddr") for interface in totem.find_sections("interface")
         )
         if multicast and not has_address_source:
-            add_error(totem, "udp needs a multicast address; add 'cluster_name: NAME', of which one is made")
+            add_error(totem, "udp needs a multicast address; add 'cluster_name: NAME' to derive one from the name")
 
     def _check_addresses(self, entries: list[ConfEntry], transport: Transport) -> None:
         """Check that the addresses of one link are valid and that all use the same, allowed IP version."""
@@ -436,16 +441,16 @@ class _ConfValidator:
             label = f"{entry.key}: {entry.value}"
             if not _ADDRESS.match(entry.value):
                 label = f"{entry.key}: {entry.value!r}"
-                self.errors.fail(entry, f"{label} is no address; write an IP address or a host name")
+                self.errors.fail(entry, f"{label} isn't a valid address; write an IP address or a host name")
             if "/" in entry.value:
-                self.errors.fail(entry, f"{label}: write the address alone, without what is behind the /")
+                self.errors.fail(entry, f"{label}: remove the / and the prefix length from the address")
             if version := _ip_version(entry.value):
                 if allowed and version != allowed:
-                    self.errors.add_error(entry, f"{label} is no IPv{allowed} address; see totem.ip_version")
+                    self.errors.add_error(entry, f"{label} isn't an IPv{allowed} address; see totem.ip_version")
                     return  # The other addresses probably have the same problem.
                 first = first or entry
                 if version != _ip_version(first.value):
-                    self.errors.add_error(entry, f"{label} is of another IP family than {first.value}; use one")
+                    self.errors.add_error(entry, f"{label} and {first.value} mix IPv4 and IPv6; use one family")
 
     def _read_nodes(
         self, sections: list[ConfSection], links: tuple[int, ...], transport: Transport
@@ -468,7 +473,7 @@ class _ConfValidator:
                 self.errors.add_error(entry, message)
                 nodeid = 0
             elif other := next((node for node in nodes if is_generated and node.addresses[0] == addresses[0]), None):
-                problem = f"no nodeid, and the address of the node in line {other.line}, of which corosync makes one id"
+                problem = f"no nodeid, and the same address as the node on line {other.line}, so both get the same ID"
                 self.errors.add_error(section, f"{problem}; give every node its own address")
             name, votes = section.get_text("name", addresses[0]), section.get_int("quorum_votes", 1)
             nodes.append(NodeConf(nodeid or next(unused_ids), name, votes, addresses, section.line, is_generated))
@@ -482,7 +487,7 @@ class _ConfValidator:
             netmtu := totem.get_int("netmtu")
             # Corosync accepts any value at startup, but fails later if it is out of range.
         ) and not 256 <= netmtu <= 65536:
-            problem = f"corosync cannot work with frames of {netmtu} bytes; use 256 to 65536"
+            problem = f"corosync can't use frames of {netmtu} bytes; use 256 to 65536"
             self.errors.fail(totem.get("netmtu"), problem)
         try:
             return TotemConfig.derive(
@@ -497,7 +502,9 @@ class _ConfValidator:
             key = message.partition(":")[0].removeprefix("totem.")
             if totem.get(key) is None and key in ("token_retransmit", "hold"):
                 problem = message.partition("; ")[0]
-                message = f"{problem}; it follows from token: raise that, or lower token_retransmits_before_loss_const"
+                message = (
+                    f"{problem}; it is derived from token, so raise token or lower token_retransmits_before_loss_const"
+                )
             # Point to the invalid key or, if the file doesn't set it, to the key that it is derived from.
             location = totem.get(key) or totem.get("join" if key == "consensus" else "token") or totem
             raise ConfError(self.path, location.line, message) from error

@@ -28,9 +28,7 @@ _STATEMENT_BOUNDARY = re.compile(r"(?<=\{)|(?=\})|(?<=\})|(?<=[^\s{:])[ \t]+(?=[
 _NAME = re.compile(r"[A-Za-z0-9._\-/:]+\Z")
 
 
-MULTIPLE_STATEMENTS_ERROR = (
-    "too much in one line; a section's name with its brace, each key, and '}' need lines of their own"
-)
+MULTIPLE_STATEMENTS_ERROR = "too many items on one line; put each 'section {', each key, and each '}' on its own line"
 
 
 class ConfError(UserError):
@@ -202,16 +200,16 @@ def describe_common_typo(value: str) -> str:
     The mistakes are pasted shell prompts, invisible characters, full-width colons, quotes, and trailing comments.
     """
     if _SHELL_PROMPT.match(value):
-        return "it is a line of a shell, not of the file; remove it"
+        return "this line is from a shell session; remove it"
     if _INVISIBLE_CHARACTER.search(value):
-        return "there is a no-break space or a hidden character in it, as copied from a web page; type the line anew"
+        return "the line has a no-break space or a hidden character, probably from a web page; retype the line"
     if _WIDE_COLON.match(value):
-        return "the colon is a full-width one, which is a letter like any other; type ':'"
+        return "the colon is a full-width character, which corosync doesn't recognize; type ':'"
     if _QUOTED.search(value):
-        return "corosync knows no quotes, they are part of the value; remove them"
+        return "corosync treats quotes as part of the value; remove them"
     if comment := _COMMENT.search(value):
         if "#" not in comment[0]:
-            return "// begins no comment; put the comment on a line of its own, behind a #"
+            return "// doesn't start a comment; put the comment on its own line, after a #"
         return "a # begins a comment only at the start of a line; put the comment on a line of its own"
     return ""
 

@@ -121,7 +121,7 @@ def check_value(value: str, rule: ValueRule) -> tuple[bool, str]:
                 choices += ("no such line",)
             return True, f"{value!r} is not allowed; use {format_alternatives(choices)}"
     elif isinstance(rule, LenientKeywordChoice) and value not in rule.keywords:
-        return False, f"{value!r} is not {format_alternatives(rule.keywords)}; corosync takes it as {rule.fallback}"
+        return False, f"{value!r} is not {format_alternatives(rule.keywords)}; corosync treats it as {rule.fallback}"
     return False, ""
 
 

@@ -283,7 +283,7 @@ _AFTER_RECOVERY = (_S.STARTED, _S.REQUEST_STOP, _S.STOPPED)
 
 SERVICE_STATES: Mapping[ServiceState, ServiceStateSpec] = {
     _S.REQUEST_START: ServiceStateSpec(
-        "it shall start, the master looks where",
+        "the master selects a node on which to start the guest",
         _next_state_request_start,
         (_S.STARTED, _S.FREEZE),
         active=False,
@@ -291,22 +291,24 @@ SERVICE_STATES: Mapping[ServiceState, ServiceStateSpec] = {
         loads_node=False,
     ),
     _S.STARTED: ServiceStateSpec(
-        "its LRM starts it whenever it is off", _next_state_started, (*_AFTER_STARTED, _S.FREEZE, _S.FENCE)
+        "the LRM keeps the guest running", _next_state_started, (*_AFTER_STARTED, _S.FREEZE, _S.FENCE)
     ),
     _S.REQUEST_STOP: ServiceStateSpec(
-        "its LRM shall stop it", _next_state_request_stop, (_S.STOPPED, _S.FREEZE, _S.FENCE, _S.ERROR)
+        "the LRM has been asked to stop the guest",
+        _next_state_request_stop,
+        (_S.STOPPED, _S.FREEZE, _S.FENCE, _S.ERROR),
     ),
     _S.STOPPED: ServiceStateSpec(
-        "its LRM stops it whenever it runs", _next_state_stopped, _AFTER_STOPPED, active=False, loads_node=False
+        "the LRM keeps the guest stopped", _next_state_stopped, _AFTER_STOPPED, active=False, loads_node=False
     ),
     _S.MIGRATE: ServiceStateSpec(
-        "it moves while it runs", _next_state_migrate_relocate, _AFTER_MOVE, loads_target=True
+        "the guest is being live-migrated", _next_state_migrate_relocate, _AFTER_MOVE, loads_target=True
     ),
     _S.RELOCATE: ServiceStateSpec(
-        "it is stopped, moved and started", _next_state_migrate_relocate, _AFTER_MOVE, loads_target=True
+        "the guest is stopped, moved, and started again", _next_state_migrate_relocate, _AFTER_MOVE, loads_target=True
     ),
     _S.FREEZE: ServiceStateSpec(
-        "its LRM restarts, or HA is disarmed: nobody touches it",
+        "HA leaves the guest alone, because its LRM is restarting or HA is disarmed",
         _next_state_freeze,
         (_S.STARTED, _S.REQUEST_STOP),
         active=False,
@@ -314,11 +316,17 @@ SERVICE_STATES: Mapping[ServiceState, ServiceStateSpec] = {
     ),
     # FENCE normally leads to RECOVERY. The other states occur if a node fails in maintenance mode, because its guests
     # are asked to move in the same round in which they enter FENCE.
-    _S.FENCE: ServiceStateSpec("its node is to be fenced", None, (_S.RECOVERY, *_AFTER_STARTED)),
+    _S.FENCE: ServiceStateSpec("the guest's node is being fenced", None, (_S.RECOVERY, *_AFTER_STARTED)),
     _S.RECOVERY: ServiceStateSpec(
-        "its node was fenced, another is sought", _next_state_recovery, _AFTER_RECOVERY, has_lrm_command=False
+        "the guest's node was fenced, and the master looks for a new node",
+        _next_state_recovery,
+        _AFTER_RECOVERY,
+        has_lrm_command=False,
     ),
     _S.ERROR: ServiceStateSpec(
-        "HA gave up; an admin must disable it", _next_state_error, (_S.STOPPED, _S.FENCE), active=False
+        "HA has given up, and an administrator must disable the resource",
+        _next_state_error,
+        (_S.STOPPED, _S.FENCE),
+        active=False,
     ),
 }

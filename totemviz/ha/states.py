@@ -51,10 +51,10 @@ class HaNodeState(StrEnum):
 class NodePresence(StrEnum):
     """A node's membership and maintenance status, as the master observes it at the start of a round."""
 
-    MEMBER = "in pmxcfs' group"
-    MEMBER_LEAVING = "in the group, its LRM in maintenance mode"
-    ABSENT = "not in the group"
-    ABSENT_LEAVING = "not in the group, last heard of in maintenance mode"
+    MEMBER = "a member"
+    MEMBER_LEAVING = "a member, with its LRM in maintenance mode"
+    ABSENT = "not a member"
+    ABSENT_LEAVING = "not a member, and last seen in maintenance mode"
     REMOVED = "not in corosync.conf"
 
 

@@ -12,8 +12,8 @@ ACTIONS = {
     "duplicate_datagram": "duplicate_packet",
     "hold_datagram": "reorder_packet",
     "leave": "stop_services",
-    "mend_disk": "repair_disk",
-    "mend_guest": "repair_guest",
+    "mend_disk": "repair_disk",  # former name
+    "mend_guest": "repair_guest",  # former name
     "power_cut": "power_loss",
     "quorum_device": "qdevice_power",
     "shut_down": "shutdown",
@@ -35,7 +35,7 @@ KEYS = {
     },
     "ha": {"boot": "boot_time", "protects": "managed"},
     "quirks": {
-        "goodbye_is_said": "sends_leave_message",
+        "goodbye_is_said": "sends_leave_message",  # former name
         "idle_rings_call": "sends_merge_detect",
         "idle_token_rests": "holds_idle_token",
         "waits_before_asking": "delays_retransmit_request",

@@ -88,7 +88,7 @@ def _iter_violations(value: Any, key_path: KeyPath) -> Iterator[LimitViolation]:
 def _format_number(value: float) -> str:
     if isinstance(value, Duration):
         return str(value)
-    return f"{value:.15g}" if not abs(value) > 10**300 else "a number of hundreds of digits"
+    return f"{value:.15g}" if not abs(value) > 10**300 else "extremely large"
 
 
 def find_excessive_write(interventions: Iterable[Any]) -> int | None:

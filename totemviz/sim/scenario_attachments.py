@@ -25,18 +25,16 @@ def read_attachment(directory: Path, name: str, max_bytes: int) -> bytes:
             be read.
     """
     prefix = f"cannot read {escape_controls(name if len(name) <= 80 else f'{name[:40]}…')}: "
-    hint = "copy it beside the scenario and name it without a path"
+    hint = "copy the file to the scenario's directory, and give only its name"
     try:
         path = (directory / name).resolve()
         if not path.is_relative_to(directory.resolve()):
-            raise AttachmentError(f"{prefix}it lies outside the scenario's folder; {hint}")
+            raise AttachmentError(f"{prefix}it is outside the scenario's directory; {hint}")
         status = path.stat()
         if not stat.S_ISREG(status.st_mode) or status.st_size > max_bytes:
-            raise AttachmentError(f"{prefix}it is no plain file of up to {max_bytes} bytes; name one")
+            raise AttachmentError(f"{prefix}it must be a regular file of at most {max_bytes} bytes")
         return path.read_bytes()
     except (OSError, ValueError, RuntimeError) as error:  # A symbolic link loops, or the name contains a NUL.
         if isinstance(error, AttachmentError):
             raise
-        raise AttachmentError(
-            f"{prefix}{getattr(error, 'strerror', None) or 'no file can have this name'}; {hint}"
-        ) from None
+        raise AttachmentError(f"{prefix}{getattr(error, 'strerror', None) or 'invalid file name'}; {hint}") from None

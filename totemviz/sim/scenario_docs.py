@@ -22,14 +22,14 @@ WIDTH = 80
 EXAMPLE_SCENARIO = Path(__file__).with_suffix(".toml").read_text(encoding="utf-8")
 
 INTRODUCTION = f"""\
-A scenario is a small TOML file: a cluster, its disks and network, and what
-happens to it. Whatever you leave out has a default. This one runs as it is:
-totemviz run FILE opens it, with --headless --transcript it is printed.
+A scenario is a TOML file that describes a cluster and the faults to inject.
+Every setting has a default. To open the following example, save it and run
+totemviz run FILE. To print its events instead, add --headless --transcript.
 
 {indent(EXAMPLE_SCENARIO, "    ")}
-Below, <…> must be given; the other fields have the value shown if left out.
-Times have a unit: 50us, 250ms, 6s, 2min, 1h. Nodes go by their id: 1, 2, 3.
-Every table [[interventions]] has the time `at` and the `action`, named below.
+In this reference, <…> marks a required field. Other fields show their default.
+Times need a unit, such as 50us, 250ms, 6s, 2min, or 1h. Refer to nodes by ID.
+Each [[interventions]] table has a time `at` and one of the actions below.
 """
 
 _NONBREAKING_SPACE = "\x00"
@@ -41,7 +41,7 @@ _PLACEHOLDERS = {int: "<number>", float: "<number>", str: "<text>", tuple[int, .
 def render_reference() -> Iterator[str]:
     """Yield the lines of the scenario reference. Only a long default value can exceed `WIDTH`."""
     yield from INTRODUCTION.splitlines()
-    yield from _render_struct("At the top of the file", Scenario, skip=("interventions", "session"))
+    yield from _render_struct("Top-level settings", Scenario, skip=("interventions", "session"))
     sections = {
         field.name: field.type
         for field in msgspec.structs.fields(Scenario)
@@ -56,7 +56,7 @@ def render_reference() -> Iterator[str]:
             subject = struct_type.__module__
             yield from ("", "", *wrap(f"[[interventions]] {inspect.getdoc(import_module(subject))}", WIDTH))
         yield from _render_struct(action, struct_type, skip=Intervention.__struct_fields__)
-    yield from ("", "", "Faults of the real programs, which can be turned off")
+    yield from ("", "", "Quirks of the real daemons that you can turn off")
     for name in quirks:
         yield from _render_struct(f"[{name}]", sections[name])
 

@@ -69,10 +69,10 @@ def parse_toml(
         TomlError: The text is malformed, doesn't fit the schema, or exceeds a limit.
     """
     if len(text) > MAX_SCENARIO_BYTES:
-        raise TomlError(f"1: it has more than {MAX_SCENARIO_BYTES // MIB} MiB; take something out")
+        raise TomlError(f"1: the file is larger than {MAX_SCENARIO_BYTES // MIB} MiB; make it smaller")
     if long_key := _LONG_KEY.search(text):
         number = text.count("\n", 0, long_key.start()) + 1
-        raise TomlError(f"{number}: a key of so many parts means nothing here; take it out")
+        raise TomlError(f"{number}: this dotted key has too many parts; remove it")
     try:
         tree = tomllib.loads(text)
         if upgrade is not None:
@@ -81,11 +81,11 @@ def parse_toml(
         match = re.search(r"\(at line (\d+), column (\d+)\)", str(error))
         line = match[1] if match else str(text.count("\n") + 1)
         message = re.sub(r"\s*\(at .*\)", "", str(error))
-        raise TomlError(f"{line}: {_truncate(message)}; mend the TOML") from None
+        raise TomlError(f"{line}: {_truncate(message)}; fix the TOML syntax") from None
     except ValueError:
-        raise TomlError("1: a number has thousands of digits; mend the TOML") from None
+        raise TomlError("1: a number has too many digits; use a smaller number") from None
     except RecursionError:
-        raise TomlError("1: brackets stand in each other without end; take them out") from None
+        raise TomlError("1: arrays or tables are nested too deeply; remove some brackets") from None
     try:
         result = msgspec.convert(tree, struct_type, dec_hook=decode_duration)
     except msgspec.ValidationError as error:
@@ -109,7 +109,7 @@ def decode_duration(kind: type, value: Any) -> Any:
     if not issubclass(kind, Duration):
         raise NotImplementedError
     if not isinstance(value, str):
-        raise ValueError(f"{value!r} needs a unit, e.g. 250ms or 6s")
+        raise ValueError(f"{value!r} needs a unit, such as 250ms or 6s")
     return kind.parse(value)
 
 

@@ -62,19 +62,29 @@ def _handle_commit_token_in_recovery(node: TotemInstance, message: CommitToken) 
 
 _O, _G, _C, _R = MembershipState
 _STORE = Transition("store, advance my_aru", ordering.store_message)
-_VISIT = Transition("a token visit; FAILED TO RECEIVE: GATHER (6)", token.handle_token, to=(_G,))
-_HOLD = Transition("representative: resend the token", token.handle_hold_cancel)
+_VISIT = Transition("process the token; after FAILED TO RECEIVE, enter GATHER (6)", token.handle_token, to=(_G,))
+_HOLD = Transition("if this node is the representative, resend the token", token.handle_hold_cancel)
 
 TRANSITIONS: Mapping[RingInput, Mapping[MembershipState, Transition]] = {
     RingInput.TOKEN_LOSS: {
-        _O: Transition("log 'A processor failed …'; GATHER (2)", membership.handle_token_loss_in_operational, to=(_G,)),
-        _G: Transition("agreed but fruitless: GATHER (3)", membership.handle_token_loss_in_gather, to=(_G,)),
+        _O: Transition(
+            "log 'A processor failed …' and enter GATHER (2)", membership.handle_token_loss_in_operational, to=(_G,)
+        ),
+        _G: Transition(
+            "no commit token followed the consensus, so enter GATHER again (3)",
+            membership.handle_token_loss_in_gather,
+            to=(_G,),
+        ),
         _C: Transition("GATHER (4)", membership.handle_token_loss_in_commit, to=(_G,)),
-        _R: Transition("restore the old ring; GATHER (5)", membership.handle_token_loss_in_recovery, to=(_G,)),
+        _R: Transition("restore the old ring and enter GATHER (5)", membership.handle_token_loss_in_recovery, to=(_G,)),
     },
     RingInput.CONSENSUS: {
         _O: IGNORED,
-        _G: Transition("give up on those without consent; GATHER (0)", membership.handle_consensus_timeout, to=(_G,)),
+        _G: Transition(
+            "mark the nodes that didn't agree as failed, and enter GATHER (0)",
+            membership.handle_consensus_timeout,
+            to=(_G,),
+        ),
         _C: IGNORED,
         _R: IGNORED,
     },
@@ -89,30 +99,42 @@ TRANSITIONS: Mapping[RingInput, Mapping[MembershipState, Transition]] = {
         _G: Transition("ignored (discard flag)", token.handle_token),
         _C: Transition("ignored", token.handle_token),
     }
-    | {_R: Transition("a token visit; two quiet rotations: OPERATIONAL", token.handle_token, to=(_O,))},
+    | {
+        _R: Transition(
+            "process the token; after two rotations without retransmits, enter OPERATIONAL",
+            token.handle_token,
+            to=(_O,),
+        )
+    },
     RingInput.COMMIT_TOKEN: {
         _O: IGNORED,
         _G: Transition(
-            "if it names my candidates and a newer ring: COMMIT", membership.handle_commit_token_in_gather, to=(_C,)
+            "if it lists this node's candidates and a newer ring ID, enter COMMIT",
+            membership.handle_commit_token_in_gather,
+            to=(_C,),
         ),
         _C: Transition("if complete: RECOVERY", recovery.handle_commit_token_in_commit, to=(_R,)),
-        _R: Transition("representative, once: send the initial ORF token", _handle_commit_token_in_recovery),
+        _R: Transition(
+            "if this node is the representative, send the first ORF token", _handle_commit_token_in_recovery
+        ),
     },
     RingInput.OWN_MCAST: {
-        _O: Transition("store, advance my_aru, deliver", ordering.store_message),
+        _O: Transition("store the message, advance my_aru, and deliver", ordering.store_message),
         _G: _STORE,
         _C: _STORE,
-        _R: Transition("store in the queue its encapsulation names, advance my_aru", ordering.store_message),
+        _R: Transition(
+            "store the message in the regular or recovery queue, and advance my_aru", ordering.store_message
+        ),
     },
     RingInput.FOREIGN_MCAST: {
         _O: Transition(
-            "add its sender; GATHER (7)",
+            "add the sender and enter GATHER (7)",
             membership.handle_foreign_message_in_operational,
             (GatherReason.FOREIGN_MESSAGE_OPERATIONAL,),
             (_G,),
         ),
         _G: Transition(
-            "unknown sender: add; GATHER (8)",
+            "if the sender is unknown, add it and enter GATHER (8)",
             membership.handle_foreign_message_in_gather,
             (GatherReason.FOREIGN_MESSAGE_GATHER,),
             (_G,),
@@ -122,13 +144,13 @@ TRANSITIONS: Mapping[RingInput, Mapping[MembershipState, Transition]] = {
     },
     RingInput.FOREIGN_MERGE_DETECT: {
         _O: Transition(
-            "add its sender; GATHER (9)",
+            "add the sender and enter GATHER (9)",
             membership.handle_foreign_message_in_operational,
             (GatherReason.MERGE_OPERATIONAL,),
             (_G,),
         ),
         _G: Transition(
-            "unknown sender: add; GATHER (10)",
+            "if the sender is unknown, add it and enter GATHER (10)",
             membership.handle_foreign_message_in_gather,
             (GatherReason.MERGE_GATHER,),
             (_G,),
@@ -138,25 +160,29 @@ TRANSITIONS: Mapping[RingInput, Mapping[MembershipState, Transition]] = {
     },
     RingInput.JOIN: {
         _O: Transition(
-            "unless stale or calling me failed: compare lists; GATHER (11 or 12)",
+            "unless it is outdated or lists this node as failed, compare the lists and enter GATHER (11 or 12)",
             membership.handle_join_in_operational,
             to=(_G,),
         ),
         _G: Transition(
-            "compare lists; agreed and lowest: COMMIT; news: GATHER (11)", membership.process_join, to=(_C, _G)
+            "compare the lists; on consensus, the lowest node enters COMMIT; if they differ, enter GATHER (11)",
+            membership.process_join,
+            to=(_C, _G),
         ),
         _C: Transition(
-            "from a candidate, not older: compare lists; GATHER (13)", membership.handle_join_in_commit, to=(_G,)
+            "if it is a current join from a candidate, compare the lists and enter GATHER (13)",
+            membership.handle_join_in_commit,
+            to=(_G,),
         ),
         _R: Transition(
-            "from a candidate, not older: compare lists, restore; GATHER (5), GATHER (14)",
+            "if it is a current join from a candidate, restore the old ring and enter GATHER (5, then 14)",
             membership.handle_join_in_recovery,
             to=(_G,),
         ),
     },
     RingInput.HOLD_CANCEL: {
         _O: _HOLD,
-        _G: Transition("the ring is not idle any more", token.handle_hold_cancel),
+        _G: Transition("note that the ring is no longer idle", token.handle_hold_cancel),
         _C: _HOLD,
         _R: _HOLD,
     },

@@ -44,7 +44,7 @@ class SetTimeout(Intervention, frozen=True, kw_only=True, tag="set_timeout"):
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if self.bare_key not in RELOADABLE_KEYS:
-            return "key", f"totem.{self.bare_key} does not change at a reload; use one of {', '.join(RELOADABLE_KEYS)}"
+            return "key", f"totem.{self.bare_key} can't be changed by a reload; use one of {', '.join(RELOADABLE_KEYS)}"
         try:
             self.get_resulting_conf(conf)
         except ConfError as error:
@@ -74,9 +74,9 @@ class EditConf(Intervention, frozen=True, kw_only=True, tag="edit_conf"):
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if not EDITABLE_KEY_PATTERN.fullmatch(self.key):
-            return "key", f"{self.key!r} is no key of corosync.conf; use e.g. totem.token or quorum.two_node"
+            return "key", f"{self.key!r} isn't a corosync.conf key; use a key such as totem.token or quorum.two_node"
         if not self.value.isprintable() or set(self.value) & set("{}"):
-            return "value", f"{self.value!r} does not fit into a line of corosync.conf"
+            return "value", f"{self.value!r} isn't valid on a single line of corosync.conf"
         return None
 
     def apply(self, world: InterventionTarget, event: int) -> None:
@@ -115,13 +115,13 @@ class SetQdevicePower(Intervention, frozen=True, kw_only=True, tag="qdevice_powe
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if conf.quorum.device is None:
-            hint = "add 'device {' with a model to its quorum"
-            return "action", f"the cluster's corosync.conf has no quorum device; {hint}"
+            hint = "add a 'device' section with a model to the 'quorum' section"
+            return "action", f"the cluster's corosync.conf has no QDevice; {hint}"
         return None
 
     def explain_no_effect(self, world: InterventionTarget) -> str:
         is_unchanged = world.qnetd is not None and world.qnetd.powered == (self.power == "on")
-        return f"the quorum device is {self.power} already" if is_unchanged else ""
+        return f"the QNetd host is already {self.power}" if is_unchanged else ""
 
     def apply(self, world: InterventionTarget, event: int) -> None:
         if world.qnetd is not None:
@@ -136,7 +136,7 @@ class SetExpectedVotes(Intervention, frozen=True, kw_only=True, tag="expected_vo
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if not 1 <= self.votes <= MAX_EXPECTED_VOTES:
-            return "votes", f"{self.votes} votes cannot be expected; use 1 to {MAX_EXPECTED_VOTES}"
+            return "votes", f"can't set the expected votes to {self.votes}; use 1 to {MAX_EXPECTED_VOTES}"
         return None
 
     def apply(self, world: InterventionTarget, event: int) -> None:

@@ -26,7 +26,7 @@ class GuestIntervention(Intervention, frozen=True, kw_only=True):
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if not VMID_MIN <= self.vmid <= VMID_MAX:
-            return "vmid", f"{self.vmid} is no VMID; use {VMID_MIN} to {VMID_MAX}"
+            return "vmid", f"{self.vmid} isn't a valid VMID; use {VMID_MIN} to {VMID_MAX}"
         return None
 
     def resolve_guest(self, world: InterventionTarget) -> pve_commands.GuestRef:
@@ -64,7 +64,7 @@ class MigrateGuest(GuestIntervention, frozen=True, kw_only=True, tag="migrate_gu
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if self.target == self.node:
-            return "target", "a guest migrates to another node; name one"
+            return "target", "the guest is already on that node; choose a different target"
         return super().validate_fields(conf)
 
     def apply(self, world: InterventionTarget, event: int) -> None:

@@ -41,7 +41,10 @@ class RunHaManager(Intervention, frozen=True, kw_only=True, tag="ha_manager"):
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if self._command_match is None:
-            return "command", f"unknown command {self.command!r}; use e.g. 'crm-command migrate vm:110 pve2'"
+            return (
+                "command",
+                f"unknown command {self.command!r}; use a command such as 'crm-command migrate vm:110 pve2'",
+            )
         return None
 
     @property

@@ -19,7 +19,7 @@ def _explain_not_running(world: InterventionTarget, nodeid: int, *processes: str
     """Return an error message if none of the processes is running on the node, otherwise ""."""
     if any(world.hosts[nodeid].processes.is_alive(process) for process in processes):
         return ""
-    return f"{' and '.join(processes)} on node {nodeid}: nothing runs there; start it first"
+    return f"{' and '.join(processes)} on node {nodeid}: not running; start the node or the service first"
 
 
 class KillProcess(Intervention, frozen=True, kw_only=True, tag="kill"):
@@ -69,7 +69,7 @@ class StartNode(Intervention, frozen=True, kw_only=True, tag="restart"):
         if not all(map(processes.is_alive, (COROSYNC, PMXCFS))):
             return ""
         is_stuck = any(processes.threads[name].blocked for name in (COROSYNC, PMXCFS))
-        return f"node {self.node} runs already" + ("; what is stuck must be killed first" if is_stuck else "")
+        return f"node {self.node} is already running" + ("; kill the blocked daemon first" if is_stuck else "")
 
     def apply(self, world: InterventionTarget, event: int) -> None:
         world.hosts[self.node].boot(event)
@@ -84,7 +84,7 @@ class AddNode(Intervention, frozen=True, kw_only=True, tag="add_node"):
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if len(conf.nodes) >= MAX_NODES:
-            return "action", f"the cluster has {MAX_NODES} nodes, and more cannot be run"
+            return "action", f"the cluster already has the maximum of {MAX_NODES} nodes"
         try:
             self.get_resulting_conf(conf)
         except ConfError as error:

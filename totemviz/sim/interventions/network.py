@@ -154,7 +154,7 @@ class FlapLink(Intervention, frozen=True, kw_only=True, tag="flap_link"):
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if not 0 < self.downtime < self.interval:
-            return "downtime", f"{self.downtime} must be more than 0 and less than the interval of {self.interval}"
+            return "downtime", f"{self.downtime} must be greater than 0 and less than the interval of {self.interval}"
         return None
 
     def apply(self, world: InterventionTarget, event: int) -> None:
@@ -187,7 +187,7 @@ class PacketIntervention(Intervention, frozen=True, kw_only=True):
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if self.kind not in PACKET_LABELS and (self.kind or not self.sent_event):
-            return "kind", f"there is no datagram {self.kind!r}; use {', '.join(PACKET_LABELS)}"
+            return "kind", f"unknown packet type {self.kind!r}; use {', '.join(PACKET_LABELS)}"
         return None
 
 
