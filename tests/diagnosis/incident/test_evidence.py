@@ -111,6 +111,8 @@ def test_running_corosync_that_rejects_a_file_did_not_fail_to_start():
             "disk_fault",
             "pool_suspended",
         ),
+        ("  pool: rpool\n state: SUSPENDED", "disk_fault", "pool_suspended"),
+        ("node lost quorum\nA processor failed, forming new configuration", "token_lost", ""),
         ("EXT4-fs (dm-1): Remounting filesystem read-only", "file_system_read_only", ""),
         ("INFO: task pveproxy:1234 blocked for more than 120 seconds.", "tasks_hung", "pve_only"),
     ],

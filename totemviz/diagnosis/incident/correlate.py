@@ -145,12 +145,30 @@ class Diagnosis(msgspec.Struct, dict=True):
         )
         return cause.began_ns <= effect.time_ns + (10 * SECOND if is_other_node else RECURRENCE_NS)
 
+    def can_explain(self, causes: Sequence[Finding], effect: Finding) -> bool:
+        """Return whether any of the causes, which must all be of one kind, is a plausible reason for `effect`."""
+        cause_type, effect_type = FINDING_TYPES[causes[0].kind], FINDING_TYPES[effect.kind]
+        is_listed = causes[0].kind in effect_type.caused_by
+        if (cause_type.is_linked_by_name or effect_type.is_linked_by_name) and not is_listed:
+            return False
+        if cause_type.is_host_local and effect_type.is_host_local:
+            causes = [cause for cause in causes if not self._is_about_other_host(cause, effect)]
+        return bool(causes) and _was_active(causes, effect)
+
+    def _is_about_other_host(self, cause: Finding, effect: Finding) -> bool:
+        """Return whether two findings are certainly about different nodes. An ID without a name could be any node."""
+        hosts, affected = self.resolve_names(cause.nodes), self.resolve_names(effect.nodes)
+        if not hosts or not affected or hosts & affected:
+            return False
+        observers = {entry.node for entry in effect.evidence[:1]}
+        return hosts <= observers or not any(node.isdecimal() for node in affected)
+
     def find_root_causes(self, finding: Finding) -> list[Finding]:
         """Return the causes that were active at the time of a finding and don't result from each other."""
         causes = [
             cause
             for cause in self.filter_by_category(FindingCategory.CAUSE)
-            if not cause.is_current and can_explain([cause], finding)
+            if not cause.is_current and self.can_explain([cause], finding)
         ]
         return [cause for cause in causes if self.find_origin(cause) not in causes]
 
@@ -160,14 +178,6 @@ def is_same_incident(finding: Finding, other: Finding) -> bool:
     return (
         NO_TIME in (finding.time_ns, other.time_ns) or abs(finding.time_ns - other.time_ns) <= SAME_INCIDENT_S * SECOND
     )
-
-
-def can_explain(causes: Sequence[Finding], effect: Finding) -> bool:
-    """Return whether any of the causes, which must all be of one kind, is a plausible reason for `effect`."""
-    cause_type, effect_type = FINDING_TYPES[causes[0].kind], FINDING_TYPES[effect.kind]
-    if (cause_type.is_linked_by_name or effect_type.is_linked_by_name) and causes[0].kind not in effect_type.caused_by:
-        return False
-    return _was_active(causes, effect)
 
 
 def _was_active(causes: Sequence[Finding], effect: Finding) -> bool:
@@ -233,7 +243,9 @@ def _decide_verdict(diagnosis: Diagnosis) -> str:
         by_kind: dict[str, list[Finding]] = defaultdict(list)
         for cause in causes:
             by_kind[cause.kind].append(cause)
-        has_cause = any(can_explain(same_kind, effect) for same_kind in by_kind.values() for effect in failures)
+        has_cause = any(
+            diagnosis.can_explain(same_kind, effect) for same_kind in by_kind.values() for effect in failures
+        )
         return "" if has_cause or all(finding.is_explained for finding in failures) else CAUSE_NOT_LOGGED
     if not all(FINDING_TYPES[cause.kind].is_harmless_alone for cause in causes):
         return ""

@@ -134,6 +134,8 @@ class FindingType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     For other kinds, it is enough that a cause was active at the time of a failure.
     """
+    is_host_local: bool = False
+    """Whether this happens inside one host. If a cause and a failure both do, they must be about the same node."""
     is_symptom: bool = False
     """Whether this is only a symptom, which adds nothing when there are other findings."""
     window_s: tuple[int, int] | None = None

@@ -16,7 +16,6 @@ from totemviz.diagnosis.incident.correlate import (
     NOTHING_BROKE,
     SAME_EVENT_NS,
     Diagnosis,
-    can_explain,
 )
 from totemviz.diagnosis.incident.finding import FINDING_TYPES, Finding, FindingCategory
 from totemviz.diagnosis.incident.summary import (
@@ -443,7 +442,7 @@ def _select_actionable(diagnosis: Diagnosis) -> list[Finding]:
 def _is_coincidence(diagnosis: Diagnosis, finding: Finding, failures: Sequence[Finding]) -> bool:
     """Return whether a finding is harmless by itself and explains none of the failures."""
     is_optional = FINDING_TYPES[finding.kind].is_harmless_alone and not finding.is_current
-    return is_optional and not any(can_explain([finding], failure) for failure in failures)
+    return is_optional and not any(diagnosis.can_explain([finding], failure) for failure in failures)
 
 
 def _list_limitations(diagnosis: Diagnosis, groups: Sequence[list[Finding]]) -> Iterator[str]:

@@ -14,6 +14,8 @@ from totemviz.replay.logs.syslog_header import UNRELATED_PROCESS, SplitLine, spl
 
 _QUOTATION = re.compile(r'`([^`]{1,400})`|["“„«]([^"“”„«»]{1,400})["“”»]')
 _MIN_QUOTATION_LENGTH = 15
+_MIN_UNMARKED_LENGTH = 32
+"""A line of this length that is the start of a known message is that message, even without quotes or an ellipsis."""
 _MAX_QUOTATIONS = 8
 _NEGATION = re.compile(r"(?:\b(?:no|not|never|without|neither|nor)|n['’]t)\b[^.,;:!?]{0,40}$", re.IGNORECASE)
 """Matches the text before a quotation if the author says that the message did not appear."""
@@ -105,7 +107,8 @@ def _restore_message(text: str, *, is_quoted: bool) -> str:
         match = match_line(process, text)
         if match is not None and _is_distinctive(process, match, is_quoted=is_quoted):
             return f"{process}: {text}"
-    return _restore_truncated_line(text, min_words=2) if is_quoted or _ELLIPSIS.search(text) else ""
+    is_shortened = is_quoted or _ELLIPSIS.search(text) is not None or len(text) >= _MIN_UNMARKED_LENGTH
+    return _restore_truncated_line(text, min_words=2) if is_shortened else ""
 
 
 def _is_distinctive(process: str, match: LineMatch, *, is_quoted: bool) -> bool:

@@ -91,8 +91,8 @@ _PREFIX_BEFORE_TIMESTAMP = re.compile(rf"(?:[\"\[]|[\w./-]{{1,200}}?[:-](?:\d{{1
 _FUNCTION_PREFIX = re.compile(r"(?:[a-z]+_[a-z0-9_]+(?:\.c:\d+)?|[a-z]+\.c:\d+) (?=\S)")
 _HA_GUEST_MESSAGE = re.compile(r"(?:recover(?:ing)? )?service '\w+:\d+' |TASK ERROR: .*\b(?:vm|subvol|base)-\d+-")
 """An HA or task message about a guest. Forum posts often quote these without a header."""
-_COLUMN_SEPARATORS = " |-–—→"
-"""Characters that people put between the columns of a handwritten table."""
+_COLUMN_SEPARATORS = " |-–—→.…"
+"""Characters that people put between the columns of a handwritten table, or in place of a host name."""
 _KERNEL_UPTIME = re.compile(r"\s*\[ *\d{1,9}\.\d{1,9}\] ")
 _PMXCFS_DOMAINS = {"main", "database", "dcdb", "status", "quorum", "confdb", "ipcs", "libqb"}
 _COROSYNC_SUBSYSTEMS = {

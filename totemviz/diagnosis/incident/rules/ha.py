@@ -17,6 +17,8 @@ from totemviz.replay.logs.watchdog_resets import EXPIRY_TO_RESET_NS, WatchdogRes
 from totemviz.units import MS, SECOND
 
 WATCHDOG_S = WATCHDOG_TIMEOUT_MS / 1000
+WARNING_TO_RESET_S = 30
+"""The time from the watchdog's warning to the reset, with a margin."""
 _UNRESPONSIVE_STATE = re.compile("dead|unable")
 
 
@@ -61,6 +63,23 @@ def find_pmxcfs_block(host: HostLog, reset_ns: int) -> LogEntry | None:
     last_update_ns = reset_ns - EXPIRY_TO_RESET_NS - WATCHDOG_TIMEOUT_MS * MS
     blocks = host.select(PMXCFS_SILENT).find_within(last_update_ns, 2, 20) if reset_ns != NO_TIME else ()
     return next(iter(blocks), None)
+
+
+@rule("watchdog_warning")
+def detect_watchdog_warning(history: LogHistory) -> Iterator[Finding]:
+    """Detect that the watchdog was about to expire, where the log doesn't show that it did."""
+    for host in history.hosts:
+        resets = TimeIndex(reset.entries[0] for reset in find_watchdog_resets(host))
+        warnings = [
+            entry
+            for entry in host.iter_entries(*catalog.WATCHDOG_ABOUT_TO_EXPIRE)
+            if not resets.has_any_within(entry.time_ns, WARNING_TO_RESET_S, WARNING_TO_RESET_S)
+        ]
+        if warnings:
+            last = max(warnings, key=lambda entry: entry.time_ns)
+            is_updated = host.select(*catalog.WATCHDOG_UPDATED).has_any_within(last.time_ns, 0, WARNING_TO_RESET_S)
+            continues = host.entries[-1].time_ns - last.time_ns > WARNING_TO_RESET_S * SECOND
+            yield make_finding([host.name], warnings, "" if is_updated or continues else "at_end_of_log")
 
 
 def _classify_watchdog_expiry(host: HostLog, expired: LogEntry) -> str:

@@ -63,11 +63,18 @@ def detect_disk_fault(history: LogHistory) -> Iterator[Finding]:
         if case == "full":
             case = _classify_full_disk(history, host.name, lines[0])
         pool = next((entry.values[1] for entry in lines if entry.template in catalog.POOL_SUSPENDED), None)
+        is_read_only = any(not _NOT_A_DISK.search(entry.text) for entry in host.iter_entries(*catalog.MADE_READ_ONLY))
         exits = host.iter_entries(*catalog.COROSYNC_FAILED, *catalog.COROSYNC_EXITS)
         # These lines prove nothing by themselves, but they show how long the fault lasted.
         effects = [*host.iter_entries(*catalog.HUNG_TASK), *(line for line in exits if RING_ID_EXIT.search(line.text))]
         effects = [entry for entry in effects if entry.time_ns >= lines[0].time_ns]
-        yield make_finding([host.name], [*{id(entry): entry for entry in (*lines, *effects)}.values()], case, pool=pool)
+        yield make_finding(
+            [host.name],
+            [*{id(entry): entry for entry in (*lines, *effects)}.values()],
+            case,
+            pool=pool,
+            is_read_only=is_read_only or None,
+        )
 
 
 def find_disk_errors(host: HostLog) -> list[LogEntry]:

@@ -82,7 +82,9 @@ def find_unfinished_sync(host: HostLog) -> list[LogEntry]:
             pending.pop(PMXCFS, None)  # These lines were quoted without their domain.
         elif entry.template in _SYNC_ENDING_MESSAGES:
             pending.clear()
-    return pending.get("dcdb") or pending.get(PMXCFS, [])
+    # The status group has its own synchronization, which matters only if the lines of the main group were left out.
+    has_main_group = any(entry.tag == "dcdb" for entry in host.iter_entries(*catalog.DATA_SYNCED))
+    return pending.get("dcdb") or pending.get(PMXCFS) or ([] if has_main_group else pending.get("status", []))
 
 
 def find_sync_blocked_by_retransmits(history: LogHistory, host: HostLog) -> list[LogEntry]:

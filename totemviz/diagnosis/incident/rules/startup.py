@@ -102,7 +102,7 @@ def detect_corosync_exit(history: LogHistory) -> Iterator[Finding]:
             yield make_finding([host.name], failed, "assertion_failed")
         elif lost := _find_lost_corosync(host):
             yield make_finding([host.name], lost, "connection_lost")
-        elif lines and _extract_exit_code(lines) not in EXIT_CODE_CASES:
+        elif lines and not _classify_start_failure(host, lines):
             message = _describe_exit(lines)
             crashed = CRASHED.search(message) or any(entry.template in catalog.SEGFAULT for entry in lines)
             case = "crashed" if crashed else "killed" if KILLED in message else ""
@@ -210,6 +210,18 @@ def _describe_exit(lines: Sequence[LogEntry]) -> str:
     )
 
 
+def _classify_start_failure(host: HostLog, exits: Sequence[LogEntry]) -> str:
+    """Return the case of `daemon_refuses` for an exit of corosync, or "" if corosync wasn't just starting."""
+    time_ns = exits[0].time_ns
+    start = host.select(*catalog.COROSYNC_STARTS, *catalog.COROSYNC_2_STARTS).find_last_before(time_ns + 1)
+    if start is not None and time_ns - start.time_ns > MAX_STARTUP_NS:
+        ends = (index.find_first_since(start.time_ns + 1) for index in (host.stops, host.starts))
+        has_joined = host.rings.find_first_since(start.time_ns) is not None
+        if has_joined and all(end is None or end.time_ns > time_ns for end in ends):
+            return ""
+    return EXIT_CODE_CASES.get(_extract_exit_code(exits), "")
+
+
 def _extract_exit_code(lines: Sequence[LogEntry]) -> str:
     """Return the exit code, or "" if no line shows it or a signal ended the process."""
     match = re.search(r"(?:^status |exited, status=)([0-9]{1,3})", _describe_exit(lines))
@@ -220,7 +232,7 @@ def _extract_exit_code(lines: Sequence[LogEntry]) -> str:
 def detect_daemon_start_failure(history: LogHistory) -> Iterator[Finding]:
     """Detect that corosync or pmxcfs failed to start for a reason that has no finding kind of its own."""
     for host in history.hosts:
-        if (lines := _find_corosync_exits(host)) and (case := EXIT_CODE_CASES.get(_extract_exit_code(lines))):
+        if (lines := _find_corosync_exits(host)) and (case := _classify_start_failure(host, lines)):
             yield make_finding([host.name], lines, case)
         ended = [entry for entry in host.iter_entries(*catalog.PMXCFS_EXITS) if entry.values != ("0",)]
         has_reason = any(
