@@ -17,16 +17,17 @@ GENERATORS = {
     "posts": (["-m", "tests.session.test_forum_posts"], None),
     "stories": (["-m", "tests.diagnosis.incident.test_golden_reports"], None),
     "screens": ([*PYTEST, "--snapshot-update", "tests/tui"], None),
-    "pictures": (["-m", "tests.tui.pictures", "assets"], None),
+    "pictures": (["-m", "tests.manual.pictures"], None),
     "states": (["-m", "tests.totem.diagram", "assets/docs/images/membership-states.svg"], None),
     "ha": (["-m", "tests.ha.states"], "assets/docs/reference/ha-states.md"),
     "paper": (["-m", "totemviz.web.paper_differences"], "assets/docs/accuracy/totem-paper.md"),
+    "manual": (["-m", "tests.manual.reference"], None),
     "runbook-tests": (["-m", "tests.interop.runbook_results"], "assets/docs/accuracy/runbook-tests.md"),
     "real-and-simulated": (["-m", "tests.sim.real_and_simulated"], None),
     "timing": (["-m", "tests.sim.fidelity"], None),
     "conformance": (["-m", "tests.conformance.table"], "assets/docs/accuracy/conformance.md"),
 }
-"""The Python arguments and the output file (or None) of each generator. The last two take minutes."""
+"""The Python arguments and the output file (or None) of each generator. The pictures and the last two take minutes."""
 
 
 def main(names: list[str]) -> int:

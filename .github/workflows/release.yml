@@ -1,10 +1,10 @@
-# At each release: its packages beside it, and the page on the project's own site.
-# For the page choose once: Settings → Pages → Source → GitHub Actions.
+# For each release, this workflow uploads the packages and publishes the website.
+# Before the first run, select Settings > Pages > Source > GitHub Actions.
 name: release
 on:
   release:
     types: [published]
-  workflow_dispatch: # the page alone
+  workflow_dispatch: # A manual run publishes only the website.
 permissions:
   contents: read
 jobs:
@@ -19,7 +19,7 @@ jobs:
       - run: gh release upload "$GITHUB_REF_NAME" dist/*
         env:
           GH_TOKEN: ${{ github.token }}
-  page:
+  website:
     runs-on: ubuntu-latest
     permissions:
       contents: read
@@ -38,7 +38,7 @@ jobs:
           node-version: 22
       - uses: actions/configure-pages@v5
         id: pages
-      - run: pip install . && python -m totemviz.web site --url "$URL" --source "$SOURCE"
+      - run: pip install '.[web]' && python -m totemviz.web site --url "$URL" --source "$SOURCE"
         env:
           URL: ${{ steps.pages.outputs.base_url }}
           SOURCE: ${{ github.server_url }}/${{ github.repository }}

@@ -89,7 +89,7 @@ class ClientsWaitForSync(Invariant):
 
     number = 15
     name = "clients wait for sync"
-    description = "No client message of a ring is sent before the ring's synchronisation is complete at its sender."
+    description = "No client message of a ring is sent before the ring's synchronization is complete at its sender."
 
     def get_handlers(self) -> Mapping[type, Handler]:
         return {DatagramSent: self._on_datagram_sent}

@@ -90,7 +90,7 @@ class EqualGroups(Invariant):
     number = 36
     name = "equal groups"
     description = (
-        "When a ring is synchronised, every client sees in its group the processes that the members' joinlists name, "
+        "When a ring is synchronized, every client sees in its group the processes that the members' joinlists name, "
         "without those that have left since."
     )
     known_failure = "barrier_abort_keeps_joinlists, join_list_outlives_leave"

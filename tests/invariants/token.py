@@ -29,7 +29,7 @@ class OneToken(Invariant):
     number = 16
     name = "one effective token"
     description = (
-        "Every token seq of a ring is processed by at most one node; consecutive ones by ring neighbours, in order."
+        "Every token seq of a ring is processed by at most one node; consecutive ones by ring neighbors, in order."
     )
 
     def __init__(self, facts: Facts) -> None:
@@ -53,9 +53,9 @@ class OneToken(Invariant):
             return
         passed = self._passed.get(body.ring_id)
         if passed is None:
-            neighbour = _get_successor(members, body.ring_id.rep)
-            if members and event.node != neighbour:
-                self.fail(event, f"is not the representative's neighbour (node {neighbour}), but gets the first token")
+            neighbor = _get_successor(members, body.ring_id.rep)
+            if members and event.node != neighbor:
+                self.fail(event, f"is not the representative's neighbor (node {neighbor}), but gets the first token")
         elif passed != (body.token_seq, event.node):
             self.fail(event, f"processes token {body.token_seq}, but token {passed[0]} went to node {passed[1]}")
 
@@ -66,7 +66,7 @@ class OneToken(Invariant):
         self._passed[ring_id] = (body.token_seq, body.successor)
         members = self.facts.rings.get(ring_id, ())
         if members and body.successor != _get_successor(members, event.node):
-            self.fail(event, f"passes the token to node {body.successor}, not to its neighbour in {list(members)}")
+            self.fail(event, f"passes the token to node {body.successor}, not to its neighbor in {list(members)}")
         visit = self.facts.get_node(event.node).visit
         if visit is not None and body.token_seq != (visit.token_seq + 1) & U32_MASK:
             self.fail(event, f"token {visit.token_seq} leaves with number {body.token_seq}")

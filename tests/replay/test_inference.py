@@ -415,21 +415,21 @@ def find_token_passed_id(recording: Recording) -> int:
 
 
 @pytest.mark.parametrize(
-    ("wait_ms", "cancelled", "rep", "held", "reason"),
+    ("wait_ms", "canceled", "rep", "held", "reason"),
     [
         (685, False, 1, True, "hold time over"),
-        (10, True, 1, True, "hold cancelled"),
+        (10, True, 1, True, "hold canceled"),
         (10, False, 1, False, None),
         (685, False, 3, False, None),
     ],
 )
 def test_token_hold_is_inferred_only_at_the_representative(
-    tmp_path: Path, wait_ms: float, cancelled: bool, rep: int, held: bool, reason: str | None
+    tmp_path: Path, wait_ms: float, canceled: bool, rep: int, held: bool, reason: str | None
 ) -> None:
     ring = RingId(rep, 8)
     capture = CaptureBuilder(tmp_path / "a")
     capture.send(0, 3, [1], Token(3, 0, 6, 10, 6, 0, ring))
-    if cancelled:
+    if canceled:
         capture.send(wait_ms - 1, 2, [1], HoldCancel(2, 0, ring))
     capture.send(wait_ms, 1, [2], Token(1, 0, 6, 11, 6, 0, ring))
     recording = capture.load()

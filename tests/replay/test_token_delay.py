@@ -18,7 +18,7 @@ from totemviz.units import SECOND
     ("name", "node", "silence_kind", "seconds"),
     [
         # Corosync was stopped for 3.0 s, and the capture was made two hops away.
-        ("paused-pve1.pcap", 4, "stood still", 3),
+        ("paused-pve1.pcap", 4, "stalled", 3),
         ("kill-pve1.pcap.gz", 3, "ended", 20),
         ("delay-kill-pve1.pcap.gz", 2, "ended", 10),
         ("partition-pmxcfs-pve3.pcap.gz", 3, "cut off", 15),  # The node's own capture.

@@ -57,7 +57,7 @@ MUTANTS = (
     Mutant("token of another ring is processed", token.handle_token, "if token.ring_id != node.ring_id:", "if False:", scenarios.partition_with_traffic),
     Mutant("token skips a node", TotemInstance.successor, "+ 1", "+ 2", scenarios.large_messages),
     # Token: hold
-    Mutant("hold is never cancelled", token.cancel_hold, "if node.token_held:", "if False:", scenarios.large_messages),
+    Mutant("hold is never canceled", token.cancel_hold, "if node.token_held:", "if False:", scenarios.large_messages),
     Mutant("hold cancel is ignored", token.handle_hold_cancel, "if not node.is_rep:", "if True:", scenarios.large_messages),
     Mutant("hold cancel does not end idleness", token.handle_hold_cancel, "node.seq_unchanged = 0", "pass", scenarios.failed_to_receive),
     Mutant("an idle token is never held", token.handle_token, "node.seq_unchanged > limit if", "False if", scenarios.node_misses_messages),

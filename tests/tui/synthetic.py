@@ -203,7 +203,7 @@ def domino() -> Story:
     path = "qemu-server/100.conf"
     story.write_queued(A, 1, path)
     story.mark("queued")
-    story.add(A, totem.TokenReleased("hold cancelled", story.token_seq))
+    story.add(A, totem.TokenReleased("hold canceled", story.token_seq))
     story.send(A)
     for node in (B, C):
         story.arrive(node)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.tui.harness import drive
-from tests.tui.pictures import started
+from tests.tui.sessions import started
 from totemviz.debugger.steps import StepSize
 from totemviz.pmxcfs.corosync_conf import HOST_PATH
 from totemviz.session.session import Simulation

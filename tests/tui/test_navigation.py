@@ -8,7 +8,7 @@ import pytest
 from textual import events
 
 from tests.tui.harness import drive
-from tests.tui.pictures import partition, started
+from tests.tui.sessions import partition, started
 from tests.tui.synthetic import recording
 from totemviz.debugger.steps import StepSize
 from totemviz.session.session import Session

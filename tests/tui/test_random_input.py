@@ -12,7 +12,7 @@ import pytest
 from textual import events
 
 from tests.tui.harness import User, drive
-from tests.tui.pictures import started
+from tests.tui.sessions import started
 from tests.tui.synthetic import recording
 from totemviz.lessons.catalog import find_lesson
 from totemviz.session.session import Session

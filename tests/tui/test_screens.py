@@ -7,7 +7,7 @@ from syrupy.assertion import SnapshotAssertion
 from syrupy.extensions.single_file import SingleFileSnapshotExtension, WriteMode
 
 from tests.tui.harness import User, drive
-from tests.tui.pictures import started
+from tests.tui.sessions import started
 from tests.tui.test_lessons import open_lesson
 from totemviz.debugger.steps import StepSize
 from totemviz.sim.interventions import WriteFile

@@ -162,7 +162,7 @@ def test_svg_figure_escapes_node_names():
 
 
 def started(nodes: int) -> Simulation:
-    from tests.tui.pictures import started
+    from tests.tui.sessions import started
     from totemviz.sim.scenario import ClusterSpec, Scenario
 
     return started(Scenario(cluster=ClusterSpec(nodes=nodes)))

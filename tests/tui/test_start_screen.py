@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.tui.harness import drive
-from tests.tui.pictures import started
+from tests.tui.sessions import started
 from totemviz.errors import UserError
 from totemviz.lessons.tracks import COURSE_ORDER
 from totemviz.session.serialize import load_share_string

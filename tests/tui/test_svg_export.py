@@ -7,7 +7,7 @@ import pytest
 
 from tests.commands import run_totemviz
 from tests.tui.harness import drive
-from tests.tui.pictures import started
+from tests.tui.sessions import started
 from tests.tui.test_svg_renderer import read_visible_text
 from totemviz.cli.figures import VIEWS
 from totemviz.lessons.catalog import find_lesson

@@ -8,7 +8,7 @@ import pytest
 from textual import events
 
 from tests.tui.harness import drive
-from tests.tui.pictures import started
+from tests.tui.sessions import started
 from tests.untrusted_input.pty_process import PtyProcess
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.terminal import frame_throttle

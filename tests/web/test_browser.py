@@ -25,7 +25,7 @@ REQUIREMENTS = {
     "chromium": CHROMIUM,
     "node": shutil.which("node"),
     "npm": shutil.which("npm"),
-    "pip install '.[page]'": importlib.util.find_spec("pip") and importlib.util.find_spec("playwright"),
+    "pip install '.[browser-test]'": all(map(importlib.util.find_spec, ("pip", "playwright", "zensical"))),
 }
 MISSING_REQUIREMENTS = [name for name, is_available in REQUIREMENTS.items() if not is_available]
 EXAMPLE_LOGS = Path(__file__).parents[1] / "diagnosis" / "incident" / "golden"

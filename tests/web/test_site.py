@@ -17,7 +17,7 @@ import pytest
 from click.testing import CliRunner
 
 from tests.tui.harness import drive
-from tests.tui.pictures import started
+from tests.tui.sessions import started
 from tests.web.browser import SITE_URL, serve
 from totemviz.lessons.catalog import find_lesson, load_all_lessons
 from totemviz.session.session import Simulation
@@ -53,14 +53,14 @@ def test_pages_are_small_and_listed_in_the_sitemap(pages: dict[str, str]) -> Non
     html_by_url = {SITE_URL + name.removesuffix("index.html"): pages[name] for name in pages if name.endswith(".html")}
     assert {*re.findall("<loc>(.*?)</loc>", pages["sitemap.xml"])} == {*html_by_url}
     for url, html in html_by_url.items():
-        assert len(gzip.compress(html.encode())) <= (30_000 if url.endswith("paper.html") else 13_000)
+        assert len(gzip.compress(html.encode())) <= 13_000
         assert f'<link rel="canonical" href="{url}">' in html
 
 
 def test_front_page_links_to_the_simulator_the_analyzer_and_every_lesson(pages: dict[str, str]) -> None:
     links = set(re.findall('<a [^>]*href="(.*?)"', pages["index.html"]))
     assert {"#play", "analyze.html"} <= links
-    assert {link for link in links if link.endswith(".html")} <= {*pages}
+    assert {link for link in links if link.endswith(".html") and not link.startswith("manual/")} <= {*pages}
     lessons = {find_lesson(link.removeprefix("#lesson=")).name for link in links if link.startswith("#lesson=")}
     assert lessons == {*load_all_lessons(), "challenge-1"}
 

@@ -127,10 +127,10 @@ def _classify_root_cause(event: ev.Event) -> str:
 
 ROOT_CAUSE_NOTES = {
     "done": "",
-    "chance": "that was chance: the link loses datagrams",
-    "start": "so the cluster began",
-    "far": "further back it goes on in the same way",
-    "unknown": "nothing earlier is known to have led to it",
+    "chance": "the packet was lost at random, because the link has packet loss",
+    "start": "the chain begins with the start of the cluster",
+    "far": "the same pattern continues further back",
+    "unknown": "no earlier cause is known",
 }
 """The note that follows the first step, by `CausalChain.root_kind`."""
 
@@ -144,7 +144,7 @@ def narrate_chain(chain: CausalChain, state: ClusterState) -> Iterator[tuple[ev.
     for index, step in enumerate(chain.steps):
         if step.collapsed:
             label = format_collapsed_steps(step.collapsed)
-            yield None, f"⋮ {label}: the token and messages go their way"
+            yield None, f"⋮ {label}"
         text = describe_event(step.event, state)
         gap_ns = step.event.time_ns - before_ns
         later = f"{format_duration(gap_ns)} later, " if gap_ns >= MIN_REPORTED_DELAY_NS else ""
@@ -162,10 +162,10 @@ def _describe_implicit_cause(before: ev.Event, event: ev.Event, state: ClusterSt
     """
     if isinstance(before.body, ev.ProcessBlocked) and isinstance(event.body, ev.WatchdogWarned):
         processes = before.body.processes
-        waits = f"waits for {processes[0]}" if len(processes) == 1 else "stands still with them"
-        return f"the HA manager on {format_node(state, event.node)} {waits} and cannot renew its lock; "
+        waits = f"waits for {processes[0]}" if len(processes) == 1 else "is blocked too"
+        return f"the LRM on {format_node(state, event.node)} {waits} and can't renew its lock, so "
     if isinstance(event.body, DaemonExited) and event.body.old_conf:
-        return f"{format_node(state, event.node)} has an older corosync.conf than the others; "
+        return f"{format_node(state, event.node)} has an older corosync.conf than the other nodes, so "
     return ""
 
 

@@ -38,7 +38,7 @@ FOREIGN_NODE_REASONS = (
 
 MEMBERSHIP_REASONS = (corosync.ConfchgReason.NODEDOWN, corosync.ConfchgReason.NODEUP)
 MAX_CHAIN_STEPS = 100_000
-FENCED_NODE_KEY = ("the lock of a silent node was taken",)
+FENCED_NODE_KEY = ("the lock of a failed node was taken",)
 """The index key of the events in which any node leaves the HA state `fence`."""
 
 
@@ -130,7 +130,9 @@ class CausalGraph(IncrementalIndex):
         queued = self._find_previous(ev.DatagramQueued, (body.sent, event.node), event)
         if queued < 0 or not isinstance(self.timeline[self.timeline[queued].cause].body, ev.ProcessBlocked):
             return None  # The wait was too short to be worth reporting.
-        return Cause(max(queued, self._find_previous(ev.ProcessResumed, event.node, event)), "it had waited there")
+        return Cause(
+            max(queued, self._find_previous(ev.ProcessResumed, event.node, event)), "the packet was queued there"
+        )
 
     def _why_datagram_sent(self, event: Event, body: ev.DatagramSent) -> Cause | None:
         """Attribute a retransmitted message to the loss of the original."""
@@ -154,7 +156,7 @@ class CausalGraph(IncrementalIndex):
     def _why_tree_loaded(self, event: Event, body: pmxcfs.TreeLoaded) -> Cause | None:
         """Attribute the tree that pmxcfs loads at startup to the kill of the previous process."""
         return Cause(
-            self._find_previous(ev.ProcessKilled, ("pmxcfs", event.node), event), "what its disk had not kept is gone"
+            self._find_previous(ev.ProcessKilled, ("pmxcfs", event.node), event), "data that wasn't on the disk is lost"
         )
 
     def _why_state_entered(self, event: Event, body: totem.StateEntered) -> Cause | None:
@@ -166,7 +168,9 @@ class CausalGraph(IncrementalIndex):
         if event.inferred:
             if body.state != "GATHER":
                 return Cause(self._find_previous(totem.StateEntered, event.node, event))
-            return Cause(event.cause, "nobody answered") if body.reason == GatherReason.TOKEN_LOST_OPERATIONAL else None
+            return (
+                Cause(event.cause, "no node answered") if body.reason == GatherReason.TOKEN_LOST_OPERATIONAL else None
+            )
         if body.reason not in FOREIGN_NODE_REASONS or event.cause < 0:
             return None
         trigger = self.timeline[event.cause].body
@@ -178,7 +182,7 @@ class CausalGraph(IncrementalIndex):
         repairs = [self._find_last_repair(pair, event) for pair in pairs]
         repairs += [self._find_previous(ev.HostLinkChanged, (*pair, "up"), event) for pair in pairs]
         latest = max(*repairs, *(self._find_previous(ev.ProcessResumed, node, event) for node in (local, remote)))
-        return Cause(latest, "only since then can it hear the other ring") if latest > since else None
+        return Cause(latest, "the node can now reach the other ring") if latest > since else None
 
     def _find_last_repair(self, pair: tuple[int, int], before: Event) -> int:
         """Return the ID of the latest event that restored a cut (source, target) link, or -1."""
@@ -192,7 +196,7 @@ class CausalGraph(IncrementalIndex):
 
     def _why_token_released(self, event: Event, body: totem.TokenReleased) -> Cause | None:
         """Attribute a recorded token retransmission to the lack of a response."""
-        return Cause(event.cause, "nobody answered") if event.inferred and body.reason == RETRANSMIT_TIMEOUT else None
+        return Cause(event.cause, "no node answered") if event.inferred and body.reason == RETRANSMIT_TIMEOUT else None
 
     def _why_quorum_changed(self, event: Event, body: corosync.QuorumChanged) -> Cause | None:
         """Attribute a change of quorum to the latest change of the membership, the votes, or the expected votes."""
@@ -212,7 +216,9 @@ class CausalGraph(IncrementalIndex):
         return max((membership, *changes), key=lambda cause: cause.event_id)
 
     def _why_sync_completed(self, event: Event, body: corosync.QuorumChanged | corosync.SyncCompleted) -> Cause:
-        return Cause(self._find_previous(totem.MembershipInstalled, (event.node, body.ring_id), event), "in this ring")
+        return Cause(
+            self._find_previous(totem.MembershipInstalled, (event.node, body.ring_id), event), "in this membership"
+        )
 
     def _why_datagram_dropped(self, event: Event, body: ev.DatagramDropped) -> Cause | None:
         """Attribute a random packet loss to the change that made the link lossy."""
@@ -222,7 +228,7 @@ class CausalGraph(IncrementalIndex):
         earlier = map(self.timeline.__getitem__, changes[: bisect_left(changes, event.id)])
         # A later change of the delay keeps the loss rate, so the cause is the first event with the current rate.
         firsts = [next(same) for _, same in groupby(earlier, key=lambda change: change.body.loss_percent)]
-        return Cause(firsts[-1].id, "by chance") if firsts else None
+        return Cause(firsts[-1].id, "at random") if firsts else None
 
     def _why_boot_stalled(self, event: Event, body: ev.BootStalled) -> Cause | None:
         fault = self._find_previous((ev.DiskFaulted, ev.DiskChanged), event.node, event)
@@ -231,14 +237,14 @@ class CausalGraph(IncrementalIndex):
     def _why_cpg_confchg(self, event: Event, body: corosync.CpgConfchg) -> Cause | None:
         if not any(member.reason in MEMBERSHIP_REASONS for member in (*body.left, *body.joined)):
             return None
-        return Cause(self._find_previous(totem.MembershipInstalled, event.node, event), "in this ring")
+        return Cause(self._find_previous(totem.MembershipInstalled, event.node, event), "in this membership")
 
     def _why_process_blocked(self, event: Event, body: ev.ProcessBlocked) -> Cause | None:
         """Attribute a process that is blocked on a failing disk to the disk fault."""
         if body.disk != "fails":
             return None
         fault = self._find_previous((ev.DiskFaulted, ev.DiskChanged, ev.DiskLoaded), event.node, event)
-        return Cause(fault, "since then the disk makes it wait")
+        return Cause(fault, "the process has been waiting for the disk")
 
     def _why_process_resumed(self, event: Event, body: ev.ProcessResumed) -> Cause | None:
         """Attribute the end of a block to a repair of the disk during the block."""
@@ -267,7 +273,8 @@ class CausalGraph(IncrementalIndex):
     def _why_retransmit_checked(self, event: Event, body: totem.RetransmitChecked) -> Cause | None:
         seqs = (*body.resent, *body.requested, *(seq for seq, _ in body.missing))
         return Cause(
-            max((self._find_previous(ev.DatagramDropped, seq, event) for seq in seqs), default=-1), "somebody misses it"
+            max((self._find_previous(ev.DatagramDropped, seq, event) for seq in seqs), default=-1),
+            "a node is missing the message",
         )
 
     def _why_timer_expired(self, event: Event, body: ev.TimerExpired) -> Cause | None:
@@ -275,12 +282,12 @@ class CausalGraph(IncrementalIndex):
         if body.timer != totem.TotemTimer.TOKEN_RETRANSMIT.value:
             return None
         lost = self._find_previous(ev.DatagramDropped, ("token", event.node), event)
-        return Cause(lost, "nobody has it") if lost > event.cause else None
+        return Cause(lost, "no node has the message") if lost > event.cause else None
 
     def _why_change_applied(self, event: Event, body: pmxcfs.ChangeApplied) -> Cause | None:
         """Attribute the forced release of a lock to the decision that the lock had expired."""
         expired = self._find_previous(pmxcfs.LockExpired, body.path, event) if body.operation == "unlock" else -1
-        return Cause(expired, "so it tells everybody")
+        return Cause(expired, "so it notifies all nodes")
 
     def _why_lock_expired(self, event: Event, body: pmxcfs.LockExpired) -> Cause | None:
         """Attribute an expired HA agent lock to the failure of its LRM or node.
@@ -293,7 +300,7 @@ class CausalGraph(IncrementalIndex):
         nodeid = self._map_names_to_ids().get(node[1], 0)
         killed = self._resolve_to_reset(self._find_previous(ev.ProcessKilled, ("corosync", nodeid), event))
         silent = self._find_previous((ev.NodeFenced, ev.LrmStateChanged), nodeid, event)
-        return Cause(max(killed, silent), "since then nobody renews it")
+        return Cause(max(killed, silent), "the lock is no longer renewed")
 
     def _map_names_to_ids(self) -> dict[str, int]:
         """Return the node IDs by node name."""
@@ -322,7 +329,7 @@ class CausalGraph(IncrementalIndex):
         if not body.source and old > self._find_previous(ev.GuestStopped, body.guest, event):
             expired = self._find_previous(ev.WatchdogExpired, self.timeline[old].node, event)
             if expired >= 0 and self._why_watchdog_expired(self.timeline[expired]) is not None:
-                return Cause(expired, "nothing has reset its old node")
+                return Cause(expired, "its old node wasn't reset")
         before = self._find_previous((ev.HaStateChanged, ev.GuestStopped), body.guest, event)
         return Cause(before, "so its node starts it") if not body.source else None
 
@@ -331,7 +338,7 @@ class CausalGraph(IncrementalIndex):
         broken = max(
             self._find_previous(ev.Intervened, ("break_watchdog", node), event) for node in (ev.WORLD, event.node)
         )
-        return Cause(broken, "since then it resets nothing") if broken >= 0 else None
+        return Cause(broken, "the watchdog no longer works") if broken >= 0 else None
 
     def _why_log(self, event: Event, body: totem.Log) -> Cause | None:
         """Attribute an LRM log line about a guest to the guest's latest state change or stop."""

@@ -59,7 +59,7 @@ def compare_runs(first: Cursor, second: Cursor, time_ns: int) -> Comparison:
     for guest in sorted({*states[0].guests, *states[1].guests}):
         first_text, second_text = (_format_downtime(state, guest, time_ns) for state in states)
         if first_text or second_text:
-            rows.append(DiffRow(f"{format_guest(guest)} was off", first_text or "never", second_text or "never"))
+            rows.append(DiffRow(f"{format_guest(guest)} downtime", first_text or "none", second_text or "none"))
     for label, format_value in _RUN_ROWS.items():
         first_text, second_text = (
             format_value(state, cursor.timeline) for state, cursor in zip(states, (first, second), strict=True)
@@ -83,14 +83,14 @@ def _describe_node(cluster: ClusterState, nodeid: int) -> str:
     up = [other for other, peer in cluster.nodes.items() if other != nodeid and peer.state == "OPERATIONAL"]
     excluded_by = [other for other in up if nodeid not in cluster.nodes[other].members]
     state = f"{' and '.join(node.blocked_processes) or 'all of it'} blocked"
-    return f"{state}, given up by {format_nodes(cluster, excluded_by)}" if excluded_by else f"{state}{ring}{quorum}"
+    return f"{state}, removed by {format_nodes(cluster, excluded_by)}" if excluded_by else f"{state}{ring}{quorum}"
 
 
 def _format_downtime(state: ClusterState, name: str, now_ns: int) -> str:
     """Format the total downtime of a guest, or return an empty string if it had none."""
     guest = state.guests.get(name) or GuestSnapshot(name)
     if len(guest.runs_on) > 1:
-        return f"{format_duration(guest.total_downtime_ns) if guest.total_downtime_ns else 'never'}, but it runs twice"
+        return f"{format_duration(guest.total_downtime_ns) if guest.total_downtime_ns else 'none'}, but it runs twice"
     if guest.down_since_ns >= 0:
         return f"{format_duration(guest.total_downtime_ns + now_ns - guest.down_since_ns)} so far"
     return format_duration(guest.total_downtime_ns) if guest.total_downtime_ns else ""
@@ -134,10 +134,10 @@ def _format_write_latency(state: ClusterState, timeline: Timeline) -> str:
 
 
 _RUN_ROWS: dict[str, Callable[[ClusterState, Timeline], str]] = {
-    "rings installed": _format_membership_count,
+    "memberships formed": _format_membership_count,
     "longest time without a token": _format_longest_token_gap,
     "writes": _format_write_counts,
-    "write latency, median": _format_write_latency,
+    "median write latency": _format_write_latency,
 }
 
 

@@ -28,7 +28,7 @@ ERRNO_HINTS = {
 }
 """The suggested fix for each file system error."""
 
-RENAMED_OPTIONS = {"--told": "--narrate"}
+RENAMED_OPTIONS = {"--told": "--narrate"}  # The key is the former name.
 """The current name of each option that had a different name in an earlier version."""
 
 

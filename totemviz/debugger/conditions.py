@@ -81,10 +81,12 @@ class Attribute(NamedTuple):
 
     Attributes:
         kind: The value type, such as `NUMBER` or a key of `ENUM_VALUES`.
+        description: One sentence for the manual.
         get: Reads the value from its owner (a node, a write, or the cluster state).
     """
 
     kind: str
+    description: str
     get: Callable[[Any, EvaluationContext], Any]
 
 
@@ -98,68 +100,115 @@ ENUM_VALUES = {
 """The valid values of each enumerated type: Totem state, pmxcfs mode, and token position."""
 
 NODE_ATTRIBUTES = {
-    "state": Attribute("state", lambda node, context: node.state),
-    "state_age": Attribute(TIME, lambda node, context: _elapsed_ns(node.state_since_ns, context)),
-    "members": Attribute(NUMBER, lambda node, context: len(node.members)),
-    "aru": Attribute(NUMBER, lambda node, context: node.aru),
-    "seq": Attribute(NUMBER, lambda node, context: node.seq),
-    "queue": Attribute(NUMBER, lambda node, context: node.queue),
-    "blocked": Attribute(TIME, lambda node, context: _elapsed_ns(node.blocked_since_ns, context)),
-    "fsync": Attribute(TIME, lambda node, context: _elapsed_ns(node.fsync_since_ns, context)),
-    "reset_in": Attribute(
-        TIME, lambda node, context: threat.left_ns if (threat := get_watchdog_countdown(node, context.now_ns)) else None
+    "state": Attribute("state", "The node's Totem state.", lambda node, context: node.state),
+    "state_age": Attribute(
+        TIME,
+        "The time since the node entered its Totem state.",
+        lambda node, context: _elapsed_ns(node.state_since_ns, context),
     ),
-    "quorate": Attribute(BOOLEAN, lambda node, context: node.quorate),
-    "votes": Attribute(NUMBER, lambda node, context: node.votes),
-    "expected_votes": Attribute(NUMBER, lambda node, context: node.expected_votes),
-    "mode": Attribute("mode", lambda node, context: node.dcdb_mode),
-    "version": Attribute(NUMBER, lambda node, context: node.version),
-    "corosync": Attribute(BOOLEAN, lambda node, context: node.corosync_alive),
-    "pmxcfs": Attribute(BOOLEAN, lambda node, context: node.pmxcfs_alive),
+    "members": Attribute(
+        NUMBER, "The number of nodes in the node's membership.", lambda node, context: len(node.members)
+    ),
+    "aru": Attribute(NUMBER, "The node's own aru.", lambda node, context: node.aru),
+    "seq": Attribute(NUMBER, "The highest sequence number that the node has received.", lambda node, context: node.seq),
+    "queue": Attribute(NUMBER, "The number of messages in the node's send queue.", lambda node, context: node.queue),
+    "blocked": Attribute(
+        TIME,
+        "How long a process on the node has been blocked.",
+        lambda node, context: _elapsed_ns(node.blocked_since_ns, context),
+    ),
+    "fsync": Attribute(
+        TIME,
+        "How long the node's current fsync has been running.",
+        lambda node, context: _elapsed_ns(node.fsync_since_ns, context),
+    ),
+    "reset_in": Attribute(
+        TIME,
+        "The time until the watchdog resets the node, if it is counting down.",
+        lambda node, context: threat.left_ns if (threat := get_watchdog_countdown(node, context.now_ns)) else None,
+    ),
+    "quorate": Attribute(BOOLEAN, "Whether the node has quorum.", lambda node, context: node.quorate),
+    "votes": Attribute(NUMBER, "The votes in the node's membership.", lambda node, context: node.votes),
+    "expected_votes": Attribute(NUMBER, "The votes that the node expects.", lambda node, context: node.expected_votes),
+    "mode": Attribute("mode", "The mode of the node's pmxcfs.", lambda node, context: node.dcdb_mode),
+    "version": Attribute(NUMBER, "The version of the node's memdb.", lambda node, context: node.version),
+    "corosync": Attribute(BOOLEAN, "Whether corosync is running.", lambda node, context: node.corosync_alive),
+    "pmxcfs": Attribute(BOOLEAN, "Whether pmxcfs is running.", lambda node, context: node.pmxcfs_alive),
 }
 TOKEN_ATTRIBUTES = {
-    "seq": Attribute(NUMBER, lambda state, context: token.seq if (token := state.current_token) else None),
+    "seq": Attribute(
+        NUMBER,
+        "The highest sequence number that has been used.",
+        lambda state, context: token.seq if (token := state.current_token) else None,
+    ),
     "aru": Attribute(
-        NUMBER, lambda state, context: token.aru if (token := state.current_token) and token.aru != NO_ARU else None
+        NUMBER,
+        "The token's aru.",
+        lambda state, context: token.aru if (token := state.current_token) and token.aru != NO_ARU else None,
     ),
-    "rtr": Attribute(NUMBER, lambda state, context: len(token.rtr) if (token := state.current_token) else None),
-    "age": Attribute(
-        TIME, lambda state, context: context.now_ns - state.visit.started_ns if state.visit is not None else None
+    "rtr": Attribute(
+        NUMBER,
+        "The number of retransmit requests.",
+        lambda state, context: len(token.rtr) if (token := state.current_token) else None,
     ),
-    "how": Attribute("how", lambda state, context: state.token.status),
-    "node": Attribute(NODEID, lambda state, context: state.token.node),
-    "lost": Attribute(BOOLEAN, lambda state, context: state.token.status == "lost"),
-}
-"""The attributes of `token`. `rtr` is the number of retransmit requests in the token."""
-
-WRITE_ATTRIBUTES = {
-    "done": Attribute(BOOLEAN, lambda write, context: write.finished_ns >= 0),
-    "failed": Attribute(BOOLEAN, lambda write, context: write.failed),
     "age": Attribute(
         TIME,
+        "The time since the latest token visit began.",
+        lambda state, context: context.now_ns - state.visit.started_ns if state.visit is not None else None,
+    ),
+    "how": Attribute("how", "What the token is doing.", lambda state, context: state.token.status),
+    "node": Attribute(NODEID, "The node that the token is at.", lambda state, context: state.token.node),
+    "lost": Attribute(BOOLEAN, "Whether the token is lost.", lambda state, context: state.token.status == "lost"),
+}
+
+WRITE_ATTRIBUTES = {
+    "done": Attribute(BOOLEAN, "Whether the write has returned.", lambda write, context: write.finished_ns >= 0),
+    "failed": Attribute(BOOLEAN, "Whether the write has failed.", lambda write, context: write.failed),
+    "age": Attribute(
+        TIME,
+        "How long the write took, or has taken so far.",
         lambda write, context: (write.finished_ns if write.finished_ns >= 0 else context.now_ns) - write.started_ns,
     ),
-    "delivered": Attribute(NUMBER, lambda write, context: _count_nodes_at_stage(write, "delivered")),
-    "applied": Attribute(NUMBER, lambda write, context: _count_nodes_at_stage(write, "applied")),
-    "durable": Attribute(NUMBER, lambda write, context: _count_nodes_at_stage(write, "durable")),
+    "delivered": Attribute(
+        NUMBER,
+        "The number of nodes to which the write was delivered.",
+        lambda write, context: _count_nodes_at_stage(write, "delivered"),
+    ),
+    "applied": Attribute(
+        NUMBER,
+        "The number of nodes that have applied the write.",
+        lambda write, context: _count_nodes_at_stage(write, "applied"),
+    ),
+    "durable": Attribute(
+        NUMBER,
+        "The number of nodes that have the write on disk.",
+        lambda write, context: _count_nodes_at_stage(write, "durable"),
+    ),
 }
 CLUSTER_ATTRIBUTES = {
-    "time": Attribute(TIME, lambda state, context: context.now_ns),
+    "time": Attribute(TIME, "The time since the start of the run.", lambda state, context: context.now_ns),
     "rings": Attribute(
         NUMBER,
+        "The number of operational memberships.",
         lambda state, context: len({node.ring_id for node in state.nodes.values() if node.state == "OPERATIONAL"}),
     ),
-    "unsent": Attribute(NUMBER, lambda state, context: sum(map(_is_unsent, state.writes.values()))),
-    "underway": Attribute(
-        NUMBER, lambda state, context: sum(_is_in_progress(write, state) for write in state.writes.values())
+    "unsent": Attribute(
+        NUMBER,
+        "The number of writes that are waiting for the token.",
+        lambda state, context: sum(map(_is_unsent, state.writes.values())),
     ),
-    "cuts": Attribute(NUMBER, lambda state, context: sum(link.cut for link in state.cut_links.values())),
+    "underway": Attribute(
+        NUMBER,
+        "The number of writes that haven't reached all running nodes.",
+        lambda state, context: sum(_is_in_progress(write, state) for write in state.writes.values()),
+    ),
+    "cuts": Attribute(
+        NUMBER,
+        "The number of one-way connections that are cut.",
+        lambda state, context: sum(link.cut for link in state.cut_links.values()),
+    ),
 }
-"""The names that a condition can use without a prefix.
-
-`unsent` counts the writes that are waiting for the token. `underway` counts the writes that haven't reached /etc/pve on
-all running nodes.
-"""
+"""The names that a condition can use without a prefix."""
 
 FUNCTIONS_HELP = (
     'node(…).state, write(…).done, fsync(…), blocked(…), quorate(…), some(…), every(…), log("…"), happened(…)'

@@ -94,7 +94,7 @@ def get_event_style(event: ev.Event) -> EventStyle:
 def _describe_timeouts_changed(body: ev.TimeoutsChanged, node: str, state: ClusterState) -> str:
     where = "all nodes" if node == formatting.format_node(state, ev.WORLD) else node
     values = f"token {body.timeouts_ms.get('token', 0)} ms, consensus {body.timeouts_ms.get('consensus', 0)} ms"
-    return f"timeouts in force on {where} from now on: {values}"
+    return f"the timeouts on {where} change to {values}"
 
 
 def _label_nodes_in_intervention(body: ev.Intervened, state: ClusterState) -> str:
@@ -102,13 +102,13 @@ def _label_nodes_in_intervention(body: ev.Intervened, state: ClusterState) -> st
 
 
 def _describe_intervened(body: ev.Intervened, _node: str, state: ClusterState) -> str:
-    return f"{'somebody' if body.is_scripted else 'you'}: {_label_nodes_in_intervention(body, state)}"
+    return f"{'scenario' if body.is_scripted else 'you'}: {_label_nodes_in_intervention(body, state)}"
 
 
 def _describe_datagram_sent(body: ev.DatagramSent, node: str, state: ClusterState) -> str:
     """Describe a sent packet. For a recording, which has no write events, name the changed file too."""
     change = extract_file_change(body.data) if body.kind == "mcast" and not state.is_simulated else None
-    kind = formatting.PACKET_LABELS.get(body.kind, f"a datagram of kind {body.kind}")
+    kind = formatting.PACKET_LABELS.get(body.kind, f"a packet of type {body.kind}")
     text = f"{node} sends {kind} to {formatting.format_node(state, body.target)}"
     return text if change is None else f"{text}: {_describe_file_change(change)}"
 
@@ -135,12 +135,12 @@ def _describe_file_change(change: FileChange) -> str:
 def _describe_write_finished(body: ev.WriteFinished, node: str, state: ClusterState) -> str:
     name = formatting.format_write_number(body.write)
     if body.result is None:
-        return f"write {name} on {node} dies with its host after {formatting.format_duration(body.took_ns)}"
+        return f"write {name} on {node} fails with its host after {formatting.format_duration(body.took_ns)}"
     if body.result < 0:
         after = f" after {formatting.format_duration(body.took_ns)}" if body.took_ns else ""
         failed = f"write {name} on {node} fails with {formatting.format_errno(body.result)}{after}"
         return failed + _explain_write_error(-body.result, node, state)
-    return f"write {name} on {node} is done for its program after {formatting.format_duration(body.took_ns)}"
+    return f"write {name} on {node} returns to the client after {formatting.format_duration(body.took_ns)}"
 
 
 def _explain_write_error(error: int, node: str, state: ClusterState) -> str:
@@ -149,11 +149,11 @@ def _explain_write_error(error: int, node: str, state: ClusterState) -> str:
         (peer.quorate for nodeid, peer in state.nodes.items() if formatting.format_node(state, nodeid) == node), None
     )
     if error == Errno.EACCES and quorate is False:
-        return f": {node} has no quorum: /etc/pve is read-only there"
+        return f", because {node} has no quorum and /etc/pve is read-only"
     if error == Errno.EPERM and quorate is False:
-        return f": {node} lost its quorum while the change was on its way"
+        return f", because {node} lost quorum while the change was in transit"
     if error in (Errno.ENOTCONN, Errno.ECONNABORTED):
-        return ": no pmxcfs runs behind /etc/pve there"
+        return ", because pmxcfs isn't running"
     return ""
 
 
@@ -162,12 +162,14 @@ def _describe_retransmit_checked(body: totem.RetransmitChecked, node: str, state
     if body.resent:
         parts.append(f"resends {formatting.format_seqs(body.resent)}")
     if body.requested:
-        parts.append(f"asks for {formatting.format_seqs(body.requested)} through the token")
+        parts.append(f"adds {formatting.format_seqs(body.requested)} to the retransmit list")
     if body.missing:
         seqs = formatting.format_seqs(seq for seq, _ in body.missing)
         visits = max(count for _, count in body.missing)
-        parts.append(f"misses {seqs} (visit {visits} of {formatting.get_miss_count(state)} before it asks)")
-    return f"{node} {' and '.join(parts) if parts else 'misses nothing and has nothing to resend'}"
+        parts.append(
+            f"is missing {seqs} (visit {visits} of {formatting.get_miss_count(state)} before it requests a retransmit)"
+        )
+    return f"{node} {' and '.join(parts) if parts else 'has all messages and nothing to resend'}"
 
 
 def _get_state_entered_style(body: totem.StateEntered) -> EventStyle:
@@ -185,17 +187,17 @@ def _describe_membership_installed(body: totem.MembershipInstalled, node: str, s
     left = [nodeid for nodeid in gone if nodeid not in silent]
     groups = (
         (joined, "joined", "joined"),
-        (rejoined, "is back", "are back"),
+        (rejoined, "rejoined", "rejoined"),
         (left, "left", "left"),
-        (silent, "did not answer", "did not answer"),
+        (silent, "didn't respond", "didn't respond"),
     )
     changes = [
         f"{formatting.format_nodes(state, group)} {singular if len(group) == 1 else plural}"
         for group, singular, plural in groups
         if group
     ]
-    tail = f"; {', '.join(changes)}" if changes else ""
-    return f"{node} has a new ring {body.ring_id} of {formatting.format_nodes(state, body.members)}{tail}"
+    tail = f" ({', '.join(changes)})" if changes else ""
+    return f"{node} forms membership {body.ring_id} with {formatting.format_nodes(state, body.members)}{tail}"
 
 
 def _describe_cpg_confchg(body: corosync.CpgConfchg, node: str, state: ClusterState) -> str:
@@ -204,11 +206,11 @@ def _describe_cpg_confchg(body: corosync.CpgConfchg, node: str, state: ClusterSt
         for group, verb in ((body.joined, "joined"), (body.left, "left"))
         if group
     ]
-    return f"{node} tells its client: group {body.group}, {', '.join(changes) or 'unchanged'}"
+    return f"{node} reports the members of the CPG group {body.group}: {', '.join(changes) or 'unchanged'}"
 
 
 def _describe_cpg_delivered(body: corosync.CpgDelivered, node: str, state: ClusterState) -> str:
-    content = "a change of /etc/pve" if body.group == DCDB_GROUP and body.payload[:2] == b"\0\0" else "a message"
+    content = "a change to /etc/pve" if body.group == DCDB_GROUP and body.payload[:2] == b"\0\0" else "a message"
     sender = formatting.format_node(state, body.nodeid)
     return f"{node} delivers {content} from {sender} to group {body.group} (seq {body.seq})"
 
@@ -217,15 +219,15 @@ def _describe_quorum_changed(body: corosync.QuorumChanged, node: str, state: Clu
     counted = f" ({formatting.format_votes(body)})" if body.votes != ev.UNKNOWN else ""
     if state.qdevice is not None and not body.quorate:
         lost = [formatting.format_node(state, nodeid) for nodeid in state.nodes if nodeid not in body.members]
-        counted += f" without {' and '.join([*lost, 'the quorum device'])}"
-    return f"{node} {'has quorum' if body.quorate else 'has no quorum: /etc/pve becomes read-only there'}{counted}"
+        counted += f" without {' and '.join([*lost, 'the QDevice'])}"
+    return f"{node} {'has quorum' if body.quorate else 'has no quorum, so its /etc/pve is read-only'}{counted}"
 
 
 def _describe_change_applied(body: pmxcfs.ChangeApplied, node: str, state: ClusterState) -> str:
     change = f"{body.operation} {body.path} from {formatting.format_node(state, body.nodeid)}"
     if body.result < 0:
-        return f"{node} refuses {change}: {formatting.format_errno(body.result)}"
-    return f"{node} applies {change}: /etc/pve is at version {body.version}"
+        return f"{node} rejects {change}: {formatting.format_errno(body.result)}"
+    return f"{node} applies {change}, which brings /etc/pve to version {body.version}"
 
 
 def _describe_watchdog_expired(body: ev.WatchdogExpired, node: str, state: ClusterState) -> str:
@@ -234,8 +236,8 @@ def _describe_watchdog_expired(body: ev.WatchdogExpired, node: str, state: Clust
     ):
         return f"{node}'s watchdog has expired and should reset {node} now, but it is broken"
     if not body.silent_s:
-        return f"the HA manager on {node} is gone without a goodbye: nobody feeds {node}'s watchdog any more"
-    silent = f"{node}'s watchdog has expired after {body.silent_s} s: nobody feeds it any more"
+        return f"an HA daemon on {node} has crashed, so {node}'s watchdog is no longer updated"
+    silent = f"{node}'s watchdog has expired after {body.silent_s} s without an update"
     return f"{silent}, and it resets {node} in about 10 s"
 
 
@@ -244,7 +246,7 @@ def _describe_lock_expired(body: pmxcfs.LockExpired, node: str, state: ClusterSt
     lock = f"{format_host(state, owner[1])}'s HA lock" if owner else f"the lock {body.path}"
     if body.age_s == ev.UNKNOWN:
         return f"{lock} has expired, so {node} can take it"
-    return f"{node}, the lowest node, finds {lock} {body.age_s} s old by its own clock: after 120 s anybody may have it"
+    return f"{lock} expires, because it is {body.age_s} s old by the clock of {node}, the node with the lowest ID"
 
 
 _TEXTS_FROM_TOML = {

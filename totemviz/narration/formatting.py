@@ -57,9 +57,11 @@ def format_time_of_day(at_ns: int) -> str:
 
 
 def format_clock_skew(ahead_ns: int) -> str:
-    """Describe the offset of a wall clock, such as `is 5 min ahead` or `is right`."""
+    """Describe the offset of a wall clock, such as `is 5 min ahead` or `is correct`."""
     return (
-        f"is {format_round_duration(abs(ahead_ns))} {'ahead' if ahead_ns > 0 else 'behind'}" if ahead_ns else "is right"
+        f"is {format_round_duration(abs(ahead_ns))} {'ahead' if ahead_ns > 0 else 'behind'}"
+        if ahead_ns
+        else "is correct"
     )
 
 
@@ -188,7 +190,7 @@ RETRANSMIT_TIMEOUT = "retransmit timeout"
 
 def format_collapsed_steps(steps: int) -> str:
     """Return the label for collapsed steps of a causal chain, such as `12 ordinary steps`."""
-    return "one ordinary step" if steps == 1 else f"{format_thousands(steps)} ordinary steps"
+    return "one routine step" if steps == 1 else f"{format_thousands(steps)} routine steps"
 
 
 def format_sentence(text: str, names: Collection[str] = ()) -> str:

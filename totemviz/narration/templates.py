@@ -83,7 +83,7 @@ def format_guests(resource_ids: Collection[str]) -> str:
 
 
 def _format_endpoint(cluster: ClusterState, nodeid: int) -> str:
-    return formatting.format_node(cluster, nodeid) if nodeid else "the quorum device"
+    return formatting.format_node(cluster, nodeid) if nodeid else "the QDevice"
 
 
 def _format_gather_reason(cluster: ClusterState, log_text: str) -> str:
@@ -91,9 +91,9 @@ def _format_gather_reason(cluster: ClusterState, log_text: str) -> str:
     timeouts_ms = cluster.run.timeouts_ms if cluster.run else {}
     token_ms, consensus_ms = timeouts_ms.get("token", 0), timeouts_ms.get("consensus", 0)
     if log_text == GatherReason.TOKEN_LOST_OPERATIONAL.text and token_ms:
-        return f"no token came for {formatting.format_duration(token_ms * MS)}, the token timeout"
+        return f"the token timed out after {formatting.format_duration(token_ms * MS)}"
     if log_text == GatherReason.CONSENSUS_TIMEOUT.text and consensus_ms:
-        return f"not everybody answered within {formatting.format_duration(consensus_ms * MS)}"
+        return f"not all nodes answered within {formatting.format_duration(consensus_ms * MS)}"
     return formatting.GATHER_REASONS.get(log_text, log_text)
 
 
@@ -116,7 +116,7 @@ ENGINE = TemplateEngine(
         "errno": formatting.format_errno,
         "guest": formatting.format_guest,
         "guests": format_guests,
-        "packet_type": lambda kind: formatting.PACKET_LABELS.get(kind, f"a datagram of kind {kind}"),
+        "packet_type": lambda kind: formatting.PACKET_LABELS.get(kind, f"a packet of type {kind}"),
         "percent": lambda percent: f"{percent:g} %",
         "pluralize": lambda items, singular, plural: singular if _count(items) == 1 else plural,
         "quantity": lambda items, noun: formatting.format_count(_count(items), noun),

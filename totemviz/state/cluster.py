@@ -30,7 +30,7 @@ from totemviz.totem.seq import seq_lt
 from totemviz.trace import events as ev
 from totemviz.units import MS
 
-REMOVED, LEFT_CLEANLY = "out", "said goodbye"
+REMOVED, LEFT_CLEANLY = "removed", "left cleanly"
 """The `state_text` values of a recorded node that left the membership. A removed node might be down or isolated."""
 
 

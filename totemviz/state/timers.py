@@ -20,7 +20,7 @@ from totemviz.trace.timeline import Timeline
 from totemviz.units import MS
 
 MAX_LOOKBACK_EVENTS = 4_000
-RETRANSMIT_TIMEOUT, HOLD_CANCELLED = "retransmit timeout", "hold cancelled"
+RETRANSMIT_TIMEOUT, HOLD_CANCELED = "retransmit timeout", "hold canceled"
 
 
 class RunningTimer(NamedTuple):
@@ -141,7 +141,7 @@ def _find_token_timer_starts(node: NodeSnapshot, state: ClusterState, timeline: 
                 return event.time_ns, -1
             # Releasing a held token doesn't affect the retransmit timer. If the hold was canceled, the hold timer keeps
             # running too (a corosync quirk).
-            released = body.reason != HOLD_CANCELLED
+            released = body.reason != HOLD_CANCELED
         if isinstance(body, totem.TokenReceived | totem.StateEntered):
             return -1, -1
         if isinstance(body, ev.DatagramReceived) and body.kind == "mcast" and body.source != node.info.nodeid:

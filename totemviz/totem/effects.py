@@ -229,7 +229,7 @@ class TokenIgnored(Observation, frozen=True, gc=False, tag="token_ignored"):
 class TokenReleased(Observation, frozen=True, gc=False, tag="token_released"):
     """A node sent its saved copy of the token.
 
-    `reason` is "hold time over", "hold cancelled", or "retransmit timeout".
+    `reason` is "hold time over", "hold canceled", or "retransmit timeout".
     """
 
     reason: str

@@ -137,7 +137,7 @@ def handle_hold_cancel(node: TotemInstance, message: HoldCancel) -> None:
     if not node.is_rep:
         return
     # As in corosync, the hold timer keeps running and can send the token again.
-    retransmit_token(node, "hold cancelled")
+    retransmit_token(node, "hold canceled")
 
 
 def retransmit_token(node: TotemInstance, reason: str = "retransmit timeout") -> None:

@@ -25,7 +25,7 @@ def main(directory: Path, url: str, source: str, serve: bool, port: int) -> None
     The site consists of static files that any web server can serve under any path. The simulator and the log analyzer
     run in the visitor's browser, and no files are uploaded.
 
-    The build needs Node.js and pip. The first build downloads packages from npm and PyPI.
+    The build needs Node.js, pip, and the "web" extra of totemviz. The first build downloads packages from npm and PyPI.
     """
     try:
         build_site(directory, url, source, lambda message: click.echo(message, err=True))

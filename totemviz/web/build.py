@@ -17,6 +17,7 @@ from totemviz.lessons.resources import find_lessons_dir
 from totemviz.version import COMMIT_FILE, read_commit
 from totemviz.web.bundler import RECORDING_PREFIX
 from totemviz.web.dependencies import fetch_dependencies, run_tool
+from totemviz.web.manual import build_manual, check_manual_tools
 from totemviz.web.pages import render_pages
 
 WEB_PACKAGE = Path(__file__).parent
@@ -32,9 +33,9 @@ def build_site(
 ) -> None:
     """Write the website into a directory.
 
-    Only the HTML pages and the service worker have fixed names. All other files go into a release directory that is
-    named after their hash, so a cache can never mix two releases. The previous release is kept, because open or cached
-    pages might still refer to it.
+    Only the HTML pages, the manual, and the service worker have fixed names. All other files go into a release
+    directory that is named after their hash, so a cache can never mix two releases. The previous release is kept,
+    because open or cached pages might still refer to it.
 
     Args:
         directory: The output directory, which is created if necessary.
@@ -43,7 +44,7 @@ def build_site(
         log: Receives progress messages.
 
     Raises:
-        UserError: A URL is invalid, Node.js is missing, or a build tool failed.
+        UserError: A URL is invalid, Node.js or Zensical is missing, or a build tool failed.
         OSError: The directory can't be written.
     """
     for url in filter(None, (site_url, source_url)):
@@ -51,11 +52,13 @@ def build_site(
             raise UserError(f"{url!r} isn't a valid URL. Use a complete URL, such as https://example.org/totemviz/.")
     if not (shutil.which("node") and shutil.which("npm")):
         raise UserError("Can't find node and npm. To build the website, install Node.js 20 or newer.")
+    check_manual_tools()
     dependencies = fetch_dependencies(log)
     log("Building the site...")
     with ThreadPoolExecutor() as pool:  # Render the pages while Node.js builds the bundles.
         bundles = pool.submit(_build_bundles, dependencies)
         pages = render_pages(site_url and f"{site_url.rstrip('/')}/", source_url)
+        build_manual(directory / "manual")
         assets = {path.name: path.read_bytes() for path in (WEB_PACKAGE / "site").iterdir()}
         assets |= _read_runtime(dependencies) | bundles.result()
 

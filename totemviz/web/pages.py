@@ -6,15 +6,12 @@ from html import escape
 from pathlib import Path
 from string import Template
 
-from markdown_it import MarkdownIt
-
 from totemviz.lessons.catalog import load_all_lessons
 from totemviz.lessons.tracks import TRACKS
 from totemviz.session.session import Simulation
 from totemviz.sim.interventions import CutLinks
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.units import SECOND, Duration
-from totemviz.web import paper_differences
 from totemviz.web.ring_svg import render_ring
 
 TEMPLATES = Path(__file__).parent / "templates"
@@ -27,10 +24,6 @@ PAGE_METADATA = {
     "analyze.html": (
         "Analyze Proxmox VE cluster logs · totemviz",
         "Find out why a node rebooted or /etc/pve became read-only. Your logs never leave your browser.",
-    ),
-    "paper.html": (
-        "How corosync differs from the Totem paper · totemviz",
-        "Each difference between corosync and the Totem protocol paper, with a simulation that shows it.",
     ),
 }
 """The title and the description of each page, for search engines and link previews."""
@@ -46,7 +39,6 @@ def render_pages(site_url: str = "", source_url: str = "") -> dict[str, str]:
     contents = {
         "index.html": _render_template("index.html", ring=_render_example_ring(), lessons=_render_lesson_list()),
         "analyze.html": _render_template("analyze.html"),
-        "paper.html": MarkdownIt().render(paper_differences.render_markdown(paper_differences.render_links)),
     }
     urls = {name: escape(site_url + name.removesuffix("index.html")) for name in contents}
     pages = {

@@ -123,6 +123,9 @@ class FindingType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The properties of one kind of finding that determine how it is correlated. Loaded from `kinds/`."""
 
     category: FindingCategory
+    description: str = ""
+    """One sentence for the list of findings in the manual."""
+
     rank: int = 100
     """The severity of a failure. Lower is worse, and the summary starts with the worst failure."""
     superseded_by: tuple[str, ...] = ()

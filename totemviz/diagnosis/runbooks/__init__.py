@@ -1,6 +1,6 @@
 """Runbooks: the repair procedures that reports recommend. All of them are tested on real daemons.
 
-Each TOML file holds the runbooks for one subject. Each line is one step, and an indented line continues the previous
+Each TOML file holds the runbooks for one `subject`. Each line is one step, and an indented line continues the previous
 step:
 
     [forget-node]
@@ -80,6 +80,11 @@ def list_runbooks() -> list[str]:
     return list(_load_tables())
 
 
+def list_runbook_subjects() -> dict[str, list[str]]:
+    """Return the names of the runbooks, by the title of their subject."""
+    return {subject: list(tables) for subject, tables in _load_subjects().items()}
+
+
 def render_runbook(name: str, **placeholders: str) -> str:
     """Return a runbook as one paragraph, with placeholders filled in, as in `NODE="pve3"`.
 
@@ -108,9 +113,14 @@ def render_advice(source: str, variables: Mapping[str, object] | None = None) ->
 
 
 @cache
+def _load_subjects() -> dict[str, dict[str, dict[str, str]]]:
+    """Return the TOML table of each runbook, by subject and name."""
+    files = (tomllib.loads(file.read_text(encoding="utf-8")) for file in sorted(Path(__file__).parent.glob("*.toml")))
+    return {file.pop("subject"): file for file in files}
+
+
 def _load_tables() -> dict[str, dict[str, str]]:
-    files = sorted(Path(__file__).parent.glob("*.toml"))
-    return {name: table for file in files for name, table in tomllib.loads(file.read_text(encoding="utf-8")).items()}
+    return {name: table for tables in _load_subjects().values() for name, table in tables.items()}
 
 
 ADVICE_ENGINE = TemplateEngine(globals={"runbook": render_runbook})

@@ -70,7 +70,7 @@ class _OpenVisit(msgspec.Struct):
     token: wire.Token
     start: PendingEvent
     sent: list[tuple[int, PendingEvent]]
-    cancelled: PendingEvent | None = None
+    canceled: PendingEvent | None = None
 
 
 class NodeObserver:
@@ -255,7 +255,7 @@ class NodeObserver:
         waited_ns = event.time_ns - visit.start.time_ns
         idle = not visit.sent and outgoing.seq == token.seq and self._state != RECOVERY
         held = idle and token.ring_id.rep == self.nodeid
-        held = held and (waited_ns * 2 >= self._hold_ns or visit.cancelled is not None)
+        held = held and (waited_ns * 2 >= self._hold_ns or visit.canceled is not None)
         resent = tuple(seq for seq, _ in visit.sent if seq_lte(seq, token.seq))
         check, send, body = infer_token_stages(token, outgoing, self.nodeid, target, resent, held=held)
         checked = self._add_after(visit.start, check, visit.start)
@@ -264,8 +264,8 @@ class NodeObserver:
             mcast.set_cause(checked if seq_lte(seq, token.seq) else multicast)
         if held:
             self._passed = self._add_after(visit.start, body, multicast)
-            reason = "hold time over" if visit.cancelled is None else "hold cancelled"
-            cause = visit.cancelled or self._passed
+            reason = "hold time over" if visit.canceled is None else "hold canceled"
+            cause = visit.canceled or self._passed
             event.set_cause(self._add_before(event, TokenReleased(reason, outgoing.token_seq), cause))
         else:
             self._passed = self._add_before(event, body, multicast)
@@ -299,7 +299,7 @@ class NodeObserver:
 
     def _handle_hold_cancel(self, message: wire.HoldCancel, event: PendingEvent) -> None:
         if self._visit is not None and message.ring_id == self._ring:
-            self._visit.cancelled = event
+            self._visit.canceled = event
 
     # Membership
 

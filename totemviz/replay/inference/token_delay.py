@@ -384,7 +384,7 @@ class TokenDelayDetector:
         if until_ns == FOREVER_NS:
             return "gone"
         if self._has_resumed_after((node, True), quiet):
-            return "stood still"
+            return "stalled"
         first = next(
             (own_ring for time_ns, own_ring in self._own_rings[node] if 0 <= time_ns - until_ns < REJOIN_WINDOW_NS),
             ring_id,

@@ -23,7 +23,7 @@ DONE_STORE_RINGID = 21
 CREATE_FAILED_LINE, WRITE_FAILED_LINE = 707, 718
 """The line numbers in `exec/main.c` that corosync 3.1.7 logs when it can't store the ring ID."""
 
-_OPERATION_LABELS = {"write": "writing", "truncate": "cutting off", "delete": "deleting"}
+_OPERATION_LABELS = {"write": "writing", "truncate": "truncating", "delete": "deleting"}
 
 
 def get_ring_id_filename(nodeid: int) -> str:
@@ -61,7 +61,7 @@ class HostStorage:
             ios = disk.write_file(file, effect.seq.to_bytes(8, "little"), sync=self._sync_ring_id)
         except OSError as error:
             exit_logs = _make_ring_id_failure_logs(effect.seq, error)
-            raise DaemonAbortError(*exit_logs, corosync.DaemonExited("its ring-id file cannot be written")) from error
+            raise DaemonAbortError(*exit_logs, corosync.DaemonExited("can't write the ring ID file")) from error
         event = self._processes.record(cause, ev.RingIdStored(effect.seq))
         cost_ns: int | None = 0
         for io in ios:
@@ -70,7 +70,7 @@ class HostStorage:
                 cost_ns = None if took_ns is None else cost_ns + took_ns
             disk.complete(io, now_ns)
         if cost_ns is None or cost_ns >= NOTICEABLE_BLOCK_NS:
-            self._block_process(process, ios[0], cost_ns, "writing the ring-id file", event)
+            self._block_process(process, ios[0], cost_ns, "writing the ring ID file", event)
             self._record_formation_stall()
         self._schedule_flusher()
         return event
@@ -141,7 +141,7 @@ class HostStorage:
         """Return why the disk delays an operation other than a sync, or "" if the disk is healthy."""
         device, now_ns = self.disk.device, self._processes.now_ns
         if device.is_unresponsive(now_ns):
-            return "the disk does not answer"
+            return "the disk doesn't respond"
         return "the disk's queue is full" if device.is_saturated(now_ns) else ""
 
     def _schedule_flusher(self) -> None:

@@ -425,7 +425,7 @@ class Host:
         knet link to the sender, or has a full socket buffer.
         """
         if self.daemon is None:
-            self.world.record_packet_drop(source, self.nodeid, sent, data, "nobody listens", self._killed_event)
+            self.world.record_packet_drop(source, self.nodeid, sent, data, "corosync isn't running", self._killed_event)
             return
 
         thread = self.processes.threads[COROSYNC]

@@ -349,9 +349,7 @@ class HostProcesses:
         for thread in dict.fromkeys(self.threads.values()):
             if any(map(self.is_alive, thread.processes)):
                 is_recorded = not any(process in HA_DAEMONS for process in thread.processes)
-                self._stop(
-                    thread, duration_ns, cause, "not scheduled: the whole host stands still", is_recorded=is_recorded
-                )
+                self._stop(thread, duration_ns, cause, "the whole host is paused", is_recorded=is_recorded)
 
     def _stop(
         self, thread: SimulatedThread, duration_ns: int, cause: int, reason: str, *, is_recorded: bool = True

@@ -51,7 +51,7 @@ class LinkIntervention(Intervention, frozen=True, kw_only=True):
 
     @property
     def datagrams(self) -> str:
-        return f"the datagrams on {self.links}" if self.source or self.target else "all datagrams"
+        return f"the packets on {self.links}" if self.source or self.target else "all packets"
 
     def selects(self, source: int, target: int) -> bool:
         """Return whether this intervention applies to the link from `source` to `target`."""
@@ -182,7 +182,7 @@ class PacketIntervention(Intervention, frozen=True, kw_only=True):
 
     @property
     def datagram(self) -> str:
-        label = PACKET_LABELS[self.kind] if self.kind else f"the datagram of event {self.sent_event}"
+        label = PACKET_LABELS[self.kind] if self.kind else f"the packet of event {self.sent_event}"
         return f"{label} to node {self.target}" if self.target else label
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:

@@ -115,20 +115,8 @@ def _list_card_rows(scene: Scene, width: int) -> Iterator[_Candidate]:
         yield from (_Candidate(Row.BIG_LETTER, 3, 5), _Candidate(Row.TURN, 0, 2), _Candidate(Row.STAGE_GAP, 2))
         return
     yield _Candidate(Row.TITLE_GAP, 12)
-    if Layer.GUESTS in layers:
-        yield from (_Candidate(Row.GUESTS, 1), _Candidate(Row.GUESTS_GAP, 12))
     note_priority = 7 if scene.is_lesson else 10
-    if Layer.WATCHDOG in layers:
-        yield from (_Candidate(Row.WATCHDOG, 0), _Candidate(Row.COUNTDOWN, 2))
-        yield _Candidate(Row.WATCHDOG_NOTE, note_priority)
-    if Layer.LOCK in layers:
-        yield from (_Candidate(Row.LOCK, 0), _Candidate(Row.FEED, 3))
-    if Layer.LOCK in layers and Layer.CLIENT in layers and width >= FULL_CARD_WIDTH:
-        yield _Candidate(Row.LOCK_DETAIL, 0)  # The client is beside the HA lock.
-    elif Layer.CLIENT in layers:
-        yield from (_Candidate(Row.CLIENT, 5 if has_ha else 0), _Candidate(Row.CLIENT_FILE, 8 if has_ha else 2))
-    elif Layer.LOCK in layers:
-        yield _Candidate(Row.LOCK_NOTE, note_priority)
+    yield from _list_ha_and_client_rows(layers, width, note_priority)
     if has_ha or Layer.CLIENT in layers:
         yield _Candidate(Row.FUSE, 2 if has_ha else 3)
     if Layer.PMXCFS in layers:
@@ -144,6 +132,23 @@ def _list_card_rows(scene: Scene, width: int) -> Iterator[_Candidate]:
         yield _Candidate(Row.COROSYNC_NOTE, note_priority)
     yield _Candidate(Row.RECEIVED, 1 if Layer.MESSAGES in layers else 3)
     yield _Candidate(Row.QUEUE, 4)
+
+
+def _list_ha_and_client_rows(layers: frozenset[Layer], width: int, note_priority: int) -> Iterator[_Candidate]:
+    has_ha = bool(layers & HA_LAYERS)
+    if Layer.GUESTS in layers:
+        yield from (_Candidate(Row.GUESTS, 1), _Candidate(Row.GUESTS_GAP, 12))
+    if Layer.WATCHDOG in layers:
+        yield from (_Candidate(Row.WATCHDOG, 0), _Candidate(Row.COUNTDOWN, 2))
+        yield _Candidate(Row.WATCHDOG_NOTE, note_priority)
+    if Layer.LOCK in layers:
+        yield from (_Candidate(Row.LOCK, 0), _Candidate(Row.FEED, 3))
+    if Layer.LOCK in layers and Layer.CLIENT in layers and width >= FULL_CARD_WIDTH:
+        yield _Candidate(Row.LOCK_DETAIL, 0)  # The client is beside the HA lock.
+    elif Layer.CLIENT in layers:
+        yield from (_Candidate(Row.CLIENT, 5 if has_ha else 0), _Candidate(Row.CLIENT_FILE, 8 if has_ha else 2))
+    elif Layer.LOCK in layers:
+        yield _Candidate(Row.LOCK_NOTE, note_priority)
 
 
 def _list_all_rows(scene: Scene, card_width: int) -> Iterator[_Candidate]:

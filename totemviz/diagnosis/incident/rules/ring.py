@@ -134,7 +134,7 @@ def detect_scheduling_pause(history: LogHistory) -> Iterator[Finding]:
             # Rings also merge at a cold start.
             known = pauses.has_any_within(ring.time_ns, 30, 5) or host.is_starting(ring.time_ns, 120)
             stalls = host.select(TOKEN_DELAYED).find_within(ring.time_ns, 600, 0)
-            known = known or any(stall.values[0] == "stood still" for stall in stalls)  # A capture shows the pause.
+            known = known or any(stall.values[0] == "stalled" for stall in stalls)  # A capture shows the pause.
             if len(ring.returned) > 1 and ring.returned == ring.left and not known:
                 yield make_finding([host.name], ring.entries, "inferred", others=ring.returned)
 

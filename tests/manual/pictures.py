@@ -1,0 +1,230 @@
+"""Records the pictures of the README and the manual from the real program: `python -m tests.manual.pictures [NAME...]`.
+
+Each picture is recorded twice, once for a desktop and once for a phone.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from collections.abc import Awaitable, Callable
+from typing import NamedTuple
+
+from tests.interop.qdevice_recorder import build_conf
+from tests.manual.reference import DOCS
+from totemviz.debugger.conditions import compile_condition
+from totemviz.debugger.steps import StepSize
+from totemviz.lessons.catalog import find_lesson
+from totemviz.lessons.recordings import find_recording
+from totemviz.lessons.schema import Lesson
+from totemviz.session.jobs import run_job
+from totemviz.session.session import Session, Simulation
+from totemviz.sim import interventions as do
+from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, build_cluster_conf
+from totemviz.sim.world import build_node_infos
+from totemviz.tui.svg.recorder import Recorder, record
+from totemviz.units import SECOND
+from totemviz.web.manual import NARROW_SUFFIX
+
+PHONE_SIZE = (46, 34)
+
+
+def start_cluster(scenario: Scenario | None = None) -> Simulation:
+    """Return a simulation whose cluster is up and idle."""
+    scenario = scenario or Scenario()
+    simulation = Simulation(scenario, build_cluster_conf(scenario))
+    simulation.advance(20 * SECOND)
+    return simulation
+
+
+def start_ha_cluster() -> Simulation:
+    return start_cluster(Scenario(ha=HaSpec((1, 2, 3))))
+
+
+def start_qdevice_cluster() -> Simulation:
+    return start_cluster(Scenario(cluster=ClusterSpec(conf_text=build_conf(2, "ffsplit"))))
+
+
+def get_simulation(recorder: Recorder) -> Simulation:
+    session = recorder.app.workspace.session
+    assert isinstance(session, Simulation)
+    return session
+
+
+async def intervene(recorder: Recorder, *interventions: do.Intervention, duration_s: float = 2.0) -> None:
+    """Apply interventions, and add a frame."""
+    for intervention in interventions:
+        get_simulation(recorder).intervene(intervention)
+    await recorder.refresh()
+    recorder.capture(duration_s)
+
+
+async def run_until(recorder: Recorder, condition: str, duration_s: float = 2.5) -> None:
+    """Run the simulation until a condition is true, and add a frame."""
+    simulation = get_simulation(recorder)
+    compiled = compile_condition(condition, build_node_infos(simulation.world.conf))
+    assert run_job(simulation.run_until_job(compiled, 300 * SECOND)), condition
+    await recorder.refresh()
+    recorder.capture(duration_s)
+
+
+async def step_until(
+    recorder: Recorder, condition: str, size: StepSize = StepSize.STAGE, duration_s: float = 1.8
+) -> None:
+    """Add a frame for each step until a condition is true."""
+    simulation = get_simulation(recorder)
+    compiled = compile_condition(condition, build_node_infos(simulation.world.conf))
+    for _ in range(100):
+        simulation.step(size)
+        await recorder.refresh()
+        recorder.capture(duration_s)
+        if compiled.is_true(simulation.cursor.state, None, simulation.cursor_time_ns):
+            return
+    raise AssertionError(f"{condition} didn't become true")
+
+
+async def show_write(recorder: Recorder, duration_s: float = 1.8) -> None:
+    await intervene(recorder, do.WriteFile(node=1))
+    await step_until(recorder, "write(1).done and write(1).applied == 3", duration_s=duration_s)
+
+
+async def show_overview(recorder: Recorder) -> None:
+    await show_write(recorder, duration_s=0.6)
+    await intervene(recorder, do.InjectDiskFault(node=3, fault="stuck"))
+    await recorder.play(60 * SECOND, frame_count=12, duration_s=0.7)
+    await run_until(recorder, "node_fenced")
+
+
+async def show_token(recorder: Recorder) -> None:
+    for _ in range(6):
+        get_simulation(recorder).step(StepSize.HOP)
+        await recorder.refresh()
+        recorder.capture(1.5)
+
+
+async def show_four_stages(recorder: Recorder) -> None:
+    get_simulation(recorder).intervene(do.WriteFile(node=2))
+    await run_until(recorder, "happened(token_received, B)")
+    await step_until(recorder, "token.node == C", duration_s=2.5)
+
+
+async def show_lost_packet(recorder: Recorder) -> None:
+    get_simulation(recorder).intervene(do.DropMessage(target=3))
+    get_simulation(recorder).intervene(do.WriteFile(node=1))
+    await run_until(recorder, "happened(datagram_dropped, C)")
+    await run_until(recorder, "happened(retransmit_checked, C)")
+    await run_until(recorder, "token.rtr > 0")
+    await step_until(recorder, "write(1).applied == 3", duration_s=2.2)
+
+
+async def show_membership(recorder: Recorder) -> None:
+    await intervene(recorder, do.CutPower(node=3))
+    await recorder.play(2 * SECOND, frame_count=4, duration_s=0.8)
+    await run_until(recorder, "some(GATHER)")
+    await recorder.play(3 * SECOND, frame_count=4, duration_s=0.8)
+    for condition in ("some(COMMIT)", "some(RECOVERY)", "node(A).members == 2 and node(B).members == 2"):
+        await run_until(recorder, condition)
+    await recorder.play(SECOND)
+
+
+async def show_partition(recorder: Recorder) -> None:
+    await intervene(recorder, do.CutLinks(nodes=(3,)))
+    await recorder.play(10 * SECOND, frame_count=8, duration_s=0.9)
+
+
+async def show_qdevice(recorder: Recorder) -> None:
+    recorder.capture(2.0)
+    await intervene(recorder, do.CutPower(node=2))
+    await recorder.play(16 * SECOND, frame_count=8, duration_s=0.9)
+
+
+async def show_fencing(recorder: Recorder) -> None:
+    await intervene(recorder, do.CutLinks(nodes=(3,)))
+    await recorder.play(60 * SECOND, frame_count=15, duration_s=0.8)
+    await run_until(recorder, "node_fenced")
+
+
+async def show_failover(recorder: Recorder) -> None:
+    get_simulation(recorder).intervene(do.CutLinks(nodes=(3,)))
+    await recorder.press("2")
+    await recorder.play(160 * SECOND, frame_count=16, duration_s=0.7)
+
+
+async def show_hung_disk_timeline(recorder: Recorder) -> None:
+    simulation = get_simulation(recorder)
+    simulation.intervene(do.InjectDiskFault(node=3, fault="stuck"))
+    simulation.advance(85 * SECOND)
+    await recorder.press("2")
+
+
+async def show_two_models(recorder: Recorder) -> None:
+    await show_hung_disk_timeline(recorder)
+    await recorder.press("c")
+
+
+async def show_recording(recorder: Recorder) -> None:
+    await recorder.press("end", "2", "c")
+
+
+async def show_lesson(recorder: Recorder) -> None:
+    await recorder.refresh()
+
+
+async def show_disks(recorder: Recorder) -> None:
+    await recorder.run_command("disks")
+    comparison = recorder.app.screen.comparison
+    while comparison.advance_trials() or comparison.advance_loops(SECOND // 3):
+        pass
+    await recorder.press("left", "right")
+
+
+class Picture(NamedTuple):
+    """How to record one picture. `still_index` selects the frame for viewers that prefer reduced motion."""
+
+    title: str
+    open_source: Callable[[], Session | Lesson | None]
+    show: Callable[[Recorder], Awaitable[None]]
+    size: tuple[int, int] = (100, 26)
+    still_index: int = -1
+
+
+PICTURES = {
+    "overview": Picture("A write, and then a hung disk", start_ha_cluster, show_overview, (120, 36), -5),
+    "write": Picture("The path of a write", start_cluster, show_write, (110, 30)),
+    "token": Picture("The token", start_cluster, show_token),
+    "four-stages": Picture("The four stages of a token visit", start_cluster, show_four_stages, (110, 26)),
+    "lost-packet": Picture("A lost packet", start_cluster, show_lost_packet, (110, 30), 2),
+    "membership": Picture("A new membership", start_cluster, show_membership),
+    "partition": Picture("A network partition", start_cluster, show_partition),
+    "qdevice": Picture("Two nodes and a QDevice", start_qdevice_cluster, show_qdevice, (100, 30)),
+    "fencing": Picture("A node is fenced", start_ha_cluster, show_fencing, (110, 32), -6),
+    "failover": Picture("The timeline of a failover", start_ha_cluster, show_failover, (110, 30)),
+    "timeline": Picture("A hung disk in the Timeline view", start_ha_cluster, show_hung_disk_timeline, (120, 32)),
+    "two-models": Picture("A hung disk in both host models", start_ha_cluster, show_two_models, (120, 44)),
+    "recording": Picture(
+        "A real recording and its simulation",
+        lambda: find_recording("hung-disk").open_session(),
+        show_recording,
+        (120, 44),
+    ),
+    "lesson": Picture("A lesson", lambda: find_lesson("four-stages"), show_lesson, (120, 32)),
+    "disks": Picture("Compare disks", lambda: None, show_disks, (110, 34)),
+}
+
+
+async def render_picture(picture: Picture, size: tuple[int, int]) -> str:
+    async with record(picture.open_source(), size) as recorder:
+        await picture.show(recorder)
+        return recorder.render(picture.title, still_index=picture.still_index)
+
+
+def main(names: list[str]) -> None:
+    for name in names or PICTURES:
+        picture = PICTURES[name]
+        for suffix, size in ((".svg", picture.size), (NARROW_SUFFIX, PHONE_SIZE)):
+            svg = asyncio.run(render_picture(picture, size))
+            (DOCS / "images" / f"{name}{suffix}").write_text(svg, encoding="utf-8")
+
+
+if __name__ == "__main__":
+    main(sys.argv[1:])

@@ -1,0 +1,105 @@
+"""Tests that the README and the manual are current, that their links work, and that their commands run."""
+
+from __future__ import annotations
+
+import gzip
+import json
+import re
+import shlex
+import shutil
+import tomllib
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from markdown_it import MarkdownIt
+
+from tests.commands import run_totemviz
+from tests.manual.reference import DOCS, PAGES, render_page
+from totemviz.diagnosis.incident.finding import FINDING_TYPES
+from totemviz.lessons.recordings import find_recording
+
+ROOT = DOCS.parents[1]
+DOCUMENTS = [ROOT / "README.md", ROOT / "CHANGELOG.md", ROOT / ".github/CONTRIBUTING.md", *sorted(DOCS.rglob("*.md"))]
+NEEDS_TERMINAL = "The interactive interface needs a terminal."
+
+
+def list_anchors(path: Path) -> set[str]:
+    """Return the anchors that GitHub and Zensical generate for the headings of a page."""
+    headings = re.findall(r"(?m)^#+ (.*)$", path.read_text(encoding="utf-8"))
+    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+def iter_link_targets(path: Path) -> Iterator[str]:
+    for block in MarkdownIt().enable("table").parse(path.read_text(encoding="utf-8")):
+        for token in block.children or ():
+            if target := token.attrs.get("href") or token.attrs.get("src"):
+                yield str(target)
+
+
+def list_example_commands() -> list[str]:
+    """Return each `totemviz` command in the shell blocks of all pages, except those that read a pipe."""
+    blocks = (
+        block.content
+        for path in DOCUMENTS
+        for block in MarkdownIt().parse(path.read_text(encoding="utf-8"))
+        if block.type == "fence" and block.info == "sh"
+    )
+    commands = (part.strip() for block in blocks for line in block.splitlines() for part in line.split("&&"))
+    return sorted({command.partition(" > ")[0] for command in commands if command.split()[:1] == ["totemviz"]})
+
+
+@pytest.mark.parametrize("page", PAGES)
+def test_generated_page_is_current(page: str) -> None:
+    assert (DOCS / page).read_text(encoding="utf-8") == render_page(page), "run: python -m tests.update_golden manual"
+
+
+def test_every_kind_of_finding_has_a_description() -> None:
+    assert [kind for kind, finding_type in FINDING_TYPES.items() if not finding_type.description] == []
+
+
+def test_links_and_anchors_exist() -> None:
+    broken = []
+    for path in DOCUMENTS:
+        for target in iter_link_targets(path):
+            name, _, anchor = target.partition("#")
+            file = path.parent / name if name else path
+            if "://" not in target and not (file.exists() and (not anchor or anchor in list_anchors(file))):
+                broken.append(f"{path.relative_to(ROOT)}: {target}")
+    assert broken == []
+
+
+def test_navigation_lists_every_page() -> None:
+    navigation = tomllib.loads((DOCS.parent / "zensical.toml").read_text(encoding="utf-8"))["project"]["nav"]
+    listed = set(re.findall(r'"([\w/-]+\.md)"', json.dumps(navigation)))
+    assert listed == {path.relative_to(DOCS).as_posix() for path in DOCS.rglob("*.md")}
+
+
+@pytest.fixture(scope="module")
+def example_files(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A directory with the files that the examples refer to."""
+    directory = tmp_path_factory.mktemp("examples") / "files"
+    shutil.copytree(find_recording("power-loss").directory, directory)
+    (directory / "pve1.pcap").write_bytes(gzip.decompress((directory / "pve1.pcap.gz").read_bytes()))
+    run_totemviz("run", "--headless", "--for", "3s", "--export-db", "1", "config.db", cwd=directory)
+    return directory
+
+
+@pytest.mark.parametrize("command", list_example_commands())
+def test_example_command_runs(command: str, example_files: Path) -> None:
+    """An interactive command must get as far as asking for a terminal, and the files that it names must exist."""
+    arguments = shlex.split(command)[1:]
+    result = run_totemviz(*arguments, cwd=example_files)
+    if NEEDS_TERMINAL in result.stderr:
+        files = [argument for argument in arguments if "." in argument]
+        assert [file for file in files if not (example_files / file).exists()] == []
+    else:
+        assert result.returncode == 0, result.stderr
+
+
+@pytest.mark.parametrize("section", ["explain", "lint", "run"])
+def test_json_fields_are_documented(section: str, example_files: Path) -> None:
+    text = (DOCS / "reference/json.md").read_text(encoding="utf-8").split(f"## {section}\n")[1].split("\n## ")[0]
+    command = re.findall(r"(?m)^totemviz (.*)$", text)[0]
+    output = json.loads(run_totemviz(*command.split(), cwd=example_files).stdout)
+    assert set(re.findall(r"(?m)^\| `(\w+)`", text)) == set(output)

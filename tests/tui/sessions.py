@@ -1,0 +1,29 @@
+"""Simulations that several UI tests share."""
+
+from __future__ import annotations
+
+from totemviz.debugger.conditions import compile_condition
+from totemviz.session.jobs import run_job
+from totemviz.session.session import Simulation
+from totemviz.sim.host.threads import HostModel
+from totemviz.sim.interventions import CutLinks
+from totemviz.sim.scenario import ClusterSpec, Scenario, build_cluster_conf
+from totemviz.sim.world import build_node_infos
+from totemviz.units import SECOND
+
+
+def started(scenario: Scenario | None = None) -> Simulation:
+    """Return a cluster that has booted."""
+    scenario = scenario or Scenario()
+    session = Simulation(scenario, build_cluster_conf(scenario))
+    session.warm_up()
+    return session
+
+
+def partition() -> Simulation:
+    """Return five nodes, of which D and E are in a partition without quorum."""
+    session = started(Scenario(title="five nodes", seed=7, cluster=ClusterSpec(nodes=5), host_model=HostModel.MEASURED))
+    session.intervene(CutLinks(nodes=(4, 5)))
+    stop = compile_condition("node(5).votes == 2 and every(mode == SYNCED)", build_node_infos(session.world.conf))
+    run_job(session.run_until_job(stop, 30 * SECOND))
+    return session
