@@ -10,13 +10,14 @@ import pytest
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.progress import LEGACY_PROGRESS_FILE, ProgressStore
 from totemviz.lessons.runner import LessonRun, Phase
+from totemviz.lessons.schema import load_lesson
 from totemviz.lessons.solver import complete_phase
 from totemviz.sim.interventions import KillProcess
 from totemviz.units import SECOND
 
 
 def play_until(index: int, phase: Phase = Phase.TASK) -> LessonRun:
-    run = LessonRun.open(find_lesson("domino"))
+    run = LessonRun.open(load_lesson(Path(__file__).parent / "data" / "stalled-disk.toml"))
     while (run.index, run.phase) != (index, phase) and not run.finished:
         complete_phase(run, correct=False)
     return run
@@ -41,6 +42,16 @@ def test_resume_restores_the_same_cluster(tmp_path: Path, index: int, phase: Pha
         complete_phase(new)
 
 
+def test_resume_reopens_the_recording_of_the_step(tmp_path: Path) -> None:
+    old = LessonRun.open(find_lesson("real-recording"))
+    while old.index < 2:
+        complete_phase(old)
+    ProgressStore(tmp_path).save(old)
+    new = ProgressStore(tmp_path).resume(old.lesson)
+    assert (new.index, new.session.example_name) == (2, "power-loss")
+    assert new.session.cursor.event == old.session.cursor.event
+
+
 def test_free_play_is_not_saved(tmp_path: Path) -> None:
     run = play_until(1)
     run.start_free_play()
@@ -59,7 +70,7 @@ def test_finished_lesson_restarts_and_stays_marked(tmp_path: Path) -> None:
     run = play_until(99)
     ProgressStore(tmp_path).save(run)
     progress = ProgressStore(tmp_path)
-    assert progress.records["domino"].finished
+    assert progress.records["stalled-disk"].finished
     resumed = progress.resume(run.lesson)
     assert resumed.step_counter == (1, 4)
     progress.save(resumed)
@@ -72,14 +83,14 @@ def test_concurrent_instances_keep_each_others_progress(tmp_path: Path) -> None:
     ProgressStore(tmp_path).save(run)
     stale_store.save(LessonRun.open(find_lesson("four-stages")))
     assert {name: record.completed_steps for name, record in ProgressStore(tmp_path).records.items()} == {
-        "domino": 1,
+        "stalled-disk": 1,
         "four-stages": 0,
     }
     unchanged_run = stale_store.resume(run.lesson)
     assert unchanged_run.step_counter == run.step_counter
     ProgressStore(tmp_path).save(play_until(2))
     stale_store.save(unchanged_run)
-    assert ProgressStore(tmp_path).records["domino"].completed_steps == 2, (
+    assert ProgressStore(tmp_path).records["stalled-disk"].completed_steps == 2, (
         "an unchanged run must not overwrite newer progress"
     )
 
@@ -88,7 +99,7 @@ def test_outdated_record_restarts_the_lesson(tmp_path: Path) -> None:
     run = play_until(2)
     progress = ProgressStore(tmp_path)
     progress.save(run)
-    file = progress.get_path("domino")
+    file = progress.get_path("stalled-disk")
     text = file.read_text()
     for old, new in ((run.lesson.steps[0].title, "Another title"), ('"1": 1', '"1": 7'), ("seed = 7", "sed = 7")):
         assert old in text

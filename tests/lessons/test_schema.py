@@ -40,11 +40,17 @@ def test_error_names_file_line_and_fix(old: str, new: str, line: int, fragment: 
 
 def test_step_needs_a_task_and_a_completion_check() -> None:
     without_task = VALID_LESSON[: VALID_LESSON.index("[steps.predict]")]
-    with pytest.raises(LessonError, match=r"^t.toml:26: step 2 asks for nothing"):
+    with pytest.raises(LessonError, match=r"^t.toml:26: Step 2 has no task"):
         parse_lesson(without_task, Path("t.toml"))
     without_check = VALID_LESSON[: VALID_LESSON.index("goal = ")]
-    with pytest.raises(LessonError, match=r"^t.toml:12: nothing would tell"):
+    with pytest.raises(LessonError, match=r"^t.toml:12: This task can never be completed"):
         parse_lesson(without_check, Path("t.toml"))
+
+
+@pytest.mark.parametrize(("name", "fragment"), [("tape", "no example recording"), ("one-write", "can't be changed")])
+def test_step_on_a_recording_is_checked(name: str, fragment: str) -> None:
+    with pytest.raises(LessonError, match=fragment):
+        parse_lesson(VALID_LESSON.replace('title = "Do"', f'title = "Do"\nrecording = "{name}"'), Path("t.toml"))
 
 
 def test_catalog_finds_lessons_by_name() -> None:

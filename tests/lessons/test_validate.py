@@ -13,7 +13,7 @@ from totemviz.debugger.cursor import StepUnit
 from totemviz.lessons.actions import StepBackAction, StepForwardAction, UndoAction, WaitAction
 from totemviz.lessons.catalog import find_lesson, load_all_lessons
 from totemviz.lessons.runner import LessonRun, Phase
-from totemviz.lessons.schema import parse_lesson
+from totemviz.lessons.schema import load_lesson, parse_lesson
 from totemviz.lessons.solver import choose_answers, complete_phase, perform_actions_job
 from totemviz.lessons.validate import validate_lesson
 from totemviz.session.jobs import run_job
@@ -24,10 +24,10 @@ from totemviz.units import SECOND, Duration
 
 LESSONS = load_all_lessons()
 SLOW_LESSONS = (
-    *("domino", "dead-node", "ha-error", "expected-votes", "write-safety"),
+    *("domino", "dead-node", "ha-error", "expected-votes", "write-safety", "system-disk"),
     *("quorum", "maintenance", "partition", "failover", "watchdog"),
 )
-SOURCE = find_lesson("domino").path
+SOURCE = Path(__file__).parent / "data" / "stalled-disk.toml"
 
 
 @pytest.mark.parametrize("name", LESSONS)
@@ -55,7 +55,7 @@ def test_first_lesson_tolerates_extra_steps_and_undo(steps: int) -> None:
 
 
 def test_undo_is_limited_to_the_current_task() -> None:
-    run = LessonRun.open(find_lesson("domino"))
+    run = LessonRun.open(load_lesson(SOURCE))
     run.session.intervene(StallDisk(node=3, duration=Duration(10 * SECOND)))
     run.update()
     assert run.near_miss_text.startswith("10.0 s is too short")
@@ -63,7 +63,7 @@ def test_undo_is_limited_to_the_current_task() -> None:
     run.update()
     assert run.near_miss_text == ""
     run.session.intervene(StallDisk(node=3, duration=Duration(20 * SECOND)))
-    assert [step.title for step in run.update()] == ["A disk stops answering"]
+    assert [step.title for step in run.update()] == ["Stall"]
     run.next_step()
     with pytest.raises(ValueError, match="nothing to undo"):
         run_job(run.session.undo_job())
@@ -120,7 +120,7 @@ def test_correct_answers_are_spread_over_the_letters() -> None:
 
 
 def test_simulation_does_not_advance_during_a_question() -> None:
-    run = LessonRun.open(find_lesson("domino"))
+    run = LessonRun.open(load_lesson(SOURCE))
     while run.question is None:
         complete_phase(run)
     event_count, time_ns = len(run.session.timeline), run.session.cursor_time_ns
@@ -139,7 +139,11 @@ def test_simulation_does_not_advance_during_a_question() -> None:
             "does not complete",
         ),
         ('node = 1, duration = "20s" }]', 'node = 3, duration = "20s" }]', "near miss 2 completes the task"),
-        ('[{ action = "stall_disk", node = 1, duration = "20s" }]', '[{ action = "kill", node = 1 }]', "is not told"),
+        (
+            '[{ action = "stall_disk", node = 1, duration = "20s" }]',
+            '[{ action = "kill", node = 1 }]',
+            "gets no feedback",
+        ),
         ("node(1).members == 2 and node(2).members == 2", "every(corosync)", "before the learner does anything"),
     ],
 )
@@ -153,26 +157,26 @@ def test_validation_reports_broken_steps(old: str, new: str, fragment: str) -> N
 def test_validation_finds_an_order_dependent_dead_end() -> None:
     """Check a task that waits for a scripted write, which can finish before the learner's write."""
     text = find_lesson("token").path.read_text()
-    colleague = 'event = "message_ordered"\nnode = 3\n'
+    colleague = '{ event = "message_ordered", node = 3'
     assert text.count(colleague) == 1
-    text = text.replace(colleague, f'{colleague}after = "mine"\n')
+    text = text.replace(colleague, f'{colleague}, after = "mine"')
     problem = next(validate_lesson(parse_lesson(text, Path("mine.toml"))))
-    assert "with steps on and back before each deed, and it never goes on" in problem
+    assert "steps forward and back before each action, the task can't be completed" in problem
 
 
 @pytest.mark.parametrize(
     ("new", "fragment"),
     [
-        ("{key:jump}", "there is no such key"),
-        ("{fault:melt}", "there is no such fault"),
-        ("press `x`", "keys can be changed; write {key:fault}"),
-        ("look for `state_entered`", "in sentences"),
+        ("{key:jump}", "unknown key"),
+        ("{fault:melt}", "unknown fault"),
+        ("press `x`", "change keys, so write {key:fault}"),
+        ("look for `state_entered`", "names of events"),
         ("why (tab 4)", "Pages don't have numbers"),
     ],
 )
 def test_text_cannot_refer_to_unknown_ui_elements(new: str, fragment: str, tmp_path: Path) -> None:
     path = tmp_path / "mine.toml"
-    path.write_text(SOURCE.read_text().replace("You have read it", new))
+    path.write_text(SOURCE.read_text().replace("The first step", new))
     line = path.read_text().partition(new)[0].count("\n") + 1
     with pytest.raises(ValueError, match=f"mine.toml:{line}: .*{fragment}"):
         validate_ui_references(parse_lesson(path.read_text(), path))

@@ -2,17 +2,26 @@
 
 from __future__ import annotations
 
+import re
+from pathlib import Path
+
 import pytest
 
 from tests.tui.harness import User, drive
 from totemviz.debugger.steps import StepSize
-from totemviz.lessons.catalog import find_lesson, load_all_lessons
+from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.progress import ProgressStore
 from totemviz.lessons.quiz import CHOICE_KEYS
-from totemviz.lessons.runner import Phase
-from totemviz.lessons.solver import choose_answers
+from totemviz.lessons.runner import LessonRun, Phase
+from totemviz.lessons.solver import choose_answers, wait_for_task_job
+from totemviz.lessons.tracks import COURSE_ORDER, TRACKS
+from totemviz.session.jobs import run_job
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.pages import Page
+from totemviz.units import SECOND
+
+FIRST_TRACK = TRACKS["protocol"].lessons
+MAX_PRESSES, MAX_WAIT_NS = 15, 80 * SECOND
 
 
 def open_lesson(name: str) -> TotemvizApp:
@@ -55,7 +64,7 @@ def assert_prompt_is_visible(user: User) -> None:
     assert user.simulator.views.size.height >= 5, user.text
 
 
-@pytest.mark.parametrize("name", load_all_lessons())
+@pytest.mark.parametrize("name", [name for name in COURSE_ORDER if name not in FIRST_TRACK])
 async def test_lesson_can_be_finished_on_a_small_screen(name: str) -> None:
     async with drive(open_lesson(name), (80, 24)) as user:
         while not user.workspace.lesson.finished:
@@ -66,27 +75,74 @@ async def test_lesson_can_be_finished_on_a_small_screen(name: str) -> None:
     assert ProgressStore().records[name].ever_finished
 
 
-@pytest.mark.parametrize("name", ["token", "four-stages", "lost-packet"])
-async def test_arrow_key_completes_the_tasks_that_ask_for_it(name: str) -> None:
-    """The lesson must choose a step size with which a few presses reach the goal."""
+def list_mentioned_labels(run: LessonRun) -> list[str]:
+    """Return the `{see:...}` labels in the text that the learner is reading now."""
+    step, question = run.step, run.question
+    if run.phase is Phase.EXPLAIN:
+        texts = [step.why]
+    elif run.phase is Phase.OBSERVE:
+        texts = [question.question, question.because, *(choice.because for choice in question.choices)]
+    else:
+        texts = [step.text, question.question if question else ""]
+    return re.findall(r"\{see:([^}]+)\}", " ".join(texts))
+
+
+def assert_labels_are_visible(user: User, labels: list[str]) -> None:
+    """Check the narration and the view, but not the lesson panel, which contains the labels in any case."""
+    picture = " ".join(" ".join(user.lines[1 : user.simulator.lesson_panel.region.y]).split())
+    assert [label for label in labels if label not in picture] == [], user.text
+
+
+async def follow_instruction(user: User) -> None:
+    """Press the keys that the open task names, and accept whatever the dialogs offer."""
+    run = user.workspace.lesson
+    task, before = next(text for text, is_done in run.tasks if not is_done), (run.progress_key, run.tasks)
+    if "{key:write}" in task:
+        await user.press("w", "enter")
+    elif "{key:fault}" in task:
+        await user.press("x", *["left"] * ("←" in task), *["enter"] * (1 + ("twice" in task)))
+    elif "{key:play}" in task:
+        # Real playback would take as long as the simulated time.
+        run_job(wait_for_task_job(run, run.index, MAX_WAIT_NS))
+        user.workspace.refresh()
+        await user.settle()
+    else:
+        for _ in range(MAX_PRESSES):
+            if (run.progress_key, run.tasks) == before:
+                await user.press("down" if "{key:down}" in task else "right")
+    assert (run.progress_key, run.tasks) != before, user.text
+
+
+@pytest.mark.parametrize("name", FIRST_TRACK)
+async def test_first_track_needs_no_hints_and_mentions_only_what_is_visible(name: str) -> None:
     async with drive(open_lesson(name), (80, 24)) as user:
-        run, task_count = user.workspace.lesson, 0
+        run, checked = user.workspace.lesson, None
         while not run.finished:
-            task = next((text for text, is_done in run.tasks if not is_done), "")
-            before = run.progress_key, run.tasks
-            if run.phase is Phase.TASK and task.startswith("Press {key:") and ".next}" in task:
-                for _ in range(25):
-                    if (run.progress_key, run.tasks) == before:
-                        await user.press("right")
-                assert (run.progress_key, run.tasks) != before, user.text
-                task_count += 1
-            else:
-                await finish_phase(user)
-        assert task_count
+            assert_prompt_is_visible(user)
+            if checked != run.progress_key and (labels := list_mentioned_labels(run)):
+                for size in (120, 40), (80, 24):
+                    await user.resize(*size)
+                    assert_labels_are_visible(user, labels)
+            checked = run.progress_key
+            await (follow_instruction(user) if run.phase is Phase.TASK else finish_phase(user))
+
+
+async def test_playback_of_a_recording_pauses_when_the_task_is_complete() -> None:
+    async with drive(open_lesson("real-recording")) as user:
+        await user.press("space")
+        await user.wait_until(lambda: user.workspace.lesson.phase is Phase.EXPLAIN)
+        assert not user.workspace.clock.playing
+
+
+async def test_defined_term_links_to_the_glossary() -> None:
+    async with drive(open_lesson("aru")) as user:
+        x, y = user.find("aru, which")
+        await user.click(x, y)
+        assert "All received up to. " in user.text
 
 
 async def test_question_freezes_the_cluster_until_a_click_answers_it() -> None:
-    async with drive(open_lesson("four-stages")) as user:
+    async with drive(open_lesson("system-disk")) as user:
         run, position = user.workspace.lesson, user.workspace.session.cursor.position
         for key in ("right", "space", "w", "x", "end", "f"):
             await user.press(key)
@@ -99,22 +155,25 @@ async def test_question_freezes_the_cluster_until_a_click_answers_it() -> None:
 
 async def test_step_size_follows_the_open_task() -> None:
     async with drive(open_lesson("four-stages")) as user:
-        await user.press("a", "w", "enter")
+        await user.press("w", "enter")
         assert user.simulator.step_size is StepSize.HOP
-        await user.press("right", "right", "right")
+        await user.press("right", "right", "right", "enter")
         assert user.simulator.step_size is StepSize.STAGE
 
 
-async def test_fault_menu_lists_the_faults_of_the_lesson_first() -> None:
-    async with drive(open_lesson("domino")) as user:
+async def test_fault_menu_offers_the_fault_and_the_value_of_the_task(tmp_path: Path) -> None:
+    source = Path(__file__).parents[1] / "lessons" / "data" / "stalled-disk.toml"
+    path = tmp_path / source.name
+    path.write_text(source.read_text().replace("Stall the disk of C", "Press {key:fault}, and stall the disk of C"))
+    async with drive(open_lesson(str(path))) as user:
         await user.press("x")
         assert user.find("In this lesson")[1] < user.find("Stall the disk of C")[1] < user.find("Kill corosync")[1]
         await user.press("enter", "enter")
-        assert user.workspace.simulation.world.applied[-1].intervention.node == 3
+        assert user.workspace.simulation.world.applied[-1].intervention.text == "stall the disk of node 3 for 20s"
 
 
 async def test_free_play_lifts_the_freeze_and_returns_to_the_question() -> None:
-    async with drive(open_lesson("four-stages")) as user:
+    async with drive(open_lesson("system-disk")) as user:
         position = user.workspace.session.cursor.position
         await user.command("lesson.free")
         await user.press("right", "w", "enter")

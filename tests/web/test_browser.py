@@ -78,12 +78,17 @@ def check_lesson_on_a_phone(user: BrowserUser) -> None:
 
 
 def check_lesson_by_keyboard(user: BrowserUser) -> None:
-    first_step, second_step, *_ = find_lesson("domino").steps
-    user.page.goto("#lesson=domino")
+    first_step, second_step, *_ = find_lesson("lost-packet").steps
+    user.page.goto("#lesson=lost-packet")
     user.wait_for_text(first_step.title)
     user.press("x")
     user.wait_for_text("Inject a fault")
-    user.press("Enter", "Enter")  # The fault menu preselects the fault and the node that the task mentions.
+    user.press("Enter")  # The fault menu preselects the fault and the node that the task mentions.
+    user.wait_for_text("Done: ")
+    user.press("w")
+    user.wait_for_text("Path in /etc/pve")
+    user.press("Enter")
+    user.press(" ")
     user.wait_for_text("to continue.")
     user.press("Enter")
     user.wait_for_text(second_step.title)
@@ -107,8 +112,8 @@ def check_sharing_and_resuming(user: BrowserUser) -> None:
     user.wait_for_text("enter resume")
     user.press("Enter")
     user.wait_for_text("you: write", "You: write")
-    page.goto("#lesson=domino")
-    user.wait_for_text(find_lesson("domino").steps[1].title)
+    page.goto("#lesson=lost-packet")
+    user.wait_for_text(find_lesson("lost-packet").steps[1].title)
 
 
 def check_keyboard_can_leave_the_terminal(user: BrowserUser) -> None:

@@ -16,7 +16,7 @@ from totemviz.analysis.focus_event import find_focus_event
 from totemviz.debugger.conditions import compile_condition
 from totemviz.debugger.cursor import StepUnit
 from totemviz.session.jobs import run_job
-from totemviz.session.session import Simulation
+from totemviz.session.session import Session, Simulation
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.units import Duration
 
@@ -60,7 +60,7 @@ NavigationAction: TypeAlias = WaitAction | StepForwardAction | StepBackAction | 
 LessonAction: TypeAlias = AnyIntervention | NavigationAction
 
 
-def perform_action(session: Simulation, action: LessonAction) -> None:
+def perform_action(session: Session, action: LessonAction) -> None:
     """Perform a learner action at the cursor. A step action moves by one step, regardless of `times`.
 
     Raises:
@@ -75,6 +75,8 @@ def perform_action(session: Simulation, action: LessonAction) -> None:
         session.step_forward(action.unit)
     elif isinstance(action, StepBackAction):
         session.step_back(action.unit)
+    elif not isinstance(session, Simulation):
+        raise ValueError("A recording can't be changed.")
     elif isinstance(action, UndoAction):
         run_job(session.undo_job())
     elif isinstance(action, WhatIfAction):

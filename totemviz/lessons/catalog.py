@@ -29,11 +29,11 @@ def find_lesson(name: str) -> Lesson:
         for challenge in challenges:
             if challenge.name == name:
                 return challenge.build_lesson()
-        raise LessonError(f"there is no challenge {name!r}; use {challenges[0].name} to {challenges[-1].name}")
+        raise LessonError(f"There is no challenge {name!r}. Use {challenges[0].name} to {challenges[-1].name}.")
     paths = {path.stem: path for path in _list_lesson_paths()}
     name = RENAMED_LESSONS.get(name, name)
     if name not in paths:
-        raise LessonError(f"there is no lesson {name!r}; {suggest_names(paths, name)}, or a file.toml of your own")
+        raise LessonError(f"There is no lesson {name!r}; {suggest_names(paths, name)}, or the path of a .toml file.")
     return load_lesson(paths[name])
 
 

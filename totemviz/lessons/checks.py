@@ -91,7 +91,9 @@ class TaskTracker:
         self._near_miss_goals = {near.goal: compile_condition(near.goal, nodes) for near in step.near if near.goal}
         self._next_event_id = anchor + 1
         self._quiet_since_ns = self.timeline[anchor].time_ns if 0 <= anchor < len(self.timeline) else 0
-        self._was_forming, self._can_end_while_forming = False, step.at_once
+        self._was_forming = False
+        # A recording doesn't show the votes of each node, so its memberships never appear to be complete.
+        self._can_end_while_forming = step.at_once or not session.can_intervene
         patterns = [tracked.matcher for tracked in self._checks if tracked.matcher is not None]
         self._relevant_types = {
             matcher.body_type for matcher in (*patterns, *(matcher for _, matcher in self._near_misses))

@@ -77,7 +77,7 @@ def _compile_comparison(
     fields = get_event_fields(BODY_BY_KIND[event])
     key_path = ("where", field)
     if field not in fields:
-        raise LessonFieldError(key_path, f"{event} has no {field!r}; it has {', '.join(fields) or 'no fields'}")
+        raise LessonFieldError(key_path, f"{event} has no field {field!r}. It has {', '.join(fields) or 'no fields'}.")
     if comparison not in COMPARISONS:
         raise LessonFieldError(key_path, f"unknown comparison {comparison!r}; use {', '.join(COMPARISONS)}")
     if comparison != "contains":
@@ -86,5 +86,5 @@ def _compile_comparison(
                 value = int(SignedDuration.parse(value))
             value = msgspec.convert(value, fields[field].type)
         except ValueError as error:
-            raise LessonFieldError(key_path, f"{field} cannot be {value!r}: {error}") from None
+            raise LessonFieldError(key_path, f"{field} can't be {value!r}: {error}") from None
     return fields[field].name, COMPARISONS[comparison], value

@@ -30,27 +30,28 @@ def find_placeholder_error(text: str, event_kinds: Mapping[str, str]) -> str:
         if kind == VARIANT_PLACEHOLDER:
             continue
         if kind not in RUN_PLACEHOLDERS + UI_PLACEHOLDERS:
-            return f"{{{kind}:{argument}}}: unknown; use one of {', '.join(RUN_PLACEHOLDERS + UI_PLACEHOLDERS)}"
+            known = ", ".join(RUN_PLACEHOLDERS + UI_PLACEHOLDERS)
+            return f"{{{kind}:{argument}}}: Unknown placeholder. Use one of {known}."
         if kind == "timeout" and not set(argument.split("+")) <= {*TIMEOUT_NAMES}:
-            return f"{{{kind}:{argument}}}: no such timeout; use one of {', '.join(TIMEOUT_NAMES)}"
+            return f"{{{kind}:{argument}}}: Unknown timeout. Use one of {', '.join(TIMEOUT_NAMES)}."
         if kind not in ("span", "value"):
             continue
         names = [name.partition(".")[0].strip() for name in argument.split(",")]
         if kind == "span" and len(names) != 2:
-            return f"{{{kind}:{argument}}}: name two checks, as in {{span:stall,loss}}"
+            return f"{{{kind}:{argument}}}: Name two checks, as in {{span:stall,loss}}."
         for name in names:
             if name not in event_kinds:
                 available = ", ".join(event_kinds) or "none"
                 return (
-                    f"{{{kind}:{argument}}}: no check named {name!r} is met by then "
-                    f"(there: {available}); give one that name"
+                    f"{{{kind}:{argument}}}: There is no check named {name!r} before this text is shown. "
+                    f"Available names: {available}."
                 )
         if kind == "value":
             fields = get_event_fields(BODY_BY_KIND[event_kinds[names[0]]])
             if argument.partition(".")[2] not in fields:
                 return (
-                    f"{{{kind}:{argument}}}: {event_kinds[names[0]]} has {', '.join(fields)}; "
-                    f"write {{value:{names[0]}.FIELD}}"
+                    f"{{{kind}:{argument}}}: Unknown field. {event_kinds[names[0]]} has {', '.join(fields)}. "
+                    f"Write {{value:{names[0]}.FIELD}}."
                 )
     return ""
 

@@ -21,7 +21,7 @@ from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.schema import Lesson
 from totemviz.lessons.tracks import RENAMED_LESSONS
 from totemviz.session.paths import PROGRESS_SUBDIR, get_state_dir, write_private_file
-from totemviz.sim.scenario import ScenarioError, dump_scenario, parse_scenario, validate_scenario
+from totemviz.sim.scenario import Scenario, ScenarioError, dump_scenario, parse_scenario, validate_scenario
 from totemviz.trace.events import Event
 
 LEGACY_PROGRESS_FILE = "lessons.json"
@@ -55,7 +55,7 @@ class ProgressRecord(msgspec.Struct, frozen=True, omit_defaults=True, rename=_JS
         completed_at: The ID of the event that completed each task, by step index.
         named_events: The event that met each named check, by check name.
         start_event_id: The ID of the event at which the lesson began.
-        scenario: The run, as scenario TOML.
+        scenario: The run, as scenario TOML, or "" if the lesson is on a recording.
         position: The cursor position in the run.
         times_finished: How many times the lesson was finished. This selects the next variant.
         step_titles: The titles of the steps, which show whether the lesson has been rewritten since.
@@ -223,11 +223,13 @@ def _restore_run(lesson: Lesson, record: ProgressRecord) -> LessonRun | None:
             continue
         if answer is None or not step.predict.is_valid_answer(answer):
             return None
-    try:
-        scenario = parse_scenario(record.scenario, lesson.name)
-        validate_scenario(scenario, lesson.conf, lesson.name)
-    except (ScenarioError, ConfError):
-        return None
+    source: Scenario | str = lesson.get_recording_name(record.completed_steps)
+    if record.scenario or not source:
+        try:
+            source = parse_scenario(record.scenario, lesson.name)
+            validate_scenario(source, lesson.conf, lesson.name)
+        except (ScenarioError, ConfError):
+            return None
     saved_state = (
         record.completed_steps,
         record.predictions,
@@ -235,4 +237,4 @@ def _restore_run(lesson: Lesson, record: ProgressRecord) -> LessonRun | None:
         record.named_events,
         record.start_event_id,
     )
-    return LessonRun.restore(lesson, scenario, record.position, *saved_state)
+    return LessonRun.restore(lesson, source, record.position, *saved_state)

@@ -187,9 +187,9 @@ def parse_typed_duration(text: str) -> int:
         elif word in NUMBER_WORDS or word[0].isdigit():
             number += NUMBER_WORDS[word] if word in NUMBER_WORDS else float(word.replace(",", "."))
         else:
-            raise ValueError(f"“{text.strip()}” is no time; type e.g. 5 s, 20 ms or half a minute")
+            raise ValueError(f"“{text.strip()}” isn't a duration. Type a value such as 5 s or 20 ms.")
     if not total_ns and not number:
-        raise ValueError("type a time, e.g. 5 s, 20 ms or half a minute")
+        raise ValueError("Type a duration, such as 5 s or 20 ms.")
     return round(total_ns + number * SECOND)
 
 
@@ -200,22 +200,25 @@ def validate_question(question: Question, is_observation: bool) -> None:
     """
     choices = question.choices
     if question.span and choices:
-        raise LessonFieldError(("span",), "a span is typed, not chosen; remove it or the choices")
+        raise LessonFieldError(("span",), "A question can't have both span and choices. Remove one of them.")
     if not question.span and not 2 <= len(choices) <= len(CHOICE_KEYS):
         raise LessonFieldError(
-            ("choices",), f"{len(choices)} choices; give 2 to {len(CHOICE_KEYS)}, or a span to be typed"
+            ("choices",),
+            f"A question needs a span or 2 to {len(CHOICE_KEYS)} choices, but this one has {len(choices)}.",
         )
     if question.check_names and is_observation and not question.because:
-        raise LessonFieldError((), "who answers this wrong is told nothing; add a because: where to look again")
+        raise LessonFieldError((), "A wrong answer gets no feedback. Add because, and say where to look.")
     if question.is_ordering and any(not choice.event or choice.right for choice in choices):
         raise LessonFieldError(
-            ("choices",), "put in order are events: give each an event, and none right; the run says it"
+            ("choices",), "In an ordering question, every choice needs an event, and no choice can be marked as right."
         )
     if question.check_names:
         return
     if not any(choice.right for choice in choices):
-        raise LessonFieldError(("choices", "0"), "no choice is right; mark at least one with right = true")
+        raise LessonFieldError(("choices", "0"), "No choice is correct. Mark at least one with right = true.")
     for number, choice in enumerate(choices):
         if not choice.because and not (is_observation and choice.right):
             advice = "where to look again" if is_observation else "why it is right or wrong"
-            raise LessonFieldError(("choices", str(number)), f"this choice has no because; say {advice}")
+            raise LessonFieldError(
+                ("choices", str(number)), f"This choice has no feedback. Add because, and say {advice}."
+            )

@@ -14,6 +14,7 @@ import msgspec
 from totemviz.lessons.checks import TaskTracker, get_near_miss_text
 from totemviz.lessons.placeholders import fill_placeholders
 from totemviz.lessons.quiz import Question, QuizAnswer
+from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.schema import Lesson, Step
 from totemviz.session.branches import Branch
 from totemviz.session.jobs import Job, run_job
@@ -34,7 +35,7 @@ class Phase(Enum):
     EXPLAIN = "why"
 
 
-LAST_HINT = "There is no other hint. {key:lesson.hint} once more does it for you."
+LAST_HINT = "To have the task done for you, press {key:lesson.hint} again."
 
 
 class _Bookmark(NamedTuple):
@@ -44,6 +45,14 @@ class _Bookmark(NamedTuple):
     position: int
     time_ns: int
     event_count: int
+
+
+def _open_recording(name: str) -> Session:
+    """Return a session of an example recording, with the cursor just before its fault."""
+    recording = find_recording(name)
+    session = recording.open_session()
+    session.cursor.seek_time(recording.get_fault_time_ns(session.timeline))
+    return session
 
 
 class LessonRun:
@@ -89,18 +98,20 @@ class LessonRun:
     @classmethod
     def open_job(cls, lesson: Lesson) -> Job[LessonRun]:
         """Return a job that starts a lesson on a new simulation, like `open`, and reports progress."""
+        if name := lesson.get_recording_name(0):
+            return cls(lesson, _open_recording(name))
         session = Simulation(lesson.scenario, lesson.conf)
         yield from session.advance_job(lesson.start)
         return cls(lesson, session)
 
     @classmethod
-    def restore(cls, lesson: Lesson, scenario: Scenario, position: int, *saved_state: Any) -> LessonRun:
-        """Replay a scenario up to the event ID `position`, and resume the lesson there.
+    def restore(cls, lesson: Lesson, source: Scenario | str, position: int, *saved_state: Any) -> LessonRun:
+        """Replay a scenario or the named recording up to the event ID `position`, and resume the lesson there.
 
         `saved_state` holds the arguments for `resume`.
         """
-        session = Simulation(scenario, lesson.conf)
-        while len(session.timeline) <= position and session.world.step():
+        session = _open_recording(source) if isinstance(source, str) else Simulation(source, lesson.conf)
+        while isinstance(session, Simulation) and len(session.timeline) <= position and session.world.step():
             pass
         session.cursor.move_to(position)
         run = cls(lesson, session)
@@ -113,8 +124,8 @@ class LessonRun:
             self.export_run(),
             (self.index, {**self.predictions}, {**self.completed_at}, {**self.named_events}),
         )
-        assert scenario is not None
-        return partial(self.restore, self.lesson, scenario, position, *saved_state, self.start_event_id)
+        source = scenario or self.session.example_name
+        return partial(self.restore, self.lesson, source, position, *saved_state, self.start_event_id)
 
     # Current state
 
@@ -134,25 +145,21 @@ class LessonRun:
         return min(self.index + 1, total), total
 
     @property
-    def progress_key(self) -> tuple[int, Phase, HostModel | None]:
+    def progress_key(self) -> tuple[int, Phase, bool]:
         """A value that changes whenever the learner advances in the lesson."""
-        return self.index, self.phase, self.required_host_model
+        return self.index, self.phase, self.needs_new_session
 
     @property
     def question(self) -> Question | None:
         """The question that the learner must answer before the simulation continues, or None."""
-        if self.step is None or self.in_free_play or self.required_host_model is not None:
+        if self.step is None or self.in_free_play or self.needs_new_session:
             return None
         return {Phase.PREDICT: self.step.predict, Phase.OBSERVE: self.step.saw}.get(self.phase)
 
     @property
     def is_paused(self) -> bool:
         """Whether the lesson currently prevents the simulation from advancing."""
-        return (
-            not self.in_free_play
-            and not self.finished
-            and (self.phase is not Phase.TASK or self.required_host_model is not None)
-        )
+        return not self.in_free_play and not self.finished and (self.phase is not Phase.TASK or self.needs_new_session)
 
     @property
     def is_at_pause_point(self) -> bool:
@@ -170,6 +177,17 @@ class LessonRun:
         models = [step.host_model for step in self.lesson.steps[: self.index + 1] if step.host_model is not None]
         model = models[-1] if models else self.lesson.scenario.host_model
         return model if self.session.scenario.host_model is not model else None
+
+    @property
+    def required_recording(self) -> str:
+        """The name of the recording that must be opened for this step, or "" if the session already fits."""
+        name = "" if self.finished or self.in_free_play else self.lesson.get_recording_name(self.index)
+        return "" if name == self.session.example_name else name
+
+    @property
+    def needs_new_session(self) -> bool:
+        """Whether the step can begin only after `switch_session`."""
+        return self.required_host_model is not None or bool(self.required_recording)
 
     @property
     def has_failed(self) -> bool:
@@ -225,14 +243,16 @@ class LessonRun:
         feedback = ""
         if step.predict is not None and self.index in self.predictions:
             answer, correct = self.predictions[self.index], step.predict.get_correct_answer(self.named_events)
-            recap = f"You said “{step.predict.format_answer(answer)}”."
-            if step.saw is not None:  # The observation question came last, and only a correct answer leads here.
-                recap = f"Right. Earlier: “{step.predict.question}” {recap}"
+            parts = [step.predict.get_feedback(answer).strip()]
+            if step.predict.span or not self.prediction_result:
+                parts.insert(0, f"You predicted “{step.predict.format_answer(answer)}.”")
+            elif step.saw is not None:
+                parts.insert(0, f"Your prediction was “{step.predict.format_answer(answer)}.”")
             if correct is not None and step.predict.span:
-                recap = f"{recap} It took {step.predict.format_answer(correct)}."
-            feedback = f"{recap} {step.predict.get_feedback(answer).strip()}".strip()
-            if correct is not None and not step.predict.span and not self.prediction_result:
-                feedback = f"{feedback} The right answer: “{step.predict.format_answer(correct)}”."
+                parts.insert(1, f"It took {step.predict.format_answer(correct)}.")
+            elif correct is not None and not self.prediction_result:
+                parts.insert(1, f"The correct answer is “{step.predict.format_answer(correct)}.”")
+            feedback = " ".join(filter(None, parts)) or "Correct."
         return "\n\n".join(text.strip() for text in (feedback, step.why) if text)
 
     def render_text(self, text: str) -> str:
@@ -288,7 +308,7 @@ class LessonRun:
         """
         question = self.question
         if question is None:
-            raise ValueError("nothing is asked at the moment")
+            raise ValueError("No question is open.")
         answer: QuizAnswer = int(number)
         if question.is_ordering and 0 <= number < len(question.choices):
             # One stray keypress must not invalidate the correct sequence that follows it.
@@ -308,7 +328,7 @@ class LessonRun:
                 return
             answer = self.partial_order
         if not question.is_valid_answer(answer):
-            raise ValueError("that is no answer to what is asked")
+            raise ValueError("That isn't a valid answer to this question.")
         if self.phase is Phase.PREDICT:
             self.predictions[self.index] = answer
         else:
@@ -321,7 +341,7 @@ class LessonRun:
     def next_step(self) -> None:
         """Dismiss the explanation and start the next step. Raise `ValueError` in any other phase."""
         if self.phase is not Phase.EXPLAIN:
-            raise ValueError("nothing is being explained at the moment")
+            raise ValueError("No explanation is being shown.")
         self._enter_next_phase()
 
     def reveal_hint(self) -> bool:
@@ -352,6 +372,12 @@ class LessonRun:
         )
         return (*remaining, LAST_HINT)
 
+    @property
+    def pending_interventions(self) -> list[Intervention]:
+        """The interventions of the step's solution that the learner has yet to perform."""
+        done, solution = self._find_performed_actions(), self.step.solution if self.step is not None else ()
+        return [each for each in solution if isinstance(each, Intervention) and each.__struct_config__.tag not in done]
+
     def _find_performed_actions(self) -> set[str]:
         """Return the tags of the solution's actions that the learner has performed on the right node."""
         if not isinstance(self.session, Simulation) or self.near_miss_text or self.step is None:
@@ -373,22 +399,19 @@ class LessonRun:
 
     # Switching sessions
 
-    def switch_host_model(self) -> Simulation:
-        """Rerun the scenario in the host model that the step requires, and return the new session.
+    def switch_session(self) -> None:
+        """Open the recording that the step requires, or rerun the scenario in the host model that it requires.
 
-        The cursor is placed at the start of the lesson, before the first intervention.
-
-        Raises:
-            RuntimeError: The session already uses the required host model.
+        A new simulation starts at the beginning of the lesson, before the first intervention.
         """
         model, session = self.required_host_model, self.session
-        if model is None or not isinstance(session, Simulation):
-            raise RuntimeError("this step plays in the model that runs already")
-        other = session.with_host_model(model)
-        first_ns = min((int(action.at) for action in other.scenario.interventions), default=int(self.lesson.start))
-        other.advance(max(0, min(int(self.lesson.start), first_ns - MS)))
-        self.attach(other)
-        return other
+        if self.required_recording:
+            self.attach(_open_recording(self.required_recording))
+        elif model is not None and isinstance(session, Simulation):
+            other, start_ns = session.with_host_model(model), int(self.lesson.start)
+            first_ns = min((int(action.at) for action in other.scenario.interventions), default=start_ns)
+            other.advance(max(0, min(start_ns, first_ns - MS)))
+            self.attach(other)
 
     def attach(self, session: Session) -> None:
         """Continue the lesson in another session. Events up to its cursor don't count toward the task."""
@@ -511,7 +534,7 @@ class LessonRun:
             return
         self.phase = phase
         self._pause_event_id = self.completed_at.get(self.index, self._task_start_id)
-        if phase is Phase.TASK and self.required_host_model is None:
+        if phase is Phase.TASK and not self.needs_new_session:
             self._apply_background_interventions(step)
             self._tracker = TaskTracker(step, self.session, self._task_start_id)
 
@@ -543,7 +566,7 @@ class LessonRun:
         new, old = self.session.timeline, self._timeline
         if new is old:
             return
-        if self.required_host_model is not None:
+        if self.needs_new_session:
             return  # This run is unrelated, and the lesson will ask to switch to its own host model.
         pairs = zip(old, new, strict=False)
         common = sum(1 for _ in takewhile(lambda pair: pair[0] is pair[1] or pair[0] == pair[1], pairs))

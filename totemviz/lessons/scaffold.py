@@ -36,9 +36,9 @@ OUTCOME_EVENT_KINDS = (
 """The kinds of events that can complete a generated task, in order of preference."""
 
 DEFAULT_HINTS = {
-    WriteFile: "{key:write} writes a file.",
-    PacketIntervention: "{key:event.next} steps on until it is sent; {key:flights} has what can be done to it then.",
-    Intervention: "{key:fault} has everything that can be done to a node.",
+    WriteFile: "Press {key:write} to write a file.",
+    PacketIntervention: "Press {key:event.next} until the packet is sent, and then press {key:packets}.",
+    Intervention: "Press {key:fault} to open the list of faults.",
 }
 
 TODO_MARKER = "…"
@@ -59,7 +59,7 @@ def generate_lesson(saved: Scenario, conf: CorosyncConf, title: str) -> str:
     scripted = tuple(action.without_position() for action in run.interventions if action.scripted)
     actions = [action for action in run.interventions if not action.scripted]
     if not actions:
-        raise ValueError("nothing was done in it; a lesson needs something to do")
+        raise ValueError("This session has no writes or faults, so there is nothing to turn into tasks.")
     timeline = _replay(saved, run, conf)
     intervention_events = (event for event in timeline if isinstance(event.body, Intervened))
     user_events = [
@@ -86,7 +86,7 @@ def generate_lesson(saved: Scenario, conf: CorosyncConf, title: str) -> str:
     scenario = msgspec.structs.replace(run, title=title, interventions=scripted)
     document = {
         "title": title,
-        "summary": f"{TODO_MARKER} the question it answers",
+        "summary": f"{TODO_MARKER} the question that this lesson answers",
         "start": str(Duration(begin_ns // 1_000_000 * 1_000_000)),
         "scenario": to_toml_table(scenario),
         "steps": steps,
@@ -144,11 +144,11 @@ def _build_step(action: AnyIntervention, event: Event, description: str, outcome
             checks[-1]["where"] = {"write": {"at_least": 1}}
     return {
         "title": TODO_MARKER,
-        "text": f"{TODO_MARKER} why somebody would do this",
+        "text": f"{TODO_MARKER} the background for this task",
         "task": format_sentence(description),
         "hints": [hint],
         "solution": [solution],
-        "why": f"{TODO_MARKER} what was to be seen, and why",
+        "why": f"{TODO_MARKER} what happened, and why",
         "check": checks,
     }
 
@@ -166,4 +166,4 @@ def find_unwritten_text(lesson: Lesson) -> Iterator[str]:
     for prefix, section, names in sections:
         for name in names:
             if (text := getattr(section, name)).startswith(TODO_MARKER):
-                yield f"{prefix}its {name} is not written yet ({text})"
+                yield f"{prefix}The field {name} is not written yet ({text})."

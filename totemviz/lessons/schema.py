@@ -19,10 +19,11 @@ from totemviz.corosync.conf import ConfError, CorosyncConf
 from totemviz.debugger.conditions import ConditionError, compile_condition
 from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.streams import read_small_text
-from totemviz.lessons.actions import LessonAction, WaitAction
+from totemviz.lessons.actions import LessonAction, StepBackAction, StepForwardAction, WaitAction
 from totemviz.lessons.event_patterns import EventMatcher, EventPattern, LessonFieldError
 from totemviz.lessons.placeholders import find_placeholder_error
 from totemviz.lessons.quiz import Question, validate_question
+from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.variants import LessonVariant
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention
@@ -95,6 +96,8 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
 
     Attributes:
         show: The panels that the step needs. If empty, those of the previous step are used.
+        recording: The name of the example recording on which this step and the following steps run.
+        compare: Whether the Timeline view also shows the other host model, or a simulation of the recording.
         predict: The question that precedes the task.
         meanwhile: Interventions that are applied automatically when the task begins.
         at_once: Whether the task can be completed while a membership is forming.
@@ -107,6 +110,8 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
     text: str
     show: tuple[str, ...] = ()
     host_model: HostModel | None = None
+    recording: str = ""
+    compare: bool = False
     predict: Question | None = None
     task: str = ""
     meanwhile: tuple[AnyIntervention, ...] = ()
@@ -207,6 +212,10 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
         """Return the panels for the step at `index`, inherited from earlier steps if it lists none."""
         return next((step.show for step in self.steps[index::-1] if step.show), DEFAULT_PANELS)
 
+    def get_recording_name(self, index: int) -> str:
+        """Return the name of the recording on which the step at `index` runs, or "" if it runs on a simulation."""
+        return next((step.recording for step in self.steps[index::-1] if step.recording), "")
+
 
 def _mark_scripted(interventions: tuple[AnyIntervention, ...]) -> tuple[AnyIntervention, ...]:
     """Return copies of the interventions that are marked as scripted, so that they can't be undone."""
@@ -220,12 +229,12 @@ def load_lesson(path: Path) -> Lesson:
     except UserError as error:
         raise LessonError(str(error)) from None
     except OSError as error:
-        raise LessonError(f"{path}: {error.strerror}; a lesson is a file that you may read") from None
+        raise LessonError(f"Can't read {path}: {error.strerror}.") from None
     return parse_lesson(text, path)
 
 
 def _get_error_hint(message: str) -> str:
-    return "; the fields are explained in lessons/README.md" if "unknown field" in message else ""
+    return ". The guide “Write a lesson” describes all fields." if "unknown field" in message else ""
 
 
 def parse_lesson(text: str, path: Path) -> Lesson:
@@ -291,12 +300,14 @@ def _check_run_times(value: object, key_path: tuple[str, ...] = ()) -> None:
 def _validate_steps(steps: tuple[Step, ...], conf: CorosyncConf) -> None:
     """Raise `LessonFieldError`, with a key path from the top of the file, if a step is invalid."""
     if not steps:
-        raise LessonFieldError(("steps",), "a lesson needs at least one [[steps]]")
+        raise LessonFieldError(("steps",), "A lesson needs at least one [[steps]] table.")
     event_kinds: dict[str, str] = {}
     for index, step in enumerate(steps):
         with _error_location("steps", index):
             if not step.task and step.predict is None:
-                raise LessonFieldError((), f"step {index + 1} asks for nothing; give it a task or a [steps.predict]")
+                raise LessonFieldError((), f"Step {index + 1} has no task or question. Add task or [steps.predict].")
+            if step.recording or any(earlier.recording for earlier in steps[:index]):
+                _validate_recorded_step(step)
             _validate_task(step, conf)
             for name, question in (("predict", step.predict), ("saw", step.saw)):
                 with _error_location(name):
@@ -323,21 +334,34 @@ def _load_variants(path: Path) -> tuple[LessonVariant, ...]:
                     EventMatcher(end)
             if unknown := next((name for name in variant.beside if name not in names), ""):
                 with _error_location("variants", number):
-                    raise LessonFieldError(
-                        ("beside",), f"there is no variant {unknown!r}; {suggest_names(names, unknown)}"
-                    )
+                    raise LessonFieldError(("beside",), f"unknown variant {unknown!r}; {suggest_names(names, unknown)}")
     except LessonFieldError as error:
         raise LessonError(f"{path}:{find_line_number(text, list(error.key_path))}: {error}") from None
     return variants
+
+
+def _validate_recorded_step(step: Step) -> None:
+    """Check that the recording of a step exists, and that the step doesn't try to change it."""
+    try:
+        if step.recording:
+            find_recording(step.recording)
+    except UserError as error:
+        raise LessonFieldError(("recording",), str(error)) from None
+    is_navigation = all(isinstance(action, WaitAction | StepForwardAction | StepBackAction) for action in step.solution)
+    if step.host_model or step.meanwhile or step.near or not is_navigation:
+        raise LessonFieldError(
+            (),
+            "A recording can't be changed. Remove host_model, meanwhile, near, and any interventions from this step.",
+        )
 
 
 def _validate_task(step: Step, conf: CorosyncConf) -> None:
     if not step.task:
         for field in ("check", "goal", "near", "saw", "solution"):
             if getattr(step, field):
-                raise LessonFieldError((field,), f"{field} belongs to a task; say what to do in task = …")
+                raise LessonFieldError((field,), f"{field} requires a task. Add task to this step.")
     elif not step.check and not step.goal:
-        raise LessonFieldError(("task",), "nothing would tell when this task is done; add a check or a goal")
+        raise LessonFieldError(("task",), "This task can never be completed. Add a check or a goal.")
     check_names: list[str] = []
 
     def check_goal(goal: str) -> None:
@@ -350,7 +374,8 @@ def _validate_task(step: Step, conf: CorosyncConf) -> None:
     def check_named(field: str, name: str) -> None:
         if name and name not in check_names:
             raise LessonFieldError(
-                (field,), f"no event check is named {name!r} (there: {', '.join(check_names) or 'none'})"
+                (field,),
+                f"No earlier event check is named {name!r}. Available names: {', '.join(check_names) or 'none'}.",
             )
 
     for number, check in enumerate(step.check):
@@ -365,7 +390,7 @@ def _validate_task(step: Step, conf: CorosyncConf) -> None:
             check_goal(near_miss.goal)
             check_named("before", near_miss.before)
             if not near_miss.example:
-                raise LessonFieldError((), "nothing shows this near miss; give an example of it")
+                raise LessonFieldError((), "This near miss has no example. Add the actions that make this mistake.")
     check_goal(step.goal)
     for number, intervention in enumerate(step.meanwhile):
         if problem := intervention.validate(conf):
@@ -415,9 +440,9 @@ def _validate_placeholders(step: Step, event_kinds: dict[str, str]) -> None:
 
 def _validate_check(check: TaskCheck) -> None:
     if bool(check.event or check.goal) == (check.during > 0):
-        raise LessonFieldError((), "a check needs an event, a goal, or no_event with during")
+        raise LessonFieldError((), "A check needs an event, a goal, or no_event with during.")
     if (check.during > 0) != (check.no_event is not None):
-        raise LessonFieldError(("during",), "no_event and during belong together: what must not happen, and how long")
+        raise LessonFieldError(("during",), "no_event and during must be used together.")
     if check.event:
         EventMatcher(check)
     if check.no_event is not None:

@@ -14,7 +14,6 @@ from totemviz.lessons.actions import (
 )
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.session.jobs import Job, run_job
-from totemviz.session.session import Simulation
 from totemviz.sim.interventions import Intervention
 from totemviz.units import MS, SECOND
 
@@ -59,7 +58,6 @@ def perform_actions_job(run: LessonRun, actions: Sequence[LessonAction]) -> Job[
             if run.index != index or run.phase is not Phase.TASK:
                 return
             session = run.session
-            assert isinstance(session, Simulation)
             if isinstance(action, UndoAction | Intervention):
                 run.seek_for_intervention()
             perform_action(session, action)
@@ -79,8 +77,8 @@ def complete_phase(run: LessonRun, *, correct: bool = True) -> None:
 
 def complete_phase_job(run: LessonRun, *, correct: bool = True) -> Job[None]:
     """Return a job that completes the current phase, like `complete_phase`, and reports progress."""
-    if run.required_host_model is not None:
-        run.switch_host_model()
+    if run.needs_new_session:
+        run.switch_session()
     elif run.question is not None:
         for number in choose_answers(run, correct or run.phase is Phase.OBSERVE):
             run.answer(number)

@@ -64,8 +64,8 @@ def validate_lesson(lesson: Lesson) -> Iterator[str]:
         complete_phase(wrong_run, correct=False)
         if wrong_run.progress_key == before:
             yield (
-                f"{_format_step_label(wrong_run)}: cannot be done after wrong predictions, "
-                f"{IDLE_ACTION.duration} late, with another seed"
+                f"{_format_step_label(wrong_run)}: The step can't be completed with wrong predictions, "
+                f"another seed, and a delay of {IDLE_ACTION.duration}."
             )
             return
 
@@ -80,19 +80,19 @@ def _validate_phase(run: LessonRun) -> Iterator[str]:
     """Complete the current phase, try its possible mistakes, and yield a message for each problem."""
     step, index = run.step, run.index
     assert step is not None
-    if run.phase is Phase.OBSERVE and step.saw is not None and run.required_host_model is None:
+    if run.phase is Phase.OBSERVE and step.saw is not None and not run.needs_new_session:
         wrong = [[number] for number, choice in enumerate(step.saw.choices) if not choice.right]
         for numbers in [choose_answers(run, correct=False)] if step.saw.check_names else wrong:
             for number in numbers:
                 run.answer(number)
-    if run.phase is not Phase.TASK or run.required_host_model is not None:
+    if run.phase is not Phase.TASK or run.needs_new_session:
         complete_phase(run)
         return
     if run.update():
         if step.saw is None:  # A step with an observation question doesn't need anything to happen.
             yield (
-                f"{_format_step_label(run)}: is done before the learner does anything; "
-                "ask for something that is not so already"
+                f"{_format_step_label(run)}: The task is complete before the learner does anything. "
+                "Ask for something that isn't true yet."
             )
         return
     label, begin_ns, copy = _format_step_label(run), run.session.cursor_time_ns, run.snapshot()
@@ -101,20 +101,20 @@ def _validate_phase(run: LessonRun) -> Iterator[str]:
     try:
         run_job(solve_task_job(run))
     except ValueError as error:
-        yield f"{label}: the solution cannot be done: {error}"
+        yield f"{label}: The solution can't be performed: {error}"
         return
     if run.index == index and run.phase is Phase.TASK:
-        feedback = f"; it says: {run.near_miss_text}" if run.near_miss_text else ""
-        yield f"{label}: the solution does not complete the task{feedback}"
+        feedback = f" The feedback is: {run.near_miss_text}" if run.near_miss_text else ""
+        yield f"{label}: The solution does not complete the task.{feedback}"
         return
     for question in (step.predict, step.saw):
         if question is not None and question.get_correct_answer(run.named_events) is None:
-            yield f"{label}: nothing tells what is right: “{question.question}” speaks of what did not happen"
+            yield f"{label}: The question “{question.question}” refers to an event that didn't happen."
     # Limit the wait, because routine events could eventually complete the task by accident.
     timeout_ns = 2 * (run.session.cursor_time_ns - begin_ns) + 1
     for actions, description in _generate_alternatives(step.solution):
         if problem := _find_dead_end(copy(), actions, timeout_ns):
-            yield f"{label}: {description}, and {problem}"
+            yield f"{label}: If the learner {description}, {problem}"
 
 
 def _generate_alternatives(solution: Sequence[LessonAction]) -> Iterator[tuple[list[LessonAction], str]]:
@@ -129,7 +129,7 @@ def _generate_alternatives(solution: Sequence[LessonAction]) -> Iterator[tuple[l
         swapped = [*groups]
         swapped[first], swapped[second] = swapped[second], swapped[first]
         orders.append(
-            (swapped, f"“{_describe_action(groups[second][0])}” before “{_describe_action(groups[first][0])}”")
+            (swapped, f"does “{_describe_action(groups[second][0])}” before “{_describe_action(groups[first][0])}”")
         )
     for order, description in orders:
         yield [action for group in order for action in group], description
@@ -139,7 +139,7 @@ def _generate_alternatives(solution: Sequence[LessonAction]) -> Iterator[tuple[l
             for action in solution
             for part in ((*BROWSING_ACTIONS, action) if isinstance(action, Intervention) else (action,))
         ]
-        yield with_browsing, "in this order, with steps on and back before each deed"
+        yield with_browsing, "steps forward and back before each action"
 
 
 def _describe_action(action: LessonAction) -> str:
@@ -162,9 +162,9 @@ def _find_dead_end(run: LessonRun, actions: Sequence[LessonAction], timeout_ns: 
             _try_actions(run, [UndoAction() for action in actions if isinstance(action, Intervention)], 0)
         _try_actions(run, solution if run.near_miss_text else _find_remaining_actions(run, solution), timeout_ns)
     if run.index < index:
-        return "the lesson falls back to the step before"
+        return "the lesson returns to the previous step."
     if run.index == index and run.phase is Phase.TASK:
-        return f"it never goes on; it says: {run.near_miss_text or 'nothing'}"
+        return f"the task can't be completed. The feedback is: {run.near_miss_text or 'none'}"
     return ""
 
 
@@ -197,15 +197,15 @@ def _validate_near_miss(run: LessonRun, near_miss: NearMiss, number: int) -> Ite
         run_job(perform_actions_job(run, near_miss.example))
         run_job(wait_for_task_job(run, index, should_stop=lambda: bool(run.near_miss_text)))
     except ValueError as error:
-        yield f"{_format_step_label(run)}: the example of near miss {number} cannot be done: {error}"
+        yield f"{_format_step_label(run)}: The example of near miss {number} can't be performed: {error}"
     else:
         if run.index != index or run.phase is not Phase.TASK:
-            yield f"step {index + 1}: the example of near miss {number} completes the task"
+            yield f"step {index + 1}: The example of near miss {number} completes the task."
         elif not run.near_miss_text:
-            yield f"{_format_step_label(run)}: the example of near miss {number} is not told"
+            yield f"{_format_step_label(run)}: The example of near miss {number} gets no feedback."
     for action in near_miss.example:
         if isinstance(action, Intervention):
             run_job(session.undo_job())
     run.update()
     if run.index != index or run.near_miss_text:
-        yield f"{_format_step_label(run)}: after undoing near miss {number} it is not as before"
+        yield f"{_format_step_label(run)}: Undoing near miss {number} doesn't restore the task."

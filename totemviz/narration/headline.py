@@ -37,12 +37,14 @@ class Topics(NamedTuple):
         stages: The four stages of a token visit, and the fields of the token.
         writes: The stages of a write to /etc/pve.
         hosts: Quorum, guests, watchdogs, and disks.
+        countdown: The prediction that a watchdog will fence a node.
         single_steps: Whatever is over too quickly to read during playback, such as the position of the token.
     """
 
     stages: bool = True
     writes: bool = True
     hosts: bool = True
+    countdown: bool = True
     single_steps: bool = True
 
 
@@ -73,6 +75,8 @@ def select_statements(state: ClusterState, now_ns: int | None = None, topics: To
     step = _describe_step(state, state.last_event, topics) if topics.single_steps and now_ns == state.time_ns else []
     ring_problems = _list_ring_problems(state, now_ns)
     problems = _order_problems(state, now_ns, ring_problems) if topics.hosts else ring_problems
+    if not topics.countdown:
+        problems = [problem for problem in problems if not isinstance(problem, watchdog.FencingPredicted)]
     if step and isinstance(step[0], _MEMBERSHIP_STATEMENTS):  # One node's view of a membership change is enough.
         problems = [problem for problem in problems if not isinstance(problem, _MEMBERSHIP_STATEMENTS)]
     routine: list[Statement] = []

@@ -17,6 +17,7 @@ from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import COROSYNC
 from totemviz.sim.interventions import INTERVENTION_TYPES, Intervention, WriteFile
 from totemviz.sim.legacy_names import resolve_action
+from totemviz.sim.scenario import to_toml_table
 from totemviz.sim.strict_toml import decode_duration, parse_validation_error
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.token import InFlightPacket
@@ -180,6 +181,12 @@ class Fault(NamedTuple):
         )
         has_same_process = "process" in self.fixed_fields or getattr(intervention, "process", "") in ("", COROSYNC)
         return self.kind is type(intervention) and has_fixed_fields and has_same_process
+
+    def format_parameters(self, intervention: Intervention) -> str:
+        """Return the text to type at the prompt to get `intervention`, or "" unless that text is one plain value."""
+        preset = {"action", *Intervention.__struct_fields__, *self.fixed_fields, self.node_field}
+        values = [value for field, value in to_toml_table(intervention).items() if field not in preset]
+        return str(values[0]) if len(values) == 1 and isinstance(values[0], str | int | float) else ""
 
     def build_intervention(self, node: int, text: str, nodes: list[NodeSnapshot]) -> Intervention:
         """Build this entry's intervention for `node` from the text that the user typed.

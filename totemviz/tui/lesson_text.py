@@ -87,6 +87,8 @@ def _iter_body(run: LessonRun) -> Iterator[Paragraph]:
         yield Paragraph(f"**{lesson.summary}** {lesson.answer}", GLYPH_FINISHED, "right")
         if lesson.home:
             yield Paragraph(f"**On your own cluster:** {lesson.home}", " ")
+    elif run.required_recording:
+        yield Paragraph("The next step uses a recording of a real cluster.")
     elif run.required_host_model is not None:
         yield Paragraph(f"The next step runs the same cluster again in the **{run.required_host_model.value} model**.")
     elif run.phase is Phase.EXPLAIN:
@@ -97,7 +99,7 @@ def _iter_body(run: LessonRun) -> Iterator[Paragraph]:
     elif run.phase is Phase.OBSERVE and run.retry_feedback:
         yield Paragraph(run.retry_feedback, GLYPH_WRONG, "wrong")
     elif run.phase is Phase.OBSERVE and lesson.variant is None:
-        yield Paragraph("You have completed the task. What did you see?", GLYPH_FINISHED, "right")
+        yield Paragraph("The task is complete. Look at the screen to answer the question.", GLYPH_FINISHED, "right")
     else:
         yield Paragraph(step.text)
         yield from (Paragraph(f"**Hint:** {hint}", kind="hint") for hint in run.hints if run.phase is Phase.TASK)
@@ -116,7 +118,7 @@ def _iter_prompt(run: LessonRun, next_lesson: Lesson | None) -> Iterator[Paragra
             yield offer_enter("for a summary of the course")
         text = "To experiment with this cluster, press {key:lesson.free}."
         yield Paragraph(text, GLYPH_NOT_STARTED, "later", command_id="lesson.free")
-    elif run.required_host_model is not None or run.phase is Phase.EXPLAIN:
+    elif run.needs_new_session or run.phase is Phase.EXPLAIN:
         yield offer_enter("to continue")
     elif run.question is not None:
         yield from _iter_question(run.question, run.partial_order)

@@ -28,6 +28,7 @@ def narrate(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS) -> li
         stages=Layer.STAGES in layers,
         writes=Layer.PMXCFS in layers,
         hosts=bool(layers & {Layer.QUORUM, Layer.DISK, *HA_LAYERS}),
+        countdown=Layer.WATCHDOG in layers,
         single_steps=not is_too_fast_to_follow(context),
     )
     state = context.state

@@ -109,6 +109,10 @@ class ComparisonController:
         create = partial(compare.compare_with_scenario, *example.load_scenario(), fault_ns)
         return [_Option("A simulation of the same fault", create, (example.fault, fault_ns))]
 
+    def set_visible(self, visible: bool) -> None:
+        """Start the most useful comparison, or end the comparison, without changing the page."""
+        self._start(next(iter(self._list_options()), None) if visible else None)
+
     def show_next(self) -> None:
         """Switch to the next comparison, or end the comparison after the last one."""
         self.update()

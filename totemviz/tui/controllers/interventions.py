@@ -12,7 +12,14 @@ import msgspec
 from totemviz.corosync.vote_table import majority
 from totemviz.narration.formatting import PACKET_LABELS, format_node, format_nodes
 from totemviz.narration.status_commands import render_ha_manager_status
-from totemviz.sim.interventions import AnyIntervention, CutLinks, Intervention, RunHaManager, SetExpectedVotes
+from totemviz.sim.interventions import (
+    AnyIntervention,
+    CutLinks,
+    Intervention,
+    RunHaManager,
+    SetExpectedVotes,
+    WriteFile,
+)
 from totemviz.state.file_trees import FileTreeIndex
 from totemviz.state.token import InFlightPacket
 from totemviz.tui.faults import (
@@ -87,6 +94,13 @@ class InterventionController:
         words = re.findall(r"\w+", " ".join(self._get_task_texts(command_id)))
         return next((nodeids[word] for word in words if word in nodeids), 0)
 
+    def _find_requested_fault(self) -> Intervention | None:
+        """Return the next fault of the lesson's solution, unless the task leaves it to the learner to find one."""
+        run, tasks = self.workspace.guiding_lesson, " ".join(self._get_task_texts("fault"))
+        if run is None or not re.search(r"\{key:fault\}|\{fault:", tasks):
+            return None
+        return next((each for each in run.pending_interventions if not isinstance(each, WriteFile)), None)
+
     def prompt_for_write(self, nodeid: int) -> None:
         """Prompt for a file to write on a node. The default VMID is unused, because pmxcfs rejects duplicates."""
         nodes, nodeid = self.workspace.nodes, nodeid or self._find_node_in_task("write")
@@ -127,8 +141,16 @@ class InterventionController:
     ) -> None:
         run = self.workspace.guiding_lesson
         texts = [*self._get_task_texts("fault"), run.step.text if run is not None and run.step is not None else ""]
+        requested = self._find_requested_fault()
         menu = FaultMenu(
-            heading, groups, self.workspace.nodes, nodeid, check=self._check, task_text="\n".join(texts), search=search
+            heading,
+            groups,
+            self.workspace.nodes,
+            nodeid,
+            check=self._check,
+            task_text="\n".join(texts),
+            requested=requested,
+            search=search,
         )
 
         def on_result(interventions: tuple[AnyIntervention, ...]) -> None:

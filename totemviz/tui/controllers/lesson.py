@@ -9,6 +9,7 @@ from __future__ import annotations
 from functools import cached_property
 
 from totemviz.debugger.steps import StepSize
+from totemviz.errors import UserError
 from totemviz.lessons.actions import WhatIfAction
 from totemviz.lessons.catalog import load_all_lessons
 from totemviz.lessons.challenges import is_challenge
@@ -155,7 +156,7 @@ class LessonController:
     @property
     def can_advance(self) -> bool:
         """Whether the lesson is only waiting for the user to read the text and continue."""
-        return self.run.finished or self.run.phase is Phase.EXPLAIN or self.run.required_host_model is not None
+        return self.run.finished or self.run.phase is Phase.EXPLAIN or self.run.needs_new_session
 
     @property
     def allows_what_if(self) -> bool:
@@ -194,7 +195,7 @@ class LessonController:
         self.workspace.save_progress()
         if is_prediction and run.phase is Phase.TASK and run.index == index:
             self.workspace.show_notice(
-                f"Your prediction is “{question.format_short_answer(run.predictions[index])}”. Now try it."
+                f"Your prediction is “{question.format_short_answer(run.predictions[index])}.” Now try it."
             )
         else:
             self.workspace.show_notice("")
@@ -212,10 +213,13 @@ class LessonController:
         elif run.finished:
             self.continue_course()
         else:
-            if run.required_host_model is not None:
-                run.switch_host_model()
-            else:
+            if not run.needs_new_session:
                 run.next_step()
+            try:
+                run.switch_session()
+            except UserError as error:  # In a browser, the recording is downloaded now.
+                workspace.show_error(error)
+                return
             workspace.save_progress()
             workspace.show_notice("")
 
@@ -237,7 +241,7 @@ class LessonController:
             workspace.refresh()
         else:
             workspace.pause()
-            workspace.run_job(solve_task_job(run), lambda _: workspace.show_notice("The task has been done for you."))
+            workspace.run_job(solve_task_job(run), lambda _: workspace.show_notice(""), "Doing the task")
 
     def toggle_free_play(self) -> None:
         """Switch to free play, or return to the lesson with the cluster as it was before."""
@@ -252,6 +256,6 @@ class LessonController:
         workspace.save_progress()
         workspace.set_autosave(True)
         notice = f"To return to the lesson, press {workspace.keymap.describe('lesson.next')}."
-        if "states" in self.shown_names and not workspace.simulation.scenario.ha.nodes:
+        if "states" in self.shown_names and run.session.can_intervene and not workspace.simulation.scenario.ha.nodes:
             notice += " This cluster has no HA-managed guests, so no node will be fenced."
         workspace.show_notice(notice)

@@ -57,6 +57,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         nodeid: The initial node. If there is no such node, the first node is used.
         check: Returns why an intervention is impossible, or "".
         task_text: The text of the lesson's task. A command that it quotes becomes the default of the matching prompt.
+        requested: The intervention that the lesson's task asks for. The menu offers its fault and its value.
         search: The initial search text.
     """
 
@@ -82,6 +83,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         *,
         check: Callable[[Intervention], str],
         task_text: str = "",
+        requested: Intervention | None = None,
         search: str = "",
     ) -> None:
         self._has_node_choice = any(fault.needs_node for group in groups.values() for fault in group)
@@ -92,7 +94,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         self._groups, self._cluster_nodes, self._check, self._task_text = groups, nodes, check, task_text
         self._labels = {node.info.nodeid: node_letter(node) for node in nodes}
         self._chosen_nodeid = nodeid if nodeid in self._labels else nodes[0].info.nodeid
-        self._search = search
+        self._requested, self._search = requested, search
         self._items: list[MenuItem[Fault]] = []
         self._list = OptionList(compact=True)
         self._list.can_focus = False
@@ -107,6 +109,11 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
 
     def on_mount(self) -> None:
         self._apply_search()
+        matches = (index for index, item in enumerate(self._items) if item.value and self._is_requested(item.value))
+        self._list.highlighted = next(matches, self._list.highlighted)
+
+    def _is_requested(self, fault: Fault) -> bool:
+        return self._requested is not None and fault.matches(self._requested)
 
     def watch_nodeid(self) -> None:
         for button in self.query(NodeButton):
@@ -181,9 +188,10 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
             return
         quoted = fault.command and re.search(rf"`{re.escape(fault.command)} ([^`]+)`", self._task_text)
         half = " ".join([*self._labels.values()][: max(1, len(self._labels) // 2)])
+        offered = fault.format_parameters(self._requested) if self._requested and self._is_requested(fault) else ""
         field = Field(
             fault.prompt.format(disks=", ".join(DISK_PROFILES)),
-            quoted[1] if quoted else fault.default.format(half=half),
+            quoted[1] if quoted else offered or fault.default.format(half=half),
         )
         prompt = PromptDialog(self._format_label(fault), [field], partial(self._build_interventions, fault), "apply")
         self.query_one(".box").visible = False

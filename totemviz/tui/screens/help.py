@@ -67,6 +67,7 @@ class HelpDialog(Dialog[None]):
     Args:
         keymap: The commands and their keys.
         view_help: The name and the description of the current view, or None.
+        search: The initial search text.
     """
 
     AUTO_FOCUS = "Input"
@@ -78,7 +79,7 @@ class HelpDialog(Dialog[None]):
         Binding("enter,f1", "cancel", show=False, priority=True),
     ]
 
-    def __init__(self, keymap: Keymap, view_help: tuple[str, str] | None = None) -> None:
+    def __init__(self, keymap: Keymap, view_help: tuple[str, str] | None = None, search: str = "") -> None:
         super().__init__("Help and glossary", {"down": "scroll", "escape": "close"})
         keys = {
             group: [
@@ -96,11 +97,11 @@ class HelpDialog(Dialog[None]):
             Section("Legend", SYMBOLS),
             Section("Glossary", sorted(GLOSSARY.items(), key=lambda entry: entry[0].lower())),
         ]
-        self._search = ""
+        self._search = search.lower()
         self._text = Static()
 
     def compose_content(self) -> ComposeResult:
-        yield Input(placeholder="Type to search", id="search", compact=True)
+        yield Input(self._search, placeholder="Type to search", id="search", compact=True)
         with VerticalScroll(can_focus=False):
             yield self._text
 

@@ -171,8 +171,10 @@ class SimulatorScreen(Screen[None]):
             self.lesson_panel = LessonPanel()
             self.mount(self.lesson_panel, before=self.footer)
         self.lesson_panel.text = self.lessons.text
-        if self._lesson_step != (run, run.index):
-            self._lesson_step = run, run.index
+        if self._lesson_step != (run, run.index, run.session):
+            self._lesson_step = run, run.index, run.session
+            if run.step is not None and any(step.compare for step in run.lesson.steps):
+                self.comparison.set_visible(run.step.compare)
             pages = (PAGES_BY_NAME[name] for name in self.lessons.shown_names if name in PAGES_BY_NAME)
             self.page = next(pages, Page.LOG if run.hides_cause else Page.CLUSTER)
         if self._lesson_step_size != (size := self.lessons.step_size):

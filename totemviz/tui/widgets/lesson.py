@@ -10,29 +10,38 @@ from textual.containers import Container, VerticalGroup, VerticalScroll
 from textual.content import Content
 from textual.geometry import Size
 from textual.reactive import reactive, var
+from textual.style import Style
 from textual.widget import Widget
 from textual.widgets import Input
 
 from totemviz.lessons.quiz import CHOICE_KEYS, parse_typed_duration
 from totemviz.narration.formatting import format_sentence
+from totemviz.narration.glossary import GLOSSARY
 from totemviz.tui.lesson_text import LessonText, Paragraph
 from totemviz.tui.messages import Answered, CommandRequested, LessonResized
 
 CODE_STYLE = "bold $secondary"
 _INLINE_MARKUP = re.compile(r"\*\*(.+?)\*\*|\*(.+?)\*|`(.+?)`")
 _INLINE_STYLES = ("bold", "italic", CODE_STYLE)
+_GLOSSARY_TERMS = {term.lower(): term for term in GLOSSARY}
 _MARK_STYLES = {"right": "$success", "done": "$success", "wrong": "bold $error", "later": "$frame-title"}
 _TEXT_STYLES = {"done": "$frame-title", "later": "$frame-title", "question": "bold"}
 
 
 def render_inline_markup(text: str) -> Content:
-    """Convert the Markdown bold, italic, and code spans in a line to styled content."""
-    parts: list[str | tuple[str, str]] = []
+    """Convert the Markdown bold, italic, and code spans in a line to styled content.
+
+    A bold term that is in the glossary becomes a link to its entry.
+    """
+    parts: list[str | Content] = []
     end = 0
     for match in _INLINE_MARKUP.finditer(text):
         parts.append(text[end : match.start()])
         group = match.lastindex or 1
-        parts.append((match[group], _INLINE_STYLES[group - 1]))
+        span = Content.styled(match[group], _INLINE_STYLES[group - 1])
+        if group == 1 and (term := _GLOSSARY_TERMS.get(match[group].lower())):
+            span = span.stylize(Style(underline=True) + Style.from_meta({"term": term}))
+        parts.append(span)
         end = match.end()
     return Content.assemble(*parts, text[end:])
 
@@ -62,13 +71,19 @@ class Paragraphs(Widget):
     def render(self) -> Content:
         return Content("\n").join(line for line, _ in self._wrap(self.size.width))
 
-    def on_click(self, event: events.Click) -> None:
+    def on_mouse_move(self, event: events.MouseMove) -> None:
+        term = event.style.meta.get("term")
+        self.tooltip = Content(GLOSSARY[term]) if term else None
+
+    async def on_click(self, event: events.Click) -> None:
         lines = self._wrap(self.size.width)
         paragraph = lines[event.y][1] if 0 <= event.y < len(lines) else None
         if paragraph is not None and paragraph.kind == "choice":
             self.post_message(Answered(CHOICE_KEYS.index(paragraph.mark)))
         elif paragraph is not None and paragraph.command_id:
             self.post_message(CommandRequested(paragraph.command_id))
+        elif term := event.style.meta.get("term"):
+            await self.run_action(f"app.help({term!r})")
 
 
 class LessonHeading(Widget):
@@ -115,6 +130,7 @@ class LessonPanel(Container):
             if not has_hint:
                 self._scroller.scroll_home(animate=False, immediate=True)
         self._prompt.paragraphs = text.prompt
+        self.set_class(any(paragraph.command_id for paragraph in text.prompt), "-explaining")
         self.time_input.display = text.asks_for_time
         self.time_input.clear()
         self.screen.set_focus(self.time_input if text.asks_for_time else None)
