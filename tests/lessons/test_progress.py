@@ -101,7 +101,7 @@ def test_outdated_record_restarts_the_lesson(tmp_path: Path) -> None:
     progress.save(run)
     file = progress.get_path("stalled-disk")
     text = file.read_text()
-    for old, new in ((run.lesson.steps[0].title, "Another title"), ('"1": 1', '"1": 7'), ("seed = 7", "sed = 7")):
+    for old, new in ((run.lesson.steps[0].title, "Another title"), ('"1": 0', '"1": 7'), ("seed = 7", "sed = 7")):
         assert old in text
         file.write_text(text.replace(old, new))
         assert ProgressStore(tmp_path).resume(run.lesson).step_counter == (1, 4)

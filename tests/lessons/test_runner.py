@@ -186,7 +186,7 @@ def test_hints_omit_completed_actions() -> None:
     run.session.intervene(CutLinks(nodes=(3,)))
     run.update()
     assert run.reveal_hint()
-    assert [hint[:16] for hint in run.hints] == ["Now {key:play}: "]
+    assert [hint[:17] for hint in run.hints] == ["Press {key:play}."]
 
 
 def test_goal_is_ignored_while_membership_forms() -> None:

@@ -70,6 +70,7 @@ async def test_lesson_can_be_finished_on_a_small_screen(name: str) -> None:
         while not user.workspace.lesson.finished:
             assert_prompt_is_visible(user)
             assert "{" not in "".join(paragraph.text for paragraph in user.simulator.lessons.text.prompt)
+            assert_labels_are_visible(user, list_mentioned_labels(user.workspace.lesson))
             await finish_phase(user)
         assert "finished" in user.text
     assert ProgressStore().records[name].ever_finished
@@ -104,7 +105,7 @@ async def follow_instruction(user: User) -> None:
     elif "{key:play}" in task:
         # Real playback would take as long as the simulated time.
         run_job(wait_for_task_job(run, run.index, MAX_WAIT_NS))
-        user.workspace.refresh()
+        user.workspace.show_notice("")
         await user.settle()
     else:
         for _ in range(MAX_PRESSES):

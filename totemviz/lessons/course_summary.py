@@ -24,7 +24,7 @@ def build_course_summary(conf: CorosyncConf, is_own_cluster: bool) -> Report:
     verdict_lines = (
         describe_fault_tolerance(conf)
         if is_own_cluster
-        else ["Open your corosync.conf here, and this speaks of your nodes."]
+        else ["To see which failures your own cluster tolerates, open its corosync.conf from the start screen."]
     )
     totem, votes, disarm = conf.totem, calculate_votes(conf), load_runbook("ha-off").list_commands()[0][1]
     values = {
@@ -36,12 +36,12 @@ def build_course_summary(conf: CorosyncConf, is_own_cluster: bool) -> Report:
     }
     commands = {**_TEXTS["at_home"], JOURNALCTL_COMMAND: _TEXTS["journal"], disarm: _TEXTS["disarm"]}
     return Report(
-        headline="That was the whole course.",
+        headline="You have completed the course.",
         sections=(
-            make_bullet_section("What you know now", (text.format_map(values) for text in _TEXTS["known"])),
+            make_bullet_section("Key facts", (text.format_map(values) for text in _TEXTS["known"])),
             make_bullet_section(f"Your cluster {conf.cluster_name if is_own_cluster else ''}".rstrip(), verdict_lines),
             ReportSection(
-                "What to type at home",
+                "Commands to try on your own cluster",
                 table=tuple(f"{command}\n      {purpose}" for command, purpose in commands.items()),
             ),
         ),
