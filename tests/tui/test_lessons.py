@@ -137,8 +137,8 @@ async def test_playback_of_a_recording_pauses_when_the_task_is_complete() -> Non
 
 async def test_defined_term_links_to_the_glossary() -> None:
     async with drive(open_lesson("aru")) as user:
-        x, y = user.find("aru, which")
-        await user.click(x, y)
+        x, y = user.find("called aru")
+        await user.click(x + len("called "), y)
         assert "All received up to. " in user.text
 
 
