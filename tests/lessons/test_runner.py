@@ -148,7 +148,7 @@ def test_duration_and_ordering_questions_are_graded_by_the_run() -> None:
         assert run.retry_feedback == feedback
     assert (run.prediction_result, run.explanation) == (
         True,
-        "Right. Earlier: “?” You said “up → out → again”. Look.\n\nSo it is.",
+        "Correct. The earlier question was “?” You predicted “up → out → again.” Look.\n\nSo it is.",
     )
     run = make_run(timeline, msgspec.structs.replace(step, predict=None, saw=order))
     seek_and_update(run, 3)
@@ -177,7 +177,7 @@ def test_informal_durations_are_parsed(typed: str, ns: int) -> None:
 
 @pytest.mark.parametrize("typed", ["quite long", "", "1:30", "-3 s", "so"])
 def test_invalid_duration_is_rejected(typed: str) -> None:
-    with pytest.raises(ValueError, match="half a minute"):
+    with pytest.raises(ValueError, match="such as 5 s"):
         parse_typed_duration(typed)
 
 

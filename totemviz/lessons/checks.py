@@ -93,7 +93,7 @@ class TaskTracker:
         self._quiet_since_ns = self.timeline[anchor].time_ns if 0 <= anchor < len(self.timeline) else 0
         self._was_forming = False
         # A recording doesn't show the votes of each node, so its memberships never appear to be complete.
-        self._can_end_while_forming = step.at_once or not session.can_intervene
+        self._can_end_while_forming = step.at_once or bool(session.example_name)
         patterns = [tracked.matcher for tracked in self._checks if tracked.matcher is not None]
         self._relevant_types = {
             matcher.body_type for matcher in (*patterns, *(matcher for _, matcher in self._near_misses))

@@ -244,14 +244,14 @@ class LessonRun:
         if step.predict is not None and self.index in self.predictions:
             answer, correct = self.predictions[self.index], step.predict.get_correct_answer(self.named_events)
             parts = [step.predict.get_feedback(answer).strip()]
-            if step.predict.span or not self.prediction_result:
+            if step.predict.span or step.saw is not None or not self.prediction_result:
                 parts.insert(0, f"You predicted “{step.predict.format_answer(answer)}.”")
-            elif step.saw is not None:
-                parts.insert(0, f"Your prediction was “{step.predict.format_answer(answer)}.”")
             if correct is not None and step.predict.span:
                 parts.insert(1, f"It took {step.predict.format_answer(correct)}.")
             elif correct is not None and not self.prediction_result:
                 parts.insert(1, f"The correct answer is “{step.predict.format_answer(correct)}.”")
+            if step.saw is not None:  # The observation question came last, and only a correct answer leads here.
+                parts.insert(0, f"Correct. The earlier question was “{step.predict.question}”")
             feedback = " ".join(filter(None, parts)) or "Correct."
         return "\n\n".join(text.strip() for text in (feedback, step.why) if text)
 
