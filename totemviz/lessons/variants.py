@@ -77,7 +77,10 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
         return [event for event in timeline if isinstance(event.body, Intervened)][self.staged :]
 
     def render_text(self, text: str, timeline: Timeline) -> str:
-        """Replace the `{variant:NAME}` placeholders in lesson text with the text of this variant."""
+        """Replace the `{variant:NAME}` placeholders in lesson text with the text of this variant.
+
+        NAME is `call`, `why`, `fix`, `because`, or `chain`. The chain is built from the events in `timeline`.
+        """
         texts = {"call": self.call, "why": self.why, "fix": self.fix.text, "because": self.because}
         for name, replacement in texts.items():
             text = text.replace(f"{{variant:{name}}}", replacement)

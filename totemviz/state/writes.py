@@ -191,7 +191,10 @@ class WriteTracker:
         self._record_stage(event, WriteStage.QUEUED, self._refs.get(("number", event.node, body.number)))
 
     def record_ordered(self, event: ev.Event, body: totem.MessageOrdered, ring_id: totem.RingId | None) -> None:
-        """Record the sequence number of the packet that carries the end of an operation's message."""
+        """Record the sequence number of the packet that carries the end of an operation's message.
+
+        `ring_id` is the sender's ring, or None if it is unknown. The time of the event is recorded too.
+        """
         refs = [ref for number in body.numbers for ref in self._refs.pop(("number", event.node, number), ())]
         self._set_refs(tuple(refs), "seq", ring_id, body.seq)
         for change in self._iter_mutable_changes("seq", ring_id, body.seq):

@@ -190,7 +190,10 @@ TRANSITIONS: Mapping[RingInput, Mapping[MembershipState, Transition]] = {
 
 
 def dispatch_input(node: TotemInstance, ring_input: RingInput, *arguments: Any) -> None:
-    """Call the handler for `ring_input` in the node's current state, if there is one."""
+    """Call the handler for `ring_input` in the node's current state, if there is one.
+
+    The handler receives `node`, then `arguments`, and then the transition's own arguments.
+    """
     transition = TRANSITIONS[ring_input][node.state]
     if transition.handler is not None:
         transition.handler(node, *arguments, *transition.arguments)

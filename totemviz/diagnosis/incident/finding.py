@@ -162,7 +162,7 @@ class FindingType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class FindingText(NamedTuple):
-    """The text templates for one kind of finding, or for one of its cases."""
+    """The text templates for one kind of finding, or for one of its cases. The `templates` module describes each."""
 
     template: str = ""
     summary: str = ""

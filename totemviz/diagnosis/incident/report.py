@@ -236,7 +236,11 @@ def _explain_other_lines(diagnosis: Diagnosis) -> tuple[str, ...]:
 
 
 def group_findings(diagnosis: Diagnosis) -> list[list[Finding]]:
-    """Group the events of a diagnosis that have the same kind and case and occurred at about the same time."""
+    """Group the findings in `diagnosis.events` that have the same kind and case and occurred close together.
+
+    A finding joins a group if it is within `SAME_EVENT_NS` of the group's last finding on the same nodes, or within
+    `CLEARLY_LATER_NS` on different nodes.
+    """
     groups: list[list[Finding]] = []
     for finding in diagnosis.events:
         for group in reversed(groups[-20:]):

@@ -97,7 +97,15 @@ class _MessageInTransit(msgspec.Struct):
 
 
 class EventBuilder:
-    """A converter from captured messages to pending timeline events."""
+    """A converter from captured messages to timeline events.
+
+    Args:
+        nodes: The IDs of the nodes that the timeline already contains.
+        pending: The queue that receives the events.
+        token_ms: The cluster's token timeout.
+        hold_ns: How long a node may hold the token of an idle ring.
+        retransmit_ms: The interval at which a node resends the token.
+    """
 
     def __init__(
         self, nodes: list[int], pending: PendingEvents, token_ms: int, hold_ns: int, retransmit_ms: int

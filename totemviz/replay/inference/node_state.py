@@ -139,7 +139,8 @@ class NodeObserver:
     def handle_sent(self, message: wire.TotemMessage, event: PendingEvent, target: int) -> None:
         """Process a message that the node sent. `event` is its `DatagramSent`.
 
-        Call this once for each message, and not for each unicast copy.
+        Call this once for each message, and not for each unicast copy. If the message is a token, `target` is the ID of
+        the node that it was sent to.
         """
         if not self._appeared:
             self._appeared = True

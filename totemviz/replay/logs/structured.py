@@ -76,10 +76,10 @@ def read_csv(lines: NumberedLines) -> Iterator[tuple[int, SplitLine | None]]:
 
 
 def read_journal_export(lines: NumberedLines) -> Iterator[tuple[int, SplitLine | None]]:
-    """Yield (line number, split line or None) for each entry in the export or verbose format.
+    """Yield (number of the entry's last line, parsed entry) for each entry in the export or verbose format.
 
     Both formats have one field on each line. An export entry ends with an empty line, and a verbose entry starts with a
-    timestamp line.
+    timestamp line. The parsed entry is None if the fields don't form a log line.
     """
     fields: dict[str, str] = {}
     number = 0

@@ -282,7 +282,16 @@ class HaDaemons:
     # State changes
 
     def record_state_change(self, process: HaProcess, subject: str, name: str, old: str, new: str) -> None:
-        """Record an HA state change as the process's latest event (`LRM.pm: set_local_status`)."""
+        """Record an HA state change as the process's latest event (`LRM.pm: set_local_status`).
+
+        Args:
+            process: The process that made the change.
+            subject: The kind of thing that changed, such as `daemon` for the process itself or `client` for a client
+                of watchdog-mux.
+            name: The name of the thing that changed. For a client, this is its process ID.
+            old: The previous state.
+            new: The new state.
+        """
         record = self.processes.record
         if subject == "client":
             process.last_event = self._record_client_change(process, int(name), new)

@@ -40,7 +40,8 @@ class WatchdogDevice:
     def handle_unexpected_close(self, cause: int) -> None:
         """Keep the watchdog armed after watchdog-mux exits without writing the magic character.
 
-        The kernel pings the device one last time (`drivers/watchdog/watchdog_dev.c: watchdog_release`).
+        The kernel pings the device one last time (`drivers/watchdog/watchdog_dev.c: watchdog_release`). `cause` is
+        the ID of the event that a later reset is attributed to, unless a cause is already recorded.
         """
         self.ping()
         self.reset_cause = self.reset_cause if self.reset_cause >= 0 else cause

@@ -122,7 +122,10 @@ class InterventionController:
         return {name: group for name, group in FAULT_GROUPS.items() if has_qdevice or name != QDEVICE_GROUP}
 
     def show_fault_menu(self, nodeid: int, search: str = "") -> None:
-        """Open the menu of all faults. `nodeid` is the selected node, or 0."""
+        """Open the fault menu for a node, with `search` in its search field.
+
+        If `nodeid` is 0, the menu opens for the node in the lesson's task, or else for the node that was used last.
+        """
         groups = self.list_fault_groups()
         if (run := self.workspace.guiding_lesson) is not None:
             # The faults of the whole lesson are listed first, so that the list doesn't give away this step's answer.
