@@ -95,6 +95,12 @@ async def test_search_finds_a_fault_by_a_keyword_and_a_node_by_its_name() -> Non
         assert [(each.node, each.fault) for each in list_applied(session)] == [(3, "stuck")]
 
 
+def test_search_terms_match_only_the_beginning_of_a_word() -> None:
+    assert [fault.label for fault in ALL_FAULTS if fault.contains(["hang"], "")] == [
+        "Hang the disk of {node} permanently"
+    ]
+
+
 async def test_invalid_parameter_keeps_the_prompt_open() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         await user.press("x")

@@ -6,11 +6,13 @@ from itertools import count
 
 import pytest
 from textual import events
+from textual.widgets import Tooltip
 
 from tests.tui.harness import drive
 from tests.tui.sessions import partition, started
 from tests.tui.synthetic import recording
 from totemviz.debugger.steps import StepSize
+from totemviz.narration.glossary import GLOSSARY
 from totemviz.session.session import Session
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.pages import DETAILS_PAGES, Page
@@ -182,6 +184,23 @@ async def test_mouse_selects_nodes_opens_faults_and_switches_views() -> None:
         await user.click_text("4 Details")
         await user.click_text("Packet")
         assert user.simulator.page is Page.PACKET
+
+
+async def test_click_outside_closes_a_menu_but_not_a_prompt() -> None:
+    async with drive(TotemvizApp(started())) as user:
+        await user.press("s")
+        await user.click(0, 1)
+        assert user.app.screen is user.simulator
+        await user.press("w")
+        await user.click(0, 1)
+        assert "Path in /etc/pve" in user.text
+
+
+async def test_hovering_over_a_term_explains_it() -> None:
+    async with drive(TotemvizApp(started())) as user:
+        user.send_mouse(events.MouseMove, *user.find("memdb"), 0)
+        await user.wait_until(lambda: user.simulator.query_one(Tooltip).display)
+        assert GLOSSARY["memdb"] in str(user.simulator.query_one(Tooltip).render())
 
 
 async def test_dragging_the_time_bar_moves_the_cursor() -> None:

@@ -142,6 +142,11 @@ def _convert_value(field: str, word: str, nodes: list[NodeSnapshot]) -> object:
     return word.removesuffix("%" if field.endswith("percent") else "")
 
 
+def has_terms(text: str, terms: Iterable[str]) -> bool:
+    """Return whether each search term begins a word of `text`, so that "hang" doesn't find "change"."""
+    return all(re.search(rf"(?<!\w){re.escape(term)}", text.replace("{node}", ""), re.IGNORECASE) for term in terms)
+
+
 class Fault(NamedTuple):
     """An entry in the fault menu.
 
@@ -170,9 +175,8 @@ class Fault(NamedTuple):
         return "{node}" in self.label
 
     def contains(self, terms: Iterable[str], group: str) -> bool:
-        """Return whether each lowercase search term occurs in the label, the keywords, or the name of the group."""
-        text = f"{self.label.replace('{node}', '')} {self.keywords} {group}".lower()
-        return all(term in text for term in terms)
+        """Return whether the label, the keywords, and the name of the group contain all search terms."""
+        return has_terms(f"{self.label} {self.keywords} {group}", terms)
 
     def matches(self, intervention: Intervention) -> bool:
         """Return whether this entry can produce `intervention`."""

@@ -54,6 +54,8 @@ class Dialog(ModalScreen[ScreenResultType]):
     BINDINGS: ClassVar[list[BindingType]] = [Binding("escape,q,ctrl+c", "cancel", "Close", show=False)]
     CHROME_HEIGHT = 6
     """The rows that the border, the title, and the buttons need."""
+    CLOSES_ON_OUTSIDE_CLICK = True
+    """False for the dialogs in which a stray click would discard the user's work."""
 
     def __init__(self, heading: str, buttons: Mapping[str, str]) -> None:
         super().__init__()
@@ -83,7 +85,7 @@ class Dialog(ModalScreen[ScreenResultType]):
 
     def on_click(self, event: events.Click) -> None:
         """Close the dialog after a click outside the box, unless that is the rest of a double click."""
-        if event.widget is self and event.chain == 1:
+        if self.CLOSES_ON_OUTSIDE_CLICK and event.widget is self and event.chain == 1:
             self.action_cancel()
 
 
@@ -107,6 +109,7 @@ class PromptDialog(Dialog[T | None]):
     """
 
     AUTO_FOCUS = "Input"
+    CLOSES_ON_OUTSIDE_CLICK = False
 
     def __init__(
         self,
@@ -276,6 +279,8 @@ class JobRunner:
 
 class ProgressDialog(Dialog[bool]):
     """A dialog that runs a job between frames and shows its progress. Its result is True if the job has ended."""
+
+    CLOSES_ON_OUTSIDE_CLICK = False
 
     def __init__(self, heading: str, runner: JobRunner) -> None:
         super().__init__(heading, {"escape": "cancel"})

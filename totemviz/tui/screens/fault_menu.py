@@ -20,7 +20,7 @@ from textual.widgets import Input, Label, OptionList, Static
 from totemviz.sim.interventions import Intervention
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES
 from totemviz.state.node import NodeSnapshot
-from totemviz.tui.faults import Fault, FaultInputError
+from totemviz.tui.faults import Fault, FaultInputError, has_terms
 from totemviz.tui.render.glyphs import node_letter
 from totemviz.tui.screens.dialogs import Dialog, Field, MenuItem, PromptDialog, build_options
 
@@ -140,13 +140,13 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         self._items = []
         for name, group in self._groups.items():
             matches = [fault for fault in group if fault.contains(terms, name)]
-            matches.sort(key=lambda fault: not all(term in fault.label.lower() for term in terms))
+            matches.sort(key=lambda fault: not has_terms(fault.label, terms))
             if matches and name:
                 self._items.append(MenuItem(None, name))
             self._items += [MenuItem(fault, fault.label) for fault in matches]
         self.nodeid = next((names[word] for word in reversed(words) if word in names), self._chosen_nodeid)
-        labels = ((index, item.label.lower()) for index, item in enumerate(self._items) if item.value is not None)
-        self._fill_list(next((index for index, label in labels if all(term in label for term in terms)), None))
+        labels = ((index, item.label) for index, item in enumerate(self._items) if item.value is not None)
+        self._fill_list(next((index for index, label in labels if has_terms(label, terms)), None))
 
     def _fill_list(self, highlighted: int | None) -> None:
         items = [item._replace(label=self._format_label(item.value)) if item.value else item for item in self._items]
