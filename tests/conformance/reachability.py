@@ -5,11 +5,15 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Sequence
 from itertools import pairwise
+from pathlib import Path
+from unittest.mock import patch
 
 import msgspec
 
 from tests.conformance.node_traffic import MAX_RESPONSE_NS, NodeTraffic, get_ring_seq
-from totemviz.replay.inference.link_state import FOREVER_NS
+from totemviz.replay.capture.crypto import Keyring
+from totemviz.replay.inference.link_state import FOREVER_NS, LinkObserver
+from totemviz.replay.loader import load_recording
 from totemviz.totem.config import RING_SEQ_STEP, TotemConfig
 from totemviz.trace.events import HostLinkChanged
 from totemviz.trace.timeline import Timeline
@@ -53,6 +57,15 @@ def infer_udp_reachability(traffic: NodeTraffic, configs: Sequence[TotemConfig])
         if next_ns - last_ns > token_ns:
             changes += [(last_ns + 1, False), (next_ns, True)]
     return Reachability({arrival.source: changes for arrival in traffic.received} if changes else {})
+
+
+def load_complete_capture(path: Path, keys: Keyring | None = None) -> Timeline:
+    """Load a capture from which no frame is missing, so that one missing pong takes a link down, as it does in knet.
+
+    A normal replay waits for a second missing pong, because tcpdump might have dropped the first one.
+    """
+    with patch.object(LinkObserver, "_are_two_pongs_missing", return_value=True):
+        return load_recording([path], keys=keys).timeline
 
 
 def infer_knet_reachability(timeline: Timeline, node: int, already_up: bool) -> Reachability:

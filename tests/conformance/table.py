@@ -13,11 +13,11 @@ from pathlib import Path
 import msgspec
 
 from tests.conformance.compare import ShadowResult, find_capturing_node, shadow_ring
+from tests.conformance.reachability import load_complete_capture
 from tests.conformance.services import ServiceResult, shadow_services
 from tests.replay.recordings import DATA, TRACES
 from totemviz.corosync.conf import load
 from totemviz.replay.capture.crypto import Keyring
-from totemviz.replay.loader import load_recording
 
 TABLE = Path(__file__).parents[2] / "assets/docs/accuracy/conformance.md"
 RECORDINGS = (
@@ -72,7 +72,7 @@ def shadow_capture(path: Path, keys: Keyring | None = None) -> tuple[ShadowResul
     if keys is None and (key := path.parent / "authkey").is_file():
         keys = Keyring.load([key])
     confs = [load(file) for file in sorted(path.parent.glob("corosync.conf*"), key=lambda file: (len(file.name), file))]
-    timeline = load_recording([path], keys=keys).timeline
+    timeline = load_complete_capture(path, keys)
     number = re.search(r"\d+$", path.name.partition(".")[0])
     node = find_capturing_node(timeline, int(number[0]) if number else 0)
     confs = [conf for conf in confs if any(member.nodeid == node for member in conf.nodes)]

@@ -13,6 +13,7 @@ import pytest
 from tests.commands import run_test_command
 from tests.conformance.__main__ import shadow as shadow_tool
 from tests.conformance.compare import ShadowResult, find_capturing_node, shadow_ring
+from tests.conformance.reachability import load_complete_capture
 from tests.conformance.services import shadow_services
 from tests.conformance.table import RECORDINGS, TABLE, format_row, list_all_captures
 from tests.conformance.table import shadow_capture as both_shadowed
@@ -33,7 +34,7 @@ S = 1_000_000_000
 
 
 def shadow_ring_of(path: Path) -> ShadowResult:
-    timeline = load_recording([path]).timeline
+    timeline = load_complete_capture(path)
     return shadow_ring(timeline, find_capturing_node(timeline))
 
 
