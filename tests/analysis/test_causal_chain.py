@@ -154,4 +154,4 @@ def test_random_packet_loss_is_a_root_cause() -> None:
     lost = find_last(timeline, lambda event: getattr(event.body, "reason", "") == ev.RANDOM_LOSS_REASON)
     chain, text = explain(timeline, lost)
     assert (chain.root_kind, len(chain.steps)) == ("chance", 1)
-    assert "that was chance" in text
+    assert "the packet was lost at random" in text

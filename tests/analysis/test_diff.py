@@ -37,13 +37,13 @@ def test_compare_runs_reports_differences_between_branches(session: Simulation) 
     assert isinstance(comparison.first_difference[1].body, ev.Intervened)  # type: ignore[union-attr]
     rows = {row.label: row for row in comparison.rows}
     assert (rows["writes"].first, rows["writes"].second) == ("1 of 1 done", "1 of 2 done, 1 failed")
-    rings = rows["rings installed"]
+    rings = rows["memberships formed"]
     assert int(rings.second) == int(rings.first) + 1, "one ring, on however many nodes"
     assert rows["C"].differs and rows["C"].second == "down"
     assert rows["A"].first.endswith("of A, B and C, quorum")
     assert rows["A"].second.endswith("of A and B, quorum")
-    assert (rows["VM 130 was off"].first, rows["VM 130 was off"].second) == ("never", "11.0 s so far")
-    assert "VM 110 was off" not in rows
+    assert (rows["VM 130 downtime"].first, rows["VM 130 downtime"].second) == ("none", "11.0 s so far")
+    assert "VM 110 downtime" not in rows
     early = {row.label: row for row in compare_runs(main.cursor, branch.cursor, 9 * SECOND).rows}
     assert early["longest time without a token"].differs, "it is missing still"
 

@@ -74,7 +74,7 @@ def test_share_string_reproduces_the_run_and_can_be_narrated(tmp_path: Path) -> 
     result = run_totemviz("run", shared.stdout.strip(), *options, "--narrate")
     assert (result.returncode, result.stderr) == (0, "")
     _, _, after = result.stdout.partition("you: write /etc/pve/qemu-server/100.conf on A")
-    assert re.search(r"\n +3\.\d+ s  C misses \d+ \(visit 1 of 5 before it asks\)\n", after)
+    assert re.search(r"\n +3\.\d+ s  C is missing \d+ \(visit 1 of 5 before it requests a retransmit\)\n", after)
     assert re.search(r"⋮ \d+ idle token visits\n", after)
     transcript = run_totemviz("run", scenario, *options).stdout
     assert transcript == run_totemviz("run", shared.stdout.strip(), *options).stdout
@@ -196,7 +196,7 @@ def test_settings_shows_current_values_and_never_overwrites_the_file(
     result = run_totemviz("settings", "--init")
     assert result.returncode == 0
     assert "speed = 0.5" in result.stdout
-    assert "stage.next" in result.stdout
+    assert '"step.next"' in result.stdout
     assert run_totemviz("settings", "--init").stderr.endswith("already exists. Edit that file, or delete it first.\n")
     (tmp_path / "c.toml").write_text("[keys]\nplay = 'q'\n")
     ignored = f"# Ignored: {tmp_path}/c.toml: 'q' is already the key of 'quit'; give that another key too\n"

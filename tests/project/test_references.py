@@ -24,7 +24,7 @@ ROOT = Path(__file__).parents[2]
 README = ROOT / "README.md"
 JOURNAL_REMOTE = Path("/lib/systemd/systemd-journal-remote")
 PROSE_WORDS = {"and", "at", "its", "with", "wants", "python", "python3", "for", "site", "install", "remove"}
-NON_CLUSTER_PROGRAMS = {"pytest", "python", "rtr", "ssh", "totemviz", *cli.commands}
+NON_CLUSTER_PROGRAMS = {"pytest", "python", "rtr", "source", "ssh", "totemviz", *cli.commands}
 """Words that look like cluster commands before an option or in backticks, but aren't."""
 
 

@@ -137,7 +137,7 @@ class Episodes:
                 if cause.node in nodes:
                     since_ns, position = cause.time_ns, cause.position + 0.75
                     break
-        if kind == ev.PAUSED and finding.earlier_ms:
+        if kind == ev.STALLED and finding.earlier_ms:
             until_ns = logged_ns
         elif (rejoin := self._find_rejoin(nodes, logged_ns + 1)) is not None:
             until_ns = rejoin.time_ns

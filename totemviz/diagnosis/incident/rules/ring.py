@@ -13,7 +13,7 @@ from totemviz.replay.logs.cluster_facts import PAUSE_THRESHOLD_FRACTION, TOKEN_W
 from totemviz.replay.logs.history import HostLog, LogHistory, TimeBeforeEntry, parse_number
 from totemviz.replay.logs.ring_changes import SEQ_STEP, RingChange
 from totemviz.replay.logs.time_index import TimeIndex
-from totemviz.trace.events import PAUSED
+from totemviz.trace.events import STALLED
 from totemviz.units import SECOND
 
 TOKEN_LOSS_MESSAGES = (*catalog.TOKEN_LOST, *catalog.TOKEN_LOST_BEFORE_31, *catalog.TOKEN_LOST_IN_OPERATIONAL)
@@ -134,7 +134,7 @@ def detect_scheduling_pause(history: LogHistory) -> Iterator[Finding]:
             # Rings also merge at a cold start.
             known = pauses.has_any_within(ring.time_ns, 30, 5) or host.is_starting(ring.time_ns, 120)
             stalls = host.select(TOKEN_DELAYED).find_within(ring.time_ns, 600, 0)
-            known = known or any(stall.values[0] == "stalled" for stall in stalls)  # A capture shows the pause.
+            known = known or any(stall.values[0] == STALLED for stall in stalls)  # A capture shows the pause.
             if len(ring.returned) > 1 and ring.returned == ring.left and not known:
                 yield make_finding([host.name], ring.entries, "inferred", others=ring.returned)
 
@@ -145,7 +145,7 @@ def find_captured_pause(host: HostLog, report: LogEntry) -> LogEntry | None:
     The capture is more precise, because corosync counts from the last expiry of a timer, up to a second earlier.
     """
     delays = host.select(TOKEN_DELAYED).find_within(report.time_ns, parse_number(report.values[-2]) / 1000 + 1, 0)
-    return next((entry for entry in reversed(delays) if entry.values[0] == PAUSED), None)
+    return next((entry for entry in reversed(delays) if entry.values[0] == STALLED), None)
 
 
 @rule("process_not_scheduled")
@@ -154,7 +154,7 @@ def detect_pause_in_capture(history: LogHistory) -> Iterator[Finding]:
     for host in history.hosts:
         for entry in host.iter_entries(TOKEN_DELAYED):
             cause, _, lasted_ms, until_ms = entry.values
-            if cause == PAUSED:
+            if cause == STALLED:
                 reports = host.iter_entries(*catalog.NOT_SCHEDULED)
                 lines = [entry, *(report for report in reports if find_captured_pause(host, report) is entry)]
                 back = TimeBeforeEntry(entry, -float(until_ms))
