@@ -135,6 +135,13 @@ async def test_playback_of_a_recording_pauses_when_the_task_is_complete() -> Non
         assert not user.workspace.clock.playing
 
 
+async def test_extra_enter_stays_on_the_timeline() -> None:
+    async with drive(open_lesson("real-recording"), (80, 24)) as user:
+        await finish_phase(user)
+        await user.press("enter", "enter")
+        assert (user.workspace.lesson.index, user.simulator.page) == (1, Page.TIMELINE)
+
+
 async def test_defined_term_links_to_the_glossary() -> None:
     async with drive(open_lesson("aru")) as user:
         x, y = user.find("called aru")

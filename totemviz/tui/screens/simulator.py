@@ -510,7 +510,9 @@ class SimulatorScreen(Screen[None]):
     def action_confirm(self) -> None:
         """Continue the lesson, or act on the current row of the view."""
         view, run = self.views.current, self.workspace.lesson
-        is_continuing = run is not None and not run.in_free_play and self.lessons.can_advance
+        is_guided = run is not None and not run.in_free_play
+        # Activating the Timeline view would leave the page that the step is about.
+        is_continuing = is_guided and (self.lessons.can_advance or self.page is Page.TIMELINE)
         if isinstance(view, Navigable) and not is_continuing:
             view.activate()
         elif run is not None and run.in_free_play:
