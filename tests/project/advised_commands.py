@@ -39,6 +39,7 @@ ADVISED_COMMANDS = (
         "journalctl(1)",
         "systemd 234",
     ),
+    AdvisedCommand("findmnt /etc/pve", "Shows that /etc/pve is a FUSE mount", "findmnt(8)"),
     AdvisedCommand("journalctl -t kernel", "Shows the kernel messages of all boots", "journalctl(1)"),
     AdvisedCommand("journalctl --since TIME --until TIME", "Shows the messages in a time range", "journalctl(1)"),
     AdvisedCommand("journalctl -b -1 -n 50", "Shows how the previous boot ended", "journalctl(1)"),

@@ -106,7 +106,7 @@ def test_only_harmless_lines_are_called_harmless(tmp_path):
     for dangerous in (
         ("node needs to be fenced - releasing agent_lock", "will reset itself"),
         ("exit watchdog-mux with active connections", "is reset in 10 s"),
-        ("client ({}) watchdog is about to expire", "the node is fenced"),
+        ("client ({}) watchdog is about to expire", "was about to expire, and the log ends there"),
         ("Unable to reload config file: {}", "won't start again"),
     ):
         assert dangerous[1] in headlines[dangerous[0]]
