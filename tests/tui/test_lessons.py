@@ -206,10 +206,10 @@ async def test_progress_is_resumed_and_can_be_restarted() -> None:
 async def test_challenge_hides_the_cause_until_it_is_solved() -> None:
     async with drive(open_lesson("challenge-1")) as user:
         assert user.simulator.page is Page.LOG
-        for key in "1", "2", "3", "y", "c":
+        for key in "1", "2", "3", "y":
             await user.press(key)
             assert user.simulator.page is Page.LOG
-        for command_id in "origins", "filter", "compare", "tab.events", "branches":
+        for command_id in "origins", "filter", "compare", "compare.next", "tab.events", "branches":
             await user.command(command_id)
             assert (user.simulator.page, user.app.screen) == (Page.LOG, user.simulator)
         assert not user.simulator.narration.text.startswith(("A ", "B ", "C "))
