@@ -92,7 +92,7 @@ class NetworkTracker:
             self._silent_and_isolated.update(body.nodes)
             self._observed.update(body.nodes)
             self._request_update(event.time_ns)
-        elif body.silence_kind == ev.PAUSED:
+        elif body.silence_kind == ev.STALLED:
             kind, state = "node_stalled", make_state(Severity.FAULT, "stalled")
         else:
             kind, state = "node_silent", make_state(Severity.FAULT, "silent")

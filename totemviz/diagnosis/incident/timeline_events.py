@@ -198,7 +198,7 @@ def _add_pause(episodes: Episodes, finding: Finding) -> None:
         return
     began_ns = episodes.events.locate(finding.first_entry)[0] - round(finding.earlier_ms * MS)
     onset = episodes.find_onset(nodes[0], began_ns - 2 * SECOND, began_ns + 2 * SECOND)
-    episodes.add_episode(finding.kind, [onset or episodes.add_silence(finding, nodes, ev.PAUSED)])
+    episodes.add_episode(finding.kind, [onset or episodes.add_silence(finding, nodes, ev.STALLED)])
 
 
 def _add_removal(episodes: Episodes, finding: Finding) -> None:
