@@ -116,7 +116,7 @@ def main() -> None:
         services.matched += service.matched
         unmatched = ring.outbound - ring.matched
         notes += [
-            f"- {name}: {unmatched} in total, starting at {mismatch.time_ns / 1e9:.3f} s with {mismatch.type}"
+            f"- {name}: {unmatched} didn't match. The first is `{mismatch.type}` at {mismatch.time_ns / 1e9:.3f} s."
             for mismatch in ring.mismatches[:1]
         ]
     total = (

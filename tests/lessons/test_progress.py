@@ -59,7 +59,7 @@ def test_free_play_is_not_saved(tmp_path: Path) -> None:
     run.session.advance(SECOND)
     ProgressStore(tmp_path).save(run)
     resumed = ProgressStore(tmp_path).resume(run.lesson)
-    assert [action.text for action in resumed.session.scenario.interventions] == ["stall the disk of node 3 for 20s"]
+    assert [action.text for action in resumed.session.scenario.interventions] == ["stall the disk on node 3 for 20s"]
     run.end_free_play()
     assert all(node.corosync_alive for node in run.session.cursor.state.nodes.values())
     while not run.finished:

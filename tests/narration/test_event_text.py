@@ -98,7 +98,10 @@ def test_headline_describes_missing_message():
         "B is missing message 39 but doesn't request it yet. "
         "It might only be late, so B waits for 5 token visits. This is visit 2."
     )
-    assert describe_event(story.timeline[story.last], state) == "B misses 39 (visit 2 of 5 before it asks)"
+    assert (
+        describe_event(story.timeline[story.last], state)
+        == "B is missing 39 (visit 2 of 5 before it requests a retransmit)"
+    )
     state, _ = get_state_at("flying")
     state.visit.passed = msgspec.structs.replace(state.visit.passed, rtr=(1,))
     assert render_headline(state) == (
@@ -146,7 +149,7 @@ def test_gather_headline_names_silent_nodes_and_time_left():
     story.state(B, "GATHER", 2, "The token was lost in the OPERATIONAL state.", (1, 2, 3))
     state.apply(story.timeline[story.last])
     state.nodes[C].blocked_since_ns = -1
-    assert render_headline(state).startswith("Gather: B got no token for 3.65 s, so it starts a new membership.")
+    assert render_headline(state).startswith("Gather: B has had no token for 3.65 s, so it starts a new membership.")
     assert render_headline(state, state.time_ns + 380 * MS) == (
         "Gather: B waits for A and C to answer its join messages. "
         "When the consensus timeout expires in 4 s, B will exclude A and C."

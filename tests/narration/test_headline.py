@@ -112,7 +112,7 @@ def test_why_tab_explains_the_event_in_the_headline() -> None:
     story.rotate()
     cursor = Cursor(story.timeline)
     cursor.move_to(len(story.timeline) - 1)
-    assert "A backup keeps the disk of C busy for another 59 s. No cluster service" in render_headline(cursor.state)
+    assert "A backup keeps the disk on C busy for another 59 s. No cluster service" in render_headline(cursor.state)
     assert find_focus_event(story.timeline, cursor.state) == loaded
 
 

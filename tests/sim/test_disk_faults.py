@@ -113,7 +113,7 @@ def test_hung_disk_blocks_pmxcfs_but_not_the_token() -> None:
         (event.time_ns // 10**9, body.reason)
         for event, body in find_events(world.timeline, ev.ProcessBlocked, after_s=2)
     ]
-    assert blocked == [(8, "writing config.db-wal: the disk does not answer")]
+    assert blocked == [(8, "writing config.db-wal: the disk doesn't respond")]
 
 
 def test_first_membership_forms_on_a_hung_disk_without_other_writers() -> None:
@@ -217,7 +217,7 @@ def test_background_load_delays_the_ring_id_file() -> None:
     )
     blocked = find_events(world.timeline, ev.ProcessBlocked, 3, after_s=2)
     assert blocked[0][1].processes == ("corosync",)
-    assert blocked[0][1].reason == "writing the ring-id file: the disk's queue is full"
+    assert blocked[0][1].reason == "writing the ring ID file: the disk's queue is full"
     assert not find_events(world.timeline, ev.ProcessBlocked, 1, after_s=2)
 
 

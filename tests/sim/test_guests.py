@@ -121,7 +121,7 @@ def test_power_loss_terminates_running_commands():
     state = cursor.state
     assert all(write.finished_ns > 0 and write.failed for write in state.writes.values())
     finished = [event for event in run.timeline if isinstance(event.body, WriteFinished)]
-    assert all("dies with its host" in describe_event(event, state) for event in finished)
+    assert all("because the host went down" in describe_event(event, state) for event in finished)
 
 
 def test_concurrent_creation_of_one_vmid_has_one_winner():
@@ -167,8 +167,11 @@ def test_guest_creation_fails_without_quorum():
     ("table", "fragment"),
     [
         ('action = "create_guest"\nnode = 1\nvmid = 7', "7 isn't a valid VMID; use 100 to 999999999"),
-        ('action = "create_guest"\nnode = 1\nkind = "xen"', "Invalid enum value 'xen'; totemviz run --actions"),
-        ('action = "migrate_guest"\nnode = 1\ntarget = 1', "a guest migrates to another node"),
+        (
+            'action = "create_guest"\nnode = 1\nkind = "xen"',
+            "Invalid enum value 'xen'; to list the valid keys, run totemviz run --actions",
+        ),
+        ('action = "migrate_guest"\nnode = 1\ntarget = 1', "the guest is already on that node"),
         ('action = "migrate_guest"\nnode = 1\ntarget = 9', "there is no node 9"),
     ],
 )

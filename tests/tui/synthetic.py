@@ -193,7 +193,7 @@ class Story:
 
 
 def domino() -> Story:
-    """Return a run in which the disk of C stalls during a write, so that A and B continue without C."""
+    """Return a run in which the disk on C stalls during a write, so that A and B continue without C."""
     story = Story()
     story.boot()
     story.rotate(3)
@@ -219,7 +219,7 @@ def domino() -> Story:
     story.fsync(A, 400 * US)
     story.add(A, pmxcfs.FuseReply(1, 0))
     story.add(A, ev.WriteFinished(1, 0, 2 * MS))
-    story.add(0, ev.Intervened("stall_disk", "stall the disk of node 3 for 10s"), cause=-1)
+    story.add(0, ev.Intervened("stall_disk", "stall the disk on node 3 for 10s"), cause=-1)
     story.add(C, ev.DiskChanged("usb-stick", 10_000 * MS))
     stalled = story.add(C, ev.FsyncStarted("pmxcfs", "config.db-wal"))
     story.add(C, ev.ProcessBlocked(("pmxcfs", "corosync"), "fsync of config.db-wal"), cause=stalled)

@@ -86,7 +86,7 @@ async def test_search_finds_a_fault_by_a_keyword_and_a_node_by_its_name() -> Non
         await user.press("x")
         assert "QDevice" not in "".join(item.label for item in user.app.screen._items)
         await user.type("fsync pve3")
-        assert "Stall the disk of C" in user.text
+        assert "Stall the disk on C" in user.text
         assert "Kill corosync" not in user.text
         await user.type(" xyz")
         await user.press("enter")
@@ -97,7 +97,7 @@ async def test_search_finds_a_fault_by_a_keyword_and_a_node_by_its_name() -> Non
 
 def test_search_terms_match_only_the_beginning_of_a_word() -> None:
     assert [fault.label for fault in ALL_FAULTS if fault.contains(["hang"], "")] == [
-        "Hang the disk of {node} permanently"
+        "Hang the disk on {node} permanently"
     ]
 
 

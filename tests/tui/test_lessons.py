@@ -172,12 +172,12 @@ async def test_step_size_follows_the_open_task() -> None:
 async def test_fault_menu_offers_the_fault_and_the_value_of_the_task(tmp_path: Path) -> None:
     source = Path(__file__).parents[1] / "lessons" / "data" / "stalled-disk.toml"
     path = tmp_path / source.name
-    path.write_text(source.read_text().replace("Stall the disk of C", "Press {key:fault}, and stall the disk of C"))
+    path.write_text(source.read_text().replace("Stall the disk on C", "Press {key:fault}, and stall the disk on C"))
     async with drive(open_lesson(str(path))) as user:
         await user.press("x")
-        assert user.find("In this lesson")[1] < user.find("Stall the disk of C")[1] < user.find("Kill corosync")[1]
+        assert user.find("In this lesson")[1] < user.find("Stall the disk on C")[1] < user.find("Kill corosync")[1]
         await user.press("enter", "enter")
-        assert user.workspace.simulation.world.applied[-1].intervention.text == "stall the disk of node 3 for 20s"
+        assert user.workspace.simulation.world.applied[-1].intervention.text == "stall the disk on node 3 for 20s"
 
 
 async def test_free_play_lifts_the_freeze_and_returns_to_the_question() -> None:

@@ -305,7 +305,9 @@ def _validate_steps(steps: tuple[Step, ...], conf: CorosyncConf) -> None:
     for index, step in enumerate(steps):
         with _error_location("steps", index):
             if not step.task and step.predict is None:
-                raise LessonFieldError((), f"Step {index + 1} has no task or question. Add task or [steps.predict].")
+                raise LessonFieldError(
+                    (), f"Step {index + 1} has no task or question. Add a task key or a [steps.predict] table."
+                )
             if step.recording or any(earlier.recording for earlier in steps[:index]):
                 _validate_recorded_step(step)
             _validate_task(step, conf)
@@ -359,7 +361,7 @@ def _validate_task(step: Step, conf: CorosyncConf) -> None:
     if not step.task:
         for field in ("check", "goal", "near", "saw", "solution"):
             if getattr(step, field):
-                raise LessonFieldError((field,), f"{field} requires a task. Add task to this step.")
+                raise LessonFieldError((field,), f"{field} requires a task. Add a task key to this step.")
     elif not step.check and not step.goal:
         raise LessonFieldError(("task",), "This task can never be completed. Add a check or a goal.")
     check_names: list[str] = []

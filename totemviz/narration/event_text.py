@@ -135,7 +135,8 @@ def _describe_file_change(change: FileChange) -> str:
 def _describe_write_finished(body: ev.WriteFinished, node: str, state: ClusterState) -> str:
     name = formatting.format_write_number(body.write)
     if body.result is None:
-        return f"write {name} on {node} fails with its host after {formatting.format_duration(body.took_ns)}"
+        took = formatting.format_duration(body.took_ns)
+        return f"write {name} on {node} is aborted after {took}, because the host went down"
     if body.result < 0:
         after = f" after {formatting.format_duration(body.took_ns)}" if body.took_ns else ""
         failed = f"write {name} on {node} fails with {formatting.format_errno(body.result)}{after}"

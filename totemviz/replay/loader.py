@@ -101,7 +101,7 @@ def load_recording(
         CaptureError: A file isn't a capture, or the files contain no cluster traffic.
     """
     if not paths:
-        raise CaptureError("No capture was given. Pass one or more files that tcpdump -w wrote.")
+        raise CaptureError("No capture was given. Specify one or more files created with tcpdump -w.")
     loader = CaptureLoader(paths, keys, conf)
     loader.synchronize_clocks()
     while loader.read_batch():

@@ -122,7 +122,7 @@ class HostLabels:
     def label_feed(self) -> Label:
         """Describe the connection between the watchdog and the HA lock."""
         if self._threat and self._threat[1] is FenceCause.EXPIRED:
-            return create_label("feed_expired", Tone.PROBLEM, "✕ expired: the reset is certain", "✕ expired")
+            return create_label("feed_expired", Tone.PROBLEM, "✕ expired: the node will reset", "✕ expired")
         if self._threat:
             return create_label("feed_waits", Tone.PROBLEM, "▼ waits for a lock renewal", "▼ waits for lock")
         if self._node.watchdog_fed_ns < 0:
