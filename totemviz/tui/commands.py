@@ -189,7 +189,7 @@ COMMANDS = (
         ),
         Command("disks", "Compare disks", "app.compare_disks", description="Is a USB stick good enough?"),
         Command("challenges", "Challenges", "app.choose_challenge", description="Find a cause from the logs"),
-        Command("open", "Open my own files", "app.open_files", description="Read logs, captures, or corosync.conf"),
+        Command("open", "Open my own files", "app.open_files", description="Logs, captures, or corosync.conf"),
         Command("sandbox", "Sandbox", "app.open_sandbox", description="Write files and inject faults"),
         Command("resume", "Resume a session", "app.resume", description="Continue an autosaved simulation"),
     ),
