@@ -85,6 +85,15 @@ async def test_paging_a_menu_in_a_tiny_window_is_harmless() -> None:
         assert user.app.screen is user.simulator
 
 
+@pytest.mark.parametrize("key", ["s", "x", "escape", "ctrl+p"])
+async def test_menu_survives_every_narrow_width(key: str) -> None:
+    async with drive(TotemvizApp(started()), (14, 12)) as user:
+        await user.press(key)
+        for width in range(13, 0, -1):
+            await user.resize(width, 12)
+        assert user.app.is_running
+
+
 async def test_second_enter_after_choosing_a_theme_is_harmless() -> None:
     async with drive(TotemvizApp(started())) as user:
         await user.press("ctrl+p", *"theme", "enter", "down", "enter", "enter")

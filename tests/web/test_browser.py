@@ -110,7 +110,7 @@ def check_sharing_and_resuming(user: BrowserUser) -> None:
     user.wait_for_text("to see what happens")
     page.click("text=Resume a session")
     user.wait_for_text("enter resume")
-    user.press("Enter")
+    page.click("#dialog [data-option]")
     user.wait_for_text("you: write", "You: write")
     page.goto("#lesson=lost-packet")
     user.wait_for_text(find_lesson("lost-packet").steps[1].title)
