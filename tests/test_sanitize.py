@@ -21,6 +21,8 @@ HOSTILE = "\x1b]52;c;Y3VybA==\x07\r\x9b2J\x7f\u202e\u2066\u200b\u2028\ufeff\U000
 ALLOWED_WRITERS = {
     "sanitize.py",
     "cli/output.py",
+    "tui/app.py",
+    "tui/disks/picture.py",
     "tui/terminal/line_filters.py",
     "tui/terminal/frame_throttle.py",
     "web/__main__.py",
@@ -31,7 +33,8 @@ ALLOWED_WRITERS = {
 """The modules that can write to the terminal.
 
 Textual's output passes through `tui/terminal/line_filters.py`. The `web` modules are the browser's Textual driver and
-build scripts whose output is captured.
+build scripts whose output is captured. `tui/app.py` only asks the browser's driver for a file picker, and
+`tui/disks/picture.py` renders digits into memory.
 """
 ALLOWED_SUBPROCESS_USERS = {"version.py"}
 """The modules that run another program and capture its output."""

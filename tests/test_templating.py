@@ -20,6 +20,8 @@ from totemviz.lessons.placeholders import fill_placeholders
 from totemviz.narration import templates as narration_templates
 from totemviz.narration.event_text import describe_event
 from totemviz.narration.statements import Statement
+from totemviz.replay.logs import read_logs
+from totemviz.replay.logs.combine import combine_evidence
 from totemviz.sim.interventions import INTERVENTION_TYPES, WriteFile
 from totemviz.state.cluster import ClusterState
 from totemviz.templating import TemplateEngine
@@ -103,13 +105,15 @@ def test_jinja2_is_imported_only_when_a_template_is_rendered():
 @pytest.mark.parametrize("attack", ATTACKS)
 def test_text_from_a_scenario_is_not_evaluated(attack):
     assert WriteFile(node=1, path=attack).text == f"write /etc/pve/{attack} on node 1"
-    assert describe_event(make_event(attack), ClusterState()) == f"{attack} on node 1 dies without a word"
+    assert describe_event(make_event(attack), ClusterState()) == f"{attack} on node 1 stops abruptly"
 
 
 @pytest.mark.parametrize("attack", ATTACKS)
-def test_text_from_a_log_is_not_evaluated(attack):
+def test_text_from_a_log_is_not_evaluated(attack, tmp_path):
     finding = Finding((), [], values={"why": attack, "SID": attack})
-    assert finding_templates.render_finding("{{ why }} SID", finding, None) == f"{attack} {attack}"
+    (log := tmp_path / "log").write_text("Sep 09 03:00:00 pve1 pmxcfs[9]: [status] notice: received log\n")
+    history = combine_evidence(read_logs([log]))
+    assert finding_templates.render_finding("{{ why }} SID", finding, history) == f"{attack} {attack}"
 
 
 @pytest.mark.parametrize("attack", ATTACKS)

@@ -22,10 +22,11 @@ from totemviz.trace.token_runs import infer_token_stages
 
 DATA = Path(__file__).with_name("data")
 LESSONS = Path(__file__).parents[2] / "lessons"
+SHUTDOWN = ["systemd-shutdown[1]: Syncing filesystems and block devices.", "systemd-journald[300]: Journal stopped"]
 HEALTHY_LOG = "".join(
     f"2026-09-09T03:{index // 60:02}:{index % 60:02}+02:00 pve1 {text}\n"
     for index, text in enumerate(
-        ["pmxcfs[900]: [dcdb] notice: data verification successful", "cron[5]: job done"] * 900
+        ["pmxcfs[900]: [dcdb] notice: data verification successful", "cron[5]: job done"] * 900 + SHUTDOWN
     )
 ).encode()
 

@@ -46,7 +46,7 @@ def encode_share_string(text: str) -> str:
 def test_share_string_cannot_read_files(key: str, tmp_path: Path) -> None:
     (tmp_path / "there").write_text("totem {\n}\n")
     for name in (str(tmp_path / "there"), "corosync.conf", "/nonexistent", "/dev/zero"):
-        assert "opens none" in get_load_error(f'{key} = "{name}"')
+        assert "can't open the file" in get_load_error(f'{key} = "{name}"')
 
 
 @pytest.mark.parametrize("key", ["[cluster]\nconf", "[start]\ndatabase"])
@@ -120,12 +120,12 @@ def test_overlong_decompressed_line_is_split(tmp_path: Path, monkeypatch: pytest
 def test_intervention_limits_also_apply_to_saved_branches(asked: str) -> None:
     field = asked.splitlines()[-1].split()[0]
     for table in ("[[interventions]]", '[[session.branches]]\nname = "b"\n[[session.branches.interventions]]'):
-        assert f"{field} " in get_load_error(f'{table}\nat = "1s"\n{asked}') or "with this one" in get_load_error(
-            f"{table}\n{asked}"
-        )
+        assert f"{field} " in get_load_error(
+            f'{table}\nat = "1s"\n{asked}'
+        ) or "the scenario writes more" in get_load_error(f"{table}\n{asked}")
 
 
 def test_total_of_all_interventions_is_limited() -> None:
     intervention = '[[interventions]]\naction = "write"\nnode = 1\ncount = 9000\n'
     assert parse_scenario(intervention, "one")
-    assert "with this one" in get_load_error(intervention * 3)
+    assert "the scenario writes more" in get_load_error(intervention * 3)

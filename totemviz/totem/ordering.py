@@ -92,7 +92,7 @@ def deliver_messages(node: TotemInstance, end: int, *, skip_holes: bool = False)
 
 @shared_by_receivers
 def _make_delivery(mcast: Mcast, seq: int) -> tuple[PacketDelivered, DeliverPacket]:
-    """Return the observation and the effect that deliver a message."""
+    """Return the observation and the effect that deliver a message (`totemsrp.c: messages_deliver_to_app`)."""
     payload = mcast.payload
     return (
         PacketDelivered(mcast.ring_id, seq, mcast.nodeid, len(payload), crc32(payload)),

@@ -94,8 +94,11 @@ class _Marker(NamedTuple):
 
 async def flush_messages(pump: MessagePump) -> None:
     """Wait until a widget or an app has handled the messages that it has now, or until the widget is removed."""
+    if pump._task is None and not isinstance(pump, App):
+        return
     is_flushed = asyncio.get_running_loop().create_future()
     if pump.post_message(events.Callback(_Marker(is_flushed).arrive)):
-        # A widget's task ends when the widget is removed. The app has no such task.
-        endings = [] if isinstance(pump, App) else [pump.task]
+        # A widget's task ends when the widget is removed. The app has a task only under `run_test`, where it ends if
+        # the app crashes.
+        endings = [] if pump._task is None else [pump._task]
         await asyncio.wait([is_flushed, *endings], return_when=asyncio.FIRST_COMPLETED)

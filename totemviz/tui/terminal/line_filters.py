@@ -52,7 +52,7 @@ _GLYPH_FALLBACKS = {
     **dict(zip("◆○◌✓✖✗✎△❚↖↗↘↙↔⋮⋯►◄", "♦o~+XX»▲|↑↑↓↓-:…▶◀", strict=True)),
     **dict(zip("□◧◫⊕", "_%=&", strict=True)),  # Guests (except a running one, ■) and the QDevice.
     **dict(zip("▁▂▃▄▅▆▇▀▓▉▊▋▌▍▎▏▐▕▔", "____▒▒▒▒▒▒▒▒││││││─", strict=True)),
-    **dict(zip("✕‖╵╷╴╶›", "X|││──>", strict=True)),
+    **dict(zip("✕‖╵╷╴╶›≈", "X|││──>~", strict=True)),
     "⏳": "zz",
     "🔎": "/ ",
 }
