@@ -32,8 +32,8 @@ def test_interventions_become_solvable_tasks():
     text = generate_lesson(serialize_session(session), conf, "mine")
     lesson = parse_lesson(text, Path("mine.toml"))
     assert [step.task for step in lesson.steps] == [
-        "Cut C off from the rest.",
-        "Cut the power of C.",
+        "Isolate C.",
+        "Cut the power to C.",
         "Write /etc/pve/qemu-server/100.conf on A.",
     ]
     checks = [[(check.event, check.node) for check in step.check] for step in lesson.steps]
@@ -58,7 +58,7 @@ def test_dropped_packet_is_identified_by_kind():
     session.intervene(CutPower(node=1))
     session.advance(10 * SECOND)
     lesson = parse_lesson(generate_lesson(serialize_session(session), conf, "mine"), Path("mine.toml"))
-    assert [step.task for step in lesson.steps][1:] == ["Drop a message to C.", "Cut the power of A."]
+    assert [step.task for step in lesson.steps][1:] == ["Drop a message to C.", "Cut the power to A."]
     run = LessonRun.open(lesson)
     while run.step is not None:
         complete_phase(run)

@@ -153,7 +153,7 @@ def list_timeouts(conf: CorosyncConf) -> Iterator[tuple[str, int, str]]:
     totem, nodes = conf.totem, len(conf.nodes) + count_address_only_nodes(conf.tree)
     token = totem.token_ms
     explanation = f"{totem.token_base_ms} + ({nodes} - 2) x {totem.token_coefficient_ms}"
-    explanation = explanation if nodes > 2 else "token_coefficient needs at least 3 nodes"
+    explanation = explanation if nodes > 2 else "no coefficient with 1 or 2 nodes"
     computed = {
         "token": (token, explanation if 0 in conf.links else "no coefficient without ring0_addr"),
         "token_warning": (totem.token_warning_ms, f"{totem.token_warning_percent} % of {token}"),

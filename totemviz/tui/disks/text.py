@@ -17,8 +17,8 @@ from totemviz.sim.storage.disk_profiles import DISK_PROFILES, find_similar_profi
 from totemviz.units import SECOND
 
 HEADLINE = (
-    "On a real node, a slow disk doesn't delay the token. But a saturated disk can block /etc/pve almost long enough "
-    "to fence the node."
+    "On a real node, a slow disk doesn't delay the token. But a saturated disk can block /etc/pve, and a hung disk can "
+    "get the node fenced."
 )
 
 ADVICE = "A saturated disk also delays new memberships. If the disk hangs, a node with active HA is usually fenced."
