@@ -70,7 +70,7 @@ def explain(
                   Lists of texts. A line break starts a paragraph or a step.
       recipes     The names of the recommended runbooks.
       node_names  The host name for each node ID.
-      lines       The number of read, known, and unknown lines in each file.
+      lines       The number of lines in each file, and how many are known.
     """  # noqa: D301 - click needs a literal backspace character
     files = select_input_files(files, example)
     with _report_errors_as_unknown(anonymous=anonymous) if check else nullcontext():

@@ -181,7 +181,7 @@ class InputOpener(ExitStack):
                     remaining_bytes -= len(chunk)
                     if remaining_bytes < 0:
                         raise UserError(
-                            f"{archive.name}: The archive is too large. Pass only the logs of the incident."
+                            f"{archive.name}: The archive is too large. Pass only the logs that cover the incident."
                         )
             yield InputSource(copy, f"{archive.name}/{name}", archive.mtime_s)
         # Compressed data has its checksum at the end.

@@ -117,10 +117,13 @@ def _list_card_rows(scene: Scene, width: int) -> Iterator[_Candidate]:
     yield _Candidate(Row.TITLE_GAP, 12)
     note_priority = 7 if scene.is_lesson else 10
     yield from _list_ha_and_client_rows(layers, width, note_priority)
+    # A lesson that reveals the client follows a write, so it talks about each stop on the way.
+    follows_write = scene.is_lesson and Layer.CLIENT in layers and not has_ha
     if has_ha or Layer.CLIENT in layers:
-        yield _Candidate(Row.FUSE, 2 if has_ha else 3)
+        yield _Candidate(Row.FUSE, 1 if follows_write else 2 if has_ha else 3)
     if Layer.PMXCFS in layers:
-        yield from (_Candidate(Row.PMXCFS, 0), _Candidate(Row.PMXCFS_DETAIL, 2), _Candidate(Row.CPG, 3))
+        yield from (_Candidate(Row.PMXCFS, 0), _Candidate(Row.PMXCFS_DETAIL, 2))
+        yield _Candidate(Row.CPG, 1 if follows_write else 3)
         if width >= FULL_CARD_WIDTH:
             yield _Candidate(Row.MEMDB, 1)
         elif Layer.DISK in layers:
@@ -131,7 +134,7 @@ def _list_card_rows(scene: Scene, width: int) -> Iterator[_Candidate]:
     if width >= FULL_CARD_WIDTH:
         yield _Candidate(Row.COROSYNC_NOTE, note_priority)
     yield _Candidate(Row.RECEIVED, 1 if Layer.MESSAGES in layers else 3)
-    yield _Candidate(Row.QUEUE, 4)
+    yield _Candidate(Row.QUEUE, 1 if follows_write else 4)
 
 
 def _list_ha_and_client_rows(layers: frozenset[Layer], width: int, note_priority: int) -> Iterator[_Candidate]:
