@@ -5,14 +5,17 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
+from rich.segment import Segment
+from rich.style import Style
 from textual import events
+from textual.color import Color
 
 from tests.tui.harness import drive
 from tests.tui.sessions import started
 from tests.untrusted_input.pty_process import PtyProcess
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.terminal import frame_throttle
-from totemviz.tui.terminal.line_filters import CONSOLE_TRANSLATION
+from totemviz.tui.terminal.line_filters import CONSOLE_TRANSLATION, NearestColorFilter
 
 CONSOLE_GLYPHS = "•…–—‘’“”‼←↑→↓−≤≥≠①②③④⑤⑥⑦⑧⑨■▲▶▸▼▾◀◂●♦█░▒╳" + "".join(map(chr, range(0x2500, 0x2574)))
 """The glyphs outside of Latin-1 that all of Debian's console fonts (Lat15 and Uni2) have."""
@@ -61,3 +64,9 @@ def test_burst_of_keys_on_a_real_terminal_is_handled_in_order() -> None:
         terminal.press("\x10sandbox\r\x10theme\r\r\rxisolate c\r")
         terminal.wait_until_shown("Done: ")
         assert terminal.quit() == 0
+
+
+def test_dark_amber_tint_does_not_become_red_in_256_colors() -> None:
+    style = Style(color="#ffb454", bgcolor="#3d3228", bold=True)
+    (segment,) = NearestColorFilter().apply([Segment("token", style)], Color(0, 0, 0))
+    assert segment.style == Style(color="color(215)", bgcolor="color(236)", bold=True)

@@ -23,7 +23,12 @@ from totemviz.tui.screens.dialogs import PromptDialog
 from totemviz.tui.settings import Settings
 from totemviz.tui.terminal.frame_throttle import FrameThrottle
 from totemviz.tui.terminal.input_queue import InputQueue
-from totemviz.tui.terminal.line_filters import SanitizingFilter, create_console_filters, create_error_console
+from totemviz.tui.terminal.line_filters import (
+    NearestColorFilter,
+    SanitizingFilter,
+    create_console_filters,
+    create_error_console,
+)
 from totemviz.tui.theme import THEMES
 
 MAX_PASTE_CHARS = 1_000
@@ -46,6 +51,7 @@ class BaseApp(App[None]):
         self.input_queue = InputQueue(self)
         self.error_console = create_error_console()
         self._output_filters = [SanitizingFilter(), *create_console_filters()]
+        self._color_filter = NearestColorFilter()
         self._colors: dict[str, str] = {}
         self.set_keymap({name: keys for name, keys in settings.keys.items() if keys})
         for theme in THEMES:
@@ -97,8 +103,9 @@ class BaseApp(App[None]):
             self.notify(f"A setting was ignored. {ignored[0]}{more}", severity="warning", timeout=15)
 
     def get_line_filters(self) -> Sequence[LineFilter]:
-        """Return filters that escape control characters and replace glyphs that the terminal lacks."""
-        return [*self._output_filters, *super().get_line_filters()]
+        """Return filters that escape control characters and replace glyphs and colors that the terminal lacks."""
+        color_filters = [self._color_filter] if self.console.color_system == "256" and not self.is_headless else []
+        return [*self._output_filters, *super().get_line_filters(), *color_filters]
 
     def copy_to_clipboard(self, text: str) -> None:
         """Copy `text` to the clipboard with control characters escaped. Newlines and tabs are kept."""

@@ -40,7 +40,7 @@ class PlaybackController:
 
     def change_speed(self, steps: int) -> None:
         self.workspace.clock.change_speed(steps)
-        self.workspace.show_notice(f"The simulation runs at {self.workspace.clock.speed:g} times real speed.")
+        self.workspace.refresh()
 
     def step(self, size: StepSize, *, backward: bool = False, follow_writes: bool = True) -> None:
         """Take one step. See `Session.step_job`."""

@@ -5,14 +5,23 @@ the width of each line by truncating the end.
 
 `ConsoleGlyphFilter` is for the Linux virtual console, which draws all glyphs that its font lacks as the same symbol.
 The replacements come from the character tables of Debian's console fonts.
+
+`NearestColorFilter` is for terminals with 256 colors, which is the default in tmux and over SSH. Rich's own conversion
+turns dark tints into saturated colors, so a healthy node would look red.
 """
 
 from __future__ import annotations
 
 import os
+from colorsys import rgb_to_hsv
+from functools import lru_cache
+from math import dist
 
+from rich.color import Color as RichColor
+from rich.color_triplet import ColorTriplet
 from rich.console import Console
 from rich.segment import Segment
+from rich.style import Style
 from textual.color import Color
 from textual.filter import LineFilter
 
@@ -89,3 +98,41 @@ class ConsoleGlyphFilter(LineFilter):
 def create_console_filters() -> list[LineFilter]:
     """Return a `ConsoleGlyphFilter` in a list on the Linux console, or an empty list elsewhere."""
     return [ConsoleGlyphFilter()] if os.environ.get("TERM") == LINUX_CONSOLE_TERM else []
+
+
+_FIXED_COLORS = {number: RichColor.from_ansi(number).get_truecolor() for number in range(16, 256)}
+"""The colors that are the same in every terminal, by number. The first 16 depend on the terminal's theme."""
+
+_MAX_GRAY_CHROMA = 36
+_MAX_HUE_ERROR = 10 / 360
+
+
+def _has_similar_hue(color: ColorTriplet, candidate: ColorTriplet) -> bool:
+    """Return whether `candidate` is a gray if `color` is nearly gray, or else whether it has about the same hue."""
+    is_gray = max(color) - min(color) <= _MAX_GRAY_CHROMA
+    if is_gray or max(candidate) == min(candidate):
+        return is_gray and max(candidate) == min(candidate)
+    error = abs(rgb_to_hsv(*color.normalized)[0] - rgb_to_hsv(*candidate.normalized)[0])
+    return min(error, 1 - error) <= _MAX_HUE_ERROR
+
+
+@lru_cache(maxsize=1024)
+def _find_nearest_color(color: RichColor | None) -> RichColor | None:
+    """Return the nearest fixed color that keeps the hue, because the hue carries the meaning."""
+    if color is None or (triplet := color.triplet) is None:
+        return color
+    numbers = [number for number, candidate in _FIXED_COLORS.items() if _has_similar_hue(triplet, candidate)]
+    return RichColor.from_ansi(min(numbers, key=lambda number: dist(triplet, _FIXED_COLORS[number])))
+
+
+@lru_cache(maxsize=1024)
+def _use_nearest_colors(style: Style) -> Style:
+    return style + Style.from_color(_find_nearest_color(style.color), _find_nearest_color(style.bgcolor))
+
+
+class NearestColorFilter(LineFilter):
+    """A line filter that replaces each color with the nearest one in the 256-color palette."""
+
+    def apply(self, segments: list[Segment], background: Color) -> list[Segment]:
+        """Return the segments with their colors replaced."""
+        return [Segment(text, style and _use_nearest_colors(style), control) for text, style, control in segments]

@@ -145,7 +145,9 @@ class LaneRows:
     def _summarize_healthy(self, nodes: list[int]) -> Row:
         label = _HEALTHY_LABELS[self._chronicle.source]
         guests = sum(len(group.owners) for group in self._guest_groups if not group.shapes)
-        labels = (f"{label} · {format_count(guests, 'guest')} running", label) if guests else (label,)
+        # The lanes don't say which node a guest runs on, so the count is right only for the whole cluster.
+        shows_guests = guests and len(nodes) == len(self._chronicle.names)
+        labels = (f"{label} · {format_count(guests, 'guest')} running", label) if shows_guests else (label,)
         lane = Lane()
         lane.append(0, make_state(Severity.HEALTHY, *labels))
         spans = [span._replace(since_ns=BEGINNING_NS) for span in sample_lane(lane, self._edges_ns)]
