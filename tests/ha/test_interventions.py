@@ -41,7 +41,7 @@ def test_broken_watchdog_lets_guest_run_on_two_nodes():
     assert texts[0] == "you: break the watchdog of C", "the chain starts with the broken safeguard"
     assert "C's watchdog has expired and should reset C now, but it is broken" in texts[1]
     downtime_row = compare_runs(cursor, cursor, seconds(175)).rows[0]
-    assert downtime_row.first == "never, but it runs twice", "zero downtime must not look like a success"
+    assert downtime_row.first == "none, but it runs twice", "zero downtime must not look like a success"
 
 
 def test_guest_downtime_is_predicted_and_recovery_is_reported():

@@ -115,4 +115,4 @@ def test_the_lesson_command_lists_and_finds_challenges() -> None:
     _, _, listed = run_totemviz("lesson").stdout.partition("\nChallenges (")
     assert listed.count("challenge-") == len(EXPECTED_FINDINGS)
     assert "needs a terminal" in run_totemviz("lesson", "challenge-1").stderr
-    assert f"use challenge-1 to challenge-{len(EXPECTED_FINDINGS)}" in run_totemviz("lesson", "challenge-99").stderr
+    assert f"Use challenge-1 to challenge-{len(EXPECTED_FINDINGS)}" in run_totemviz("lesson", "challenge-99").stderr
