@@ -236,11 +236,10 @@ class HostLabels:
         wordings = [f"{format_count(count, 'change')} not applied", f"{count} not applied", f"v{self._node.version}"]
         return create_label("memdb_backlog", Tone.TEXT, *wordings, value=count)
 
-    def _label_stall_cause(self, is_for_disk: bool) -> Label:
+    @staticmethod
+    def _label_stall_cause(is_for_disk: bool) -> Label:
         if is_for_disk:
             return create_label("pmxcfs_waits", Tone.PROBLEM, "waits for the disk", "waits for disk", "waits")
-        if not self._state.is_simulated:  # A recording doesn't show why pmxcfs is blocked.
-            return create_label("pmxcfs_silent", Tone.PROBLEM, "no response")
         return create_label("pmxcfs_paused", Tone.PROBLEM, "is paused", "paused")
 
     def label_storage(self) -> Label:
