@@ -253,6 +253,7 @@ def test_quorum_matches_expected_results(case: dict[str, Any]) -> None:
 
 @pytest.mark.skipif(bool(_skip_reason()), reason=_skip_reason() or "-")
 @each_case
+@pytest.mark.slow
 def test_quorum_matches_corosync_vqsim(case: dict[str, Any], tmp_path: Path) -> None:
     text = conf_text(case["votes"], case["options"])
     vqsim, simulated = Vqsim(text, tmp_path), SimulatedVqsim(parse(text, "case"))

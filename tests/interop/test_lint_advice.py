@@ -9,6 +9,7 @@ from pathlib import Path
 from random import Random
 
 import msgspec
+import pytest
 
 from tests.diagnosis.test_lint import DATA, WARNING_CASES, make_conf_text
 from tests.interop.namespaces import QNETD_HOST_NUMBER, run_in_namespaces
@@ -142,6 +143,7 @@ def build_test_conf(conf: CorosyncConf) -> str:
     return f"{HEAD}nodelist {{\n{nodes}}}\n{format_tree(ConfSection('', 0, (), (tree.merged('quorum'),)))}"
 
 
+@pytest.mark.slow
 def test_real_daemons_have_predicted_quorum(tmp_path: Path) -> None:
     """After each fix that affects votes, check quorum with all nodes up and with the last node down."""
     cases: dict[object, tuple[str, CorosyncConf]] = {}

@@ -95,6 +95,7 @@ def parse_log_time(text: str, year: int) -> datetime.datetime:
     return datetime.datetime.strptime(f"{year} {text}", "%Y %b %d %H:%M:%S.%f")
 
 
+@pytest.mark.slow
 def test_inferred_memberships_match_the_log(lab: LabRecording) -> None:
     if len(lab.captures) == 2:
         pytest.skip("in a two-node cluster, a capture doesn't reveal which node made it")
@@ -135,6 +136,7 @@ def check_inferred_memberships(lab: LabRecording, node: int) -> None:
     check_timeline(recording)
 
 
+@pytest.mark.slow
 def test_merged_captures_give_the_same_memberships(lab: LabRecording) -> None:
     check_timeline(lab.merged)
     for node, alone in lab.nodes.items():

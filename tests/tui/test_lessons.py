@@ -65,6 +65,7 @@ def assert_prompt_is_visible(user: User) -> None:
 
 
 @pytest.mark.parametrize("name", [name for name in COURSE_ORDER if name not in FIRST_TRACK])
+@pytest.mark.slow
 async def test_lesson_can_be_finished_on_a_small_screen(name: str) -> None:
     async with drive(open_lesson(name), (80, 24)) as user:
         while not user.workspace.lesson.finished:
@@ -115,6 +116,7 @@ async def follow_instruction(user: User) -> None:
 
 
 @pytest.mark.parametrize("name", FIRST_TRACK)
+@pytest.mark.slow
 async def test_first_track_needs_no_hints_and_mentions_only_what_is_visible(name: str) -> None:
     async with drive(open_lesson(name), (80, 24)) as user:
         run, checked = user.workspace.lesson, None

@@ -63,6 +63,7 @@ def send_random_input(user: User, random: Random) -> None:
 @pytest.mark.usefixtures("painting")
 @pytest.mark.parametrize("name", APPS)
 @pytest.mark.parametrize("seed", range(SEED_COUNT))
+@pytest.mark.slow
 async def test_random_input_does_not_crash_the_app(name: str, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(dialogs, "PROGRESS_DELAY_S", 0.05)  # Long jobs get a dialog, which the input then cancels.
     monkeypatch.setattr(workspace, "FRAMES_PER_SECOND", 2)  # On a busy computer, playback would take all the time.

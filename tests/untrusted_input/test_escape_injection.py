@@ -63,6 +63,7 @@ def hostile_run(tmp_path_factory):
     return path
 
 
+@pytest.mark.slow
 def test_no_tab_or_dialog_emits_injected_escapes(hostile_run, tmp_path):
     env = {"TOTEMVIZ_STATE_DIR": str(tmp_path), "TOTEMVIZ_CONFIG": str(tmp_path / "c.toml")}
     with PtyProcess("replay", str(hostile_run), env=env) as terminal:

@@ -97,6 +97,7 @@ def mount_tmpfs(directory, options):
 
 @pytest.mark.skipif(os.name != "posix" or os.getuid() != 0, reason="only root mounts a small disk")
 @pytest.mark.parametrize("options", ["size=16k", "ro"])
+@pytest.mark.slow
 def test_failed_autosave_warns_and_prints_share_string(tmp_path, options):
     with mount_tmpfs(tmp_path / "state", options):
         with suppress(OSError):
