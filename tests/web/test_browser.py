@@ -111,6 +111,8 @@ def check_sharing_and_resuming(user: BrowserUser) -> None:
     page.click("text=Resume a session")
     user.wait_for_text("enter resume")
     page.click("#dialog [data-option]")
+    # The old session shows the same write, so wait until the restored session has replaced it and cleared the notice.
+    page.wait_for_selector("#headline >> text=to see what happens", state="detached")
     user.wait_for_text("you: write", "You: write")
     page.goto("#lesson=lost-packet")
     user.wait_for_text(find_lesson("lost-packet").steps[1].title)

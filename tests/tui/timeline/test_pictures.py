@@ -92,6 +92,13 @@ def test_a_tiny_size_is_no_error(size):
         assert draw_timeline(get_scene(situation), *size).canvas.height == size[1]
 
 
+def test_a_run_that_has_not_started_has_an_axis():
+    scene = replace(get_scene("healthy"), cursor_ns=0, planned_end_ns=0)
+    (run,) = scene.runs
+    scene = replace(scene, runs=(replace(run, origin_ns=run.history.end_ns),))
+    assert fit_incident(scene, 80).column_ns > 0
+
+
 def test_scrolling_reveals_the_lanes_that_dont_fit():
     scene = get_scene("hung-disk")
     first = draw_timeline(scene, 80, 6)

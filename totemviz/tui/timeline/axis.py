@@ -158,7 +158,7 @@ def _list_domino_moments(scene: Scene) -> list[int]:
 def _choose_period(scene: Scene, moments_ns: list[int]) -> tuple[int, int]:
     earliest_ns, latest_ns = min(-run.origin_ns for run in scene.runs), max(run.end_ns for run in scene.runs)
     outlook_ns = HA_OUTLOOK_NS if any(map(_has_watchdogs, scene.runs)) else OUTLOOK_NS
-    if is_scripted := latest_ns <= scene.planned_end_ns <= 2 * HA_OUTLOOK_NS:
+    if is_scripted := max(1, latest_ns) <= scene.planned_end_ns <= 2 * HA_OUTLOOK_NS:  # 0 means that no end is planned.
         outlook_ns = round(scene.planned_end_ns * 1.08)
     if not moments_ns:
         start_ns = earliest_ns if is_scripted else max(earliest_ns, scene.cursor_ns - outlook_ns // 4)
