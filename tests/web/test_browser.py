@@ -111,10 +111,12 @@ def check_sharing_and_resuming(user: BrowserUser) -> None:
     page.click("text=Resume a session")
     user.wait_for_text("enter resume")
     page.click("#dialog [data-option]")
-    # The old session shows the same write, so wait until the restored session has replaced it and cleared the notice.
-    page.wait_for_selector("#headline >> text=to see what happens", state="detached")
     user.wait_for_text("you: write", "You: write")
+    user.press("1")
+    user.wait_for_text("logical ring")
     page.goto("#lesson=lost-packet")
+    page.reload()  # The progress must come from the browser's storage.
+    page.wait_for_selector(".running")
     user.wait_for_text(find_lesson("lost-packet").steps[1].title)
 
 
@@ -139,6 +141,9 @@ def check_example_recording(user: BrowserUser) -> None:
         "recording-one-write.bundle"
     ]
     user.press("Escape")
+    user.page.wait_for_selector("#dialog", state="hidden")
+    user.press("4")
+    user.wait_for_text("Packet  Source")
 
 
 def check_captures_and_downloads(user: BrowserUser, directory: Path) -> None:
