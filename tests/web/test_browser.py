@@ -137,9 +137,9 @@ def check_example_recording(user: BrowserUser) -> None:
     assert not [url for url in user.requested_urls if "recording-" in url]
     user.page.goto("#recording=one-write")
     user.wait_for_text("The idle token wakes up")
-    assert [url.rpartition("/")[2] for url in user.requested_urls if "recording-" in url] == [
-        "recording-one-write.bundle"
-    ]
+    # The service worker repeats each request of the page.
+    downloads = {url.rpartition("/")[2] for url in user.requested_urls if "recording-" in url}
+    assert downloads == {"recording-one-write.bundle"}
     user.press("Escape")
     user.page.wait_for_selector("#dialog", state="hidden")
     user.press("4")
