@@ -11,9 +11,9 @@ from tests.sim.runs import find_events, seconds
 from totemviz.analysis.history import History
 from totemviz.analysis.history.domino_graph import link_dominoes
 from totemviz.analysis.history.dominoes import DOMINO_TYPES
-from totemviz.analysis.history.hosts import ROUTINE_ACTIONS
+from totemviz.analysis.history.host_tracker import ROUTINE_ACTIONS
 from totemviz.analysis.history.lanes import Component, LaneKey, Severity
-from totemviz.analysis.history.series import RESOLUTION_NS, LevelSeries, PeakSeries, WaitSeries
+from totemviz.analysis.history.time_series import RESOLUTION_NS, LevelSeries, PeakSeries, WaitSeries
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import HaSpec
@@ -108,7 +108,7 @@ def test_a_healthy_cluster_has_no_dominoes_and_no_problem_states():
     )
     assert not history.dominoes
     assert not history.has_problem
-    assert not any(state.is_problem for lane in history.chronicle.lanes.values() for state in lane.states)
+    assert not any(state.is_problem for lane in history.data.lanes.values() for state in lane.states)
 
 
 def test_an_omitted_cause_is_replaced_by_its_own_cause():
@@ -132,8 +132,8 @@ def test_reading_in_small_steps_gives_the_same_history():
             pass
     whole = index_world(world)
     assert list_arrows(history) == list_arrows(whole)
-    assert {key: (lane.times_ns, lane.states) for key, lane in history.chronicle.lanes.items()} == {
-        key: (lane.times_ns, lane.states) for key, lane in whole.chronicle.lanes.items()
+    assert {key: (lane.times_ns, lane.states) for key, lane in history.data.lanes.items()} == {
+        key: (lane.times_ns, lane.states) for key, lane in whole.data.lanes.items()
     }
 
 
@@ -154,14 +154,14 @@ def test_a_node_boots_only_when_its_system_disk_responds():
     )
     assert [event.time_ns for event, _ in find_events(history.timeline, ev.ProcessStarted, 3, 2)][:1] == [9 * SECOND]
     assert "C disk hangs > C can't boot" in list_arrows(history)
-    host = history.chronicle.lanes[LaneKey(3, Component.HOST)]
+    host = history.data.lanes[LaneKey(3, Component.HOST)]
     assert [host.get_state(time_s * SECOND).severity for time_s in (7, 10)] == [Severity.OFFLINE, Severity.HEALTHY]
 
 
 def test_a_clean_stop_of_the_lrm_starts_no_countdown():
     history = simulate(40, do.ShutDownNode(at=seconds(6), node=3), ha=HaSpec(nodes=(1, 2, 3)))
     assert find_events(history.timeline, ev.WatchdogDisarmed, 3)
-    assert not any(state.is_problem for state in history.chronicle.lanes[LaneKey(3, Component.WATCHDOG)].states)
+    assert not any(state.is_problem for state in history.data.lanes[LaneKey(3, Component.WATCHDOG)].states)
 
 
 def test_a_temporary_fault_is_not_the_cause_of_the_recovery():

@@ -9,7 +9,7 @@ import msgspec
 from totemviz.analysis.history import History
 from totemviz.analysis.history.domino_graph import trace_ancestors
 from totemviz.analysis.history.dominoes import Domino, Role
-from totemviz.analysis.history.hosts import ROUTINE_ACTIONS
+from totemviz.analysis.history.host_tracker import ROUTINE_ACTIONS
 from totemviz.session.jobs import Job, run_world_job
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.world import World
@@ -71,7 +71,7 @@ def compare_without_root_cause(session: Simulation) -> Comparison | None:
     root = find_root_cause(session)
     if root is None:
         return None
-    by_event = session.history.chronicle.chain.by_event
+    by_event = session.history.data.chain.by_event
     # The scenario begins with the interventions that have been applied. One domino can stand for several of them.
     omitted = {
         index

@@ -56,7 +56,7 @@ def list_arrows(inputs: Inputs) -> list[str]:
     history.update()
 
     def describe(domino: Domino) -> str:
-        nodes = sorted(history.chronicle.names[node] for node in domino.nodes)
+        nodes = sorted(history.data.names[node] for node in domino.nodes)
         return " ".join((domino.kind.removeprefix("finding:"), *nodes))
 
     links = link_dominoes(history.dominoes).items()

@@ -19,8 +19,8 @@ from totemviz.narration.glossary import GLOSSARY
 from totemviz.tui.cluster.canvas import Canvas
 from totemviz.tui.palette import Blend, create_palette
 from totemviz.tui.theme import DARK
-from totemviz.tui.timeline.axis import Axis, fit_incident
 from totemviz.tui.timeline.picture import draw_timeline, render_timeline
+from totemviz.tui.timeline.time_axis import Axis, fit_incident
 from totemviz.tui.timeline.viewport import Viewport
 from totemviz.units import SECOND
 

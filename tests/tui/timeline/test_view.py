@@ -14,7 +14,7 @@ from totemviz.sim import interventions as do
 from totemviz.sim.scenario import load_scenario
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.pages import Page
-from totemviz.tui.timeline.axis import Axis
+from totemviz.tui.timeline.time_axis import Axis
 from totemviz.units import SECOND
 
 
@@ -37,7 +37,7 @@ async def test_selecting_a_domino_moves_the_cursor_and_the_cluster_view_shows_th
         timeout = next(domino for domino in session.history.dominoes if domino.kind == "token_timeout")
         assert session.cursor.position == timeout.event_id
         await user.press("up")
-        assert session.history.chronicle.chain.by_event[session.cursor.position].kind == "token_lost"
+        assert session.history.data.chain.by_event[session.cursor.position].kind == "token_lost"
         await user.press("down", "enter")
         assert (user.simulator.page, session.cursor.position) == (Page.CLUSTER, timeout.event_id)
 

@@ -1,7 +1,7 @@
 """The history of a run, as the Timeline view shows it: state lanes, time series, and a chain of dominoes.
 
 A *domino* is a step of an incident, such as a disk that hangs or a token timeout. `History` reads each event once, and
-passes it to the trackers in `hosts`, `network`, `ring`, `files`, and `ha`, which write to a shared `Chronicle`.
+passes it to the trackers in the `*_tracker` modules, which write to a shared `HistoryData`.
 """
 
 from totemviz.analysis.history.index import History

@@ -8,14 +8,15 @@ from collections.abc import Callable
 from typing import Any
 
 from totemviz.analysis.causal_graph import CausalGraph
-from totemviz.analysis.history.chronicle import Chronicle
 from totemviz.analysis.history.domino_graph import trace_ancestors
 from totemviz.analysis.history.dominoes import Domino, Role
-from totemviz.analysis.history.files import FileTracker
-from totemviz.analysis.history.ha import HaTracker
-from totemviz.analysis.history.hosts import HostTracker
-from totemviz.analysis.history.network import NetworkTracker
-from totemviz.analysis.history.ring import MembershipTracker, TokenTracker
+from totemviz.analysis.history.ha_tracker import HaTracker
+from totemviz.analysis.history.history_data import HistoryData
+from totemviz.analysis.history.host_tracker import HostTracker
+from totemviz.analysis.history.membership_tracker import MembershipTracker
+from totemviz.analysis.history.network_tracker import NetworkTracker
+from totemviz.analysis.history.pmxcfs_tracker import PmxcfsTracker
+from totemviz.analysis.history.token_tracker import TokenTracker
 from totemviz.narration.formatting import format_guest
 from totemviz.totem.effects import Log
 from totemviz.trace.events import Event
@@ -34,7 +35,7 @@ class History(IncrementalIndex):
 
     Attributes:
         graph: The causal graph from which the dominoes get their causes.
-        chronicle: The lanes and series.
+        data: The lanes and series.
         end_ns: The time up to which the history is known.
     """
 
@@ -45,25 +46,25 @@ class History(IncrementalIndex):
     def _reset(self) -> None:
         self.end_ns = 0
         self.graph = CausalGraph(self.timeline)
-        self.chronicle = chronicle = Chronicle(self.graph)
-        self._ha = HaTracker(chronicle)
+        self.data = data = HistoryData(self.graph)
+        self._ha = HaTracker(data)
         self._handlers: dict[type, list[Callable[[Event, Any], None]]] = {}
         for tracker in (
-            *(HostTracker(chronicle), NetworkTracker(chronicle), TokenTracker(chronicle)),
-            *(MembershipTracker(chronicle), FileTracker(chronicle), self._ha),
+            *(HostTracker(data), NetworkTracker(data), TokenTracker(data)),
+            *(MembershipTracker(data), PmxcfsTracker(data), self._ha),
         ):
             for body_type, handler in tracker.handlers.items():
                 self._handlers.setdefault(body_type, []).append(handler)
-        if not chronicle.is_simulation:
-            self._handlers[Log] = [lambda event, body: chronicle.log_event_ids.append(event.id)]
+        if not data.is_simulation:
+            self._handlers[Log] = [lambda event, body: data.log_event_ids.append(event.id)]
 
     def _add_range(self, timeline: Timeline, first: int, end: int) -> None:
         # This loop runs for every event, so it avoids the method call of the base class.
-        get_handlers, timers = self._handlers.get, self.chronicle.timers
+        get_handlers, timers = self._handlers.get, self.data.timers
         for event in timeline.iter_range(first, end):
             if handlers := get_handlers(type(event.body)):
                 if timers and timers[0][0] < event.time_ns:
-                    self.chronicle.run_timers(event.time_ns)
+                    self.data.run_timers(event.time_ns)
                 for handler in handlers:
                     handler(event, event.body)
         self.end_ns = max(self.end_ns, timeline[end - 1].time_ns)
@@ -76,13 +77,13 @@ class History(IncrementalIndex):
         is_complete = self.sync(self.timeline, len(self.timeline) if budget is None else budget)
         if is_complete:
             self.end_ns = max(self.end_ns, now_ns)
-            self.chronicle.run_timers(self.end_ns + 1)
+            self.data.run_timers(self.end_ns + 1)
         return is_complete
 
     @property
     def dominoes(self) -> list[Domino]:
         """All dominoes, in time order."""
-        return self.chronicle.chain.dominoes
+        return self.data.chain.dominoes
 
     @property
     def has_problem(self) -> bool:
@@ -109,7 +110,7 @@ class History(IncrementalIndex):
 
     def explain(self, event_id: int) -> list[Domino]:
         """Return the dominoes that led to an event, followed by a domino for the event itself."""
-        event, chain = self.timeline[event_id], self.chronicle.chain
+        event, chain = self.timeline[event_id], self.data.chain
         domino = chain.by_event.get(event_id)
         if domino is None:
             name = re.sub(r"(?<=.)(?=[A-Z])", " ", type(event.body).__name__).lower()
@@ -122,7 +123,7 @@ class History(IncrementalIndex):
         """Return the two lines of a domino's card, such as `C disk` and `hangs`."""
         style, guests = domino.type, domino.guests
         values = {
-            "nodes": self.chronicle.format_nodes(domino.nodes, 14 if style.subject == "{nodes}" else 9),
+            "nodes": self.data.format_nodes(domino.nodes, 14 if style.subject == "{nodes}" else 9),
             "guests": format_guest(guests[0]) if len(guests) == 1 else f"{len(guests)} guests",
             "process": domino.process,
             "detail": domino.detail or style.detail,

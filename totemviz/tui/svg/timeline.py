@@ -8,9 +8,9 @@ from totemviz.analysis.history import History
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.palette import Palette
 from totemviz.tui.svg.renderer import Frame, render_svg
-from totemviz.tui.timeline.axis import Axis
 from totemviz.tui.timeline.picture import draw_timeline
 from totemviz.tui.timeline.scene import Run, Scene
+from totemviz.tui.timeline.time_axis import Axis
 
 
 def build_incident_scene(timeline: Timeline, start_ns: int = 0) -> Scene:
@@ -25,4 +25,4 @@ def render_timeline_svg(scene: Scene, width: int, palette: Palette, axis: Axis |
     """Return the SVG image of a scene that is `width` cells wide. By default, the axis fits the incident."""
     canvas = draw_timeline(replace(scene, scroll=0), width, None, flat=palette.flat, axis=axis).canvas
     rows = [canvas.render_row(y, palette) for y in range(canvas.height)]
-    return render_svg([Frame(rows)], f"Timeline: {scene.runs[0].history.chronicle.start.title}")
+    return render_svg([Frame(rows)], f"Timeline: {scene.runs[0].history.data.start.title}")

@@ -12,12 +12,13 @@ from totemviz.analysis.history import History
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.cluster.canvas import Canvas
 from totemviz.tui.palette import Palette
-from totemviz.tui.timeline.axis import Axis, fit_incident
-from totemviz.tui.timeline.layout import Detail, choose_detail
-from totemviz.tui.timeline.panel import RunPanel
-from totemviz.tui.timeline.ruler import draw_ruler, draw_steps, list_log_lines, wrap_steps
+from totemviz.tui.timeline.detail_level import Detail, choose_detail
+from totemviz.tui.timeline.event_lines import draw_steps, list_log_lines, wrap_steps
+from totemviz.tui.timeline.ruler import draw_ruler
+from totemviz.tui.timeline.run_canvas import RunCanvas, Target
+from totemviz.tui.timeline.run_panel import RunPanel
 from totemviz.tui.timeline.scene import Run, Scene, Step
-from totemviz.tui.timeline.surface import Surface, Target
+from totemviz.tui.timeline.time_axis import Axis, fit_incident
 
 NAME_WIDTH = 11
 """The columns for the name of a lane or a plot, with its margins."""
@@ -47,7 +48,7 @@ class Picture(NamedTuple):
 
 def _measure_owner_width(scene: Scene, width: int) -> int:
     """Return the columns for the names of the nodes."""
-    names = [name for run in scene.runs for name in run.history.chronicle.names.values()]
+    names = [name for run in scene.runs for name in run.history.data.names.values()]
     longest = max(map(cell_len, names), default=1)
     if width < 70:
         return min(longest, 6)
@@ -75,7 +76,7 @@ def draw_timeline(
     """
     owner_width = _measure_owner_width(scene, width)
     axis = axis or fit_incident(scene, measure_axis_width(scene, width))
-    surfaces = [Surface(Canvas(width, 0), scene, run, axis, owner_width + NAME_WIDTH) for run in scene.runs]
+    surfaces = [RunCanvas(Canvas(width, 0), scene, run, axis, owner_width + NAME_WIDTH) for run in scene.runs]
     panels = [RunPanel(*pair, owner_width) for pair in zip(surfaces, scene.dominoes, strict=True)]
     is_tall = height is None or height >= TALL_ROWS
     ruler_height, gap = (2, 1) if is_tall else (1, 0)
@@ -109,11 +110,11 @@ def _reserve_text_rows(scene: Scene, step_count: int, height: int | None, essent
         return step_count
     if step_count:
         return min(step_count, max(height // 3, height - essential_height - 4))
-    has_log = len(scene.runs) == 1 and scene.runs[0].history.chronicle.log_event_ids
+    has_log = len(scene.runs) == 1 and scene.runs[0].history.data.log_event_ids
     return LOG_ROWS if has_log and height - LOG_ROWS >= max(TALL_ROWS, essential_height) else 0
 
 
-def _draw_text(surface: Surface, steps: list[Step], top: int, bottom: int) -> range:
+def _draw_text(surface: RunCanvas, steps: list[Step], top: int, bottom: int) -> range:
     """Fill the remaining rows with the steps of an explanation or with log lines, and return the scroll range."""
     scene, count = surface.scene, max(0, bottom - top)
     if not steps:

@@ -8,13 +8,13 @@ from enum import StrEnum
 from itertools import groupby, pairwise
 from typing import NamedTuple
 
-from totemviz.analysis.history.chronicle import Chronicle, Source
 from totemviz.analysis.history.dominoes import Domino
+from totemviz.analysis.history.history_data import HistoryData, Source
 from totemviz.analysis.history.lanes import MEMBERSHIP_LANE, Lane, Severity
-from totemviz.analysis.history.series import CountSeries, PeakSeries
+from totemviz.analysis.history.time_series import CountSeries, PeakSeries
 from totemviz.narration.formatting import format_duration
 from totemviz.tui.palette import Blend, Paint, Tone
-from totemviz.tui.timeline.surface import Surface, choose_label, tint
+from totemviz.tui.timeline.run_canvas import RunCanvas, choose_label, tint
 from totemviz.units import MS, SECOND
 
 SLOW_FSYNC_NS = 50 * MS
@@ -38,7 +38,7 @@ class Plot(NamedTuple):
     short_name: str
     term: str
     tone: Tone
-    get_series: Callable[[Chronicle], PeakSeries | CountSeries]
+    get_series: Callable[[HistoryData], PeakSeries | CountSeries]
     format_value: Callable[[float], str]
 
 
@@ -80,11 +80,11 @@ def _summarize(series: PeakSeries | CountSeries, start_ns: int, end_ns: int) -> 
     return series.get_count(start_ns, end_ns) * SECOND / (end_ns - start_ns)
 
 
-def choose_plots(surface: Surface, dominoes: Sequence[Domino]) -> list[Plot]:
+def choose_plots(surface: RunCanvas, dominoes: Sequence[Domino]) -> list[Plot]:
     """Return the plots that matter in the visible period, with the most important one first."""
 
     def measure(plot: Plot) -> float:
-        return _summarize(plot.get_series(surface.chronicle), surface.edges_ns[0], surface.edges_ns[-1])
+        return _summarize(plot.get_series(surface.data), surface.edges_ns[0], surface.edges_ns[-1])
 
     repeated = {domino.type.place for domino in dominoes if len(domino.repeats_ns) > 2}
     plots = [FSYNC] if measure(FSYNC) >= SLOW_FSYNC_NS else []
@@ -99,9 +99,9 @@ def choose_plots(surface: Surface, dominoes: Sequence[Domino]) -> list[Plot]:
     return plots
 
 
-def draw_plot(surface: Surface, top: int, height: int, plot: Plot) -> None:
+def draw_plot(surface: RunCanvas, top: int, height: int, plot: Plot) -> None:
     """Draw a plot that is scaled to its highest visible value."""
-    series = plot.get_series(surface.chronicle)
+    series = plot.get_series(surface.data)
     values = [_summarize(series, start_ns, end_ns) for start_ns, end_ns in pairwise(surface.edges_ns)]
     peak = max(values, default=0) or 1
     colors = [surface.shade(plot.tone, 0.5, column) for column in range(len(values))]
@@ -117,7 +117,7 @@ def draw_plot(surface: Surface, top: int, height: int, plot: Plot) -> None:
         _annotate(surface, top, [True] * surface.axis.width, [label], Tone.FAINT)
 
 
-def _draw_bars(surface: Surface, top: int, height: int, heights: list[float], colors: Sequence[Blend]) -> None:
+def _draw_bars(surface: RunCanvas, top: int, height: int, heights: list[float], colors: Sequence[Blend]) -> None:
     """Draw a bar in each column. `heights` is in rows, and any value above 0 is visible."""
     eighths = [max(round(rows * 8), rows > 0) for rows in heights]
     for level in range(height):
@@ -131,7 +131,7 @@ def _draw_bars(surface: Surface, top: int, height: int, heights: list[float], co
             column += count
 
 
-def _annotate(surface: Surface, y: int, allowed: list[bool], labels: Sequence[str], color: Paint) -> None:
+def _annotate(surface: RunCanvas, y: int, allowed: list[bool], labels: Sequence[str], color: Paint) -> None:
     """Write the first label that fits in the middle of the longest empty stretch of the allowed columns."""
     free = [ok and surface.canvas.get_cell(surface.left + x, y)[0] in " ╌" for x, ok in enumerate(allowed)]
     column, length, start = 0, 0, 0
@@ -161,13 +161,13 @@ class TokenPlot:
     The timeout is always at the same height, so that the scale doesn't change when it first expires.
     """
 
-    def __init__(self, surface: Surface, top: int, height: int) -> None:
+    def __init__(self, surface: RunCanvas, top: int, height: int) -> None:
         self._surface, self._top, self._height = surface, top, height
-        chronicle = surface.chronicle
+        data = surface.data
         self._columns = list(pairwise(surface.edges_ns))
-        self._waits_ns = [chronicle.token_waits.get_peak(start, end) for start, end in self._columns]
-        self._timeout_ns = chronicle.get_timeout_ns("token", surface.cursor_ns) or SECOND
-        self._normal_ns = chronicle.get_timeout_ns("hold", surface.cursor_ns) * 1.2 or self._timeout_ns / 4
+        self._waits_ns = [data.token_waits.get_peak(start, end) for start, end in self._columns]
+        self._timeout_ns = data.get_timeout_ns("token", surface.cursor_ns) or SECOND
+        self._normal_ns = data.get_timeout_ns("hold", surface.cursor_ns) * 1.2 or self._timeout_ns / 4
         level = max(int(height * 0.45 - 0.5), 1 if height > 1 else 0)
         self._row_ns = self._timeout_ns / (level + 0.5)
         self._timeout_y = top + height - 1 - level
@@ -197,7 +197,7 @@ class TokenPlot:
         self._describe_calm_periods(verdicts)
 
     def _judge_waits(self) -> list[_Wait]:
-        timeouts, verdicts, late_since_ns = self._surface.chronicle.token_timeouts, [], math.inf
+        timeouts, verdicts, late_since_ns = self._surface.data.token_timeouts, [], math.inf
         # Go backward, so that a wait that turns out to be late is marked from its beginning.
         for wait_ns, (start_ns, end_ns) in zip(self._waits_ns[::-1], self._columns[::-1], strict=True):
             if wait_ns > self._normal_ns:
@@ -222,7 +222,7 @@ class TokenPlot:
 
     def _describe_calm_periods(self, verdicts: list[_Wait]) -> None:
         surface, bottom = self._surface, self._top + self._height - 1
-        if surface.chronicle.source is Source.LOG:
+        if surface.data.source is Source.LOG:
             labels = ["logs show only the waits that time out"]
             _annotate(surface, bottom, [not wait_ns for wait_ns in self._waits_ns], labels, Tone.FAINT)
             return
@@ -230,7 +230,7 @@ class TokenPlot:
         if y == self._timeout_y:
             y -= 1
         y = max(y, self._top)
-        membership = surface.chronicle.lanes.get(MEMBERSHIP_LANE) or Lane()
+        membership = surface.data.lanes.get(MEMBERSHIP_LANE) or Lane()
         severities = [
             membership.get_state(start_ns).severity if wait_ns and verdict is _Wait.NORMAL else None
             for wait_ns, verdict, (start_ns, _) in zip(self._waits_ns, verdicts, self._columns, strict=True)

@@ -1,16 +1,10 @@
-"""The drawing of the ruler below the runs, and of the text below the ruler."""
+"""The drawing of the ruler below the runs."""
 
 from __future__ import annotations
 
-import textwrap
-from bisect import bisect_right
-
-from textual.geometry import Region
-
 from totemviz.narration.formatting import format_round_duration
 from totemviz.tui.palette import Tone
-from totemviz.tui.timeline.scene import Step
-from totemviz.tui.timeline.surface import Surface, Target, choose_label
+from totemviz.tui.timeline.run_canvas import RunCanvas, choose_label
 from totemviz.units import MS, SECOND
 
 _TICK_STEPS_NS = (
@@ -19,7 +13,7 @@ _TICK_STEPS_NS = (
 )
 
 
-def draw_ruler(surface: Surface, y: int, height: int) -> None:
+def draw_ruler(surface: RunCanvas, y: int, height: int) -> None:
     """Draw the ticks, the compressed waits, and the cursor in one or two rows."""
     axis, scene, canvas = surface.axis, surface.scene, surface.canvas
     is_tall, label_y = height > 1, y + height - 1
@@ -57,7 +51,7 @@ def draw_ruler(surface: Surface, y: int, height: int) -> None:
             canvas.put(surface.left + chip_column, label_y, chip, Tone.INK, Tone.HEAD, bold=True)
 
 
-def _list_ticks(surface: Surface) -> list[tuple[int, str]]:
+def _list_ticks(surface: RunCanvas) -> list[tuple[int, str]]:
     """Return the column and the label of each round time outside the compressed waits."""
     axis, scene = surface.axis, surface.scene
     spacing_ns = axis.column_ns * (12 if scene.has_date else 8)
@@ -71,43 +65,3 @@ def _list_ticks(surface: Surface) -> list[tuple[int, str]]:
         if tick_ns < end_ns and not is_compressed and tick_ns + scene.clock_offset_ns >= 0:
             ticks.append((column, scene.format_time(tick_ns, 1 if step_ns < SECOND else 0)))
     return ticks
-
-
-def list_log_lines(surface: Surface, count: int) -> list[Step]:
-    """Return the last log lines of a recording up to the cursor."""
-    timeline, event_ids = surface.run.history.timeline, surface.chronicle.log_event_ids
-    end = bisect_right(event_ids, timeline.position_at(surface.cursor_ns))
-    events = (timeline[event_id] for event_id in event_ids[max(0, end - count) : end])
-    return [
-        Step(
-            f"{surface.chronicle.format_nodes([event.node])} {event.body.subsystem}: {event.body.text}",
-            event.id,
-            event.time_ns,
-        )
-        for event in events
-    ]
-
-
-def wrap_steps(steps: list[Step], width: int) -> list[Step]:
-    """Split long steps into several lines."""
-    return [
-        step._replace(text=line, is_continuation=index > 0)
-        for step in steps
-        for index, line in enumerate(textwrap.wrap(step.text, max(width, 10), subsequent_indent="  "))
-    ]
-
-
-def draw_steps(surface: Surface, top: int, steps: list[Step]) -> None:
-    """Draw lines of text with their times. The line at the cursor is highlighted."""
-    canvas, scene = surface.canvas, surface.scene
-    current = max((step.event_id for step in steps if step.event_id <= scene.cursor_event_id), default=-1)
-    for y, step in enumerate(steps, top):
-        if step.event_id < 0:
-            canvas.put(surface.left, y, step.text, Tone.FAINT)
-            continue
-        axis_ns = step.time_ns - surface.run.origin_ns
-        times = (scene.format_time(axis_ns, decimals) for decimals in (3, 1, 0))
-        if not step.is_continuation:
-            surface.put_name(y, choose_label(times, surface.left - 2), Tone.FAINT)
-        canvas.put(surface.left, y, step.text, Tone.HEAD if step.event_id == current else Tone.DIM)
-        surface.targets.append(Target(Region(0, y, canvas.width, 1), step.text, axis_ns, step.event_id))

@@ -106,11 +106,11 @@ class Scene:
     @property
     def clock_offset_ns(self) -> int:
         """The Unix time at time 0 of the axis, or the first run's own time there if the run has no date."""
-        return self.runs[0].history.chronicle.start.epoch_ns + self.runs[0].origin_ns
+        return self.runs[0].history.data.start.epoch_ns + self.runs[0].origin_ns
 
     @property
     def has_date(self) -> bool:
-        return bool(self.runs[0].history.chronicle.start.epoch_ns)
+        return bool(self.runs[0].history.data.start.epoch_ns)
 
     def format_time(self, axis_ns: int, decimals: int = 1) -> str:
         """Format a time on the axis like the clock of the first run, as `03:04:05` or as `12.5 s`."""

@@ -18,8 +18,8 @@ from totemviz.tui.palette import Palette, create_palette
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.theme import DARK
 from totemviz.tui.timeline.picture import Picture, draw_timeline, measure_axis_width
+from totemviz.tui.timeline.run_canvas import Target
 from totemviz.tui.timeline.scene import Explanation, Run, Scene, Step
-from totemviz.tui.timeline.surface import Target
 from totemviz.tui.timeline.viewport import Viewport
 from totemviz.tui.widgets.base import Navigable
 from totemviz.tui.widgets.rows import RowWidget

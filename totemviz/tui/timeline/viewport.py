@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from totemviz.tui.timeline.axis import Axis, fit_incident, fit_whole_run
 from totemviz.tui.timeline.scene import Scene
+from totemviz.tui.timeline.time_axis import Axis, fit_incident, fit_whole_run
 
 ZOOM_FACTOR = 4
 ZOOM_STEPS = 2

@@ -11,12 +11,12 @@ from statistics import fmean
 from rich.cells import cell_len
 from textual.geometry import Region
 
-from totemviz.analysis.history.chronicle import Source
 from totemviz.analysis.history.domino_graph import link_dominoes
 from totemviz.analysis.history.dominoes import Domino, Role
+from totemviz.analysis.history.history_data import Source
 from totemviz.narration.formatting import format_duration
 from totemviz.tui.palette import Paint, Tone
-from totemviz.tui.timeline.surface import ROLE_TONES, Surface, Target, choose_label, tint
+from totemviz.tui.timeline.run_canvas import ROLE_TONES, RunCanvas, Target, choose_label, tint
 
 MAX_CARDS = 9
 """Each card has a one-digit number."""
@@ -53,7 +53,7 @@ class Card:
         return ROLE_TONES[self.domino.type.role]
 
 
-def arrange_cards(surface: Surface, dominoes: list[Domino], height: int) -> list[Card]:
+def arrange_cards(surface: RunCanvas, dominoes: list[Domino], height: int) -> list[Card]:
     """Return the most important dominoes that fit, each as close to its time as its neighbors allow."""
     gap = 3 if surface.canvas.width >= WIDE_COLUMNS and height != 2 else 1
     cards = [_make_card(surface, domino, height) for domino in (*dominoes, *_confirm_no_timeout(surface, dominoes))]
@@ -63,7 +63,7 @@ def arrange_cards(surface: Surface, dominoes: list[Domino], height: int) -> list
         domino = card.domino
         if domino.time_ns == surface.cursor_ns and domino.kind != "no_timeout":
             return 20 + domino.type.weight
-        is_dead_end = domino not in causes and not domino.type.is_outcome and surface.chronicle.is_simulation
+        is_dead_end = domino not in causes and not domino.type.is_outcome and surface.data.is_simulation
         return domino.type.weight - (2 if is_dead_end else 0) + (5 if domino is dominoes[0] else 0)
 
     while True:
@@ -77,16 +77,16 @@ def arrange_cards(surface: Surface, dominoes: list[Domino], height: int) -> list
     return cards
 
 
-def _confirm_no_timeout(surface: Surface, dominoes: list[Domino]) -> list[Domino]:
+def _confirm_no_timeout(surface: RunCanvas, dominoes: list[Domino]) -> list[Domino]:
     """Return a card that says that the token hasn't timed out, if that was to be feared."""
     kinds = {domino.kind for domino in dominoes}
-    is_known = surface.chronicle.source is not Source.LOG and surface.scene.explanation is None
+    is_known = surface.data.source is not Source.LOG and surface.scene.explanation is None
     if not is_known or not kinds & _TOKEN_THREATS or kinds & {"token_timeout", "watchdog_due", "fenced"}:
         return []
     return [Domino("no_timeout", max(dominoes[-1].time_ns, surface.edges_ns[-1] - 1))]
 
 
-def _make_card(surface: Surface, domino: Domino, height: int) -> Card:
+def _make_card(surface: RunCanvas, domino: Domino, height: int) -> Card:
     subject, verb = surface.run.history.describe(domino)
     if len(subject) == 1 and height > 2:
         subject = f"node {subject}"
@@ -135,7 +135,7 @@ def _label_arrow(previous: Card, card: Card) -> tuple[str, ...]:
     return f" from {numbers} ─▶ ", f" {numbers}▶ ", f"{numbers}▶ ", f"{numbers}▸"
 
 
-def _place_cards(surface: Surface, cards: list[Card], gaps: list[int]) -> None:
+def _place_cards(surface: RunCanvas, cards: list[Card], gaps: list[int]) -> None:
     """Minimize the distances between the cards and their times, with the pool adjacent violators algorithm."""
     offsets = [0, *accumulate(card.width + gap for card, gap in zip(cards, (*gaps, 0), strict=False))]
     pools: list[list[int]] = []
@@ -149,7 +149,7 @@ def _place_cards(surface: Surface, cards: list[Card], gaps: list[int]) -> None:
         card.x = shift + offset
 
 
-def draw_badge(surface: Surface, x: int, y: int, card: Card) -> None:
+def draw_badge(surface: RunCanvas, x: int, y: int, card: Card) -> None:
     """Draw the number of a card at a position on the canvas."""
     if card.is_ahead:
         surface.canvas.put(x, y, card.badge, card.tone, tint(card.tone, 0.2), bold=True)
@@ -158,7 +158,7 @@ def draw_badge(surface: Surface, x: int, y: int, card: Card) -> None:
     _add_target(surface, Region(x, y, 1, 1), card)
 
 
-def _add_target(surface: Surface, region: Region, card: Card) -> None:
+def _add_target(surface: RunCanvas, region: Region, card: Card) -> None:
     domino, axis_ns = card.domino, card.domino.time_ns - surface.run.origin_ns
     lines = [f"{card.subject} {card.verb}", f"at {surface.scene.format_time(axis_ns, 3)}"]
     lines += [f"caused by {cause.badge}: {cause.subject} {cause.verb}" for cause in card.causes]
@@ -166,7 +166,7 @@ def _add_target(surface: Surface, region: Region, card: Card) -> None:
     surface.targets.append(Target(region, "\n".join(lines), axis_ns, domino.event_id if has_event else -1))
 
 
-def draw_cards(surface: Surface, top: int, height: int, cards: list[Card]) -> None:
+def draw_cards(surface: RunCanvas, top: int, height: int, cards: list[Card]) -> None:
     """Draw the cards, and the arrows between them."""
     for card in cards:
         _draw_card(surface, top, height, card)
@@ -174,7 +174,7 @@ def draw_cards(surface: Surface, top: int, height: int, cards: list[Card]) -> No
         _draw_arrow(surface, top + (height - 1) // 2, previous, card)
 
 
-def _draw_card(surface: Surface, top: int, height: int, card: Card) -> None:
+def _draw_card(surface: RunCanvas, top: int, height: int, card: Card) -> None:
     canvas, x, role = surface.canvas, card.x, card.domino.type.role
     is_current = card.domino.time_ns == surface.cursor_ns and card.domino.event_id >= 0
     share = 0.15 if role in (Role.WARNING, Role.ACTION, Role.NEUTRAL) else 0.26
@@ -198,7 +198,7 @@ def _draw_card(surface: Surface, top: int, height: int, card: Card) -> None:
     draw_badge(surface, x, top + 2 if height > 2 else top, card)
 
 
-def _draw_arrow(surface: Surface, y: int, previous: Card, card: Card) -> None:
+def _draw_arrow(surface: RunCanvas, y: int, previous: Card, card: Card) -> None:
     canvas, start = surface.canvas, previous.x + previous.width
     room, color = card.x - start, Tone.FAINT if card.is_ahead else Tone.DIM
     if label := choose_label(_label_arrow(previous, card), room):
@@ -208,6 +208,6 @@ def _draw_arrow(surface: Surface, y: int, previous: Card, card: Card) -> None:
         delay = f" {format_duration(card.domino.time_ns - previous.domino.time_ns)} "
         if room > len(delay) + 5:
             canvas.put_centered(start + room // 2, y, delay, color)
-    elif room > 2 and (card.domino.kind == "watchdog_due" or not surface.chronicle.is_simulation):
+    elif room > 2 and (card.domino.kind == "watchdog_due" or not surface.data.is_simulation):
         labels = (" if it isn't updated ",) if card.domino.kind == "watchdog_due" else (" later ",)
         canvas.put(start + 1, y, choose_label(labels, room - 6).center(room - 2, "·"), Tone.FAINT)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import defaultdict
 
 from totemviz.analysis.causal_chain import is_random_loss
-from totemviz.analysis.history.chronicle import Chronicle, Handlers
-from totemviz.analysis.history.hosts import find_action
+from totemviz.analysis.history.history_data import Handlers, HistoryData
+from totemviz.analysis.history.host_tracker import find_action
 from totemviz.analysis.history.lanes import QDEVICE_LANE, UNKNOWN_STATE, Component, LaneState, Severity, make_state
 from totemviz.narration.formatting import format_duration
 from totemviz.trace import events as ev
@@ -22,14 +22,14 @@ ALL_LINKS = -1
 class NetworkTracker:
     """Writes the network lane of each node."""
 
-    def __init__(self, chronicle: Chronicle) -> None:
-        self._chronicle = chronicle
+    def __init__(self, data: HistoryData) -> None:
+        self._data = data
         self._links: defaultdict[int, dict[int, ev.LinkChanged]] = defaultdict(dict)
         self._down_reports: defaultdict[int, set[tuple[int, int]]] = defaultdict(set)
         """For each node, the (peer, link number) pairs of the peers that report their link to it as down."""
         self._failed_nics: defaultdict[int, dict[str, str]] = defaultdict(dict)
         self._silent_and_isolated: set[int] = set()
-        self._observed = set(chronicle.names) if chronicle.is_simulation else set()
+        self._observed = set(data.names) if data.is_simulation else set()
         self._is_update_pending = False
         self.handlers: Handlers = {
             ev.LinkChanged: self._on_link_changed,
@@ -41,11 +41,11 @@ class NetworkTracker:
         }
 
     def _on_link_changed(self, event: ev.Event, body: ev.LinkChanged) -> None:
-        if not self._chronicle.is_simulation:
+        if not self._data.is_simulation:
             self._note_report(event, body.source, body.target, ALL_LINKS, is_down=body.cut)
             return
         self._links[body.source][body.target] = body
-        if action := find_action(self._chronicle, event):
+        if action := find_action(self._data, event):
             if action.kind == "loss" and body.loss_percent:
                 action.detail = f"{body.loss_percent:g}% loss"
             elif action.kind == "delay":
@@ -57,7 +57,7 @@ class NetworkTracker:
             self._note_report(event, event.node, body.host, body.link, is_down=body.change == "down")
 
     def _note_report(self, event: ev.Event, witness: int, peer: int, link: int, *, is_down: bool) -> None:
-        if peer not in self._chronicle.names:
+        if peer not in self._data.names:
             return
         self._observed.add(peer)
         if is_down:
@@ -70,9 +70,9 @@ class NetworkTracker:
         failed = self._failed_nics[event.node]
         if body.change != "up":
             failed[body.interface] = body.change
-            self._chronicle.chain.add("nic_hung" if body.change == "hung" else "nic_down", event, [event.node])
+            self._data.chain.add("nic_hung" if body.change == "hung" else "nic_down", event, [event.node])
         elif failed.pop(body.interface, None):
-            self._chronicle.chain.add("nic_up", event, [event.node])
+            self._data.chain.add("nic_up", event, [event.node])
         self._observed.add(event.node)
         self._request_update(event.time_ns)
 
@@ -81,11 +81,11 @@ class NetworkTracker:
         self._request_update(event.time_ns)
 
     def _on_node_silent(self, event: ev.Event, body: ev.NodeSilent) -> None:
-        chronicle = self._chronicle
-        cause = chronicle.chain.by_event.get(event.cause)  # The walk through earlier token visits would prove nothing.
+        data = self._data
+        cause = data.chain.by_event.get(event.cause)  # The walk through earlier token visits would prove nothing.
         causes = [] if cause is None else [cause]
         if body.silence_kind in ("kept", "one of them", "lost"):  # No single node is to blame.
-            chronicle.chain.add("token_lost" if body.silence_kind == "lost" else "token_late", event, causes=causes)
+            data.chain.add("token_lost" if body.silence_kind == "lost" else "token_late", event, causes=causes)
             return
         if body.silence_kind == "cut off":
             kind, state = "node_isolated", UNKNOWN_STATE  # Nobody can tell what corosync does on an isolated node.
@@ -96,42 +96,42 @@ class NetworkTracker:
             kind, state = "node_stalled", make_state(Severity.FAULT, "stalled")
         else:
             kind, state = "node_silent", make_state(Severity.FAULT, "silent")
-        if cause is not None and chronicle.offline.issuperset(body.nodes):
-            chronicle.chain.by_event[event.id] = cause  # It goes without saying that a node that is offline is silent.
+        if cause is not None and data.offline.issuperset(body.nodes):
+            data.chain.by_event[event.id] = cause  # It goes without saying that a node that is offline is silent.
             return
-        chronicle.chain.add(kind, event, body.nodes, causes=causes)
+        data.chain.add(kind, event, body.nodes, causes=causes)
         for node in body.nodes:
-            chronicle.set_state(node, Component.COROSYNC, event.time_ns, state)
+            data.set_state(node, Component.COROSYNC, event.time_ns, state)
 
         def end_silence() -> None:
             self._silent_and_isolated.difference_update(body.nodes)
             for node in body.nodes:
-                chronicle.set_state(node, Component.COROSYNC, body.until_ns)
+                data.set_state(node, Component.COROSYNC, body.until_ns)
             self._request_update(body.until_ns)
 
         if body.until_ns != ev.UNKNOWN:
-            chronicle.call_at(body.until_ns, end_silence)
+            data.call_at(body.until_ns, end_silence)
 
     def _on_packet_dropped(self, event: ev.Event, body: ev.DatagramDropped) -> None:
         if is_random_loss(event):
-            self._chronicle.chain.add("packets_lost", event)
+            self._data.chain.add("packets_lost", event)
 
     def _request_update(self, time_ns: int) -> None:
         """Update the lanes once after all changes of this instant, because one fault can change every link."""
         if not self._is_update_pending:
             self._is_update_pending = True
-            self._chronicle.call_at(time_ns, lambda: self._update_lanes(time_ns))
+            self._data.call_at(time_ns, lambda: self._update_lanes(time_ns))
 
     def _update_lanes(self, time_ns: int) -> None:
         self._is_update_pending = False
-        nodes = set(self._chronicle.names)
-        peers = nodes | {QDEVICE_LANE.owner} if QDEVICE_LANE in self._chronicle.lanes else nodes
+        nodes = set(self._data.names)
+        peers = nodes | {QDEVICE_LANE.owner} if QDEVICE_LANE in self._data.lanes else nodes
         isolated = self._silent_and_isolated | {
             node for node in nodes if len(nodes) > 1 and self._find_cut_peers(node) >= peers - {node}
         }
         for node in sorted(self._observed | set(self._links) & nodes):
             state = self._describe_fault(node, isolated) or self._describe_degradation(node, isolated)
-            self._chronicle.set_state(node, Component.NETWORK, time_ns, state)
+            self._data.set_state(node, Component.NETWORK, time_ns, state)
 
     def _find_cut_peers(self, node: int) -> set[int]:
         return {peer for peer, link in self._links[node].items() if link.cut}
@@ -143,7 +143,7 @@ class NetworkTracker:
         if node in isolated:
             return make_state(Severity.FAULT, "isolated: no link works", "isolated")
         if cut := self._find_cut_peers(node) - isolated:
-            return make_state(Severity.FAULT, f"no link to {self._chronicle.format_nodes(cut)}", "cut")
+            return make_state(Severity.FAULT, f"no link to {self._data.format_nodes(cut)}", "cut")
         return None
 
     def _describe_degradation(self, node: int, isolated: set[int]) -> LaneState | None:
@@ -152,13 +152,13 @@ class NetworkTracker:
             return make_state(Severity.WARNING, f"{loss_percent:g}% packet loss", "loss")
         if (delay_ns := max((link.delay_ns for link in links), default=0)) >= HIGH_LATENCY_NS:
             return make_state(Severity.WARNING, f"{format_duration(delay_ns)} latency", "slow")
-        if self._chronicle.get_state(node, Component.COROSYNC).severity is Severity.OFFLINE:
+        if self._data.get_state(node, Component.COROSYNC).severity is Severity.OFFLINE:
             return None
         # A node that has lost its own connection reports every peer as down, which says nothing about the peers.
         reports = [
             (witness, link)
             for witness, link in self._down_reports[node]
-            if witness not in isolated and witness not in self._chronicle.offline and not self._failed_nics[witness]
+            if witness not in isolated and witness not in self._data.offline and not self._failed_nics[witness]
         ]
         if not reports:
             return None

@@ -23,7 +23,7 @@ class Detail:
     """
 
     card_height: int = 1
-    leader_height: int = 0
+    connector_height: int = 0
     token_height: int = 1
     plot_height: int = 1
     plot_count: int = 0
@@ -45,10 +45,10 @@ _UPGRADES: tuple[dict[str, Any], ...] = (
     {"show_cluster": True},
     {"card_height": 3},
     {"show_context": True},
-    {"leader_height": 1},
+    {"connector_height": 1},
     {"token_height": 4},
     {"plot_count": 1},
-    {"leader_height": 2},
+    {"connector_height": 2},
     {"plot_height": 2},
     {"plot_count": 2},
     {"token_height": 5},
@@ -59,7 +59,7 @@ _UPGRADES: tuple[dict[str, Any], ...] = (
     {"plot_count": 4},
     {"token_height": 6},
     {"plot_height": 3},
-    {"leader_height": 3},
+    {"connector_height": 3},
     {"token_height": 8},
     {"lane_gap": 1},
     {"plot_height": 4},

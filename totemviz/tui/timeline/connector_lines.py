@@ -9,10 +9,10 @@ from typing import NamedTuple
 
 from totemviz.tui.cluster.canvas import Canvas
 from totemviz.tui.palette import Tone
-from totemviz.tui.timeline.surface import tint
+from totemviz.tui.timeline.run_canvas import tint
 
 
-class Leader(NamedTuple):
+class Connector(NamedTuple):
     """A line from the canvas column `card_x` below a card to the badge at (`time_x`, `badge_y`)."""
 
     card_x: int
@@ -35,13 +35,13 @@ _SIDES = {(0, 1): (_Side.DOWN, _Side.UP), (1, 0): (_Side.RIGHT, _Side.LEFT), (-1
 """For each step of a path, the side on which it leaves a cell and the side on which it enters the next."""
 
 
-def draw_leaders(canvas: Canvas, top: int, height: int, leaders: list[Leader]) -> None:
+def draw_connectors(canvas: Canvas, top: int, height: int, connectors: list[Connector]) -> None:
     """Draw lines that bend within `height` rows, and that continue as dotted lines through empty cells."""
     sides: defaultdict[tuple[int, int], int] = defaultdict(int)
     tones: dict[tuple[int, int], Tone] = {}
-    levels = _assign_levels(leaders, height)
-    for leader in leaders:
-        start, end, y = leader.card_x, leader.time_x, top + levels.get(leader, 0)
+    levels = _assign_levels(connectors, height)
+    for connector in connectors:
+        start, end, y = connector.card_x, connector.time_x, top + levels.get(connector, 0)
         path = [(start, row) for row in range(top - 1, y)]
         path += [(x, y) for x in range(start, end, 1 if end > start else -1)]
         path += [(end, row) for row in range(y, top + height + 1)]
@@ -49,10 +49,10 @@ def draw_leaders(canvas: Canvas, top: int, height: int, leaders: list[Leader]) -
             leaving, entering = _SIDES[there[0] - here[0], there[1] - here[1]]
             sides[here] |= leaving
             sides[there] |= entering
-            tones[there] = leader.tone
-        for row in range(top + height, leader.badge_y):
+            tones[there] = connector.tone
+        for row in range(top + height, connector.badge_y):
             if canvas.get_cell(end, row) == (" ", Tone.CARD) and not is_next_to_text(canvas, end, row):
-                canvas.put(end, row, "┊", tint(leader.tone, 0.3))
+                canvas.put(end, row, "┊", tint(connector.tone, 0.3))
     for (x, y), connected in sides.items():
         if top <= y < top + height:
             canvas.put(x, y, _BOX_CHARACTERS[connected], tint(tones[x, y], 0.55))
@@ -63,15 +63,17 @@ def is_next_to_text(canvas: Canvas, x: int, y: int) -> bool:
     return all(canvas.get_cell(neighbor, y)[0] not in " ─╌┊█▒░" for neighbor in (x - 1, x + 1))
 
 
-def _assign_levels(leaders: list[Leader], height: int) -> dict[Leader, int]:
+def _assign_levels(connectors: list[Connector], height: int) -> dict[Connector, int]:
     """Choose the row in which each line runs sideways, so that lines don't cross if there are enough rows."""
-    levels: dict[Leader, int] = {}
+    levels: dict[Connector, int] = {}
     for direction in (1, -1):
-        bent = [leader for leader in leaders[::-direction] if (leader.time_x - leader.card_x) * direction > 0]
-        for previous, leader in pairwise([None, *bent]):
-            assert leader is not None
-            if previous is None or (leader.time_x - previous.card_x) * direction < 0:
-                levels[leader] = 0
+        bent = [
+            connector for connector in connectors[::-direction] if (connector.time_x - connector.card_x) * direction > 0
+        ]
+        for previous, connector in pairwise([None, *bent]):
+            assert connector is not None
+            if previous is None or (connector.time_x - previous.card_x) * direction < 0:
+                levels[connector] = 0
             else:
-                levels[leader] = min(height - 1, levels[previous] + (leader.time_x != previous.time_x))
+                levels[connector] = min(height - 1, levels[previous] + (connector.time_x != previous.time_x))
     return levels

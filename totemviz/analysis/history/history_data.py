@@ -12,7 +12,7 @@ from typing import Any, TypeAlias
 from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.analysis.history.dominoes import DominoChain
 from totemviz.analysis.history.lanes import HEALTHY_STATES, UNKNOWN_STATE, Component, Lane, LaneKey, LaneState
-from totemviz.analysis.history.series import CountSeries, LevelSeries, PeakSeries, WaitSeries
+from totemviz.analysis.history.time_series import CountSeries, LevelSeries, PeakSeries, WaitSeries
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import detect_recording_source
 from totemviz.units import MS
@@ -29,7 +29,7 @@ class Source(StrEnum):
     LOG = "log"
 
 
-class Chronicle:
+class HistoryData:
     """What is known about a run so far.
 
     Attributes:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 
-from totemviz.analysis.history.chronicle import Chronicle, Handlers, Source
 from totemviz.analysis.history.dominoes import Domino
+from totemviz.analysis.history.history_data import Handlers, HistoryData, Source
 from totemviz.analysis.history.lanes import (
     INACTIVE_STATE,
     NODE_COMPONENTS,
@@ -38,8 +38,8 @@ _AWAITING_FENCING = make_state(Severity.FAULT, "down: HA waits for the lock", "H
 class HaTracker:
     """Writes the watchdog lane of each node, and the lane of each guest."""
 
-    def __init__(self, chronicle: Chronicle) -> None:
-        self._chronicle = chronicle
+    def __init__(self, data: HistoryData) -> None:
+        self._data = data
         self._fed_ns: dict[int, int] = {}
         self._expiry_ns: dict[int, int] = {}
         self._clock_offsets_ns: dict[int, int] = {}
@@ -70,31 +70,31 @@ class HaTracker:
     # Watchdogs
 
     def _is_counting_down(self, node: int) -> bool:
-        return self._chronicle.get_state(node, Component.WATCHDOG).mark is Mark.COUNTDOWN
+        return self._data.get_state(node, Component.WATCHDOG).mark is Mark.COUNTDOWN
 
     def _start_countdown(self, node: int, time_ns: int, *, inferred: bool = False) -> None:
         labels = "not updated: counting down", "counting down", "counting"
         state = make_state(Severity.WARNING, *labels, mark=Mark.COUNTDOWN, inferred=inferred)
-        self._chronicle.set_state(node, Component.WATCHDOG, time_ns, state)
+        self._data.set_state(node, Component.WATCHDOG, time_ns, state)
 
     def _on_watchdog_fed(self, event: ev.Event, body: ev.WatchdogFed) -> None:
-        chronicle, node, time_ns = self._chronicle, event.node, event.time_ns
-        if chronicle.get_state(node, Component.WATCHDOG).severity is Severity.FAULT:
+        data, node, time_ns = self._data, event.node, event.time_ns
+        if data.get_state(node, Component.WATCHDOG).severity is Severity.FAULT:
             return  # An update can't undo an expiry.
-        chronicle.set_state(node, Component.WATCHDOG, time_ns)
+        data.set_state(node, Component.WATCHDOG, time_ns)
 
         def check_next_update() -> None:
-            is_armed = chronicle.get_state(node, Component.WATCHDOG).severity is Severity.HEALTHY
+            is_armed = data.get_state(node, Component.WATCHDOG).severity is Severity.HEALTHY
             if is_armed and self._fed_ns.get(node) == time_ns:
                 self._start_countdown(node, time_ns + UPDATE_INTERVAL_NS)
 
-        if chronicle.is_simulation:  # A recording doesn't show every update.
+        if data.is_simulation:  # A recording doesn't show every update.
             self._fed_ns[node], self._expiry_ns[node] = time_ns, time_ns + EXPIRY_NS
-            chronicle.call_at(time_ns + OVERDUE_NS, check_next_update)
+            data.call_at(time_ns + OVERDUE_NS, check_next_update)
 
     def _on_watchdog_disarmed(self, event: ev.Event, body: ev.WatchdogDisarmed) -> None:
-        if self._chronicle.get_state(event.node, Component.WATCHDOG).severity is not Severity.FAULT:
-            self._chronicle.set_state(event.node, Component.WATCHDOG, event.time_ns, INACTIVE_STATE)
+        if self._data.get_state(event.node, Component.WATCHDOG).severity is not Severity.FAULT:
+            self._data.set_state(event.node, Component.WATCHDOG, event.time_ns, INACTIVE_STATE)
 
     def _on_clock_set(self, event: ev.Event, body: ev.ClockSet) -> None:
         if event.node in self._expiry_ns:  # watchdog-mux uses the wall clock.
@@ -103,13 +103,13 @@ class HaTracker:
 
     def _on_lrm_state_changed(self, event: ev.Event, body: ev.LrmStateChanged) -> None:
         if body.new == "lost_agent_lock":
-            self._chronicle.chain.add("lock_lost", event, [event.node])
-        elif body.new == "active" and not self._chronicle.is_simulation:
-            self._chronicle.set_state(event.node, Component.WATCHDOG, event.time_ns)
+            self._data.chain.add("lock_lost", event, [event.node])
+        elif body.new == "active" and not self._data.is_simulation:
+            self._data.set_state(event.node, Component.WATCHDOG, event.time_ns)
 
     def _on_watchdog_warned(self, event: ev.Event, body: ev.WatchdogWarned) -> None:
-        chronicle, chain = self._chronicle, self._chronicle.chain
-        if chronicle.is_simulation:
+        data, chain = self._data, self._data.chain
+        if data.is_simulation:
             self._start_countdown(event.node, event.time_ns)
         elif not self._is_counting_down(event.node):
             missed_ns = event.time_ns - body.silent_s * SECOND + UPDATE_INTERVAL_NS
@@ -119,25 +119,25 @@ class HaTracker:
         chain.add("watchdog_warned", event, [event.node], causes=[blocked] if blocked else None)
 
     def _on_watchdog_expired(self, event: ev.Event, body: ev.WatchdogExpired) -> None:
-        chronicle = self._chronicle
-        chronicle.chain.add("watchdog_expired", event, [event.node])
+        data = self._data
+        data.chain.add("watchdog_expired", event, [event.node])
         expired = make_state(Severity.FAULT, "expired: a reset follows", "expired")
-        chronicle.set_state(event.node, Component.WATCHDOG, event.time_ns, expired)
-        if chronicle.source is Source.LOG:
+        data.set_state(event.node, Component.WATCHDOG, event.time_ns, expired)
+        if data.source is Source.LOG:
             reset_ns = event.time_ns + RESET_DELAY_NS
-            chronicle.call_at(reset_ns, lambda: self._forget_node(event.node, reset_ns))
+            data.call_at(reset_ns, lambda: self._forget_node(event.node, reset_ns))
 
     def _forget_node(self, node: int, time_ns: int) -> None:
         """End the lanes of a node whose reset isn't in its log. The last lines rarely reach the disk."""
-        chronicle = self._chronicle
-        if chronicle.get_state(node, Component.WATCHDOG).severity is not Severity.FAULT:
+        data = self._data
+        if data.get_state(node, Component.WATCHDOG).severity is not Severity.FAULT:
             return
         for component in NODE_COMPONENTS:
-            if chronicle.get_state(node, component) != UNKNOWN_STATE:
-                chronicle.set_state(node, component, time_ns, UNKNOWN_STATE)
-        chronicle.set_state(node, Component.WATCHDOG, time_ns, make_state(Severity.UNKNOWN, "the reset isn't logged"))
+            if data.get_state(node, component) != UNKNOWN_STATE:
+                data.set_state(node, component, time_ns, UNKNOWN_STATE)
+        data.set_state(node, Component.WATCHDOG, time_ns, make_state(Severity.UNKNOWN, "the reset isn't logged"))
         for guest in self._find_guests(node):
-            chronicle.set_state(guest, Component.GUEST, time_ns, make_state(Severity.UNKNOWN, "unknown"))
+            data.set_state(guest, Component.GUEST, time_ns, make_state(Severity.UNKNOWN, "unknown"))
 
     # Guests
 
@@ -145,7 +145,7 @@ class HaTracker:
         return [guest for guest, location in self._guest_nodes.items() if location == node]
 
     def _add_guest_domino(self, kind: str, event: ev.Event, guest: str, nodes: list[int]) -> None:
-        domino = self._chronicle.chain.add(kind, event, nodes)
+        domino = self._data.chain.add(kind, event, nodes)
         if guest not in domino.guests:
             domino.guests.append(guest)
             domino.repeats_ns.clear()
@@ -156,43 +156,43 @@ class HaTracker:
 
     def _on_lock_expired(self, event: ev.Event, body: LockExpired) -> None:
         if match := re.fullmatch(r"priv/lock/ha_agent_(.+)_lock", body.path):
-            node = self._chronicle.ids_by_hostname.get(match[1])
-            domino = self._chronicle.chain.add("lock_expired", event, [node] if node else [])
+            node = self._data.ids_by_hostname.get(match[1])
+            domino = self._data.chain.add("lock_expired", event, [node] if node else [])
             domino.guests = sorted(self._awaiting_fencing)
 
     def _on_ha_state_changed(self, event: ev.Event, body: ev.HaStateChanged) -> None:
         if body.subject != "service":
             return
-        chronicle, guest = self._chronicle, body.name
+        data, guest = self._data, body.name
         # In a simulation, the guest might still be running on a node that hasn't been reset.
-        is_running = chronicle.is_simulation and guest in self._guest_nodes
+        is_running = data.is_simulation and guest in self._guest_nodes
         if body.new == "fence":
             self._awaiting_fencing.add(guest)
             if not is_running:
-                chronicle.set_state(guest, Component.GUEST, event.time_ns, _AWAITING_FENCING)
+                data.set_state(guest, Component.GUEST, event.time_ns, _AWAITING_FENCING)
             return
         self._awaiting_fencing.discard(guest)
         if body.new == "recovery":
             self._add_guest_domino("guest_recovered", event, guest, [])
             if not is_running:
                 recovering = make_state(Severity.WARNING, "HA recovers it", "recovery")
-                chronicle.set_state(guest, Component.GUEST, event.time_ns, recovering)
+                data.set_state(guest, Component.GUEST, event.time_ns, recovering)
 
     def _on_guest_started(self, event: ev.Event, body: ev.GuestStarted) -> None:
-        chronicle, name = self._chronicle, self._chronicle.format_nodes([event.node])
+        data, name = self._data, self._data.format_nodes([event.node])
         if body.twice:
             self._add_guest_domino("guest_duplicated", event, body.guest, [])
             state = make_state(Severity.FAULT, "runs on two nodes", "runs twice")
         else:
-            if chronicle.get_state(body.guest, Component.GUEST).severity > Severity.OFFLINE:
+            if data.get_state(body.guest, Component.GUEST).severity > Severity.OFFLINE:
                 self._add_guest_domino("guest_restarted", event, body.guest, [event.node])
             state = make_state(Severity.HEALTHY, f"runs on {name}", f"on {name}", mark=Mark.RUNNING)
         self._guest_nodes[body.guest] = event.node
-        chronicle.set_state(body.guest, Component.GUEST, event.time_ns, state)
+        data.set_state(body.guest, Component.GUEST, event.time_ns, state)
 
     def _on_guest_stopped(self, event: ev.Event, body: ev.GuestStopped) -> None:
         if self._guest_nodes.get(body.guest, event.node) != event.node:  # Only the old copy stopped.
-            name = self._chronicle.format_nodes([self._guest_nodes[body.guest]])
+            name = self._data.format_nodes([self._guest_nodes[body.guest]])
             state = make_state(Severity.HEALTHY, f"runs on {name}", f"on {name}", mark=Mark.RUNNING)
         elif self._guest_nodes.pop(body.guest, None) and body.guest in self._awaiting_fencing:
             state = _AWAITING_FENCING
@@ -202,4 +202,4 @@ class HaTracker:
             state = make_state(Severity.FAULT, "down")
         else:
             state = make_state(Severity.OFFLINE, "stopped")
-        self._chronicle.set_state(body.guest, Component.GUEST, event.time_ns, state)
+        self._data.set_state(body.guest, Component.GUEST, event.time_ns, state)

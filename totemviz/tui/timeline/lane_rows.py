@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from itertools import groupby
 from typing import NamedTuple, TypeAlias
 
-from totemviz.analysis.history.chronicle import Chronicle, Source
+from totemviz.analysis.history.history_data import HistoryData, Source
 from totemviz.analysis.history.lanes import (
     BEGINNING_NS,
     MEMBERSHIP_LANE,
@@ -99,17 +99,17 @@ class LaneRows:
         components: The components for which any lane is known.
     """
 
-    def __init__(self, chronicle: Chronicle, edges_ns: list[int], owner_width: int) -> None:
-        self._chronicle, self._owner_width, self._edges_ns = chronicle, owner_width, edges_ns
+    def __init__(self, data: HistoryData, edges_ns: list[int], owner_width: int) -> None:
+        self._data, self._owner_width, self._edges_ns = data, owner_width, edges_ns
         rows: dict[LaneKey, Row] = {}
-        for key, lane in chronicle.lanes.items():
+        for key, lane in data.lanes.items():
             spans = sample_lane(lane, edges_ns)
             if any(span.state.severity > Severity.INACTIVE for span in spans):
                 rows[key] = Row([key], spans, key.component)
         self.membership, self._qdevice = rows.get(MEMBERSHIP_LANE), rows.get(QDEVICE_LANE)
         self.components = {key.component for key in rows}
         guests = sorted(str(key.owner) for key in rows if key.component is Component.GUEST)
-        self._node_groups = _group_owners([*chronicle.names], NODE_COMPONENTS, rows)
+        self._node_groups = _group_owners([*data.names], NODE_COMPONENTS, rows)
         self._guest_groups = _group_owners([*guests], (Component.GUEST,), rows)
 
     def list_node_rows(self, *, show_context: bool, show_healthy: bool) -> list[Row]:
@@ -136,22 +136,22 @@ class LaneRows:
             if len(rows) > 1 and rows[-1].name == Component.HOST:  # The other rows show that the node is offline.
                 host = rows.pop()
                 rows[-1].keys = rows[-1].keys + host.keys
-            rows[0].owners, rows[-1].is_last = self._chronicle.format_nodes(nodes, self._owner_width), True
+            rows[0].owners, rows[-1].is_last = self._data.format_nodes(nodes, self._owner_width), True
             result += rows
         if healthy and (show_healthy or is_calm):
             result.append(self._summarize_healthy(healthy))
         return result
 
     def _summarize_healthy(self, nodes: list[int]) -> Row:
-        label = _HEALTHY_LABELS[self._chronicle.source]
+        label = _HEALTHY_LABELS[self._data.source]
         guests = sum(len(group.owners) for group in self._guest_groups if not group.shapes)
         # The lanes don't say which node a guest runs on, so the count is right only for the whole cluster.
-        shows_guests = guests and len(nodes) == len(self._chronicle.names)
+        shows_guests = guests and len(nodes) == len(self._data.names)
         labels = (f"{label} · {format_count(guests, 'guest')} running", label) if shows_guests else (label,)
         lane = Lane()
         lane.append(0, make_state(Severity.HEALTHY, *labels))
         spans = [span._replace(since_ns=BEGINNING_NS) for span in sample_lane(lane, self._edges_ns)]
-        return Row([], spans, owners=self._chronicle.format_nodes(nodes, self._owner_width + 8))
+        return Row([], spans, owners=self._data.format_nodes(nodes, self._owner_width + 8))
 
     def list_cluster_rows(self, *, show_guests: bool, show_healthy: bool) -> list[Row]:
         """Return the rows of the membership, the QDevice, and the guests that have a problem."""

@@ -10,7 +10,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from totemviz.analysis.history.lanes import Component
-from totemviz.analysis.history.series import RESOLUTION_NS
+from totemviz.analysis.history.time_series import RESOLUTION_NS
 from totemviz.tui.timeline.scene import Run, Scene
 from totemviz.units import SECOND
 
@@ -117,7 +117,7 @@ def fit_incident(scene: Scene, width: int) -> Axis:
         return fit_whole_run(scene, width)
     start_ns, end_ns = _choose_period(scene, moments_ns)
     linear = Axis(start_ns, (end_ns - start_ns) / width, width)
-    timeout_ns = max(run.history.chronicle.get_timeout_ns("token", run.history.end_ns) for run in scene.runs)
+    timeout_ns = max(run.history.data.get_timeout_ns("token", run.history.end_ns) for run in scene.runs)
     changes_ns = _list_lane_changes(scene, start_ns, end_ns)
     if not moments_ns or changes_ns is None or timeout_ns >= MIN_TIMEOUT_COLUMNS * linear.column_ns:
         return linear
@@ -148,8 +148,8 @@ def _list_domino_moments(scene: Scene) -> list[int]:
         for domino in dominoes:
             times_ns = [domino.time_ns, *domino.repeats_ns[:: len(domino.repeats_ns) // 50 + 1], domino.last_ns]
             if domino.kind == "token_timeout":
-                times_ns.append(domino.time_ns - run.history.chronicle.get_timeout_ns("token", domino.time_ns))
-            elif domino.kind == "watchdog_warned" and not run.history.chronicle.is_simulation:
+                times_ns.append(domino.time_ns - run.history.data.get_timeout_ns("token", domino.time_ns))
+            elif domino.kind == "watchdog_warned" and not run.history.data.is_simulation:
                 times_ns.append(domino.time_ns - 40 * SECOND)
             moments_ns += [time_ns - run.origin_ns for time_ns in times_ns]
     return moments_ns
@@ -173,14 +173,14 @@ def _choose_period(scene: Scene, moments_ns: list[int]) -> tuple[int, int]:
 
 
 def _has_watchdogs(run: Run) -> bool:
-    return any(key.component in (Component.WATCHDOG, Component.GUEST) for key in run.history.chronicle.lanes)
+    return any(key.component in (Component.WATCHDOG, Component.GUEST) for key in run.history.data.lanes)
 
 
 def _list_lane_changes(scene: Scene, start_ns: int, end_ns: int) -> list[int] | None:
     """Return the times on the axis at which a problem begins or ends, or None if there are too many."""
     changes_ns = []
     for run in scene.runs:
-        for lane in run.history.chronicle.lanes.values():
+        for lane in run.history.data.lanes.values():
             first, end = lane.find_index(start_ns + run.origin_ns) + 1, lane.find_index(end_ns + run.origin_ns) + 1
             if end - first > MAX_LANE_CHANGES:
                 return None

@@ -7,11 +7,11 @@ from typing import NamedTuple
 
 from textual.geometry import Region
 
-from totemviz.analysis.history.ha import EXPIRY_NS, UPDATE_INTERVAL_NS
+from totemviz.analysis.history.ha_tracker import EXPIRY_NS, UPDATE_INTERVAL_NS
 from totemviz.analysis.history.lanes import BEGINNING_NS, Component, LaneKey, Mark, Severity
 from totemviz.tui.palette import Blend, Paint, Tone
-from totemviz.tui.timeline.rows import Row, Span
-from totemviz.tui.timeline.surface import Surface, Target, choose_label
+from totemviz.tui.timeline.lane_rows import Row, Span
+from totemviz.tui.timeline.run_canvas import RunCanvas, Target, choose_label
 
 _FLAT_FILLS = {Severity.FAULT: "█", Severity.WARNING: "▒"}
 """The characters that replace the shaded backgrounds if the terminal can't show them. Offline is the lightest."""
@@ -36,7 +36,7 @@ class LanePainter:
         positions: The canvas row of each lane that has been drawn.
     """
 
-    def __init__(self, surface: Surface) -> None:
+    def __init__(self, surface: RunCanvas) -> None:
         self._surface = surface
         self._labels: list[_Label] = []
         self._row_count = 0

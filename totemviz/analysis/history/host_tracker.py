@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from totemviz.analysis.history.chronicle import Chronicle, Handlers, Source
 from totemviz.analysis.history.dominoes import DOMINO_TYPES, Domino, DominoType, Role
+from totemviz.analysis.history.history_data import Handlers, HistoryData, Source
 from totemviz.analysis.history.lanes import (
     BRIEF_NS,
     NODE_COMPONENTS,
@@ -35,17 +35,17 @@ _DISK_FAULTS = {
 }
 
 
-def find_action(chronicle: Chronicle, event: ev.Event) -> Domino | None:
+def find_action(data: HistoryData, event: ev.Event) -> Domino | None:
     """Return the domino of the intervention that directly caused an event, if there is one."""
-    domino = chronicle.chain.by_event.get(event.cause)
+    domino = data.chain.by_event.get(event.cause)
     return domino if domino is not None and domino.type.role is Role.ACTION else None
 
 
 class HostTracker:
     """Writes the host, disk, corosync, and pmxcfs lanes."""
 
-    def __init__(self, chronicle: Chronicle) -> None:
-        self._chronicle = chronicle
+    def __init__(self, data: HistoryData) -> None:
+        self._data = data
         self._disk_faults: dict[int, LaneState] = {}
         self._disk_profiles: dict[int, LaneState] = {}
         self._stalled_until_ns: dict[int, int] = {}
@@ -74,34 +74,34 @@ class HostTracker:
             ev.DiskLoaded: self._on_disk_loaded,
             ev.DiskRepaired: self._on_disk_repaired,
         }
-        for node in chronicle.names:
+        for node in data.names:
             self._add_node(node, 0)
 
     def _add_node(self, node: int, time_ns: int) -> None:
         known = {Source.SIMULATION: (Component.NETWORK, Component.DISK, Component.HOST), Source.CAPTURE: _DAEMONS[1:]}
-        for component in known.get(self._chronicle.source, ()):
-            self._chronicle.set_state(node, component, time_ns)
+        for component in known.get(self._data.source, ()):
+            self._data.set_state(node, component, time_ns)
 
     def _on_intervened(self, event: ev.Event, body: ev.Intervened) -> None:
         if body.action in ROUTINE_ACTIONS:
             return
         kind = body.action if body.action in DOMINO_TYPES else "other_action"
-        domino = self._chronicle.chain.add(kind, event, [event.node] if event.node else [], causes=[])
+        domino = self._data.chain.add(kind, event, [event.node] if event.node else [], causes=[])
         if kind != body.action:
             domino.detail = body.action.replace("_", " ")
 
     def _on_node_added(self, event: ev.Event, body: ev.NodeAdded) -> None:
-        self._chronicle.names[body.info.nodeid] = body.info.letter or body.info.name
-        self._chronicle.ids_by_hostname[body.info.name] = body.info.nodeid
+        self._data.names[body.info.nodeid] = body.info.letter or body.info.name
+        self._data.ids_by_hostname[body.info.name] = body.info.nodeid
         self._add_node(body.info.nodeid, event.time_ns)
 
     def _on_clock_set(self, event: ev.Event, body: ev.ClockSet) -> None:
-        if action := find_action(self._chronicle, event):
+        if action := find_action(self._data, event):
             offset = f"{format_round_duration(abs(body.ahead_ns))} {'ahead' if body.ahead_ns > 0 else 'behind'}"
             action.detail = offset if body.ahead_ns else "corrected"
 
     def _on_problem_reported(self, event: ev.Event, body: ev.ProblemReported) -> None:
-        domino = self._chronicle.chain.add(f"finding:{body.finding}", event, [event.node] if event.node else [])
+        domino = self._data.chain.add(f"finding:{body.finding}", event, [event.node] if event.node else [])
         subject = body.subject.replace("{", "{{").replace("}", "}}").replace("{{node}}", "{nodes}")
         role, weight = (Role.WARNING, 4) if body.is_harmless else (Role.PROBLEM, 7)
         role = Role.NEUTRAL if body.finding == PLANNED_STOP_FINDING else role
@@ -110,93 +110,93 @@ class HostTracker:
     # Power
 
     def _on_powered_off(self, event: ev.Event, body: ev.NodePoweredOff) -> None:
-        cause = self._chronicle.chain.by_event.get(event.cause)
+        cause = self._data.chain.by_event.get(event.cause)
         is_planned = cause is not None and cause.type.role is Role.NEUTRAL
-        if not (self._chronicle.is_simulation or is_planned):
-            self._chronicle.chain.add("powered_off", event, [event.node])
-        self._go_offline(event, *(("powered off", "off") if self._chronicle.is_simulation else ("offline",)))
+        if not (self._data.is_simulation or is_planned):
+            self._data.chain.add("powered_off", event, [event.node])
+        self._go_offline(event, *(("powered off", "off") if self._data.is_simulation else ("offline",)))
 
     def _on_fenced(self, event: ev.Event, body: ev.NodeFenced) -> None:
-        self._chronicle.chain.add("fenced", event, [event.node])
+        self._data.chain.add("fenced", event, [event.node])
         self._go_offline(event, "fenced: reset by the watchdog", "fenced")
 
     def _on_boot_stalled(self, event: ev.Event, body: ev.BootStalled) -> None:
-        self._chronicle.chain.add("boot_stalled", event, [event.node])
+        self._data.chain.add("boot_stalled", event, [event.node])
         self._go_offline(event, "can't boot: the disk hangs", "can't boot")
 
     def _go_offline(self, event: ev.Event, *labels: str) -> None:
-        chronicle, node = self._chronicle, event.node
-        chronicle.offline.discard(node)
+        data, node = self._data, event.node
+        data.offline.discard(node)
         for component in NODE_COMPONENTS:
             severity = Severity.OFFLINE if component is Component.HOST else Severity.INACTIVE
-            if component is Component.HOST or chronicle.get_state(node, component).severity > Severity.UNKNOWN:
+            if component is Component.HOST or data.get_state(node, component).severity > Severity.UNKNOWN:
                 state = make_state(severity, *labels, mark=Mark.HOST_OFFLINE, inferred=event.inferred)
-                chronicle.set_state(node, component, event.time_ns, state)
-        chronicle.offline.add(node)
-        chronicle.fsync_waits.stop(node, event.time_ns)
+                data.set_state(node, component, event.time_ns, state)
+        data.offline.add(node)
+        data.fsync_waits.stop(node, event.time_ns)
         self._synced_files.pop(node, None)
         self._loaded_until_ns.pop(node, None)
         self._blocks = {key: block for key, block in self._blocks.items() if block.node != node}
 
     def _on_booted(self, event: ev.Event, body: object) -> None:
-        chronicle, node = self._chronicle, event.node
+        data, node = self._data, event.node
         # A log also has routine boots, which are no step of an incident.
-        if node in chronicle.offline and find_action(chronicle, event) is None:
-            chronicle.chain.add("booted", event, [node])
-        chronicle.offline.discard(node)
+        if node in data.offline and find_action(data, event) is None:
+            data.chain.add("booted", event, [node])
+        data.offline.discard(node)
         for component in NODE_COMPONENTS:
-            if chronicle.get_state(node, component) != UNKNOWN_STATE:
-                chronicle.set_state(node, component, event.time_ns, UNKNOWN_STATE)
-        chronicle.set_state(node, Component.HOST, event.time_ns)
-        if chronicle.is_simulation:
+            if data.get_state(node, component) != UNKNOWN_STATE:
+                data.set_state(node, component, event.time_ns, UNKNOWN_STATE)
+        data.set_state(node, Component.HOST, event.time_ns)
+        if data.is_simulation:
             self._update_disk(node, event.time_ns)
 
     # Processes
 
     def _on_process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:
-        if event.node in self._chronicle.offline:  # A recording might not show the boot itself.
+        if event.node in self._data.offline:  # A recording might not show the boot itself.
             self._on_booted(event, body)
         if body.process in _DAEMONS:
-            self._chronicle.set_state(event.node, Component(body.process), event.time_ns)
+            self._data.set_state(event.node, Component(body.process), event.time_ns)
 
     def _on_process_killed(self, event: ev.Event, body: ev.ProcessKilled) -> None:
-        if action := find_action(self._chronicle, event):
+        if action := find_action(self._data, event):
             action.process = "" if action.process else body.process  # Name the process only if there is just one.
-        elif not self._chronicle.is_simulation and event.node not in self._chronicle.offline:
-            self._chronicle.chain.add("process_crashed", event, [event.node]).process = body.process
+        elif not self._data.is_simulation and event.node not in self._data.offline:
+            self._data.chain.add("process_crashed", event, [event.node]).process = body.process
         self._stop_process(event, body.process, "crashed")
 
     def _on_corosync_exited(self, event: ev.Event, body: DaemonExited) -> None:
         if body.reason in CLEAN_EXIT_REASONS:
             self._stop_process(event, Component.COROSYNC, "stopped")
             return
-        self._chronicle.chain.add("corosync_exited", event, [event.node])
+        self._data.chain.add("corosync_exited", event, [event.node])
         reason = "corosync.conf is outdated" if body.old_conf else body.reason
         self._stop_process(event, Component.COROSYNC, f"exited: {reason}", "exited")
 
     def _on_pmxcfs_exited(self, event: ev.Event, body: PmxcfsExited) -> None:
         if body.signal:
-            self._chronicle.chain.add("process_crashed", event, [event.node]).process = Component.PMXCFS
+            self._data.chain.add("process_crashed", event, [event.node]).process = Component.PMXCFS
         self._stop_process(event, Component.PMXCFS, "crashed" if body.signal else "stopped")
 
     def _stop_process(self, event: ev.Event, process: str, *labels: str) -> None:
         if process in _DAEMONS:
             self._blocks.pop((event.node, (process,)), None)
             state = make_state(Severity.OFFLINE, *labels)
-            self._chronicle.set_state(event.node, Component(process), event.time_ns, state)
+            self._data.set_state(event.node, Component(process), event.time_ns, state)
 
     def _on_process_blocked(self, event: ev.Event, body: ev.ProcessBlocked) -> None:
-        if (action := find_action(self._chronicle, event)) and action.kind == "pause":
+        if (action := find_action(self._data, event)) and action.kind == "pause":
             action.process = body.processes[0] if len(body.processes) == 1 and not action.process else ""
         self._blocks[event.node, body.processes] = event
-        self._chronicle.call_at(event.time_ns + BRIEF_NS, lambda: self._report_block(event, body))
+        self._data.call_at(event.time_ns + BRIEF_NS, lambda: self._report_block(event, body))
 
     def _report_block(self, event: ev.Event, body: ev.ProcessBlocked) -> None:
         """Record a block from its beginning, if it has turned out to be more than routine."""
-        chronicle, node = self._chronicle, event.node
+        data, node = self._data, event.node
         if self._blocks.get((node, body.processes)) is not event:
             return
-        if not chronicle.is_simulation:
+        if not data.is_simulation:
             labels: tuple[str, ...] = ("blocked: it sends nothing", "blocked")
         elif not body.disk:
             labels = ("paused",)
@@ -207,49 +207,47 @@ class HostTracker:
         causes, first = None, None
         for daemon in (daemon for daemon in _DAEMONS if daemon in body.processes):
             state = make_state(Severity.FAULT, *labels, mark=Mark.BLOCKED, inferred=event.inferred)
-            chronicle.set_state(node, daemon, event.time_ns, state)
-            if body.disk or not chronicle.is_simulation:  # A pause already has the domino of its intervention.
-                domino = chronicle.chain.add(f"{daemon}_blocked", event, [node], causes=causes)
+            data.set_state(node, daemon, event.time_ns, state)
+            if body.disk or not data.is_simulation:  # A pause already has the domino of its intervention.
+                domino = data.chain.add(f"{daemon}_blocked", event, [node], causes=causes)
                 causes, first = [domino], first or domino
         if first is not None:
-            chronicle.chain.shared_blocks[event.id] = first
+            data.chain.shared_blocks[event.id] = first
         if Component.COROSYNC in body.processes:
-            chronicle.token_waits.open_waits.pop(node, None)
+            data.token_waits.open_waits.pop(node, None)
 
     def _on_process_resumed(self, event: ev.Event, body: ev.ProcessResumed) -> None:
-        chronicle, node = self._chronicle, event.node
+        data, node = self._data, event.node
         block, resumed = self._blocks.pop((node, body.processes), None), []
         for daemon in (daemon for daemon in _DAEMONS if daemon in body.processes):
-            if not chronicle.is_simulation and block is None:  # A log reports a stall only when it is over.
+            if not data.is_simulation and block is None:  # A log reports a stall only when it is over.
                 since_ns = max(0, event.time_ns - body.blocked_ns)
                 stalled = make_state(Severity.FAULT, "not scheduled", "stalled", mark=Mark.BLOCKED)
-                chronicle.set_state(node, daemon, since_ns, stalled)
-                chronicle.chain.add("node_stalled", event, [node], time_ns=since_ns)
-            if chronicle.get_state(node, daemon).mark is Mark.BLOCKED:
-                chronicle.set_state(node, daemon, event.time_ns)
+                data.set_state(node, daemon, since_ns, stalled)
+                data.chain.add("node_stalled", event, [node], time_ns=since_ns)
+            if data.get_state(node, daemon).mark is Mark.BLOCKED:
+                data.set_state(node, daemon, event.time_ns)
                 resumed.append(daemon)
         if resumed and block is not None:
             # The block isn't the cause of its own end, but a repair is.
-            origin = chronicle.chain.by_event.get(block.id)
-            repairs = [
-                cause for cause in chronicle.chain.find_causes(event, max_steps=2) if cause.kind == "repair_disk"
-            ]
-            domino = chronicle.chain.add("resumed", event, [node], causes=repairs, ends=origin)
+            origin = data.chain.by_event.get(block.id)
+            repairs = [cause for cause in data.chain.find_causes(event, max_steps=2) if cause.kind == "repair_disk"]
+            domino = data.chain.add("resumed", event, [node], causes=repairs, ends=origin)
             domino.process = resumed[0] if len(resumed) == 1 else ""
 
     # Disks
 
     def _on_fsync_started(self, event: ev.Event, body: ev.FsyncStarted) -> None:
         self._synced_files[event.node] = body.file
-        self._chronicle.fsync_waits.restart(event.node, event.time_ns)
+        self._data.fsync_waits.restart(event.node, event.time_ns)
 
     def _on_fsync_finished(self, event: ev.Event, body: ev.FsyncFinished) -> None:
         self._synced_files.pop(event.node, None)
-        self._chronicle.fsync_waits.stop(event.node, event.time_ns)
+        self._data.fsync_waits.stop(event.node, event.time_ns)
 
     def _on_disk_faulted(self, event: ev.Event, body: ev.DiskFaulted) -> None:
         state = self._disk_faults[event.node] = _DISK_FAULTS.get(body.fault, make_state(Severity.FAULT, "fails"))
-        domino = find_action(self._chronicle, event) or self._chronicle.chain.add("disk_failed", event, [event.node])
+        domino = find_action(self._data, event) or self._data.chain.add("disk_failed", event, [event.node])
         domino.detail = state.labels[0]
         self._update_disk(event.node, event.time_ns)
 
@@ -273,7 +271,7 @@ class HostTracker:
         """Update a disk's lane now, and again when a temporary condition ends."""
         end_ns = event.time_ns + duration_ns
         self._update_disk(event.node, event.time_ns)
-        self._chronicle.call_at(end_ns, lambda: self._update_disk(event.node, end_ns))
+        self._data.call_at(end_ns, lambda: self._update_disk(event.node, end_ns))
 
     def _update_disk(self, node: int, time_ns: int) -> None:
         state = self._disk_faults.get(node)
@@ -281,4 +279,4 @@ class HostTracker:
             state = make_state(Severity.FAULT, "stalls")
         elif state is None and self._loaded_until_ns.get(node, 0) > time_ns:
             state = make_state(Severity.WARNING, "saturated by other I/O", "saturated")
-        self._chronicle.set_state(node, Component.DISK, time_ns, state or self._disk_profiles.get(node))
+        self._data.set_state(node, Component.DISK, time_ns, state or self._disk_profiles.get(node))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from totemviz.analysis.history.chronicle import Chronicle, Handlers
+from totemviz.analysis.history.history_data import Handlers, HistoryData
 from totemviz.analysis.history.lanes import BRIEF_NS, Component, Mark, Severity, make_state
 from totemviz.narration.formatting import format_duration
 from totemviz.pmxcfs import effects as pmxcfs
@@ -16,11 +16,11 @@ _RESYNCING = make_state(Severity.WARNING, "resyncing: writes wait", "resyncing",
 _FAILED = make_state(Severity.FAULT, "failed: it left the cluster", "failed")
 
 
-class FileTracker:
+class PmxcfsTracker:
     """Writes the write latency, and the states of the pmxcfs lanes that concern synchronization."""
 
-    def __init__(self, chronicle: Chronicle) -> None:
-        self._chronicle = chronicle
+    def __init__(self, data: HistoryData) -> None:
+        self._data = data
         self._resyncs: dict[int, ev.Event] = {}
         self._changes: dict[int, tuple[int, int, int]] = {}
         """The identity of the change that first produced each version of the tree."""
@@ -37,9 +37,9 @@ class FileTracker:
     def _on_write_finished(self, event: ev.Event, body: ev.WriteFinished) -> None:
         if body.result is None:
             return
-        chain, is_requested = self._chronicle.chain, body.write > 0
+        chain, is_requested = self._data.chain, body.write > 0
         if body.result >= 0:
-            self._chronicle.write_latency.add(event.time_ns, body.took_ns)
+            self._data.write_latency.add(event.time_ns, body.took_ns)
             if is_requested and body.took_ns >= SLOW_WRITE_NS:
                 domino = chain.add("write_slow", event, [event.node])
                 domino.detail = domino.detail or format_duration(body.took_ns)
@@ -49,24 +49,24 @@ class FileTracker:
     def _on_mode_changed(self, event: ev.Event, body: pmxcfs.DfsmModeChanged) -> None:
         if body.machine != "dcdb":
             return
-        chronicle, node = self._chronicle, event.node
+        data, node = self._data, event.node
         if body.mode == DfsmMode.ERROR.name:
-            chronicle.chain.add("pmxcfs_failed", event, [node])
-            chronicle.set_state(node, Component.PMXCFS, event.time_ns, _FAILED)
+            data.chain.add("pmxcfs_failed", event, [node])
+            data.set_state(node, Component.PMXCFS, event.time_ns, _FAILED)
         elif body.mode == DfsmMode.SYNCED.name:
             self._resyncs.pop(node, None)
-            if chronicle.get_state(node, Component.PMXCFS) in (_RESYNCING, _FAILED):
-                chronicle.set_state(node, Component.PMXCFS, event.time_ns)
+            if data.get_state(node, Component.PMXCFS) in (_RESYNCING, _FAILED):
+                data.set_state(node, Component.PMXCFS, event.time_ns)
         # A log can omit the end of a resync.
-        elif body.mode == DfsmMode.START_SYNC.name and chronicle.is_simulation and node not in self._resyncs:
+        elif body.mode == DfsmMode.START_SYNC.name and data.is_simulation and node not in self._resyncs:
             self._resyncs[node] = event
-            chronicle.call_at(event.time_ns + BRIEF_NS, lambda: self._report_resync(event))
+            data.call_at(event.time_ns + BRIEF_NS, lambda: self._report_resync(event))
 
     def _report_resync(self, event: ev.Event) -> None:
-        state = self._chronicle.get_state(event.node, Component.PMXCFS)
+        state = self._data.get_state(event.node, Component.PMXCFS)
         is_running = state.severity is Severity.HEALTHY and state.mark is not Mark.BLOCKED
         if self._resyncs.get(event.node) is event and is_running:
-            self._chronicle.set_state(event.node, Component.PMXCFS, event.time_ns, _RESYNCING)
+            self._data.set_state(event.node, Component.PMXCFS, event.time_ns, _RESYNCING)
 
     def _on_change_applied(self, event: ev.Event, body: pmxcfs.ChangeApplied) -> None:
         if body.result < 0 or (body.entry is None and not body.gone):
@@ -79,4 +79,4 @@ class FileTracker:
     def _on_change_committed(self, event: ev.Event, body: pmxcfs.ChangeCommitted) -> None:
         """Detect that the leader's tree replaced changes that the leader never had."""
         if body.rows and self._applied_versions.pop(event.node, None) in self._conflicts:
-            self._chronicle.chain.add("changes_lost", event, [event.node])
+            self._data.chain.add("changes_lost", event, [event.node])

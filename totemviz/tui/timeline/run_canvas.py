@@ -12,8 +12,8 @@ from textual.geometry import Region
 from totemviz.analysis.history.dominoes import Role
 from totemviz.tui.cluster.canvas import Canvas
 from totemviz.tui.palette import Blend, Paint, Tone
-from totemviz.tui.timeline.axis import Axis
 from totemviz.tui.timeline.scene import Run, Scene
+from totemviz.tui.timeline.time_axis import Axis
 
 FADED_SHARE, RECORDED_FADED_SHARE = 0.4, 0.7
 """The share of its color that something keeps after the cursor. A recording opens at its start, so it fades less."""
@@ -55,7 +55,7 @@ def choose_label(labels: Iterable[str], width: int) -> str:
     return next((label for label in labels if cell_len(label) <= width), "")
 
 
-class Surface:
+class RunCanvas:
     """A canvas together with the axis, as one run sees them. Times are the run's own.
 
     Attributes:
@@ -67,10 +67,10 @@ class Surface:
 
     def __init__(self, canvas: Canvas, scene: Scene, run: Run, axis: Axis, left: int) -> None:
         self.canvas, self.scene, self.run, self.axis, self.left = canvas, scene, run, axis, left
-        self.chronicle = run.history.chronicle
+        self.data = run.history.data
         self.cursor_ns = scene.cursor_ns + run.origin_ns
         self.cursor_column = axis.to_column(scene.cursor_ns)
-        self.faded_share = FADED_SHARE if scene.runs[0].history.chronicle.is_simulation else RECORDED_FADED_SHARE
+        self.faded_share = FADED_SHARE if scene.runs[0].history.data.is_simulation else RECORDED_FADED_SHARE
         self.targets: list[Target] = []
         count = bisect_right(axis.edges_ns, run.end_ns, hi=axis.width)
         self.edges_ns = [edge_ns + run.origin_ns for edge_ns in axis.edges_ns[: count + 1]]

@@ -7,17 +7,17 @@ from datetime import UTC, datetime
 from rich.cells import cell_len
 from textual.geometry import Region
 
-from totemviz.analysis.history.chronicle import Source
 from totemviz.analysis.history.dominoes import Domino
+from totemviz.analysis.history.history_data import Source
 from totemviz.analysis.history.lanes import Component
 from totemviz.tui.palette import Tone
-from totemviz.tui.timeline.cards import Card, arrange_cards, draw_badge, draw_cards
-from totemviz.tui.timeline.lanes import LanePainter
-from totemviz.tui.timeline.layout import Detail
-from totemviz.tui.timeline.leaders import Leader, draw_leaders, is_next_to_text
+from totemviz.tui.timeline.connector_lines import Connector, draw_connectors, is_next_to_text
+from totemviz.tui.timeline.detail_level import Detail
+from totemviz.tui.timeline.domino_cards import Card, arrange_cards, draw_badge, draw_cards
+from totemviz.tui.timeline.lane_painter import LanePainter
+from totemviz.tui.timeline.lane_rows import LaneRows, Row
 from totemviz.tui.timeline.plots import Plot, TokenPlot, choose_plots, draw_plot
-from totemviz.tui.timeline.rows import LaneRows, Row
-from totemviz.tui.timeline.surface import Surface, choose_label
+from totemviz.tui.timeline.run_canvas import RunCanvas, choose_label
 from totemviz.units import SECOND
 
 _RECORDING_CHIPS = {Source.CAPTURE: "REAL CAPTURE", Source.LOG: "REAL LOGS"}
@@ -35,14 +35,14 @@ class RunPanel:
         hidden_row_count: The number of lanes that didn't fit when the panel was drawn.
     """
 
-    def __init__(self, surface: Surface, dominoes: list[Domino], owner_width: int) -> None:
+    def __init__(self, surface: RunCanvas, dominoes: list[Domino], owner_width: int) -> None:
         self.surface, self._dominoes = surface, dominoes
         self.hidden_row_count = 0
-        self._rows = LaneRows(surface.chronicle, surface.edges_ns, owner_width)
+        self._rows = LaneRows(surface.data, surface.edges_ns, owner_width)
         self._row_cache: dict[tuple[bool, ...], tuple[list[Row], list[Row]]] = {}
         self._plots = choose_plots(surface, dominoes)
-        is_log, edges_ns = surface.chronicle.source is Source.LOG, surface.edges_ns
-        self._has_token_plot = not is_log or bool(surface.chronicle.token_waits.get_peak(edges_ns[0], edges_ns[-1]))
+        is_log, edges_ns = surface.data.source is Source.LOG, surface.edges_ns
+        self._has_token_plot = not is_log or bool(surface.data.token_waits.get_peak(edges_ns[0], edges_ns[-1]))
         self._painter = LanePainter(surface)
         self._token_plot: TokenPlot | None = None
         self._plot_rows: dict[str, int] = {}
@@ -72,11 +72,11 @@ class RunPanel:
         height += detail.section_gap * max(0, sections - 1)
         height += detail.lane_gap * (sum(not row.owners for row in above) + max(0, len(below) - 1))
         if self._dominoes:
-            height += detail.card_height + detail.leader_height
+            height += detail.card_height + detail.connector_height
         return height + (not self.surface.scene.is_compact) + self._has_legend(detail)
 
     def _has_legend(self, detail: Detail) -> bool:
-        return detail.show_legend and not self.surface.chronicle.is_simulation and not self.surface.scene.is_compact
+        return detail.show_legend and not self.surface.data.is_simulation and not self.surface.scene.is_compact
 
     def draw(self, top: int, height: int, detail: Detail) -> None:
         """Draw the panel in some rows. If it needs more of them, some lanes are scrolled out of view."""
@@ -86,7 +86,7 @@ class RunPanel:
             self._draw_title(top)
         cards_top = top + (not surface.scene.is_compact) + detail.top_padding
         cards = arrange_cards(surface, self._dominoes, detail.card_height) if self._dominoes else []
-        lanes_top = cards_top + (detail.card_height + detail.leader_height if self._dominoes else 0)
+        lanes_top = cards_top + (detail.card_height + detail.connector_height if self._dominoes else 0)
         above, below = self._scroll_rows(*self._list_rows(detail), self.measure(detail) - height)
         y = self._draw_rows(lanes_top, above, detail)
         y = self._draw_plots(y + (detail.section_gap if above else 0), detail)
@@ -94,7 +94,7 @@ class RunPanel:
         if self._has_legend(detail):
             self._draw_legend(bottom - 1)
         draw_cards(surface, cards_top, detail.card_height, cards)
-        self._mark_dominoes(cards, cards_top + detail.card_height, detail.leader_height)
+        self._mark_dominoes(cards, cards_top + detail.card_height, detail.connector_height)
         self._draw_cursor(lanes_top, bottom)
 
     def _scroll_rows(self, above: list[Row], below: list[Row], excess: int) -> tuple[list[Row], list[Row]]:
@@ -126,14 +126,14 @@ class RunPanel:
         return y
 
     def _draw_title(self, y: int) -> None:
-        surface, canvas, start = self.surface, self.surface.canvas, self.surface.chronicle.start
+        surface, canvas, start = self.surface, self.surface.canvas, self.surface.data.start
         canvas.fill(Region(0, y, canvas.width, 1), Tone.BLOCK)
-        chip = _RECORDING_CHIPS.get(surface.chronicle.source, f"{start.host_model.upper()} MODEL")
-        x = canvas.put_chip(0, y, chip, Tone.DIM if surface.chronicle.is_simulation else Tone.HEAD) + 1
+        chip = _RECORDING_CHIPS.get(surface.data.source, f"{start.host_model.upper()} MODEL")
+        x = canvas.put_chip(0, y, chip, Tone.DIM if surface.data.is_simulation else Tone.HEAD) + 1
         titles = [start.title]
         if surface.run.label:
             titles = [surface.run.label, f"{surface.run.label[: max(0, canvas.width - x - 3)]}…"]
-        elif not surface.chronicle.is_simulation:
+        elif not surface.data.is_simulation:
             shown_s = (start.epoch_ns + surface.run.origin_ns + surface.scene.cursor_ns) // SECOND
             day = f"{datetime.fromtimestamp(shown_s, UTC):%Y-%m-%d}" if shown_s > FIRST_DATED_S else ""
             titles = [" · ".join(filter(None, (day, start.title))), day]
@@ -158,10 +158,10 @@ class RunPanel:
         return [" · ".join(outcomes[:1] + outcomes[1:][-1:]), *outcomes[:1]]
 
     def _draw_legend(self, y: int) -> None:
-        chronicle = self.surface.chronicle
+        data = self.surface.data
         unknown = [component for component in _EXPECTED_COMPONENTS if component not in self._rows.components]
         parts = [f"Not recorded: {', '.join(unknown)}."] if unknown else []
-        if chronicle.source is Source.LOG:
+        if data.source is Source.LOG:
             parts.append("≈ means inferred.")
         texts = ("  ".join(parts[:count]) for count in range(len(parts), 0, -1))
         self.surface.canvas.put(1, y, choose_label(texts, self.surface.canvas.width - 2), Tone.FAINT)
@@ -187,24 +187,24 @@ class RunPanel:
             None,
         )
 
-    def _mark_dominoes(self, cards: list[Card], leaders_top: int, leader_height: int) -> None:
+    def _mark_dominoes(self, cards: list[Card], connectors_top: int, connector_height: int) -> None:
         """Put the number of each card in its lane, and connect the two with a line."""
         surface = self.surface
         badges: dict[tuple[int, int], Card] = {}
-        leaders = []
+        connectors = []
         for card in cards:
             column = surface.to_column(card.domino.time_ns)
             if not 0 <= column < surface.axis.width or card.domino.kind == "no_timeout":
                 continue
             y, time_x = self._find_row(card.domino, column), surface.left + column
-            leaders.append(Leader(min(max(time_x, card.x), card.x + card.width - 1), time_x, y or 0, card.tone))
+            connectors.append(Connector(min(max(time_x, card.x), card.x + card.width - 1), time_x, y or 0, card.tone))
             if y is not None:
                 while (column, y) in badges:
                     column += 1
                 badges[column, y] = card
         self._painter.draw_labels(set(badges))
-        if leader_height:
-            draw_leaders(surface.canvas, leaders_top, leader_height, leaders)
+        if connector_height:
+            draw_connectors(surface.canvas, connectors_top, connector_height, connectors)
         for (column, y), card in badges.items():
             draw_badge(surface, surface.left + column, y, card)
 

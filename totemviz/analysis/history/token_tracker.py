@@ -1,0 +1,97 @@
+"""The tracker for token waits, token timeouts, retransmits, and the send queue."""
+
+from __future__ import annotations
+
+from totemviz.analysis.history.history_data import Handlers, HistoryData, Source
+from totemviz.analysis.history.lanes import (
+    Component,
+)
+from totemviz.corosync.effects import DaemonExited
+from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
+from totemviz.totem import effects as totem
+from totemviz.totem.states import GatherReason
+from totemviz.trace import events as ev
+
+
+class TokenTracker:
+    """Writes the series and the dominoes of the token and the messages."""
+
+    def __init__(self, data: HistoryData) -> None:
+        self._data = data
+        self._submitted: dict[int, int] = {}
+        self._queued: dict[int, int] = {}
+        self.handlers: Handlers = {
+            totem.TokenReceived: self._on_token_received,
+            totem.TokenReleased: self._on_token_released,
+            totem.RetransmitChecked: self._on_retransmit_checked,
+            totem.MessagesMulticast: self._on_messages_multicast,
+            totem.MessageSubmitted: self._on_message_submitted,
+            totem.MessageOrdered: self._on_message_ordered,
+            totem.StateEntered: self._on_state_entered,
+            totem.MembershipInstalled: self._on_membership_installed,
+            ev.TimeoutsChanged: self._on_timeouts_changed,
+            ev.CaptureGap: lambda event, body: data.token_waits.open_waits.clear(),
+            ev.ProcessKilled: self._on_process_ended,
+            DaemonExited: self._on_process_ended,
+        }
+
+    def _on_token_received(self, event: ev.Event, body: totem.TokenReceived) -> None:
+        self._data.token_waits.restart(event.node, event.time_ns)
+
+    def _on_token_released(self, event: ev.Event, body: totem.TokenReleased) -> None:
+        if body.reason != RETRANSMIT_TIMEOUT:
+            return
+        self._data.tokens_resent.add(event.time_ns)
+        # Nodes resend the token during every stall. That is a step of the story only if it replaces a lost packet.
+        causes = self._data.chain.find_causes(event, can_add=False, max_steps=3)
+        if causes and causes[0].kind in ("packets_lost", "drop_token", "drop_packet"):
+            self._data.chain.add("token_resent", event, causes=causes)
+
+    def _on_retransmit_checked(self, event: ev.Event, body: totem.RetransmitChecked) -> None:
+        is_logged = not (self._data.is_simulation or event.inferred)  # A log shows only the requests.
+        if resent := body.requested if is_logged else body.resent:
+            self._data.messages_resent.add(event.time_ns, len(resent))
+            self._data.chain.add("messages_resent", event)
+
+    def _on_messages_multicast(self, event: ev.Event, body: totem.MessagesMulticast) -> None:
+        if body.count > 0:
+            self._data.messages_sent.add(event.time_ns, body.count)
+
+    def _on_message_submitted(self, event: ev.Event, body: totem.MessageSubmitted) -> None:
+        self._submitted[event.node] = body.number
+        self._set_queue_depth(event, self._queued.get(event.node, 0) + 1)
+
+    def _on_message_ordered(self, event: ev.Event, body: totem.MessageOrdered) -> None:
+        if body.numbers and event.node in self._submitted:
+            self._set_queue_depth(event, self._submitted[event.node] - body.numbers[-1])
+
+    def _set_queue_depth(self, event: ev.Event, depth: int) -> None:
+        self._queued[event.node] = depth
+        self._data.queue_depth.add(event.time_ns, sum(self._queued.values()))
+
+    def _on_state_entered(self, event: ev.Event, body: totem.StateEntered) -> None:
+        if body.state != "GATHER" or body.reason != GatherReason.TOKEN_LOST_OPERATIONAL:
+            return
+        data = self._data
+        data.token_timeouts.add(event.time_ns)
+        data.chain.add("token_timeout", event)
+        if data.source is Source.LOG:  # This is the only wait for the token that a log proves.
+            since_ns = event.time_ns - data.get_timeout_ns("token", event.time_ns)
+            data.token_waits.add_wait(since_ns, event.time_ns)
+            data.token_waits.open_waits[event.node] = since_ns
+
+    def _on_membership_installed(self, event: ev.Event, body: totem.MembershipInstalled) -> None:
+        waits = self._data.token_waits
+        if self._data.source is Source.LOG:
+            waits.stop(event.node, event.time_ns)
+        elif self._data.source is Source.CAPTURE:
+            for node in set(body.left) - set(body.unannounced):
+                waits.open_waits.pop(node, None)
+
+    def _on_timeouts_changed(self, event: ev.Event, body: ev.TimeoutsChanged) -> None:
+        self._data.timeout_changes.append((event.time_ns, body.timeouts_ms))
+
+    def _on_process_ended(self, event: ev.Event, body: ev.ProcessKilled | DaemonExited) -> None:
+        if isinstance(body, DaemonExited) or body.process == Component.COROSYNC:
+            self._data.token_waits.stop(event.node, event.time_ns)
+            self._set_queue_depth(event, 0)

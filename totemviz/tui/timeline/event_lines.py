@@ -1,0 +1,52 @@
+"""The lines of text below the ruler: the log lines of a recording, or the steps of an explanation."""
+
+from __future__ import annotations
+
+import textwrap
+from bisect import bisect_right
+
+from textual.geometry import Region
+
+from totemviz.tui.palette import Tone
+from totemviz.tui.timeline.run_canvas import RunCanvas, Target, choose_label
+from totemviz.tui.timeline.scene import Step
+
+
+def list_log_lines(surface: RunCanvas, count: int) -> list[Step]:
+    """Return the last log lines of a recording up to the cursor."""
+    timeline, event_ids = surface.run.history.timeline, surface.data.log_event_ids
+    end = bisect_right(event_ids, timeline.position_at(surface.cursor_ns))
+    events = (timeline[event_id] for event_id in event_ids[max(0, end - count) : end])
+    return [
+        Step(
+            f"{surface.data.format_nodes([event.node])} {event.body.subsystem}: {event.body.text}",
+            event.id,
+            event.time_ns,
+        )
+        for event in events
+    ]
+
+
+def wrap_steps(steps: list[Step], width: int) -> list[Step]:
+    """Split long steps into several lines."""
+    return [
+        step._replace(text=line, is_continuation=index > 0)
+        for step in steps
+        for index, line in enumerate(textwrap.wrap(step.text, max(width, 10), subsequent_indent="  "))
+    ]
+
+
+def draw_steps(surface: RunCanvas, top: int, steps: list[Step]) -> None:
+    """Draw lines of text with their times. The line at the cursor is highlighted."""
+    canvas, scene = surface.canvas, surface.scene
+    current = max((step.event_id for step in steps if step.event_id <= scene.cursor_event_id), default=-1)
+    for y, step in enumerate(steps, top):
+        if step.event_id < 0:
+            canvas.put(surface.left, y, step.text, Tone.FAINT)
+            continue
+        axis_ns = step.time_ns - surface.run.origin_ns
+        times = (scene.format_time(axis_ns, decimals) for decimals in (3, 1, 0))
+        if not step.is_continuation:
+            surface.put_name(y, choose_label(times, surface.left - 2), Tone.FAINT)
+        canvas.put(surface.left, y, step.text, Tone.HEAD if step.event_id == current else Tone.DIM)
+        surface.targets.append(Target(Region(0, y, canvas.width, 1), step.text, axis_ns, step.event_id))
