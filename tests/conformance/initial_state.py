@@ -12,9 +12,9 @@ import msgspec
 from tests.conformance.node_traffic import MAX_RESPONSE_NS, NodeTraffic, ProcessLifetime, SentDatagram
 from totemviz.totem.config import TotemConfig
 from totemviz.totem.effects import RingId
-from totemviz.totem.ring import Ring
 from totemviz.totem.seq import U32_MASK
 from totemviz.totem.sort_queue import StoredMessage
+from totemviz.totem.state_machine import TotemStateMachine
 from totemviz.totem.states import MembershipState
 from totemviz.totem.wire import Mcast, Token, decode
 from totemviz.units import MS
@@ -140,10 +140,10 @@ def _iter_visits(traffic: NodeTraffic, lifetime: ProcessLifetime) -> Iterator[tu
         before = token
 
 
-def build_ring_at_visit(traffic: NodeTraffic, config: TotemConfig, visit: RecordedVisit) -> Ring:
+def build_ring_at_visit(traffic: NodeTraffic, config: TotemConfig, visit: RecordedVisit) -> TotemStateMachine:
     """Return our state machine in the state of a daemon that has just passed this visit's token."""
     token, ring_id = visit.sent, visit.sent.ring_id
-    node = Ring(traffic.nodeid, config, ring_id.seq)
+    node = TotemStateMachine(traffic.nodeid, config, ring_id.seq)
     node.listening = True
     node.now_ns = node.token_accepted_ns = node.pause_timestamp_ns = visit.sent_ns
     node.state = MembershipState.OPERATIONAL
@@ -164,7 +164,7 @@ def build_ring_at_visit(traffic: NodeTraffic, config: TotemConfig, visit: Record
     return node
 
 
-def _fill_queue(traffic: NodeTraffic, node: Ring, visit: RecordedVisit) -> None:
+def _fill_queue(traffic: NodeTraffic, node: TotemStateMachine, visit: RecordedVisit) -> None:
     """Restore the recorded messages that might be requested again, and the node's message counter."""
     ring_id: RingId = visit.sent.ring_id
     node.regular.reset((visit.received.aru + 1) & U32_MASK)

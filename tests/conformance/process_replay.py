@@ -23,8 +23,8 @@ from totemviz.replay.inference.link_state import FOREVER_NS
 from totemviz.totem import token as token_visit
 from totemviz.totem.config import TotemConfig
 from totemviz.totem.effects import TotemTimer
-from totemviz.totem.ring import Ring
 from totemviz.totem.seq import U32_MASK
+from totemviz.totem.state_machine import TotemStateMachine
 from totemviz.totem.states import MembershipState
 from totemviz.totem.totempg import QueuedPacket
 from totemviz.totem.wire import (
@@ -268,7 +268,7 @@ class ProcessReplay(RingDriver):
             answer_ns = self._traffic.answers_ns.get((message.ring_id, (message.token_seq + 1) & U32_MASK))
         elif isinstance(message, Join | CommitToken | MergeDetect) or self._is_foreign(message):
             answer = self._get_first_response(
-                copy.deepcopy(self._ring), arrived_ns, partial(Ring.receive, datagram=arrival.data)
+                copy.deepcopy(self._ring), arrived_ns, partial(TotemStateMachine.receive, datagram=arrival.data)
             )
             answer_ns = (
                 None if answer is None else self._traffic.find_sent_ns(answer, arrived_ns, arrived_ns + MAX_RESPONSE_NS)

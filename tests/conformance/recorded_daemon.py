@@ -9,17 +9,17 @@ from collections.abc import Callable, Iterable, Mapping
 
 from totemviz.corosync.conf import CorosyncConf, parse
 from totemviz.corosync.daemon import CorosyncDaemon
-from totemviz.corosync.qdevice import QdeviceState
+from totemviz.corosync.votequorum_qdevice import QdeviceState
 from totemviz.totem.config import TotemConfig
 from totemviz.totem.effects import ConfigurationChange, DeliverPacket, Output, RingId, TokenSent, TotemTimer
-from totemviz.totem.ring import Ring
+from totemviz.totem.state_machine import TotemStateMachine
 from totemviz.totem.totempg import PacketError, Reassembler
 
 MAX_SYNC_TOKENS = 16
 """Number of token visits that a service gets between two messages to finish its synchronization."""
 
 
-class _FakeRing(Ring):
+class _FakeRing(TotemStateMachine):
     """A ring that returns recorded deliveries and collects the messages that the services submit."""
 
     def __init__(self, nodeid: int, config: TotemConfig) -> None:

@@ -37,8 +37,8 @@ from totemviz.totem.effects import (
     SetTimer,
     TotemTimer,
 )
-from totemviz.totem.ring import Ring
 from totemviz.totem.seq import U32_MASK
+from totemviz.totem.state_machine import TotemStateMachine
 from totemviz.totem.states import MembershipState
 from totemviz.totem.totempg import QueuedPacket
 from totemviz.totem.wire import (
@@ -65,7 +65,7 @@ TIMER_RACE_NS = MS
 libqb sleeps for whole milliseconds, plus one (`tlist.h: timerlist_msec_duration_to_expire`).
 """
 
-InputHandler = Callable[[Ring, int], list[Output]]
+InputHandler = Callable[[TotemStateMachine, int], list[Output]]
 
 
 class RingDriver(ABC):
@@ -87,7 +87,7 @@ class RingDriver(ABC):
         self._end_ns = lifetime.end_ns
         reloads = sum(time_ns < resume_ns for time_ns in traffic.reloads_ns.values())
         self._configs = deque(configs[reloads:] or configs[-1:])
-        self._ring = Ring(traffic.nodeid, self._configs.popleft(), lifetime.stored)
+        self._ring = TotemStateMachine(traffic.nodeid, self._configs.popleft(), lifetime.stored)
         self._has_small_socket_buffer = self._ring.config.transport is not Transport.KNET
         self._mcasts = {ring_id: dict(known) for ring_id, known in traffic.mcasts.items()}
         self._timers: dict[str, int] = {}
@@ -116,7 +116,9 @@ class RingDriver(ABC):
     def _is_foreign(self, message: TotemMessage) -> bool:
         return isinstance(message, Mcast) and message.ring_id != self._ring.ring_id
 
-    def _get_first_response(self, ring: Ring, time_ns: int, handle: InputHandler) -> tuple[Any, ...] | None:
+    def _get_first_response(
+        self, ring: TotemStateMachine, time_ns: int, handle: InputHandler
+    ) -> tuple[Any, ...] | None:
         """Return the compared fields of the first packet that `ring` sends in response to an input, or None."""
         for output in handle(ring, time_ns):
             if isinstance(output, SendPacket) and self._is_on_wire(output.target, time_ns):
@@ -137,7 +139,7 @@ class RingDriver(ABC):
         message = decode(arrival.data)
         if isinstance(message, Token):
             self._fill_queue(message)
-        self._handle_input(time_ns, partial(Ring.receive, datagram=arrival.data))
+        self._handle_input(time_ns, partial(TotemStateMachine.receive, datagram=arrival.data))
 
     def _check_socket_overflow(self, arrival: Arrival) -> bool:
         """Count a datagram for a paused process, and return whether its socket buffer was already full.
@@ -196,7 +198,7 @@ class RingDriver(ABC):
             due_ns = max(self._timers[timer], self._paused_until_ns, self._now_ns)
             if due_ns > time_ns:
                 return
-            if self._handle_input(due_ns, partial(Ring.expire, timer=timer), timer):
+            if self._handle_input(due_ns, partial(TotemStateMachine.expire, timer=timer), timer):
                 self._drain_loopback(due_ns)
 
     def _align_timer(self, timer: str) -> bool:
@@ -213,7 +215,9 @@ class RingDriver(ABC):
         ):
             return False
         self._settled[timer] = due_ns
-        answer = self._get_first_response(copy.deepcopy(self._ring), due_ns, partial(Ring.expire, timer=timer))
+        answer = self._get_first_response(
+            copy.deepcopy(self._ring), due_ns, partial(TotemStateMachine.expire, timer=timer)
+        )
         if answer is None:
             return False
         handled_ns = self._traffic.find_sent_ns(answer, due_ns - MAX_TIMER_LEAD_NS, due_ns + PAUSE_THRESHOLD_NS)

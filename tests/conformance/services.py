@@ -18,7 +18,7 @@ import msgspec
 
 from tests.conformance.delivery_order import DaemonHistory, collect_daemon_histories
 from tests.conformance.recorded_daemon import MAX_SYNC_TOKENS, RecordedDaemon, build_conf
-from totemviz.corosync.cmap import CONFIG_VERSION
+from totemviz.corosync.cmap_config_version import CONFIG_VERSION
 from totemviz.corosync.conf import ConfError, CorosyncConf
 from totemviz.corosync.vote_table import NodeFlag
 from totemviz.corosync.wire import (

@@ -26,7 +26,7 @@ from totemviz.totem.effects import (
 
 
 class FakeRing:
-    """A fake `Ring` whose `receive` method returns the outputs that the bus has put in `pending`."""
+    """A fake `TotemStateMachine` whose `receive` method returns the outputs that the bus has put in `pending`."""
 
     def __init__(self, nodeid: int, queue_size: int = 64) -> None:
         self.nodeid = nodeid

@@ -10,10 +10,10 @@ import pytest
 from tests.corosync.bus import CorosyncBus
 from totemviz.corosync.conf import CorosyncConf, load, parse
 from totemviz.corosync.effects import CpgError, QuorumChanged
-from totemviz.corosync.qdevice import QDEVICE_TIMER as QDEVICE
 from totemviz.corosync.quorum import format_member_list
 from totemviz.corosync.vote_table import majority
 from totemviz.corosync.votequorum import LAST_MAN_STANDING_TIMER, Votequorum
+from totemviz.corosync.votequorum_qdevice import QDEVICE_TIMER as QDEVICE
 from totemviz.corosync.wire import NodeInfoMessage, QdeviceRegister, decode_message
 from totemviz.totem.effects import SetTimer
 

@@ -25,8 +25,8 @@ import pytest
 
 from tests.corosync.bus import CorosyncBus
 from totemviz.corosync.conf import CorosyncConf, parse
-from totemviz.corosync.qdevice import QDEVICE_TIMER as QDEVICE
 from totemviz.corosync.votequorum import LAST_MAN_STANDING_TIMER
+from totemviz.corosync.votequorum_qdevice import QDEVICE_TIMER as QDEVICE
 from totemviz.totem.effects import CancelTimer, SetTimer
 
 STATUS_LINE = re.compile(r"[0-9]+:([0-9]+): q=([01]) ring=\[\S+\] nodes=\[([0-9 ]+)\]")

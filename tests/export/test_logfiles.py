@@ -10,7 +10,7 @@ import pytest
 from tests.sim.runs import run_cluster, seconds
 from totemviz.export.logfiles import LogLine, format_log_line, iter_log_lines, write_logs
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS
-from totemviz.pmxcfs.context import EPOCH_S
+from totemviz.pmxcfs.process_context import EPOCH_S
 from totemviz.sim.interventions import KillProcess
 from totemviz.sim.world import World
 from totemviz.totem.effects import Log, LogLevel

@@ -16,7 +16,7 @@ from typing import Any
 
 from totemviz.ha import formats, syscalls
 from totemviz.ha.crm import ClusterResourceManager
-from totemviz.ha.daemon import HaDaemon
+from totemviz.ha.daemon_base import HaDaemon
 from totemviz.ha.lrm import LocalResourceManager
 from totemviz.ha.syscalls import ClusterSnapshot, GuestStatus, HaCoroutine, SyscallError
 from totemviz.logcatalog.matcher import match_line

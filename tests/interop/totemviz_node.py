@@ -19,7 +19,7 @@ from totemviz.corosync import effects as cs
 from totemviz.corosync.conf import load
 from totemviz.corosync.daemon import CorosyncDaemon
 from totemviz.totem import effects as tt
-from totemviz.totem.ring import Ring
+from totemviz.totem.state_machine import TotemStateMachine
 
 PORT, CLIENT = 5405, 1
 
@@ -33,7 +33,7 @@ class TotemvizNode:
     def __init__(self, nodeid: int, conf_file: str, key_file: str) -> None:
         conf = load(conf_file)
         self.nodeid = nodeid
-        self.daemon = CorosyncDaemon(nodeid, conf, Ring(nodeid, conf.totem))
+        self.daemon = CorosyncDaemon(nodeid, conf, TotemStateMachine(nodeid, conf.totem))
         self.member = CpgMember()
         self.link = KnetLink(nodeid, Path(key_file).read_bytes())
         self.members: tuple[int, ...] = ()

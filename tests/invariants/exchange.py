@@ -16,7 +16,7 @@ from tests.invariants.facts import Facts
 from tests.invariants.replica import DCDB, parse_dcdb_header
 from totemviz.corosync.effects import CpgDelivered
 from totemviz.pmxcfs.effects import ChangeCommitted, DfsmModeChanged
-from totemviz.pmxcfs.index import MalformedIndexError, decode_index
+from totemviz.pmxcfs.tree_index import MalformedIndexError, decode_index
 from totemviz.pmxcfs.wire import DfsmMessageType
 from totemviz.totem.effects import Log
 from totemviz.trace.events import Event

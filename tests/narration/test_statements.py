@@ -34,7 +34,7 @@ from totemviz.sim.world import World
 from totemviz.state.waits import FenceCause
 from totemviz.state.writes import WriteStage
 from totemviz.totem import effects as totem
-from totemviz.totem.ring import Ring
+from totemviz.totem.state_machine import TotemStateMachine
 from totemviz.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY
 from totemviz.totem.wire import Token
 from totemviz.units import MS, SECOND, Duration
@@ -102,7 +102,7 @@ class GroundTruth:
     def __init__(self, world: World, cursor: Cursor) -> None:
         self.world, self.view = world, cursor.state
 
-    def __getitem__(self, nodeid: int) -> Ring | None:
+    def __getitem__(self, nodeid: int) -> TotemStateMachine | None:
         daemon = self.world.hosts[nodeid].daemon
         return daemon.ring if daemon is not None else None  # type: ignore[return-value]
 
@@ -110,7 +110,7 @@ class GroundTruth:
         return self.world.hosts[nodeid]
 
     @property
-    def running(self) -> list[Ring]:
+    def running(self) -> list[TotemStateMachine]:
         return [machine for nodeid in self.world.hosts if (machine := self[nodeid]) is not None]
 
     def is_token_in_flight(self, source: int, target: int) -> bool:
@@ -128,7 +128,7 @@ class GroundTruth:
         return self[nodeid] is None and all(nodeid in machine.members for machine in self.running)
 
 
-def has_message(machine: Ring | None, seq: int) -> bool:
+def has_message(machine: TotemStateMachine | None, seq: int) -> bool:
     """Return whether a node has a message of its current ring."""
     return machine is not None and (seq in machine.active_sort_queue() or seq <= machine.aru)
 

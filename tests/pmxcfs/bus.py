@@ -19,11 +19,11 @@ from pathlib import Path
 import apsw
 
 from totemviz.corosync.effects import ConfchgReason, CpgConfchg, CpgDelivered, CpgError, CpgMember
-from totemviz.pmxcfs.context import PmxcfsQuirks
 from totemviz.pmxcfs.corosync_conf import HostConf, parse_config_version
 from totemviz.pmxcfs.daemon import Pmxcfs
 from totemviz.pmxcfs.database import Database
 from totemviz.pmxcfs.effects import CpgCall, DiskIo, FuseReply, PmxcfsExited
+from totemviz.pmxcfs.process_context import PmxcfsQuirks
 from totemviz.pmxcfs.status import ClusterInfo, ClusterNode
 from totemviz.pmxcfs.wire import DCDB_GROUP, Epoch, StateMessage, encode_message
 from totemviz.totem.effects import CancelTimer, Log, SetTimer

@@ -8,6 +8,7 @@ from tests.pmxcfs.bus import PmxcfsBus, S, deliver, output_positions, start_clus
 from totemviz.corosync.effects import CpgMember
 from totemviz.pmxcfs.daemon import DCDB_CLIENT, Pmxcfs
 from totemviz.pmxcfs.database import Database
+from totemviz.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.pmxcfs.effects import (
     ChangeApplied,
     ChangeCommitted,
@@ -17,7 +18,6 @@ from totemviz.pmxcfs.effects import (
     FuseCalled,
     FuseReply,
 )
-from totemviz.pmxcfs.modes import DfsmMode
 from totemviz.pmxcfs.status import ClusterInfo
 from totemviz.pmxcfs.wire import DCDB_GROUP, NormalMessage, encode_message
 from totemviz.totem.effects import Log

@@ -8,8 +8,8 @@ import pytest
 
 from tests.pmxcfs.bus import open_database
 from totemviz.pmxcfs.database import Database, DatabaseError
-from totemviz.pmxcfs.index import EntryType, TreeEntry, decode_index, encode_index, new_root
 from totemviz.pmxcfs.memdb import Memdb
+from totemviz.pmxcfs.tree_index import EntryType, TreeEntry, decode_index, encode_index, new_root
 
 TIME_S = 1_700_000_000
 

@@ -6,16 +6,16 @@ import pytest
 
 from tests.pmxcfs.bus import PmxcfsBus, deliver, open_database, output_positions, start_cluster, state_message
 from totemviz.corosync.effects import CpgError
-from totemviz.pmxcfs.context import PmxcfsQuirks, ProcessId
 from totemviz.pmxcfs.daemon import DCDB_CLIENT, Pmxcfs
 from totemviz.pmxcfs.database import DatabaseError
 from totemviz.pmxcfs.dcdb import select_leader
 from totemviz.pmxcfs.dfsm_callbacks import SyncMember
+from totemviz.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.pmxcfs.effects import FuseReply
-from totemviz.pmxcfs.index import TreeIndex, decode_index, new_root
 from totemviz.pmxcfs.memdb import Memdb
-from totemviz.pmxcfs.modes import DfsmMode
+from totemviz.pmxcfs.process_context import PmxcfsQuirks, ProcessId
 from totemviz.pmxcfs.status import ClusterInfo
+from totemviz.pmxcfs.tree_index import TreeIndex, decode_index, new_root
 from totemviz.pmxcfs.wire import DCDB_GROUP, DfsmMessageType, NormalMessage, encode_message
 from totemviz.totem.effects import Log
 

@@ -11,12 +11,12 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from tests.pmxcfs.bus import BusHost, PmxcfsBus, multicast_payloads, open_database, start_cluster
-from totemviz.pmxcfs.context import PmxcfsQuirks
 from totemviz.pmxcfs.daemon import DCDB_CLIENT
+from totemviz.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.pmxcfs.effects import ChangeApplied, DfsmModeChanged
-from totemviz.pmxcfs.index import ROOT_INODE, EntryType, encode_index
 from totemviz.pmxcfs.memdb import FILE_SIZE_MAX_BYTES, Memdb, split_path
-from totemviz.pmxcfs.modes import DfsmMode
+from totemviz.pmxcfs.process_context import PmxcfsQuirks
+from totemviz.pmxcfs.tree_index import ROOT_INODE, EntryType, encode_index
 from totemviz.pmxcfs.vmlist import parse_guest_path
 from totemviz.pmxcfs.wire import NormalMessage, decode_message
 

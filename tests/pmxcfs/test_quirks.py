@@ -6,11 +6,11 @@ import pytest
 
 from tests.pmxcfs.bus import open_database, output_positions, start_cluster
 from tests.pmxcfs.test_failures import fail_writes
-from totemviz.pmxcfs.context import PmxcfsQuirks
+from totemviz.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.pmxcfs.effects import PmxcfsExited
-from totemviz.pmxcfs.index import encode_index
 from totemviz.pmxcfs.memdb import Memdb
-from totemviz.pmxcfs.modes import DfsmMode
+from totemviz.pmxcfs.process_context import PmxcfsQuirks
+from totemviz.pmxcfs.tree_index import encode_index
 
 TIME_S = 1_700_000_000
 

@@ -16,9 +16,9 @@ from pathlib import Path
 from random import Random
 
 from totemviz.pmxcfs.database import Database, DatabaseError, TreeLoadError
-from totemviz.pmxcfs.index import tree_checksum
 from totemviz.pmxcfs.log_escape import to_ascii
 from totemviz.pmxcfs.memdb import Memdb, OperationResult
+from totemviz.pmxcfs.tree_index import tree_checksum
 from totemviz.pmxcfs.vmlist import DuplicateVmidError
 from totemviz.sim.storage.disk import Disk
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES

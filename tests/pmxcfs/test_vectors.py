@@ -18,7 +18,9 @@ from totemviz.pmxcfs.clusterlog import (
     decode_ring,
     encode_entry,
 )
-from totemviz.pmxcfs.index import (
+from totemviz.pmxcfs.log_escape import to_ascii
+from totemviz.pmxcfs.memdb import Memdb
+from totemviz.pmxcfs.tree_index import (
     EntryType,
     MalformedIndexError,
     TreeEntry,
@@ -26,8 +28,6 @@ from totemviz.pmxcfs.index import (
     entry_checksum,
     new_root,
 )
-from totemviz.pmxcfs.log_escape import to_ascii
-from totemviz.pmxcfs.memdb import Memdb
 from totemviz.pmxcfs.wire import (
     DcdbMessageType,
     DfsmMessageType,

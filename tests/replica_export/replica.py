@@ -22,16 +22,16 @@ from totemviz.corosync.conf import CorosyncConf, parse
 from totemviz.corosync.effects import CpgConfchg, CpgDelivered, CpgError, QuorumChanged
 from totemviz.corosync.wire import CpgMcast
 from totemviz.errors import UserError
-from totemviz.pmxcfs.context import PmxcfsQuirks, ProcessContext, ProcessCrash, ProcessId
 from totemviz.pmxcfs.corosync_conf import COROSYNC_CONF, HostConf
 from totemviz.pmxcfs.coroutines import Blocking
 from totemviz.pmxcfs.cpg_client import CpgHandle
 from totemviz.pmxcfs.database import Database
 from totemviz.pmxcfs.dcdb import DOMAIN, Dcdb
 from totemviz.pmxcfs.dfsm import Dfsm
-from totemviz.pmxcfs.index import decode_index
+from totemviz.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.pmxcfs.memdb import Memdb, OperationResult
-from totemviz.pmxcfs.modes import DfsmMode
+from totemviz.pmxcfs.process_context import PmxcfsQuirks, ProcessContext, ProcessCrash, ProcessId
+from totemviz.pmxcfs.tree_index import decode_index
 from totemviz.pmxcfs.wire import DCDB_GROUP, DCDB_PROTOCOL_VERSION, DfsmMessageType, StateMessage, decode_message
 from totemviz.totem.effects import Output
 from totemviz.trace.timeline import Timeline

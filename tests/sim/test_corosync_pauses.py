@@ -14,7 +14,7 @@ import pytest
 from tests.sim.runs import find_events, run_lab_cluster, seconds
 from totemviz.export.logfiles import iter_log_lines
 from totemviz.logcatalog.matcher import COROSYNC
-from totemviz.pmxcfs.context import EPOCH_S
+from totemviz.pmxcfs.process_context import EPOCH_S
 from totemviz.sim.interventions import KillProcess, PauseProcess
 from totemviz.sim.world import World
 from totemviz.totem.effects import MembershipInstalled, StateEntered, TokenReceived

@@ -17,10 +17,10 @@ from random import Random
 import pytest
 
 from tests.sim.runs import find_events, run_cluster, seconds
-from totemviz.pmxcfs.context import EPOCH_S
 from totemviz.pmxcfs.database import Database
 from totemviz.pmxcfs.effects import ChangeCommitted, DiskIo
 from totemviz.pmxcfs.memdb import Memdb
+from totemviz.pmxcfs.process_context import EPOCH_S
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import WriteFile
 from totemviz.sim.scenario import NetworkSpec

@@ -18,7 +18,7 @@ import pytest
 from totemviz.corosync.conf import load
 from totemviz.export.logfiles import format_log_line, iter_log_lines
 from totemviz.logcatalog.matcher import COROSYNC
-from totemviz.pmxcfs.context import EPOCH_S
+from totemviz.pmxcfs.process_context import EPOCH_S
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import CutLinks, KillProcess, RestoreLinks, SetLinkDelay, StartNode, StopClusterServices
 from totemviz.sim.scenario import NetworkSpec, Scenario, StartSpec

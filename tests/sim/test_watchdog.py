@@ -8,7 +8,7 @@ import pytest
 
 from tests.sim.runs import find_events, run_cluster, seconds
 from totemviz.export.logfiles import format_log_line, iter_log_lines
-from totemviz.pmxcfs.context import EPOCH_S
+from totemviz.pmxcfs.process_context import EPOCH_S
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention, CutLinks, KillProcess, PauseProcess, RestoreLinks, StartNode
 from totemviz.sim.scenario import HaSpec

@@ -15,7 +15,7 @@ from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import World
 from totemviz.totem import effects as totem
-from totemviz.totem.ring import Ring
+from totemviz.totem.state_machine import TotemStateMachine
 from totemviz.totem.states import GATHER, OPERATIONAL, RECOVERY
 from totemviz.totem.wire import decode
 from totemviz.units import MS, SECOND, Duration
@@ -47,7 +47,7 @@ def make_lossy_world(seed: int) -> World:
     return World(scenario, build_cluster_conf(scenario))
 
 
-def get_buffered_seqs(machine: Ring) -> set[int]:
+def get_buffered_seqs(machine: TotemStateMachine) -> set[int]:
     """Return the sequence numbers that a ring still buffers, including those received in recovery."""
     if machine.state is not RECOVERY:
         return {*machine.regular.slots}

@@ -12,11 +12,11 @@ import pytest
 from totemviz.errors import UserError
 from totemviz.fileio import streams
 from totemviz.session.serialize import load_share_string
-from totemviz.sim.limits import MAX_SCENARIO_BYTES
 from totemviz.sim.scenario import (
     load_scenario,
     parse_scenario,
 )
+from totemviz.sim.scenario_limits import MAX_SCENARIO_BYTES
 
 
 def get_load_error(text: str, directory: Path | None = None) -> str:

@@ -96,8 +96,8 @@ def _create_default_cluster(node_count: int | None) -> tuple[Scenario, CorosyncC
     """Return the built-in cluster, which has one HA-managed guest on each node."""
     from msgspec.structs import replace
 
-    from totemviz.sim.limits import MAX_NODES
     from totemviz.sim.scenario import ClusterSpec, HaSpec, build_cluster_conf, make_default_scenario
+    from totemviz.sim.scenario_limits import MAX_NODES
 
     scenario = make_default_scenario()
     if node_count is not None and node_count != scenario.cluster.nodes:

@@ -109,7 +109,7 @@ def _extract_files(tree: Memdb, out: str) -> None:
 
     Names are escaped, so a crafted entry can neither leave the directory nor overwrite another entry.
     """
-    from totemviz.pmxcfs.index import ROOT_INODE
+    from totemviz.pmxcfs.tree_index import ROOT_INODE
 
     root = Path(out)
     if root.exists() and (not root.is_dir() or any(root.iterdir())):
@@ -132,7 +132,7 @@ def _extract_files(tree: Memdb, out: str) -> None:
 
 def _escape_file_name(name: str) -> str:
     """Return a name that is a single path component on every file system. Unsafe characters are percent-encoded."""
-    from totemviz.pmxcfs.index import encode_name
+    from totemviz.pmxcfs.tree_index import encode_name
 
     escaped = quote(encode_name(name), safe=" !#$&'()+,;=@[]{}^")[:MAX_FILE_NAME_BYTES]
     return escaped if escaped.strip(".") else escaped.replace(".", "%2E") or "%00"

@@ -131,7 +131,7 @@ def _run_with_progress(job: Job[object], world: World) -> int:
     Raises:
         UserError: The simulation generates events without making progress.
     """
-    from totemviz.sim.limits import MAX_EVENTS
+    from totemviz.sim.scenario_limits import MAX_EVENTS
 
     try:
         with progress_bar(PROGRESS_STEPS, "Simulating") as bar:

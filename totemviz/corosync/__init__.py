@@ -4,17 +4,17 @@ The ring (`totemviz.totem`) provides packets and configuration changes in the sa
 each time the token is sent. This package builds on these:
 
 - `daemon`: one corosync process, which connects the ring to the services.
-- `service`, `core_api`: the interfaces between the daemon and the services.
-- `cmap`, `cfg`, `cpg`, `quorum`, `votequorum`: the service engines with the IDs 0, 1, 2, 3, and 5.
+- `service_engine`, `core_api`: the interfaces between the daemon and the services.
+- `cmap_config_version`, `cfg_service`, `cpg`, `quorum`, `votequorum`: the service engines 0, 1, 2, 3, and 5.
 - `sync`: the synchronization of the services after a membership change.
 - `flow_control`: when clients can send.
-- `monitors`: the warnings about scheduling delays and rings that don't form.
-- `qdevice`, `qnetd`: the QDevice and the QNetd server that decides its vote.
+- `stall_monitors`: the warnings about scheduling delays and rings that don't form.
+- `votequorum_qdevice`, `qnetd`: the QDevice and the QNetd server that decides its vote.
 - `wire`, `effects`, `log_messages`: message formats, observations, and fixed log messages.
 - `conf`, `conf_parser`, `conf_schema`, `votequorum_options`: parsing and validation of corosync.conf.
 
-Start reading at `Daemon._process_ring_outputs`, and then read `sync` and one service, such as `cpg`. These rules apply
-throughout:
+Start reading at `CorosyncDaemon._process_ring_outputs`, and then read `sync` and one service, such as `cpg`. These
+rules apply throughout:
 
 - A request takes effect only when the ring delivers it. Joins, leaves, messages, and votes are delivered in the same
   order on every member, so all members compute the same views independently.

@@ -6,14 +6,14 @@ from typing import Protocol
 
 from totemviz.corosync.effects import DaemonExited
 from totemviz.totem.effects import LogLevel, Observation
-from totemviz.totem.ring import Ring
+from totemviz.totem.state_machine import TotemStateMachine
 
 
 class CoreApi(Protocol):
     """The functions that the daemon provides to its services (`coroapi.h: corosync_api_v1`)."""
 
     nodeid: int
-    ring: Ring
+    ring: TotemStateMachine
 
     def multicast(self, *parts: bytes) -> None:
         """Queue a service message, given as the buffers that it consists of."""

@@ -19,7 +19,7 @@ import msgspec
 from totemviz.corosync import wire
 from totemviz.corosync.core_api import CoreApi
 from totemviz.corosync.effects import ConfchgReason, CpgConfchg, CpgDelivered, CpgError, CpgMember
-from totemviz.corosync.service import ServiceEngine
+from totemviz.corosync.service_engine import ServiceEngine
 from totemviz.totem.config import Quirks
 from totemviz.totem.effects import LogLevel, RingId
 

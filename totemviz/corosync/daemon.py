@@ -11,21 +11,26 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 
 from totemviz.corosync import log_messages, wire
-from totemviz.corosync.cfg import CfgService
-from totemviz.corosync.cmap import CmapService
+from totemviz.corosync.cfg_service import CfgService
+from totemviz.corosync.cmap_config_version import CmapService
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.corosync.cpg import CpgService
 from totemviz.corosync.effects import CpgError, DaemonExited, SyncCompleted
 from totemviz.corosync.flow_control import RECHECK_TIMER, FlowControl, QueueLevel
-from totemviz.corosync.monitors import GATHER_MONITOR_TIMER, SCHEDULER_MONITOR_TIMER, GatherMonitor, SchedulerMonitor
-from totemviz.corosync.qdevice import QDEVICE_TIMER as QDEVICE
 from totemviz.corosync.quorum import QuorumService
-from totemviz.corosync.service import ServiceEngine
+from totemviz.corosync.service_engine import ServiceEngine
+from totemviz.corosync.stall_monitors import (
+    GATHER_MONITOR_TIMER,
+    SCHEDULER_MONITOR_TIMER,
+    GatherMonitor,
+    SchedulerMonitor,
+)
 from totemviz.corosync.sync import SyncService
 from totemviz.corosync.votequorum import LAST_MAN_STANDING_TIMER, Votequorum
+from totemviz.corosync.votequorum_qdevice import QDEVICE_TIMER as QDEVICE
 from totemviz.totem import effects as totem
-from totemviz.totem.ring import Ring
-from totemviz.totem.sharing import shared_by_receivers
+from totemviz.totem.multicast_cache import shared_by_receivers
+from totemviz.totem.state_machine import TotemStateMachine
 from totemviz.totem.totempg import PacketError, Reassembler
 from totemviz.units import MS
 
@@ -65,7 +70,7 @@ class CorosyncDaemon:
         self,
         nodeid: int,
         conf: CorosyncConf,
-        ring: Ring,
+        ring: TotemStateMachine,
         wall_ms: Callable[[int], int] = lambda now_ns: now_ns // MS,
         read_conf: Callable[[], CorosyncConf] | None = None,
     ) -> None:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from totemviz.corosync.core_api import CoreApi
 from totemviz.corosync.effects import QuorumChanged
-from totemviz.corosync.service import ServiceEngine
+from totemviz.corosync.service_engine import ServiceEngine
 from totemviz.corosync.wire import QUORUM
 from totemviz.totem.effects import LogLevel, RingId
 

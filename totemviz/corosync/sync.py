@@ -17,7 +17,7 @@ from enum import StrEnum
 
 from totemviz.corosync.core_api import CoreApi
 from totemviz.corosync.log_messages import SERVICE_DESCRIPTIONS
-from totemviz.corosync.service import ServiceEngine
+from totemviz.corosync.service_engine import ServiceEngine
 from totemviz.corosync.wire import Barrier, ServiceBuild, ServiceMessage
 from totemviz.totem.config import Quirks
 from totemviz.totem.effects import LogLevel, RingId

@@ -11,7 +11,8 @@ The expected votes fall only in these cases:
   quorum stays the same.
 - An administrator sets the expected votes.
 
-The QDevice is node 0 in the table. Its votes count on each node that it votes for (see `qdevice`). The file for
+The QDevice is node 0 in the table. Its votes count on each node that it votes for (see `votequorum_qdevice`).
+The file for
 `expected_votes_tracking` isn't simulated, because corosync never writes it.
 """
 
@@ -26,10 +27,10 @@ from totemviz.corosync.conf import QuorumOptions
 from totemviz.corosync.core_api import CoreApi
 from totemviz.corosync.effects import CpgError, QdeviceVoteRequested, QuorumChanged
 from totemviz.corosync.log_messages import FLAG_NAMES
-from totemviz.corosync.qdevice import QdeviceState
 from totemviz.corosync.quorum import QuorumService
-from totemviz.corosync.service import ServiceEngine
+from totemviz.corosync.service_engine import ServiceEngine
 from totemviz.corosync.vote_table import QDEVICE_NODEID, NodeFlag, VoteNode, VoteNodeState, VoteTable, majority
+from totemviz.corosync.votequorum_qdevice import QdeviceState
 from totemviz.totem.effects import LogLevel, RingId
 
 NOT_IN_NODELIST_MESSAGES = (

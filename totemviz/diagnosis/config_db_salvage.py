@@ -15,8 +15,8 @@ from itertools import count
 from msgspec.structs import replace
 
 from totemviz.pmxcfs.database import TreeLoadError, row_to_entry
-from totemviz.pmxcfs.index import ROOT_INODE, EntryType, TreeEntry, new_root
 from totemviz.pmxcfs.memdb import Memdb
+from totemviz.pmxcfs.tree_index import ROOT_INODE, EntryType, TreeEntry, new_root
 from totemviz.pmxcfs.vmlist import DuplicateVmidError
 
 LOST_AND_FOUND = "lost+found"

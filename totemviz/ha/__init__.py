@@ -12,7 +12,7 @@ The main modules are:
 - `lrm`: the local resource manager on each node. It holds the node's agent lock, feeds the watchdog, and starts and
   stops guests through `resource_agent`.
 - `crm`: the cluster resource manager on each node. One of them is the HA master.
-- `daemon`: the main loop that the LRM and the CRM share.
+- `daemon_base`: the main loop that the LRM and the CRM share.
 - `manager`: the master's work in each round, which uses `node_status`, `crm_commands`, `service_transitions`, and
   `placement`.
 - `watchdog_mux`: the watchdog multiplexer, which lets the watchdog reset the node if a client is silent for a minute.

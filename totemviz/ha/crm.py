@@ -11,7 +11,7 @@ from contextlib import suppress
 from typing import ClassVar, TypeVar
 
 from totemviz.ha import formats
-from totemviz.ha.daemon import IDLE_ROUND_S, ROUND_S, HaDaemon, StateSpec
+from totemviz.ha.daemon_base import IDLE_ROUND_S, ROUND_S, HaDaemon, StateSpec
 from totemviz.ha.manager import HaManager
 from totemviz.ha.states import HaNodeState, ServiceState
 from totemviz.ha.syscalls import HaCoroutine, HaHost, ReadFileCall, Sleep, SleepUntil, SyscallError

@@ -13,7 +13,7 @@ from typing import ClassVar
 
 import msgspec
 
-from totemviz.ha.daemon import IDLE_ROUND_S, ROUND_S, HaDaemon, StateSpec
+from totemviz.ha.daemon_base import IDLE_ROUND_S, ROUND_S, HaDaemon, StateSpec
 from totemviz.ha.formats import CommandResult, HaResource, LrmStatus, ServiceStatus
 from totemviz.ha.resource_agent import ServiceCommand, execute_command
 from totemviz.ha.service_transitions import SERVICE_STATES

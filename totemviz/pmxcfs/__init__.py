@@ -15,11 +15,11 @@ situations need more work:
 The main modules are:
 
 - `daemon`: the `Pmxcfs` class, which connects all the parts.
-- `memdb`, `index`, `vmlist`, `locks`: the tree in memory, its digests, the guest list, and the lock timeouts.
+- `memdb`, `tree_index`, `vmlist`, `locks`: the tree in memory, its digests, the guest list, and the lock timeouts.
 - `database`: the SQLite database, config.db.
-- `dfsm`, `dfsm_callbacks`, `modes`: the distributed state machine that runs over a CPG group.
+- `dfsm`, `dfsm_callbacks`, `dfsm_modes`: the distributed state machine that runs over a CPG group.
 - `dcdb`, `status`, `clusterlog`: the data that the two groups replicate.
-- `services`, `cpg_client`: the connections to corosync.
+- `corosync_connections`, `cpg_client`: the connections to corosync.
 - `corosync_conf`: copying corosync.conf to /etc/corosync.
 - `coroutines`: the threads of pmxcfs, simulated with generators.
 - `wire`: the message formats.
@@ -27,7 +27,7 @@ The main modules are:
 `Pmxcfs` uses no clock or socket. Each input method returns an ordered list of effects. The caller answers each CPG call
 with `cpg_result`, and waits for each `DiskIo` to complete before it continues with the list.
 
-Known bugs of pmxcfs are reproduced and marked as quirks. Some can be turned off in `context.PmxcfsQuirks`.
+Known bugs of pmxcfs are reproduced and marked as quirks. Some can be turned off in `process_context.PmxcfsQuirks`.
 
 These features aren't simulated: the content of virtual files such as `.members` and `.rrd`, permissions, local mode
 (`pmxcfs -l`), the wire format of the IPC socket, and the kernel's checks and caches in front of FUSE. CPG group names

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import re
 
-from totemviz.pmxcfs.context import ProcessContext
 from totemviz.pmxcfs.coroutines import Blocking, Sleep
 from totemviz.pmxcfs.effects import CorosyncConfWritten, CorosyncReload
 from totemviz.pmxcfs.memdb import Memdb
+from totemviz.pmxcfs.process_context import ProcessContext
 from totemviz.units import SECOND
 
 COROSYNC_CONF = "corosync.conf"

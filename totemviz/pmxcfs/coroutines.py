@@ -18,8 +18,8 @@ from typing import TypeAlias, TypeVar
 import msgspec
 
 from totemviz.corosync.effects import CpgError
-from totemviz.pmxcfs.context import ProcessContext, ProcessCrash
 from totemviz.pmxcfs.effects import CpgCall
+from totemviz.pmxcfs.process_context import ProcessContext, ProcessCrash
 from totemviz.totem.effects import SetTimer
 
 T = TypeVar("T")

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from totemviz.corosync.effects import CpgError
-from totemviz.pmxcfs.context import ProcessContext
 from totemviz.pmxcfs.coroutines import Blocking, Sleep
 from totemviz.pmxcfs.effects import CpgCall
+from totemviz.pmxcfs.process_context import ProcessContext
 
 RETRY_NS = 100_000_000
 SEND_RETRIES_MAX = 100

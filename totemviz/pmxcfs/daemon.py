@@ -20,20 +20,20 @@ from typing import Concatenate, ParamSpec
 
 from totemviz.corosync.effects import CpgConfchg, CpgDelivered, CpgError
 from totemviz.pmxcfs import effects, wire
-from totemviz.pmxcfs.context import PmxcfsQuirks, ProcessContext, ProcessId, default_wall_clock
 from totemviz.pmxcfs.corosync_conf import COROSYNC_CONF, HostConf, copy_to_host
+from totemviz.pmxcfs.corosync_connections import FIRST_START_NS, ServiceManager
 from totemviz.pmxcfs.coroutines import Blocking, CoroutineThread, PendingCpgCalls
 from totemviz.pmxcfs.cpg_client import CpgHandle
 from totemviz.pmxcfs.database import Database, DatabaseError
 from totemviz.pmxcfs.dcdb import DOMAIN as DCDB_DOMAIN
 from totemviz.pmxcfs.dcdb import Dcdb, log_database_failure
 from totemviz.pmxcfs.dfsm import Dfsm, PendingFuseCall
-from totemviz.pmxcfs.index import entry_checksum
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.pmxcfs.memdb import Memdb, is_lockdir
-from totemviz.pmxcfs.services import FIRST_START_NS, ServiceManager
+from totemviz.pmxcfs.process_context import PmxcfsQuirks, ProcessContext, ProcessId, default_wall_clock
 from totemviz.pmxcfs.status import DOMAIN as STATUS_DOMAIN
 from totemviz.pmxcfs.status import ClusterInfo, Status
+from totemviz.pmxcfs.tree_index import entry_checksum
 from totemviz.pmxcfs.vmlist import DuplicateVmidError
 from totemviz.totem.effects import SetTimer
 from totemviz.units import SECOND

@@ -15,7 +15,8 @@ import apsw
 import msgspec
 
 from totemviz.pmxcfs.effects import DiskIo
-from totemviz.pmxcfs.index import (
+from totemviz.pmxcfs.memdb import Change
+from totemviz.pmxcfs.tree_index import (
     ROOT_INODE,
     EntryType,
     TreeEntry,
@@ -27,7 +28,6 @@ from totemviz.pmxcfs.index import (
     new_root,
     to_signed,
 )
-from totemviz.pmxcfs.memdb import Change
 
 VERSION_NAME = "__version__"
 _VERSION_NAME_BYTES, _VERSION_TYPE = VERSION_NAME.encode(), int(EntryType.FILE)

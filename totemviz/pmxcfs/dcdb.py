@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from totemviz.corosync.effects import CpgError
-from totemviz.pmxcfs.context import ProcessContext, ProcessId
 from totemviz.pmxcfs.corosync_conf import COROSYNC_CONF, HostConf, copy_to_host, sync_corosync_conf
 from totemviz.pmxcfs.coroutines import Blocking
 from totemviz.pmxcfs.database import Database, DatabaseError, TreeLoadError
@@ -22,16 +21,17 @@ from totemviz.pmxcfs.dfsm_callbacks import (
     SyncMember,
 )
 from totemviz.pmxcfs.effects import ChangeApplied, ChangeCommitted, LockExpired
-from totemviz.pmxcfs.index import (
+from totemviz.pmxcfs.linux_errno import Errno
+from totemviz.pmxcfs.locks import LockTimers, is_lock_path
+from totemviz.pmxcfs.memdb import Memdb, OperationResult, is_lockdir
+from totemviz.pmxcfs.process_context import ProcessContext, ProcessId
+from totemviz.pmxcfs.tree_index import (
     MalformedIndexError,
     TreeEntry,
     TreeIndex,
     decode_index,
     entry_checksum,
 )
-from totemviz.pmxcfs.linux_errno import Errno
-from totemviz.pmxcfs.locks import LockTimers, is_lock_path
-from totemviz.pmxcfs.memdb import Memdb, OperationResult, is_lockdir
 from totemviz.pmxcfs.vmlist import DuplicateVmidError
 from totemviz.pmxcfs.wire import (
     DcdbMessageType,

@@ -22,13 +22,13 @@ from collections import deque
 import msgspec
 
 from totemviz.corosync.effects import CpgConfchg, CpgDelivered, CpgError
-from totemviz.pmxcfs.context import ProcessContext, ProcessId
 from totemviz.pmxcfs.coroutines import Blocking
 from totemviz.pmxcfs.cpg_client import CpgHandle, format_cpg_error
 from totemviz.pmxcfs.dfsm_callbacks import DfsmCallbacks, FatalDfsmError, LeaveGroupError, SyncInfo
+from totemviz.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.pmxcfs.effects import ChangeQueued, DfsmModeChanged, FuseReply
 from totemviz.pmxcfs.linux_errno import Errno
-from totemviz.pmxcfs.modes import DfsmMode
+from totemviz.pmxcfs.process_context import ProcessContext, ProcessId
 from totemviz.pmxcfs.wire import (
     NO_EPOCH,
     DfsmMessageType,
@@ -44,7 +44,7 @@ from totemviz.pmxcfs.wire import (
     encode_verify_request,
     read_protocol_version,
 )
-from totemviz.totem.sharing import shared_by_receivers
+from totemviz.totem.multicast_cache import shared_by_receivers
 
 
 class PendingFuseCall(msgspec.Struct, frozen=True, gc=False):

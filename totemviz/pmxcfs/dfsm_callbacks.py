@@ -8,8 +8,8 @@ from typing import TypeAlias
 import msgspec
 
 from totemviz.corosync.effects import CpgError
-from totemviz.pmxcfs.context import ProcessId
 from totemviz.pmxcfs.coroutines import Blocking
+from totemviz.pmxcfs.process_context import ProcessId
 from totemviz.pmxcfs.wire import DfsmMessageType, NormalMessage
 
 SendState: TypeAlias = Callable[[DfsmMessageType, bytes], Blocking[CpgError]]

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import msgspec
 
-from totemviz.pmxcfs.index import entry_checksum
 from totemviz.pmxcfs.memdb import LOCK_DIRECTORY, Memdb
+from totemviz.pmxcfs.tree_index import entry_checksum
 
 LOCK_TIMEOUT_S = 120
 

@@ -17,8 +17,9 @@ from typing import Any, ParamSpec
 import msgspec
 from msgspec.structs import replace
 
-from totemviz.pmxcfs.context import PmxcfsQuirks
-from totemviz.pmxcfs.index import (
+from totemviz.pmxcfs.linux_errno import Errno
+from totemviz.pmxcfs.process_context import PmxcfsQuirks
+from totemviz.pmxcfs.tree_index import (
     ROOT_INODE,
     EntryType,
     TreeEntry,
@@ -26,7 +27,6 @@ from totemviz.pmxcfs.index import (
     new_root,
     tree_checksum,
 )
-from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.pmxcfs.vmlist import GuestList, GuestPath, parse_guest_path
 
 FILE_SIZE_MAX_BYTES = 1024 * 1024

@@ -14,11 +14,11 @@ from collections.abc import Callable
 import msgspec
 
 from totemviz.pmxcfs import clusterlog
-from totemviz.pmxcfs.context import ProcessContext, ProcessId
 from totemviz.pmxcfs.coroutines import Blocking
 from totemviz.pmxcfs.dfsm_callbacks import DfsmCallbacks, SendState, SyncInfo
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.pmxcfs.log_escape import to_ascii
+from totemviz.pmxcfs.process_context import ProcessContext, ProcessId
 from totemviz.pmxcfs.wire import MalformedMessageError, NormalMessage, StatusMessageType
 
 DOMAIN = "status"

@@ -12,7 +12,7 @@ from typing import TypeAlias
 
 import msgspec
 
-from totemviz.pmxcfs.index import EntryType, TreeEntry, decode_name, encode_name
+from totemviz.pmxcfs.tree_index import EntryType, TreeEntry, decode_name, encode_name
 
 DCDB_GROUP, DCDB_PROTOCOL_VERSION = "pve_dcdb_v1", 1
 STATUS_GROUP, STATUS_PROTOCOL_VERSION = "pve_kvstore_v1", 0

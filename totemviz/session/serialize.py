@@ -23,7 +23,6 @@ from totemviz.debugger.conditions import ConditionError
 from totemviz.session.branches import Branch
 from totemviz.session.jobs import Job, run_job, run_world_job
 from totemviz.session.session import Simulation
-from totemviz.sim.limits import MAX_EVENTS, MAX_SCENARIO_BYTES
 from totemviz.sim.scenario import (
     SavedBranch,
     SavedSession,
@@ -34,6 +33,7 @@ from totemviz.sim.scenario import (
     parse_scenario,
     resolve_scenario,
 )
+from totemviz.sim.scenario_limits import MAX_EVENTS, MAX_SCENARIO_BYTES
 from totemviz.units import Duration
 
 SHARE_STRING_PREFIX = "totemviz1."

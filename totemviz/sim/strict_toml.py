@@ -1,7 +1,7 @@
 """Strict loading of TOML files, with a line number in every error.
 
 Scenarios, lessons, and settings use this loader. They might be untrusted, so input that would make the parser slow or
-exhaust memory is rejected before parsing, and numbers are checked against `limits` afterward.
+exhaust memory is rejected before parsing, and numbers are checked against `scenario_limits` afterward.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from totemviz.errors import UserError
-from totemviz.sim.limits import MAX_SCENARIO_BYTES, MIB, find_limit_violation
+from totemviz.sim.scenario_limits import MAX_SCENARIO_BYTES, MIB, find_limit_violation
 from totemviz.units import Duration
 
 T = TypeVar("T")

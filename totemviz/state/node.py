@@ -8,7 +8,7 @@ from __future__ import annotations
 import msgspec
 
 from totemviz.corosync import effects as corosync
-from totemviz.ha.daemon import WATCHDOG_CLOSED
+from totemviz.ha.daemon_base import WATCHDOG_CLOSED
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.totem import effects as totem

@@ -15,7 +15,7 @@ from enum import StrEnum
 import msgspec
 
 from totemviz.pmxcfs import effects as pmxcfs
-from totemviz.pmxcfs.index import TreeEntry
+from totemviz.pmxcfs.tree_index import TreeEntry
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 

@@ -5,9 +5,9 @@ numbers to messages and multicast them. As a result, every member delivers the s
 token is lost, the members *gather*, agree on a new membership with a *commit token*, *recover* the messages of the old
 ring that some of them missed, and install a new ring. This package uses the same wire format and timers as corosync.
 
-Start with `ring.Ring`. It takes packets, timer expirations, and messages as input, and returns an ordered list of
-effects (see `effects`). It looks up each input in `transitions.TRANSITIONS`, which maps an input and a state to a
-handler. The handlers are in these modules:
+Start with `state_machine.TotemStateMachine`. It takes packets, timer expirations, and messages as input, and returns an
+ordered list of effects (see `effects`). It looks up each input in `transitions.TRANSITIONS`, which maps an input and a
+state to a handler. The handlers are in these modules:
 
 - `token`: one token visit, in the same order as in corosync, reported as four stages.
 - `ordering`: storing, delivering, and freeing messages.

@@ -1,7 +1,7 @@
 """The transition table of the Totem membership state machine.
 
-The table defines what each input does in each state. It drives `Ring`, and the state panel, the documentation, and the
-tests also read it.
+The table defines what each input does in each state. It drives `TotemStateMachine`, and the state panel, the
+documentation, and the tests also read it.
 """
 
 from __future__ import annotations

@@ -25,7 +25,7 @@ from totemviz.diagnosis.runbooks import list_runbooks
 from totemviz.export.logfiles import write_logs
 from totemviz.logcatalog.command_errors import COMMAND_ERROR_PATTERNS
 from totemviz.logcatalog.matcher import COROSYNC, TEMPLATES_BY_PROGRAM
-from totemviz.pmxcfs.context import EPOCH_S
+from totemviz.pmxcfs.process_context import EPOCH_S
 from totemviz.sim.interventions import KillProcess
 
 COMMAND_OUTPUT_KINDS = {name.partition(".")[0] for name in COMMAND_ERROR_PATTERNS}

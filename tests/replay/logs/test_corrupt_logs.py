@@ -15,7 +15,7 @@ from totemviz.diagnosis.incident.timeline_events import derive_events
 from totemviz.diagnosis.report import render_text
 from totemviz.errors import UserError
 from totemviz.export.logfiles import write_logs
-from totemviz.pmxcfs.context import EPOCH_S
+from totemviz.pmxcfs.process_context import EPOCH_S
 from totemviz.replay.logs import read_logs
 from totemviz.replay.logs.events import LogEvents
 from totemviz.replay.logs.history import build_history

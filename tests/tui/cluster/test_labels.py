@@ -26,7 +26,7 @@ from tests.narration.test_statements import (
 from totemviz.debugger.idle import is_idle
 from totemviz.session.session import Session
 from totemviz.sim.host.host import Host
-from totemviz.totem.ring import Ring
+from totemviz.totem.state_machine import TotemStateMachine
 from totemviz.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY
 from totemviz.tui import cluster
 from totemviz.tui.cluster.builder import build_scene
@@ -43,7 +43,7 @@ class Actual(NamedTuple):
     truth: GroundTruth
     nodeid: int
     host: Host
-    ring: Ring | None
+    ring: TotemStateMachine | None
 
     def is_blocked(self, process: str) -> bool:
         return self.host.processes.threads[process].blocked

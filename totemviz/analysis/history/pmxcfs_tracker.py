@@ -6,7 +6,7 @@ from totemviz.analysis.history.history_data import Handlers, HistoryData
 from totemviz.analysis.history.lanes import BRIEF_NS, Component, Mark, Severity, make_state
 from totemviz.narration.formatting import format_duration
 from totemviz.pmxcfs import effects as pmxcfs
-from totemviz.pmxcfs.modes import DfsmMode
+from totemviz.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 

@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from totemviz.corosync.effects import DaemonExited, QuorumChanged, SyncCompleted
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, CLIENT_WARNING_S
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
+from totemviz.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.pmxcfs.effects import DfsmModeChanged
-from totemviz.pmxcfs.modes import DfsmMode
 from totemviz.replay.logs import BOOT_MARKER, BOOT_TEMPLATES, NO_TIME, LogEntry
 from totemviz.replay.logs.cluster_facts import assign_node_ids
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL

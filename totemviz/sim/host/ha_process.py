@@ -10,7 +10,7 @@ from totemviz.sim.host.processes import HostProcesses
 from totemviz.totem.effects import Log, LogLevel
 
 if TYPE_CHECKING:
-    from totemviz.ha.daemon import HaDaemon
+    from totemviz.ha.daemon_base import HaDaemon
 
 _LOG_LEVELS = {"err": LogLevel.ERROR, "warning": LogLevel.WARNING, "notice": LogLevel.NOTICE, "info": LogLevel.INFO}
 

@@ -14,13 +14,13 @@ from typing import NamedTuple, Protocol
 from totemviz.corosync import effects as corosync
 from totemviz.corosync.conf import ConfError, CorosyncConf, parse
 from totemviz.corosync.daemon import CorosyncDaemon
-from totemviz.pmxcfs.context import PmxcfsQuirks
 from totemviz.pmxcfs.corosync_conf import HOST_PATH, HostConf
 from totemviz.pmxcfs.daemon import Pmxcfs
 from totemviz.pmxcfs.database import Database
+from totemviz.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.pmxcfs.effects import CorosyncReload, DfsmModeChanged, FuseReply, LockExpired, PmxcfsExited
 from totemviz.pmxcfs.locks import LOCK_TIMEOUT_S
-from totemviz.pmxcfs.modes import DfsmMode
+from totemviz.pmxcfs.process_context import PmxcfsQuirks
 from totemviz.pmxcfs.status import ClusterInfo, ClusterNode
 from totemviz.sim.conf_edits import apply_if_valid, copy_quirks
 from totemviz.sim.guests import GuestManager
@@ -41,12 +41,12 @@ from totemviz.sim.host.threads import (
 )
 from totemviz.sim.host.wallclock import WallClock
 from totemviz.sim.net.knet import KnetEnvironment, KnetLinkMonitor
-from totemviz.sim.stall_causes import StallCauses
 from totemviz.sim.storage.disk import Disk
 from totemviz.sim.storage.initial_database import CONFIG_DB
+from totemviz.sim.token_stall_causes import StallCauses
 from totemviz.totem import effects as totem
 from totemviz.totem.config import SOCKET_BUFFER_PACKETS
-from totemviz.totem.ring import Ring
+from totemviz.totem.state_machine import TotemStateMachine
 from totemviz.totem.wire import ORF_TOKEN, TYPE_NAMES
 from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
@@ -118,7 +118,7 @@ class Host:
         self.nodeid = info.nodeid
         self.record = partial(world.record, info.nodeid)
         """Function that records an event of this node, given its cause and body, and returns the event ID."""
-        self.ring: Ring | None = None
+        self.ring: TotemStateMachine | None = None
         self._killed_event = self._gather_event = -1
         self._is_boot_stalled = False
         self._exit_callbacks: dict[str, Callable[[int], None]] = {}
@@ -185,7 +185,9 @@ class Host:
         except (ConfError, KeyError) as error:
             self._record_start_failure(error, cause)
             return
-        self.ring = Ring(self.nodeid, conf.totem, self._read_stored_integer(get_ring_id_filename(self.nodeid)))
+        self.ring = TotemStateMachine(
+            self.nodeid, conf.totem, self._read_stored_integer(get_ring_id_filename(self.nodeid))
+        )
         self.processes.daemon = daemon = CorosyncDaemon(
             self.nodeid, conf, self.ring, self._get_wall_time_ms, self.load_conf
         )

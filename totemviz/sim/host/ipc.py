@@ -21,7 +21,7 @@ from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.sim.host.processes import IPC_NS, HostProcesses
 from totemviz.sim.host.threads import COROSYNC, PMXCFS, EffectHandlers, ObservationListeners, ThreadTask
 from totemviz.totem.effects import Log, LogLevel
-from totemviz.totem.sharing import shared_by_receivers
+from totemviz.totem.multicast_cache import shared_by_receivers
 
 ClientEvent: TypeAlias = corosync.CpgConfchg | corosync.CpgDelivered
 CpgResponse: TypeAlias = tuple[corosync.CpgError, list[Any]]

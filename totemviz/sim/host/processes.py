@@ -34,7 +34,7 @@ from totemviz.sim.host.threads import (
 )
 from totemviz.sim.host.wallclock import WallClock
 from totemviz.sim.scheduler import Scheduler
-from totemviz.sim.stall_causes import StallCauses
+from totemviz.sim.token_stall_causes import StallCauses
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 

@@ -17,7 +17,7 @@ from typing import Any, Literal, TypeAlias
 import msgspec
 
 from totemviz.corosync.flow_control import RECHECK_TIMER
-from totemviz.corosync.monitors import GATHER_MONITOR_TIMER, SCHEDULER_MONITOR_TIMER
+from totemviz.corosync.stall_monitors import GATHER_MONITOR_TIMER, SCHEDULER_MONITOR_TIMER
 from totemviz.totem.effects import TotemTimer
 
 COROSYNC, PMXCFS = "corosync", "pmxcfs"

@@ -10,12 +10,12 @@ import msgspec
 
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.narration.templates import render_template
-from totemviz.sim.limits import find_limit_violation
+from totemviz.sim.scenario_limits import find_limit_violation
 from totemviz.state.cluster import ClusterState
 from totemviz.units import Duration
 
 if TYPE_CHECKING:
-    from totemviz.sim.interventions.target import InterventionTarget
+    from totemviz.sim.interventions.simulation_api import InterventionTarget
 
 _DESCRIPTIONS = tomllib.loads(Path(__file__).with_name("descriptions.toml").read_text(encoding="utf-8"))
 

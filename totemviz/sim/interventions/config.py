@@ -14,7 +14,7 @@ from totemviz.totem.config import TOTEM_KEYS
 from totemviz.trace.events import ToolAnswered
 
 if TYPE_CHECKING:
-    from totemviz.sim.interventions.target import InterventionTarget
+    from totemviz.sim.interventions.simulation_api import InterventionTarget
 
 RELOADABLE_KEYS = tuple(key for key in TOTEM_KEYS if key not in ("heartbeat_failures_allowed", "max_network_delay"))
 """The `totem` keys that take effect on a reload (`totemconfig.c: totem_volatile_config_read`).

@@ -10,7 +10,7 @@ from totemviz.sim.storage.disk_profiles import find_profile_error, get_profile
 from totemviz.units import SECOND, Duration
 
 if TYPE_CHECKING:
-    from totemviz.sim.interventions.target import InterventionTarget
+    from totemviz.sim.interventions.simulation_api import InterventionTarget
 
 
 class StallDisk(Intervention, frozen=True, kw_only=True, tag="stall_disk"):

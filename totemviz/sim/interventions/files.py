@@ -8,7 +8,7 @@ from totemviz.sim.interventions.base import Intervention
 from totemviz.units import Duration
 
 if TYPE_CHECKING:
-    from totemviz.sim.interventions.target import InterventionTarget
+    from totemviz.sim.interventions.simulation_api import InterventionTarget
 
 
 class WriteFile(Intervention, frozen=True, kw_only=True, tag="write"):

@@ -11,7 +11,7 @@ from totemviz.sim.interventions.ha import RunHaManager
 from totemviz.units import MS, Duration
 
 if TYPE_CHECKING:
-    from totemviz.sim.interventions.target import InterventionTarget
+    from totemviz.sim.interventions.simulation_api import InterventionTarget
 
 VMID_MIN, VMID_MAX = 100, 999_999_999
 

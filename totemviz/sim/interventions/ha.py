@@ -14,7 +14,7 @@ from totemviz.sim.interventions.base import FieldError, Intervention
 from totemviz.units import MS, Duration
 
 if TYPE_CHECKING:
-    from totemviz.sim.interventions.target import InterventionTarget
+    from totemviz.sim.interventions.simulation_api import InterventionTarget
 
 _SID = r"(?P<sid>(?:(?:vm|ct):)?\d+)"
 _STATES = "started|stopped|disabled|ignored"

@@ -8,11 +8,11 @@ from totemviz.corosync.conf import ConfError, CorosyncConf
 from totemviz.sim.conf_edits import with_node
 from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, HOST, PMXCFS
 from totemviz.sim.interventions.base import FieldError, Intervention
-from totemviz.sim.limits import MAX_NODES
+from totemviz.sim.scenario_limits import MAX_NODES
 from totemviz.units import Duration, SignedDuration
 
 if TYPE_CHECKING:
-    from totemviz.sim.interventions.target import InterventionTarget
+    from totemviz.sim.interventions.simulation_api import InterventionTarget
 
 
 def _explain_not_running(world: InterventionTarget, nodeid: int, *processes: str) -> str:

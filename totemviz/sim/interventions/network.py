@@ -15,7 +15,7 @@ from totemviz.trace import events as ev
 from totemviz.units import SECOND, US, Duration
 
 if TYPE_CHECKING:
-    from totemviz.sim.interventions.target import InterventionTarget
+    from totemviz.sim.interventions.simulation_api import InterventionTarget
 
 
 def change_links(

@@ -18,7 +18,7 @@ from totemviz.ha.formats import RESOURCES_PATH, guest_config_path
 from totemviz.pmxcfs.database import Database, DatabaseError
 from totemviz.pmxcfs.memdb import Memdb
 from totemviz.sim.host.pve_commands import DEFAULT_GUEST_CONFIG
-from totemviz.sim.limits import MAX_DATABASE_BYTES
+from totemviz.sim.scenario_limits import MAX_DATABASE_BYTES
 from totemviz.sim.storage.disk import Disk
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from totemviz.corosync.effects import CpgConfchg, CpgDelivered, CpgError
-from totemviz.pmxcfs.context import ProcessContext
 from totemviz.pmxcfs.coroutines import Blocking
 from totemviz.pmxcfs.cpg_client import format_cpg_error
 from totemviz.pmxcfs.dfsm import Dfsm
-from totemviz.pmxcfs.modes import DfsmMode
+from totemviz.pmxcfs.dfsm_modes import DfsmMode
+from totemviz.pmxcfs.process_context import ProcessContext
 from totemviz.totem.effects import SetTimer
 from totemviz.units import SECOND
 

@@ -1,6 +1,6 @@
 """The Totem state machine of one node, which turns packets and timeouts into effects.
 
-A `Ring` lasts as long as one corosync process. It decodes each input and calls the handler that
+A `TotemStateMachine` lasts as long as one corosync process. It decodes each input and calls the handler that
 `transitions.TRANSITIONS` lists for it. It never reads a clock, so the caller passes the current time with every input.
 """
 
@@ -13,7 +13,7 @@ from totemviz.totem import membership, token
 from totemviz.totem.config import STARTUP_DELAY_MS, TotemConfig
 from totemviz.totem.effects import Log, LogLevel, MessageSubmitted, Output, RingId, SetTimer, TotemTimer
 from totemviz.totem.instance import TotemInstance
-from totemviz.totem.sharing import shared_by_receivers
+from totemviz.totem.multicast_cache import shared_by_receivers
 from totemviz.totem.states import GatherReason
 from totemviz.totem.transitions import RingInput, dispatch_input
 from totemviz.totem.wire import (
@@ -31,7 +31,7 @@ from totemviz.totem.wire import (
 from totemviz.units import MS
 
 
-class Ring(TotemInstance):
+class TotemStateMachine(TotemInstance):
     """The Totem state machine of one node, including the sending side of totempg."""
 
     def __init__(self, nodeid: int, config: TotemConfig, stored_ring_seq: int = 0) -> None:
@@ -128,12 +128,12 @@ _IMMUTABLE_TYPES = (bytes([MCAST]), bytes([JOIN]))
 _decode_multicast = shared_by_receivers(decode)
 
 
-def _handle_pause_timer(node: Ring) -> None:
+def _handle_pause_timer(node: TotemStateMachine) -> None:
     node.pause_timestamp_ns = node.now_ns
     node.set_timer(TotemTimer.PAUSE)
 
 
-def _handle_startup_timer(node: Ring) -> None:
+def _handle_startup_timer(node: TotemStateMachine) -> None:
     """Start listening, increment the stored ring ID so that it isn't reused, and enter GATHER."""
     node.listening = True
     node.ring_id = RingId(node.nodeid, node.ring_id.seq + 1)
@@ -142,7 +142,7 @@ def _handle_startup_timer(node: Ring) -> None:
     membership.enter_gather(node, GatherReason.INTERFACE_CHANGE)
 
 
-_TIMER_HANDLERS: dict[TotemTimer, Callable[[Ring], None]] = {
+_TIMER_HANDLERS: dict[TotemTimer, Callable[[TotemStateMachine], None]] = {
     TotemTimer.TOKEN_LOSS: partial(dispatch_input, ring_input=RingInput.TOKEN_LOSS),
     TotemTimer.CONSENSUS: partial(dispatch_input, ring_input=RingInput.CONSENSUS),
     TotemTimer.JOIN: partial(dispatch_input, ring_input=RingInput.JOIN_TIMER),

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from tests.corosync.bus import CorosyncBus
 from totemviz.corosync.conf import load
-from totemviz.corosync.monitors import CONTINUOUS_GATHER_WARNING, GATHER_MONITOR_TIMER
+from totemviz.corosync.stall_monitors import CONTINUOUS_GATHER_WARNING, GATHER_MONITOR_TIMER
 from totemviz.totem.effects import Log, LogLevel, Output, RingId, SetTimer, StateEntered
 from totemviz.totem.states import GatherReason, MembershipState
 

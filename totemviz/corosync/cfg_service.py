@@ -17,13 +17,13 @@ from typing import Any
 import msgspec
 
 from totemviz.corosync import log_messages
-from totemviz.corosync.cmap import REASON_NEW_VERSION, CmapService
+from totemviz.corosync.cmap_config_version import REASON_NEW_VERSION, CmapService
 from totemviz.corosync.conf import ConfError, CorosyncConf
 from totemviz.corosync.conf_parser import ConfSection
 from totemviz.corosync.conf_schema import FIXED_KEYS
 from totemviz.corosync.core_api import CoreApi
 from totemviz.corosync.effects import ConfigReloaded
-from totemviz.corosync.service import ServiceEngine
+from totemviz.corosync.service_engine import ServiceEngine
 from totemviz.corosync.votequorum import Votequorum
 from totemviz.corosync.wire import CFG, ReloadConfig, ServiceMessage, Shutdown
 from totemviz.totem.effects import LogLevel

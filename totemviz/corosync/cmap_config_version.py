@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from totemviz.corosync.core_api import CoreApi
 from totemviz.corosync.effects import DaemonExited
-from totemviz.corosync.service import ServiceEngine
+from totemviz.corosync.service_engine import ServiceEngine
 from totemviz.corosync.wire import CMAP, CmapItem, CmapMcast, ServiceMessage
 from totemviz.totem.effects import LogLevel, RingId
 
