@@ -21,7 +21,7 @@ from totemviz.narration import templates as narration_templates
 from totemviz.narration.event_text import describe_event
 from totemviz.narration.statements import Statement
 from totemviz.replay.logs import read_logs
-from totemviz.replay.logs.combine import combine_evidence
+from totemviz.replay.logs.combine_with_command_output import combine_evidence
 from totemviz.sim.interventions import INTERVENTION_TYPES, WriteFile
 from totemviz.state.cluster import ClusterState
 from totemviz.templating import TemplateEngine

@@ -13,7 +13,7 @@ import pytest
 
 from tests.commands import run_totemviz
 from totemviz.corosync.conf import CorosyncConf
-from totemviz.replay.loader import load_recording
+from totemviz.replay.capture_loader import load_recording
 from totemviz.session.serialize import load_share_string
 from totemviz.sim.scenario import HaSpec, Scenario
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES

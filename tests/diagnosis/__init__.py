@@ -7,7 +7,7 @@ from pathlib import Path
 from totemviz.diagnosis.incident import Diagnosis, Finding, diagnose
 from totemviz.fileio.streams import InputSource
 from totemviz.replay.logs import read_logs
-from totemviz.replay.logs.combine import combine_evidence
+from totemviz.replay.logs.combine_with_command_output import combine_evidence
 
 
 def diagnose_logs(*logs: Path | InputSource) -> Diagnosis:

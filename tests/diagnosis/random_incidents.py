@@ -23,8 +23,8 @@ from totemviz.diagnosis.incident.report import build_incident_report
 from totemviz.diagnosis.report import render_text
 from totemviz.export.logfiles import LogLine, format_log_line, iter_log_lines
 from totemviz.fileio.streams import InputSource
+from totemviz.replay.logs.guest_outage_types import GuestOutage
 from totemviz.replay.logs.guest_outages import find_guest_outages
-from totemviz.replay.logs.outage_model import GuestOutage
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import World

@@ -108,7 +108,7 @@ def test_why_tab_explains_the_event_in_the_headline() -> None:
     )
     story = Story()
     story.boot()
-    loaded = story.add(3, ev.DiskLoaded("backup", 60 * SECOND))
+    loaded = story.add(3, ev.DiskLoadStarted("backup", 60 * SECOND))
     story.rotate()
     cursor = Cursor(story.timeline)
     cursor.move_to(len(story.timeline) - 1)

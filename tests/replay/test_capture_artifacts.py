@@ -16,7 +16,7 @@ import pytest
 from tests.replay.capture_files import Frame, read_frames, write_frames
 from tests.replay.recordings import COLDBOOT, DATA, KNET
 from totemviz.fileio.streams import InputWarning
-from totemviz.replay.loader import CaptureSummary, Recording, load_recording
+from totemviz.replay.capture_loader import CaptureSummary, Recording, load_recording
 from totemviz.totem.effects import TokenIgnored
 from totemviz.totem.wire import Join
 from totemviz.trace.timeline import CompressedTimeline, Timeline, TimelineError

@@ -20,7 +20,7 @@ from totemviz.export.pcapng import write_capture
 from totemviz.replay.capture import knet
 from totemviz.replay.capture.crypto import CIPHER_KEY_SIZES, Keyring
 from totemviz.replay.capture.decrypted_export import iter_decrypted_packets
-from totemviz.replay.loader import Recording, load_recording
+from totemviz.replay.capture_loader import Recording, load_recording
 from totemviz.totem import wire
 
 KEY = bytes(range(128))

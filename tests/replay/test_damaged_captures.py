@@ -18,7 +18,7 @@ from totemviz.corosync.conf import load
 from totemviz.diagnosis.incident.finding import FINDING_TYPES
 from totemviz.errors import UserError
 from totemviz.replay.capture.crypto import Keyring
-from totemviz.replay.loader import Recording, load_recording
+from totemviz.replay.capture_loader import Recording, load_recording
 from totemviz.session.inputs import InputOpener
 from totemviz.trace.events import NodeSilent
 from totemviz.units import SECOND

@@ -25,11 +25,11 @@ from totemviz.analysis.causal_chain import build_causal_chain
 from totemviz.analysis.causal_graph import CausalGraph
 from totemviz.corosync.conf import load
 from totemviz.replay.capture.pcap import CaptureError
-from totemviz.replay.loader import Recording, load_recording
+from totemviz.replay.capture_loader import Recording, load_recording
 from totemviz.replay.logs import read_logs
-from totemviz.replay.logs.events import LogEvents
-from totemviz.replay.logs.history import build_history
-from totemviz.replay.logs.reader import LogError
+from totemviz.replay.logs.events_from_lines import LogEvents
+from totemviz.replay.logs.line_reader import LogError
+from totemviz.replay.logs.node_history import build_history
 from totemviz.replay.logs.to_timeline import find_first_anomaly, merge_capture_with_logs
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec

@@ -23,10 +23,10 @@ from tests.replica_export.test_export import read_recorded_rows, read_rows
 from totemviz.diagnosis.incident.summary import summarize_incident
 from totemviz.lessons.recordings import list_recordings
 from totemviz.replay.capture.crypto import Keyring
-from totemviz.replay.loader import Recording, load_recording
+from totemviz.replay.capture_loader import Recording, load_recording
 from totemviz.replay.logs import read_logs
-from totemviz.replay.logs.events import LogEvents
-from totemviz.replay.logs.history import build_history
+from totemviz.replay.logs.events_from_lines import LogEvents
+from totemviz.replay.logs.node_history import build_history
 from totemviz.replay.logs.to_timeline import build_log_timeline
 from totemviz.totem.effects import MembershipInstalled, TokenPassed, TokenReceived
 from totemviz.trace.timeline import Timeline

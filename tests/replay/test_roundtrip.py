@@ -11,14 +11,14 @@ from tests.conformance.table import list_all_captures
 from tests.replay.recordings import DATA, needs_lab_recordings
 from totemviz.replay.capture import knet
 from totemviz.replay.capture.pcap import Capture
-from totemviz.replay.inference.flows import Traffic
+from totemviz.replay.inference.traffic_collector import TrafficCollector
 from totemviz.totem.totempg import decode_packet
 from totemviz.totem.wire import ENCAPSULATED, TYPE_NAMES, Mcast, decode
 
 
 def read_messages(path: Path) -> list[bytes]:
     """Return the totemsrp messages of a capture, without knet headers."""
-    traffic = Traffic()
+    traffic = TrafficCollector()
     for datagram in Capture(path).iter_datagrams():
         traffic.add_datagram(0, datagram)
     return [data for data in traffic.messages.data if data[0] != knet.VERSION]

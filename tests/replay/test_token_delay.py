@@ -9,7 +9,7 @@ import pytest
 from tests.replay.capture_files import read_frames, write_frames
 from tests.replay.recordings import DATA, KNET
 from totemviz.replay.capture.crypto import Keyring
-from totemviz.replay.loader import load_recording
+from totemviz.replay.capture_loader import load_recording
 from totemviz.trace.events import CaptureGap, NodeSilent
 from totemviz.units import SECOND
 

@@ -23,7 +23,7 @@ from totemviz.replay.capture import knet
 from totemviz.replay.capture.decrypted_export import DISSECTOR_PATH
 from totemviz.replay.capture.pcap import Capture, CapturedDatagram, merge_captures
 from totemviz.totem import wire
-from totemviz.trace.dissect import PVE_PATH_PREFIX, dissect_multicast
+from totemviz.trace.multicast_dissector import PVE_PATH_PREFIX, dissect_multicast
 
 CAN_RUN_LUA = os.geteuid() > 0 or Path("/usr/share/wireshark/init.lua").exists()
 """Wireshark 4.4 and later, which have no init.lua, don't run command-line Lua scripts as root."""
@@ -50,7 +50,7 @@ def iter_expected_fields(datagrams: Iterator[CapturedDatagram]) -> Iterator[Fiel
     for datagram in datagrams:
         data: bytes | None = datagram.payload
         fields: Fields = defaultdict(list)
-        if knet.is_knet(datagram.payload):
+        if knet.is_knet_packet(datagram.payload):
             packet = knet.decode_knet_packet(datagram.payload)
             fields["knet.host"] = [str(packet.host)]
             data = None if packet.control_type else reassemblers[datagram.source_ip, datagram.target_ip].add(packet)

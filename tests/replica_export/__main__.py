@@ -13,7 +13,7 @@ from totemviz.cli.options import authkey_option, force_option
 from totemviz.cli.output import print_line
 from totemviz.fileio.atomic import check_output_path, write_atomic
 from totemviz.replay.capture.crypto import Keyring
-from totemviz.replay.loader import load_recording
+from totemviz.replay.capture_loader import load_recording
 
 
 @click.command()

@@ -16,7 +16,7 @@ from tests.replica_export.__main__ import export as export_tool
 from tests.replica_export.replica import export_database
 from tests.sim.runs import run_cluster, seconds
 from totemviz.corosync.conf import dump
-from totemviz.replay.loader import load_recording
+from totemviz.replay.capture_loader import load_recording
 from totemviz.sim.interventions import CutPower, KillProcess, StartNode, WriteFile
 from totemviz.sim.storage.initial_database import CONFIG_DB
 

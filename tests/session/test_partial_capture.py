@@ -29,7 +29,7 @@ def test_partial_capture_opens_at_the_anomaly_and_keeps_its_position(
     full_session = _open_session(path)
     monkeypatch.setattr("totemviz.session.partial_capture.LARGE_CAPTURE_BYTES", 0)
     monkeypatch.setattr("totemviz.session.partial_capture.ANOMALY_CONTEXT_NS", 0)
-    monkeypatch.setattr("totemviz.replay.loader._BATCH_SIZE", 50)
+    monkeypatch.setattr("totemviz.replay.capture_loader._BATCH_SIZE", 50)
     monkeypatch.setattr("totemviz.replay.capture.pcap._PROGRESS_INTERVAL_FRAMES", 10)
     assert _open_session(path, load_fully=True).timeline.digest() == full_session.timeline.digest()
     session = _open_session(path)

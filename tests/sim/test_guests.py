@@ -11,7 +11,7 @@ from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ScenarioError, load_scenario
 from totemviz.sim.world import World
-from totemviz.trace.events import SystemCalled, WriteFinished, WriteStarted
+from totemviz.trace.events import SystemCallMade, WriteFinished, WriteStarted
 from totemviz.units import SECOND, Duration
 
 
@@ -29,7 +29,7 @@ def list_syscalls(world: World) -> list[list[str]]:
     for event in world.timeline:
         if isinstance(event.body, WriteStarted):
             programs[event.body.write] = []
-        elif isinstance(event.body, SystemCalled):
+        elif isinstance(event.body, SystemCallMade):
             programs[event.body.write].append(f"{event.body.operation} {event.body.path}")
     return list(programs.values())
 

@@ -135,7 +135,7 @@ def test_killing_pmxcfs_fences_a_node_with_an_active_lrm() -> None:
 def test_failed_renewal_is_retried_for_five_seconds() -> None:
     """Expect six attempts, one second apart (`get_protected_ha_agent_lock`)."""
     world = run_with_ha(40, CutLinks(at=seconds(15), nodes=(3,)))
-    pairs = find_events(world.timeline, ev.SystemCalled, 3, after_s=23)
+    pairs = find_events(world.timeline, ev.SystemCallMade, 3, after_s=23)
     tries = [event.time_ns / 1e9 for event, body in pairs if "mtime" in body.operation and "agent" in body.path]
     assert [round(later - earlier) for earlier, later in itertools.pairwise(tries[:6])] == [1] * 5
     assert "lost lock 'ha_agent_pve3_lock - cfs lock update failed - Permission denied" in get_log_lines(

@@ -173,7 +173,7 @@ class Story:
     def write_queued(self, node: int, number: int, path: str) -> None:
         self.add(0, ev.Intervened("write", f"write /etc/pve/{path} on node {node}"), cause=-1)
         self.add(node, ev.WriteStarted(number, path, 25))
-        self.add(node, ev.SystemCalled(number, 1, "create", path))
+        self.add(node, ev.SystemCallMade(number, 1, "create", path))
         self.add(node, pmxcfs.FuseCalled(1, "create", path, "", 0))
         self.wait(30 * US)
         self.add(node, pmxcfs.ChangeQueued(1, 0, "create", path))

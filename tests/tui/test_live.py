@@ -16,7 +16,7 @@ import pytest
 from tests.replay.capture_files import write_capture_tail
 from tests.tui.harness import drive
 from totemviz.replay.capture.pcap import CaptureError
-from totemviz.replay.loader import CaptureLoader, load_recording
+from totemviz.replay.capture_loader import CaptureLoader, load_recording
 from totemviz.session import live
 from totemviz.session.live import LiveSession
 from totemviz.trace.events import NodeSilent

@@ -15,10 +15,10 @@ import zstandard
 
 from tests.commands import run_totemviz
 from totemviz.logcatalog.matcher import _compile_template
-from totemviz.replay.logs.reader import MAX_MESSAGE_LENGTH, clean_line
+from totemviz.replay.logs.line_reader import MAX_MESSAGE_LENGTH, clean_line
 from totemviz.totem import wire
 from totemviz.totem.effects import RingId
-from totemviz.trace.token_runs import infer_token_stages
+from totemviz.trace.compact_token_runs import infer_token_stages
 
 DATA = Path(__file__).with_name("data")
 LESSONS = Path(__file__).parents[2] / "lessons"
@@ -67,7 +67,7 @@ def test_archive_that_ends_between_two_files_is_reported(tmp_path: Path) -> None
 
 def test_internal_error_is_unknown_under_check(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "log").write_bytes(HEALTHY_LOG)
-    monkeypatch.setattr("totemviz.diagnosis.inputs.diagnose", lambda *_, **__: 1 / 0)
+    monkeypatch.setattr("totemviz.diagnosis.report_from_inputs.diagnose", lambda *_, **__: 1 / 0)
     result = run_totemviz("explain", "--check", tmp_path / "log")
     assert (result.returncode, result.stdout.partition(" (")[0]) == (3, "UNKNOWN: Internal error")
 

@@ -243,7 +243,7 @@ class CausalGraph(IncrementalIndex):
         """Attribute a process that is blocked on a failing disk to the disk fault."""
         if body.disk != "fails":
             return None
-        fault = self._find_previous((ev.DiskFaulted, ev.DiskChanged, ev.DiskLoaded), event.node, event)
+        fault = self._find_previous((ev.DiskFaulted, ev.DiskChanged, ev.DiskLoadStarted), event.node, event)
         return Cause(fault, "the process has been waiting for the disk")
 
     def _why_process_resumed(self, event: Event, body: ev.ProcessResumed) -> Cause | None:
@@ -368,7 +368,7 @@ def _get_dropped_keys(event: Event, body: ev.DatagramDropped, timeline: Timeline
 _INDEX_KEYS: dict[type, Callable[[Event, Any, Timeline], tuple[object, ...]]] = {
     **dict.fromkeys(
         (
-            *(ev.ProcessResumed, ev.DiskFaulted, ev.DiskChanged, ev.DiskLoaded, ev.DiskRepaired),
+            *(ev.ProcessResumed, ev.DiskFaulted, ev.DiskChanged, ev.DiskLoadStarted, ev.DiskRepaired),
             *(ev.NodeFenced, ev.WatchdogExpired, ev.QdeviceVoted, corosync.QuorumChanged, corosync.ConfigReloaded),
         ),
         lambda event, body, _: (event.node,),

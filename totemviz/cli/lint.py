@@ -28,7 +28,7 @@ def lint(file: str, output_format: str | None, anonymous: bool) -> int:
     If corosync would reject the file, or if the file is damaged, the exit code is 2.
     """
     from totemviz.diagnosis.anonymize import Anonymizer
-    from totemviz.diagnosis.inputs import build_conf_report
+    from totemviz.diagnosis.report_from_inputs import build_conf_report
     from totemviz.fileio.streams import InputSource
 
     inputs = open_inputs([file])

@@ -21,7 +21,7 @@ from totemviz.sanitize import escape_controls
 if TYPE_CHECKING:
     from click._termui_impl import ProgressBar
 
-    from totemviz.diagnosis.report import LineType, Report
+    from totemviz.diagnosis.report import Report, ReportLineType
 
 HIGHLIGHT_STYLES = {r"\b\d\d:\d\d:\d\d(?:\.\d)?": "cyan", r"`[^`]+`": "green"}
 """The Rich styles for times and commands in a report, by regular expression."""
@@ -94,7 +94,7 @@ def print_report(report: Report, output_format: str | None, *, anonymous: bool) 
     from totemviz.diagnosis.anonymize import REVIEW_NOTICE
     from totemviz.diagnosis.report import (
         DEFAULT_WIDTH,
-        LineType,
+        ReportLineType,
         render_json,
         render_markdown,
         render_text,
@@ -113,26 +113,26 @@ def print_report(report: Report, output_format: str | None, *, anonymous: bool) 
         if len(lines) >= rows:
             sections = replace(report, warnings=()).iter_sections()
             first_item = [replace(section, items=section.items[:1], table=()) for section in sections][:1]
-            lines += [(LineType.TITLE, ""), (LineType.TITLE, "Summary")]
+            lines += [(ReportLineType.TITLE, ""), (ReportLineType.TITLE, "Summary")]
             lines += render_typed_lines(replace(report, sections=tuple(first_item)), width)
         _print_colored(lines, report.host_names)
     if anonymous:
         warn(REVIEW_NOTICE)
 
 
-def _print_colored(lines: Iterable[tuple[LineType, str]], host_names: Iterable[str]) -> None:
+def _print_colored(lines: Iterable[tuple[ReportLineType, str]], host_names: Iterable[str]) -> None:
     """Print report lines with highlighted host names, times, and commands. Log lines are cut to the terminal width."""
     from rich.console import Console
     from rich.text import Text
 
-    from totemviz.diagnosis.report import LineType
+    from totemviz.diagnosis.report import ReportLineType
 
-    line_styles = {LineType.HEADLINE: "bold", LineType.TITLE: "bold cyan", LineType.EVIDENCE: "dim"}
+    line_styles = {ReportLineType.HEADLINE: "bold", ReportLineType.TITLE: "bold cyan", ReportLineType.EVIDENCE: "dim"}
     console = Console(file=getattr(sys.stdout, "unfiltered", sys.stdout), highlight=False)
     host_pattern = rf"(?<![\w.-])(?:{'|'.join(map(re.escape, host_names)) or '(?!)'})(?![\w-])"
     for line_type, line in lines:
         text = Text(escape_controls(line), line_styles.get(line_type, ""))
-        if line_type is LineType.EVIDENCE:
+        if line_type is ReportLineType.EVIDENCE:
             if len(line) > console.width:
                 text.plain = _LOG_TIMESTAMP.sub("…", text.plain)
             text.truncate(console.width, overflow="ellipsis")

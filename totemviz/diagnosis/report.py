@@ -86,7 +86,7 @@ def make_bullet_section(title: str, texts: Iterable[str], key: str = "") -> Repo
     return ReportSection(title, tuple(ReportItem(text, "-") for text in texts), key=key)
 
 
-class LineType(StrEnum):
+class ReportLineType(StrEnum):
     """The role of a line in a rendered report, which determines its style."""
 
     HEADLINE = "headline"
@@ -100,17 +100,18 @@ def render_text(report: Report, width: int = DEFAULT_WIDTH) -> Iterator[str]:
     return (line for _, line in render_typed_lines(report, width))
 
 
-def render_typed_lines(report: Report, width: int = DEFAULT_WIDTH) -> Iterator[tuple[LineType, str]]:
-    """Yield the lines of a report as plain text, each paired with its `LineType`."""
-    yield from ((LineType.HEADLINE, line) for line in _wrap_text(report.headline, width))
+def render_typed_lines(report: Report, width: int = DEFAULT_WIDTH) -> Iterator[tuple[ReportLineType, str]]:
+    """Yield the lines of a report as plain text, each paired with its `ReportLineType`."""
+    yield from ((ReportLineType.HEADLINE, line) for line in _wrap_text(report.headline, width))
     for section in report.iter_sections():
-        yield from ((LineType.TITLE, line) for line in (["", section.title] if section.title else [""]))
+        yield from ((ReportLineType.TITLE, line) for line in (["", section.title] if section.title else [""]))
         for item in section.items:
             prefix = "" if section.is_prose else f"  {item.prefix} " if item.prefix else "  "
-            yield from ((LineType.BODY, line) for line in _wrap_item(item.text, width, prefix))
-            yield from ((LineType.EVIDENCE, f"      {line}") for line in item.lines)
+            yield from ((ReportLineType.BODY, line) for line in _wrap_item(item.text, width, prefix))
+            yield from ((ReportLineType.EVIDENCE, f"      {line}") for line in item.lines)
         yield from (
-            (LineType.EVIDENCE if section.is_evidence else LineType.BODY, f"  {line}") for line in section.table
+            (ReportLineType.EVIDENCE if section.is_evidence else ReportLineType.BODY, f"  {line}")
+            for line in section.table
         )
 
 

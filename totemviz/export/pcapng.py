@@ -18,8 +18,8 @@ from totemviz.corosync.log_messages import PORT
 from totemviz.errors import UserError
 from totemviz.fileio.atomic import write_atomic
 from totemviz.totem import wire
-from totemviz.trace.dissect import dissect_multicast, format_fields
 from totemviz.trace.events import DatagramReceived, DatagramSent, NodeAdded, RunStarted
+from totemviz.trace.multicast_dissector import dissect_multicast, format_fields
 from totemviz.trace.timeline import Timeline
 
 MAX_COMMENT_LENGTH = 8000

@@ -14,7 +14,7 @@ from totemviz.trace.events import Body, DatagramSent, Event, FsyncStarted
 from totemviz.trace.timeline import NullTimeline, Timeline, encode_event
 
 
-class Membership(msgspec.Struct, frozen=True):
+class InstalledMembership(msgspec.Struct, frozen=True):
     """A membership that a node installed. `ring_id` is formatted as corosync prints it."""
 
     time_ns: int
@@ -31,15 +31,15 @@ class RunSummary(msgspec.Struct, frozen=True):
     virtual_seconds: float
     wall_seconds: float
     token_hops: int
-    memberships: tuple[Membership, ...]
+    memberships: tuple[InstalledMembership, ...]
     deliveries: int
     fsyncs: int
 
 
-def collect_memberships(events: Iterable[Event]) -> tuple[Membership, ...]:
+def collect_memberships(events: Iterable[Event]) -> tuple[InstalledMembership, ...]:
     """Return the memberships that the events install, in order."""
     return tuple(
-        Membership(event.time_ns, event.node, str(event.body.ring_id), event.body.members)
+        InstalledMembership(event.time_ns, event.node, str(event.body.ring_id), event.body.members)
         for event in events
         if isinstance(event.body, MembershipInstalled)
     )

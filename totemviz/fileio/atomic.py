@@ -15,7 +15,7 @@ PARTIAL_SUFFIX = ".partial"
 
 
 @contextmanager
-def errors_with_path(path: Path) -> Iterator[None]:
+def add_path_to_errors(path: Path) -> Iterator[None]:
     """Add `path` to any `OSError` raised in the block, because write errors don't name the file."""
     try:
         yield
@@ -39,7 +39,7 @@ def write_atomic(path: Path, content: str | bytes | Iterable[bytes], *, private:
     """
     chunks = [content.encode()] if isinstance(content, str) else [content] if isinstance(content, bytes) else content
     if path.exists() and not path.is_file():
-        with errors_with_path(path), path.open("wb") as file:
+        with add_path_to_errors(path), path.open("wb") as file:
             file.writelines(chunks)
         return
     target = Path(os.path.realpath(path))

@@ -97,7 +97,7 @@ class FileType(Enum):
         "run",
     )
     LOG = "a log", rb".*(?:%b)" % _LOG_LINE_PATTERN, "explain"
-    # Never matches a whole file. See replay/logs/mixed_text.py.
+    # Never matches a whole file. See replay/logs/forum_post_splitter.py.
     STATUS = "the output of a status command", rb"(?!)", "explain"
     CONF = "a corosync.conf", rb".*^[ \t]*(?:totem|nodelist|quorum|logging)[ \t]*\{", "lint"
     TEXT = "a text file", rb"", "explain"

@@ -1,9 +1,9 @@
 """Matching of log lines against the catalog of known messages.
 
-The catalog is stored in TOML files, whose format `patterns` describes. Each entry has a template in which `{}` matches
-any text, the upstream file and function that print it (corosync 3.1.7, libqb, libknet, pmxcfs, the HA manager, or the
-kernel), and an explanation for cluster admins. A test checks that the catalog covers every line that the simulator can
-print.
+The catalog is stored in TOML files, whose format `template_loader` describes. Each entry has a template in which `{}`
+matches any text, the upstream file and function that print it (corosync 3.1.7, libqb, libknet, pmxcfs, the HA manager,
+or the kernel), and an explanation for cluster admins. A test checks that the catalog covers every line that the
+simulator can print.
 
 `find_template` looks up a line from the simulator, `match_line` extracts the values from a line in a real log, and
 `match_truncated_line` does the same for a line whose end is missing.
@@ -16,7 +16,7 @@ from collections.abc import Iterable
 from functools import cache, lru_cache
 from typing import NamedTuple
 
-from totemviz.logcatalog.patterns import LogTemplate, load_catalog
+from totemviz.logcatalog.template_loader import LogTemplate, load_catalog
 from totemviz.totem.effects import Log
 
 COROSYNC, PMXCFS = "corosync", "pmxcfs"

@@ -23,7 +23,7 @@ from totemviz.pmxcfs.wire import DCDB_GROUP, DcdbMessageType
 from totemviz.state.cluster import ClusterState
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
-from totemviz.trace.dissect import PVE_PATH_PREFIX, FileChange, extract_file_change
+from totemviz.trace.multicast_dissector import PVE_PATH_PREFIX, FileChange, extract_file_change
 
 MILESTONE_TIMERS = ("token loss", "consensus", "token warning", "token retransmit")
 

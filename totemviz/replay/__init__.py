@@ -7,7 +7,7 @@ memberships, and state changes, are marked as inferred. Everything else stays un
 - `capture` reads pcap files and pipes, decodes and decrypts knet packets, and synchronizes the clocks of several
   captures.
 - `inference` identifies the nodes and infers events from their messages.
-- `loader` combines these steps to turn captures into a timeline.
+- `capture_loader` combines these steps to turn captures into a timeline.
 - `logs` parses log files and command output into a history of each node, and into a timeline.
 
 This package and `totemviz.sim` don't import each other. import-linter enforces this rule.

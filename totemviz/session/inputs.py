@@ -22,16 +22,16 @@ from typing import Any, Self, TypeAlias
 
 from msgspec import to_builtins
 
-from totemviz.diagnosis.incident.timeline_events import derive_events
-from totemviz.diagnosis.inputs import DiagnosisInputs
+from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
 from totemviz.diagnosis.report import render_json
+from totemviz.diagnosis.report_from_inputs import DiagnosisInputs
 from totemviz.errors import UserError
 from totemviz.export.summary import collect_memberships, summarize_run
-from totemviz.fileio.atomic import errors_with_path
+from totemviz.fileio.atomic import add_path_to_errors
 from totemviz.fileio.filetypes import SUPPORTED_TYPES, FileType, detect_file_type
 from totemviz.fileio.streams import MAX_SMALL_FILE_BYTES, InputSource, InputWarning, is_inline_text
-from totemviz.replay.loader import CaptureLoader, Recording
-from totemviz.replay.logs.mixed_text import split_mixed_text
+from totemviz.replay.capture_loader import CaptureLoader, Recording
+from totemviz.replay.logs.forum_post_splitter import split_mixed_text
 from totemviz.replay.logs.to_timeline import build_log_timeline, find_first_anomaly, merge_capture_with_logs
 from totemviz.session.live import LiveSession
 from totemviz.session.partial_capture import PartialCaptureSession, read_to_first_anomaly
@@ -175,7 +175,7 @@ class InputOpener(ExitStack):
             files = ((member.name, file) for member in tar if member.isreg() and (file := tar.extractfile(member)))
         for number, (name, file) in enumerate(files):
             copy = Path(directory, str(number))
-            with errors_with_path(copy), copy.open("wb") as target:
+            with add_path_to_errors(copy), copy.open("wb") as target:
                 while chunk := file.read(1 << 20):
                     target.write(chunk)
                     remaining_bytes -= len(chunk)
@@ -225,11 +225,11 @@ class Inputs(DiagnosisInputs):
         if self.primary_type is FileType.STATUS and not self.diagnosis.history.logs.entries:
             self._raise_unsupported()
         if self.primary_type is not FileType.CAPTURE:
-            return build_log_timeline(derive_events(self.diagnosis))
+            return build_log_timeline(derive_timeline_events(self.diagnosis))
         captured = self.recording.timeline
         if self._is_capture_only:
             return captured
-        return merge_capture_with_logs(captured, self.recording.notable_events, derive_events(self.diagnosis))
+        return merge_capture_with_logs(captured, self.recording.notable_events, derive_timeline_events(self.diagnosis))
 
     def build_json_summary(self, within: range) -> dict[str, Any]:
         """Return the start time, statistics, memberships, and findings for JSON output.

@@ -15,10 +15,10 @@ from threading import Thread
 import msgspec
 
 from totemviz.errors import UserError
-from totemviz.fileio.atomic import errors_with_path
+from totemviz.fileio.atomic import add_path_to_errors
 from totemviz.narration.formatting import format_duration, format_nodes
 from totemviz.replay.capture.pcap import CapturedDatagram
-from totemviz.replay.loader import CaptureLoader, Recording
+from totemviz.replay.capture_loader import CaptureLoader, Recording
 from totemviz.session.jobs import EVENTS_PER_CHUNK, Job
 from totemviz.session.session import Session
 from totemviz.trace.events import UNKNOWN
@@ -191,7 +191,7 @@ class LiveSession(Session):
         Canceling the job deletes the file. The job raises `OSError` if the file exists or can't be written.
         """
         try:
-            with errors_with_path(path), gzip.open(path, "xb", 1) as file:
+            with add_path_to_errors(path), gzip.open(path, "xb", 1) as file:
                 for number, line in enumerate(self.timeline.encode_jsonl()):
                     file.write(line)
                     if not number % EVENTS_PER_CHUNK:

@@ -78,7 +78,7 @@ class GuestManager:
 
     def record_placement(self, guest: str, node: int, cause: int) -> int:
         """Record that a node now owns a guest's configuration, and return the event ID."""
-        return self._clients.hosts[node].record(cause, ev.GuestPlaced(guest))
+        return self._clients.hosts[node].record(cause, ev.GuestConfigPlaced(guest))
 
     def record_placement_by_path(self, path: str, cause: int) -> int:
         """Record the owner of the guest configuration at `path`, and return the event ID.

@@ -7,7 +7,7 @@ user sees is derived by applying the events in order (`totemviz.state`), and ste
 
 - `events` defines the event types and their registry.
 - `timeline` stores events, reads and writes JSONL files, and computes the digest of a run.
-- `token_runs` stores uneventful token visits compactly.
+- `compact_token_runs` stores uneventful token visits compactly.
 - `incremental_index` has the base class of indexes over a growing timeline.
-- `dissect` decodes a multicast layer by layer.
+- `multicast_dissector` decodes a multicast layer by layer.
 """

@@ -22,8 +22,8 @@ from totemviz.fileio.atomic import write_atomic
 from totemviz.fileio.streams import InputSource, InputWarning
 from totemviz.sanitize import escape_controls
 from totemviz.totem.effects import Log
+from totemviz.trace.compact_token_runs import CompactTokenRun
 from totemviz.trace.events import Body, Event
-from totemviz.trace.token_runs import TokenRun
 
 _ENCODER = msgspec.json.Encoder()
 _MSGPACK_ENCODER = msgspec.msgpack.Encoder()
@@ -169,8 +169,8 @@ def _select_codec() -> tuple[Callable[[bytes], bytes], Callable[[bytes], bytes]]
 class CompressedTimeline(Timeline):
     """A timeline for millions of events, stored in compressed blocks that are decoded on demand.
 
-    Uneventful token visits are stored as a `TokenRun` and expanded only when they are read. Large timelines spill to a
-    temporary file, so memory use stays bounded during a long live capture.
+    Uneventful token visits are stored as a `CompactTokenRun` and expanded only when they are read. Large timelines
+    spill to a temporary file, so memory use stays bounded during a long live capture.
     """
 
     def __init__(self) -> None:
@@ -182,7 +182,7 @@ class CompressedTimeline(Timeline):
         self._block_start_ns: list[int] = []
         self._block_cache: dict[int, list[Event]] = {}
         # The contents of the newest block. `_events` holds the expansion of the first `_expanded_count` items.
-        self._open_block: list[Event | TokenRun] = []
+        self._open_block: list[Event | CompactTokenRun] = []
         self._expanded_count = self._count = 0
 
     def append(self, time_ns: int, node: int, cause: int, body: Body, inferred: bool = False) -> int:
@@ -191,16 +191,16 @@ class CompressedTimeline(Timeline):
         self._store(Event(event_id, time_ns, node, cause, body, inferred), 1)
         return event_id
 
-    def append_token_run(self, run: TokenRun) -> int:
+    def append_token_run(self, run: CompactTokenRun) -> int:
         """Append all events of a token run, and return the ID of its last `TokenPassed` event."""
         run.id = self._count
         self._store(run, run.event_count)
         return self._count - 2
 
-    def _store(self, item: Event | TokenRun, size: int) -> None:
+    def _store(self, item: Event | CompactTokenRun, size: int) -> None:
         items = self._open_block
         if items and self._count - self._block_first_ids[-1] >= _EVENTS_PER_BLOCK:
-            block = [[stored for stored in items if isinstance(stored, kind)] for kind in (Event, TokenRun)]
+            block = [[stored for stored in items if isinstance(stored, kind)] for kind in (Event, CompactTokenRun)]
             self._file.seek(self._block_offsets[-1])
             self._block_offsets.append(
                 self._block_offsets[-1] + self._file.write(self._compress(_MSGPACK_ENCODER.encode(block)))
@@ -227,11 +227,11 @@ class CompressedTimeline(Timeline):
         self._block_cache[number] = expanded
         return expanded
 
-    def _read_block(self, number: int) -> tuple[list[Event], list[TokenRun]]:
+    def _read_block(self, number: int) -> tuple[list[Event], list[CompactTokenRun]]:
         """Decompress a block and return its single events and its token runs."""
         self._file.seek(self._block_offsets[number])
         compressed = self._file.read(self._block_offsets[number + 1] - self._block_offsets[number])
-        return msgspec.msgpack.decode(self._decompress(compressed), type=tuple[list[Event], list[TokenRun]])
+        return msgspec.msgpack.decode(self._decompress(compressed), type=tuple[list[Event], list[CompactTokenRun]])
 
     def iter_range(self, first: int, end: int, *, routine: bool = True) -> Iterator[Event]:
         """Iterate over a range of events. If `routine` is false, skip the token runs to save time."""
@@ -280,7 +280,7 @@ class CompressedTimeline(Timeline):
         )
 
 
-def _expand_token_runs(items: Iterable[Event | TokenRun]) -> Iterator[Event]:
+def _expand_token_runs(items: Iterable[Event | CompactTokenRun]) -> Iterator[Event]:
     return chain.from_iterable([item] if isinstance(item, Event) else item.expand() for item in items)
 
 

@@ -13,7 +13,7 @@ from rich.style import Style
 
 from totemviz.diagnosis.incident import Diagnosis
 from totemviz.diagnosis.incident.correlate import build_incident_chain
-from totemviz.diagnosis.incident.timeline_events import derive_events
+from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
 from totemviz.replay.logs.to_timeline import build_log_timeline
 from totemviz.tui.palette import create_palette
 from totemviz.tui.svg.renderer import Frame, render_svg
@@ -44,7 +44,7 @@ def draw_picture(diagnosis: Diagnosis) -> TimelinePicture | None:
     """Draw the incident that the report's summary describes, or return None if the logs show no sequence of events."""
     if not diagnosis.history.logs.entries:
         return None
-    timeline, chain = build_log_timeline(derive_events(diagnosis)), build_incident_chain(diagnosis)
+    timeline, chain = build_log_timeline(derive_timeline_events(diagnosis)), build_incident_chain(diagnosis)
     scene = build_incident_scene(timeline, chain.worst.began_ns - timeline[0].body.epoch_ns if chain is not None else 0)
     if not (scene.runs[0].history.dominoes and timeline[-1].time_ns):
         return None

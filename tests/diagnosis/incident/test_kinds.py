@@ -18,7 +18,7 @@ from totemviz.diagnosis.incident.correlate import (
     NOTHING_BROKE,
     build_incident_chain,
 )
-from totemviz.diagnosis.incident.finding import FINDING_TYPES, Finding, rule
+from totemviz.diagnosis.incident.finding import FINDING_TYPES, Finding, register_rule
 from totemviz.diagnosis.incident.report import build_incident_report
 from totemviz.diagnosis.incident.templates import find_runbooks, format_time, load_finding_texts, render_finding
 from totemviz.diagnosis.runbooks import list_runbooks
@@ -72,7 +72,7 @@ def test_every_text_belongs_to_a_kind_and_has_a_source():
 
 def test_rule_for_unknown_kind_is_rejected():
     with pytest.raises(LookupError, match="Unknown kind of finding: disk_falt"):
-        rule("disk_falt")
+        register_rule("disk_falt")
 
 
 @pytest.mark.parametrize("name", CASES)

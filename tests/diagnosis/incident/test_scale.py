@@ -7,9 +7,9 @@ from datetime import datetime, timedelta
 from pathlib import Path
 
 from totemviz.diagnosis.incident import diagnose
-from totemviz.diagnosis.incident.timeline_events import derive_events
+from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
 from totemviz.replay.logs import read_logs
-from totemviz.replay.logs.combine import combine_evidence
+from totemviz.replay.logs.combine_with_command_output import combine_evidence
 
 INCIDENT = """\
 corosync[9]:   [KNET  ] link: host: 3 link: 0 is down
@@ -55,7 +55,7 @@ def count_calls(file: Path, incidents: int) -> int:
 
     sys.setprofile(count_call)
     try:
-        derive_events(diagnose(combine_evidence(logs)))
+        derive_timeline_events(diagnose(combine_evidence(logs)))
     finally:
         sys.setprofile(None)
     return count

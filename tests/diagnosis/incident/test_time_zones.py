@@ -15,7 +15,7 @@ from tests.diagnosis import diagnose_logs, get_finding
 from totemviz.diagnosis.incident import Diagnosis
 from totemviz.diagnosis.incident.report import build_incident_report
 from totemviz.replay.logs import read_logs
-from totemviz.replay.logs.syslog_header import split_line
+from totemviz.replay.logs.syslog_header import split_log_line
 from totemviz.units import SECOND
 
 SWITCH_OUTAGE = """\
@@ -43,7 +43,7 @@ Incident = list[tuple[datetime, str, str]]
 def parse_incident(text: str) -> Incident:
     lines = []
     for line in text.splitlines():
-        if (header := split_line(line)) is not None and header.node:
+        if (header := split_log_line(line)) is not None and header.node:
             stamp = header.stamp
             if header.stamp_format == "month":
                 stamp = datetime.strptime(f"2026 {stamp}", "%Y %b %d %H:%M:%S.%f").isoformat() + "-05:00"

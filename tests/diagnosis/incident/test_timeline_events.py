@@ -14,8 +14,8 @@ from totemviz.analysis.history import History
 from totemviz.analysis.history.domino_graph import link_dominoes
 from totemviz.analysis.history.dominoes import Domino
 from totemviz.diagnosis.incident.correlate import HealthStatus
-from totemviz.diagnosis.incident.episodes import EPISODE_TYPES
 from totemviz.diagnosis.incident.finding import FINDING_TYPES, FindingCategory
+from totemviz.diagnosis.incident.timeline_causes import EPISODE_TYPES
 from totemviz.session.inputs import InputOpener, Inputs
 from totemviz.state.cluster import ClusterState
 from totemviz.totem.config import TotemConfig

@@ -11,14 +11,14 @@ from tests.diagnosis import diagnose_logs
 from tests.sim.runs import run_file
 from totemviz.analysis.history import History
 from totemviz.diagnosis.incident.report import build_incident_report
-from totemviz.diagnosis.incident.timeline_events import derive_events
+from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
 from totemviz.diagnosis.report import render_text
 from totemviz.errors import UserError
 from totemviz.export.logfiles import write_logs
 from totemviz.pmxcfs.process_context import EPOCH_S
 from totemviz.replay.logs import read_logs
-from totemviz.replay.logs.events import LogEvents
-from totemviz.replay.logs.history import build_history
+from totemviz.replay.logs.events_from_lines import LogEvents
+from totemviz.replay.logs.node_history import build_history
 from totemviz.replay.logs.to_timeline import build_log_timeline
 from totemviz.totem.effects import MembershipInstalled
 from totemviz.trace.timeline import Timeline
@@ -56,7 +56,7 @@ def test_corrupt_log_is_analyzed_or_rejected_cleanly(tmp_path):
         except UserError:
             continue
         assert list(render_text(build_incident_report(diagnosis)))
-        History(build_log_timeline(derive_events(diagnosis))).update()
+        History(build_log_timeline(derive_timeline_events(diagnosis))).update()
         used += 1
     assert used > 66
 

@@ -5,7 +5,7 @@
 - `rules/`: functions that detect findings for which a single log message isn't enough. They contain no text.
 - `correlate`: links causes to effects and decides whether anything failed.
 - `evidence_gaps`: finds what the logs don't cover.
-- `timeline_events` and `episodes`: turn findings into events with causes, for the timeline of a recording.
+- `timeline_events` and `timeline_causes`: turn findings into events with causes, for the timeline of a recording.
 - `templates`: fills a finding's values into its text.
 - `summary` and `report`: the opening summary and the full report.
 

@@ -21,8 +21,8 @@ from totemviz.diagnosis.incident.finding import FINDING_TYPES, Finding, FindingC
 from totemviz.logcatalog.matcher import PACEMAKER_PROGRAMS
 from totemviz.replay.logs import NO_TIME
 from totemviz.replay.logs.command_output import PacemakerStatus
-from totemviz.replay.logs.history import LogHistory
-from totemviz.replay.logs.time_index import TimeIndex
+from totemviz.replay.logs.node_history import LogHistory
+from totemviz.replay.logs.time_index import TimeIndexedList
 from totemviz.units import SECOND
 
 assert rules, "importing them is what registers them"
@@ -87,13 +87,13 @@ class Diagnosis(msgspec.Struct, dict=True):
         return frozenset(self.history.names.get(node, node) for node in nodes if node)
 
     @cached_property
-    def _index_cache(self) -> dict[tuple[str, ...], TimeIndex[Finding]]:
+    def _index_cache(self) -> dict[tuple[str, ...], TimeIndexedList[Finding]]:
         return {}
 
-    def _index_kinds(self, kinds: tuple[str, ...]) -> TimeIndex[Finding]:
+    def _index_kinds(self, kinds: tuple[str, ...]) -> TimeIndexedList[Finding]:
         """Return a cached time index of the findings of the given kinds. A log can have thousands of others."""
         if kinds not in self._index_cache:
-            self._index_cache[kinds] = TimeIndex(finding for finding in self.findings if finding.kind in kinds)
+            self._index_cache[kinds] = TimeIndexedList(finding for finding in self.findings if finding.kind in kinds)
         return self._index_cache[kinds]
 
     def find_superseding(self, finding: Finding) -> Finding | None:
@@ -185,7 +185,7 @@ def _was_active(causes: Sequence[Finding], effect: Finding) -> bool:
     window_s = FINDING_TYPES[causes[0].kind].window_s
     if window_s is None or effect.time_ns == NO_TIME or all(cause.time_ns == NO_TIME for cause in causes):
         return True
-    lines = TimeIndex(line for cause in causes for line in cause.evidence)
+    lines = TimeIndexedList(line for cause in causes for line in cause.evidence)
     return lines.has_any_within(effect.time_ns, window_s[0] + FINDING_TYPES[effect.kind].extra_delay_s, window_s[1])
 
 

@@ -16,7 +16,7 @@ from totemviz.logcatalog.matcher import (
 )
 from totemviz.replay.logs import CAPTURE_GAP, LAST_LINE_BEFORE_BOOT, NO_TIME, UNKNOWN_ERROR, LogEntry, MergedLogs
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, RECORD_CHANNEL
-from totemviz.replay.logs.history import HostLog, LogHistory, TimeBeforeEntry, UncleanReboot
+from totemviz.replay.logs.node_history import HostLog, LogHistory, TimeBeforeEntry, UncleanReboot
 from totemviz.units import MS, SECOND
 
 MAX_SILENCE_NS = 70 * 60 * SECOND
@@ -125,7 +125,7 @@ def _ends_during_sync(host: HostLog) -> bool:
     return not done.has_any_within(ring.time_ns, 0, float("inf"))
 
 
-def find_open_end(history: LogHistory, host: HostLog) -> TimeBeforeEntry | None:
+def find_log_end_without_shutdown(history: LogHistory, host: HostLog) -> TimeBeforeEntry | None:
     """Return the time of a node's last log line from any program, unless the log ends with a shutdown."""
     last = host.entries[-1]
     if last.time_ns == NO_TIME or last.channel in (CAPTURE_CHANNEL, RECORD_CHANNEL):
@@ -138,7 +138,7 @@ def find_open_end(history: LogHistory, host: HostLog) -> TimeBeforeEntry | None:
     return TimeBeforeEntry(last, (last.time_ns - end_ns) / MS)
 
 
-def is_cut_on_purpose(history: LogHistory, end: TimeBeforeEntry) -> bool:
+def is_deliberate_excerpt(history: LogHistory, end: TimeBeforeEntry) -> bool:
     """Return whether a log is an excerpt about some event, so that its end says nothing about the node."""
     stats = history.logs.file_stats[end.entry.file]
     if stats.is_unfiltered and stats.others > MAX_EXCERPT_LINES:
@@ -155,10 +155,10 @@ def _find_unexplained_end(history: LogHistory) -> TimeBeforeEntry | None:
 
     A log that was exported just after its last line is normal. With several logs, the others would show the failure.
     """
-    if len(history.hosts) != 1 or (end := find_open_end(history, history.hosts[0])) is None:
+    if len(history.hosts) != 1 or (end := find_log_end_without_shutdown(history, history.hosts[0])) is None:
         return None
     is_fresh = abs(history.logs.file_stats[end.entry.file].written_ns - end.time_ns) <= MAX_SILENCE_NS
-    return None if is_fresh or is_cut_on_purpose(history, end) else end
+    return None if is_fresh or is_deliberate_excerpt(history, end) else end
 
 
 def _is_unexpected_error(host: HostLog, entry: LogEntry) -> bool:

@@ -20,7 +20,7 @@ import msgspec
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import STATUS_CHANNEL
-from totemviz.replay.logs.history import LogHistory, TimeBeforeEntry
+from totemviz.replay.logs.node_history import LogHistory, TimeBeforeEntry
 from totemviz.units import MS
 
 
@@ -191,7 +191,7 @@ FINDING_TYPES = {kind: _parse_finding_type(table) for kind, table in FINDING_TAB
 _RULES: list[tuple[str, Rule]] = []
 
 
-def rule(kind: str) -> Callable[[Rule], Rule]:
+def register_rule(kind: str) -> Callable[[Rule], Rule]:
     """Return a decorator that registers a function as a rule for the given kind of finding.
 
     A kind can have several rules.
@@ -226,7 +226,7 @@ def _detect_log_messages(finding_type: FindingType, history: LogHistory) -> Iter
 
 for _name, _kind in FINDING_TYPES.items():
     if _kind.messages:
-        rule(_name)(partial(_detect_log_messages, _kind))
+        register_rule(_name)(partial(_detect_log_messages, _kind))
 
 
 def run_rules(history: LogHistory) -> Iterator[Finding]:

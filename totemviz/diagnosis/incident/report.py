@@ -36,15 +36,15 @@ from totemviz.diagnosis.incident.templates import (
     render_finding,
     sort_nodes,
 )
+from totemviz.diagnosis.lint.general_rules import LintSeverity
 from totemviz.diagnosis.lint.report import lint_conf
-from totemviz.diagnosis.lint.rules import Severity
 from totemviz.diagnosis.report import Report, ReportItem, ReportSection, make_bullet_section, make_json_finding
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, match_line
 from totemviz.narration.formatting import format_count
 from totemviz.replay.logs import NO_TIME, SECOND, LogEntry
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, RECORD_CHANNEL, STATUS_CHANNEL
-from totemviz.replay.logs.history import LogHistory, find_candidate_ids
-from totemviz.replay.logs.timestamps import format_iso_time, to_time_zone_hours
+from totemviz.replay.logs.node_history import LogHistory, find_candidate_node_ids
+from totemviz.replay.logs.timestamps import detect_time_zone_hours, format_iso_time
 from totemviz.units import MS
 
 MAX_KEY_FINDINGS = 10
@@ -387,7 +387,7 @@ def _collect_advice(diagnosis: Diagnosis) -> Iterator[str]:
     yield from diagnosis.conf_errors
     if (conf := diagnosis.history.conf) is not None:
         yield from (
-            f"In corosync.conf: {advice.text}" for advice in lint_conf(conf) if advice.severity is Severity.DANGER
+            f"In corosync.conf: {advice.text}" for advice in lint_conf(conf) if advice.severity is LintSeverity.DANGER
         )
     for finding in _select_actionable(diagnosis):
         yield _render_paragraphs(diagnosis, get_texts(finding).advice, finding)
@@ -395,7 +395,7 @@ def _collect_advice(diagnosis: Diagnosis) -> Iterator[str]:
         if advice_text := _render_paragraphs(diagnosis, get_texts(gap).advice, gap):
             yield advice_text
     for node, ahead_ns in diagnosis.history.logs.ahead_ns.items():
-        if abs(ahead_ns) > CLEARLY_LATER_NS and not to_time_zone_hours(ahead_ns):
+        if abs(ahead_ns) > CLEARLY_LATER_NS and not detect_time_zone_hours(ahead_ns):
             yield f"On {node}, run `chronyc tracking` to check whether its clock is synchronized."
 
 
@@ -487,7 +487,7 @@ def _describe_clock_skews(history: LogHistory) -> dict[str, str]:
     descriptions = {}
     for node, ahead_ns in history.logs.ahead_ns.items():
         direction = "ahead of" if ahead_ns > 0 else "behind"
-        if hours := abs(to_time_zone_hours(ahead_ns)):
+        if hours := abs(detect_time_zone_hours(ahead_ns)):
             descriptions[node] = f"The log of {node} uses a time zone that is {hours:g} h {direction} the other logs."
         else:
             descriptions[node] = f"The clock of {node} is {abs(ahead_ns) / SECOND:.1f} s {direction} the other clocks."
@@ -518,7 +518,7 @@ def _find_nodes_without_log(diagnosis: Diagnosis, failures: Sequence[Finding]) -
     missing = frozenset().union(*(diagnosis.resolve_names(finding.nodes) for finding in failures)) - logged
     for host in history.hosts:
         if not host.local_id:  # This log could belong to any of the candidates.
-            missing -= find_candidate_ids(host) if host.rings else missing - host.mentioned_ids
+            missing -= find_candidate_node_ids(host) if host.rings else missing - host.mentioned_ids
     return missing
 
 

@@ -14,7 +14,7 @@ from totemviz.diagnosis.incident.correlate import (
     build_incident_chain,
     is_same_incident,
 )
-from totemviz.diagnosis.incident.evidence_gaps import find_open_end, is_cut_on_purpose
+from totemviz.diagnosis.incident.evidence_gaps import find_log_end_without_shutdown, is_deliberate_excerpt
 from totemviz.diagnosis.incident.finding import FINDING_TYPES, Finding, FindingCategory, FindingValue
 from totemviz.diagnosis.incident.templates import (
     DAY_NS,
@@ -31,8 +31,8 @@ from totemviz.logcatalog.matcher import HARMLESS_TEMPLATES, catalog
 from totemviz.narration.formatting import join_with_and
 from totemviz.replay.logs import NO_TIME
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
-from totemviz.replay.logs.history import LogHistory, TimeBeforeEntry
-from totemviz.replay.logs.ring_changes import RingChange
+from totemviz.replay.logs.membership_changes import RingChange
+from totemviz.replay.logs.node_history import LogHistory, TimeBeforeEntry
 from totemviz.units import MS, SECOND
 
 CLEARLY_LATER_NS = 10 * SECOND
@@ -226,7 +226,9 @@ def _describe_in_sequence(diagnosis: Diagnosis, groups: Sequence[Sequence[Findin
 def _describe_quiet_logs(diagnosis: Diagnosis, events: str) -> str:
     """Say that nothing failed, and add what that doesn't rule out if a log ends without a shutdown."""
     history = diagnosis.history
-    open_ends = {host.name: end for host in history.hosts if (end := find_open_end(history, host)) is not None}
+    open_ends = {
+        host.name: end for host in history.hosts if (end := find_log_end_without_shutdown(history, host)) is not None
+    }
     captured_ns, entries = history.logs.captured_ns, history.logs.entries
     if captured_ns is not None and entries and all(end.entry.time_ns <= captured_ns[1] for end in open_ends.values()):
         end_time = format_time(entries[-1], (entries[-1].time_ns - captured_ns[1]) / MS).partition(".")[0]
@@ -235,7 +237,7 @@ def _describe_quiet_logs(diagnosis: Diagnosis, events: str) -> str:
         return f"Nothing broke in the period that the input covers. {events}".strip()
     # The log that continues the longest would show if another node had failed.
     node, end = max(open_ends.items(), key=lambda item: item[1].time_ns)
-    if is_cut_on_purpose(history, end):
+    if is_deliberate_excerpt(history, end):
         end_time = format_time(end.entry, end.ms).partition(".")[0]
         return f"Nothing broke in the period that the logs cover, which ends at {end_time}. {events}".strip()
     gap = Finding((node,), (), "ends_without_shutdown", {"last_line": end}, kind="not_proven")

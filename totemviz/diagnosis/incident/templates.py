@@ -51,7 +51,7 @@ from totemviz.diagnosis.incident.finding import FINDING_TABLES, Finding, Finding
 from totemviz.diagnosis.runbooks import REMARK_LABELS, fill_placeholders, load_runbook
 from totemviz.narration.formatting import format_count, join_with_and
 from totemviz.replay.logs import NO_TIME, LogEntry
-from totemviz.replay.logs.history import LogHistory, TimeBeforeEntry
+from totemviz.replay.logs.node_history import LogHistory, TimeBeforeEntry
 from totemviz.templating import TemplateEngine
 from totemviz.units import SECOND
 

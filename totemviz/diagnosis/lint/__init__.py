@@ -1,7 +1,7 @@
 """The corosync.conf linter.
 
 - `report`: builds the report, including effective timeouts and votes.
-- `rules`, `quorum_rules`, and `link_rules`: each rule checks for one common mistake.
+- `general_rules`, `quorum_rules`, and `link_rules`: each rule checks for one common mistake.
 - `fixes`: suggested edits, which can be both described and applied.
 - `fault_tolerance`: simulates the cluster to find out which failures it survives.
 """

@@ -12,8 +12,8 @@ import msgspec
 
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.corosync.conf_schema import format_alternatives
+from totemviz.diagnosis.lint.general_rules import is_proxmox
 from totemviz.diagnosis.lint.quorum_rules import calculate_votes
-from totemviz.diagnosis.lint.rules import is_proxmox
 from totemviz.sim.host.qdevice import get_heartbeat_interval_ns
 from totemviz.sim.interventions import CutLinks, RestoreLinks, SetQdevicePower
 from totemviz.sim.scenario import Scenario, StartSpec

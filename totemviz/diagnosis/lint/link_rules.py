@@ -10,7 +10,7 @@ import msgspec
 from totemviz.corosync.conf import CorosyncConf, count_address_only_nodes
 from totemviz.corosync.log_messages import PORT
 from totemviz.diagnosis.lint.fixes import ConfEdit
-from totemviz.diagnosis.lint.rules import LintWarning, add_node_ids, is_proxmox, make_warning
+from totemviz.diagnosis.lint.general_rules import LintWarning, is_proxmox, make_warning, suggest_node_id_edits
 from totemviz.totem.config import Transport
 
 _ASSUMED_PREFIX_LENGTH = {4: 24, 6: 64}
@@ -165,7 +165,7 @@ def _check_names_and_ids(conf: CorosyncConf) -> Iterator[LintWarning]:
         ids, twice = f" ({', '.join(known)})" if known else "", count_address_only_nodes(conf.tree)
         values = {"token_ms": conf.totem.token_ms, "count": len(conf.nodes) + twice}
         name = "nodeid_missing.counted_twice" if twice else "nodeid_missing"
-        yield make_warning(conf, name, without_id[0].line, *add_node_ids(conf), ids=ids, **values)
+        yield make_warning(conf, name, without_id[0].line, *suggest_node_id_edits(conf), ids=ids, **values)
 
 
 def _check_sctp(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator[LintWarning]:

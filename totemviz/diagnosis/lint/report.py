@@ -14,9 +14,15 @@ import msgspec
 from totemviz.corosync.conf import ConfError, CorosyncConf, count_address_only_nodes
 from totemviz.diagnosis.lint.fault_tolerance import describe_fault_tolerance
 from totemviz.diagnosis.lint.fixes import flatten_edits
+from totemviz.diagnosis.lint.general_rules import (
+    WATCHDOG_MS,
+    LintSeverity,
+    LintWarning,
+    check_general_rules,
+    is_proxmox,
+)
 from totemviz.diagnosis.lint.link_rules import check_links, list_link_settings
 from totemviz.diagnosis.lint.quorum_rules import VoteSummary, calculate_votes, check_quorum
-from totemviz.diagnosis.lint.rules import WATCHDOG_MS, LintWarning, Severity, check_general_rules, is_proxmox
 from totemviz.diagnosis.report import Report, ReportItem, ReportSection, make_bullet_section, make_json_finding
 from totemviz.diagnosis.runbooks import load_runbook
 from totemviz.narration.formatting import format_count
@@ -33,7 +39,7 @@ _FORMULA_INPUT_KEYS = ("token", "token_warning")
 def lint_conf(conf: CorosyncConf) -> list[LintWarning]:
     """Run all lint rules on a configuration and return their warnings, most severe first."""
     warnings = [*check_general_rules(conf), *check_quorum(conf), *check_links(conf)]
-    return sorted(warnings, key=lambda warning: list(Severity).index(warning.severity))
+    return sorted(warnings, key=lambda warning: list(LintSeverity).index(warning.severity))
 
 
 def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> Report:
@@ -55,7 +61,7 @@ def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> R
         warnings = [
             warning
             for warning in warnings
-            if warning.severity is not Severity.NOTE and not (lacks_address and warning.topic == "one_link")
+            if warning.severity is not LintSeverity.NOTE and not (lacks_address and warning.topic == "one_link")
         ]
     fixes = [
         ReportItem(f"line {warning.line}: {warning.text}" if warning.line else warning.text, f"{warning.severity}:")

@@ -18,7 +18,7 @@ from pathlib import Path
 
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import MAX_KEY_BYTES, MIN_KEY_BYTES
-from totemviz.replay.capture.knet import HASH_SIZES, is_knet
+from totemviz.replay.capture.knet import HASH_SIZES, is_knet_packet
 
 CIPHER_KEY_SIZES = {"aes256": 32, "aes192": 24, "aes128": 16, "none": 0}
 """The AES key size of each cipher, in bytes."""
@@ -56,7 +56,7 @@ class _CipherSuite:
         if signature != datagram[-self._signature_size :]:
             return None
         packet = self._decrypt(datagram) if self._encrypts else signed
-        return packet if is_knet(packet) else None
+        return packet if is_knet_packet(packet) else None
 
     def _decrypt(self, datagram: bytes) -> bytes:
         """Decrypt a verified datagram, and strip the salt and the padding.
@@ -110,4 +110,4 @@ class Keyring:
             if (packet := suite.verify_and_decrypt(datagram)) is not None:
                 self._suites.insert(0, self._suites.pop(index))  # The next datagram probably uses the same suite.
                 return packet
-        return datagram if is_knet(datagram) else None
+        return datagram if is_knet_packet(datagram) else None

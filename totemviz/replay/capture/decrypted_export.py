@@ -38,7 +38,7 @@ def iter_decrypted_packets(
 
 
 def _describe_payload(data: bytes) -> str:
-    if not knet.is_knet(data):
+    if not knet.is_knet_packet(data):
         return describe_totem_message(data)
     try:
         knet_packet = knet.decode_knet_packet(data)

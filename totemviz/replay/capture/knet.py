@@ -62,7 +62,7 @@ class KnetPacket(msgspec.Struct, frozen=True, gc=False):
     compression_model: int = 0
 
 
-def is_knet(payload: bytes) -> bool:
+def is_knet_packet(payload: bytes) -> bool:
     """Return whether a UDP payload is an unencrypted knet packet.
 
     Encrypted data passes this check about once in 2^32 packets.
@@ -78,7 +78,7 @@ def is_knet(payload: bytes) -> bool:
 
 
 def decode_knet_packet(payload: bytes) -> KnetPacket:
-    """Decode a payload for which `is_knet` is true.
+    """Decode a payload for which `is_knet_packet` is true.
 
     Raises:
         KnetError: The fragment numbers are invalid, or the compressed data is corrupt.

@@ -1,8 +1,8 @@
 """Reading of UDP datagrams from pcap and pcapng files.
 
 The reader supports classic pcap (microseconds or nanoseconds, in either byte order) and pcapng. The input can be
-compressed, and can be a file or a pipe. Datagrams are yielded as they are read, with integer timestamps. `frames`
-decodes the frames.
+compressed, and can be a file or a pipe. Datagrams are yielded as they are read, with integer timestamps.
+`udp_extraction` decodes the frames.
 
 Damage is always reported. A file that isn't a capture raises `CaptureError`. A truncated file yields the frames before
 the damage and adds a warning. Datagrams that were only partly captured are counted.
@@ -23,7 +23,7 @@ import msgspec
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import detect_file_type
 from totemviz.fileio.streams import DecompressionError, InputSource, InputWarning
-from totemviz.replay.capture.frames import FrameDecoder
+from totemviz.replay.capture.udp_extraction import FrameDecoder
 from totemviz.units import SECOND
 
 _Record: TypeAlias = tuple[int, int, bytes]  # (time in nanoseconds, link type, frame bytes)

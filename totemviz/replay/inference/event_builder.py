@@ -3,7 +3,7 @@
 The unicast copies of one multicast, whether seen in one file or several, become a single `DatagramSent`. Each arrival
 becomes a `DatagramReceived`, and `NodeObserver` adds the events that follow from them. Events are written as soon as no
 earlier event can appear, so memory use is dominated by the unprocessed messages. The traffic of a healthy ring is
-stored as a `TokenRun`, whose events are generated on demand.
+stored as a `CompactTokenRun`, whose events are generated on demand.
 
 A datagram that was seen only at its receiver gets an inferred `DatagramSent` at its arrival time. If the capturing node
 is unknown (as with a mirror port, or a cluster of two nodes), every datagram on the wire is assumed to be received, and
@@ -22,25 +22,26 @@ from typing import TypeAlias
 import msgspec
 
 from totemviz.replay.capture import knet
-from totemviz.replay.inference.flows import Flow, Traffic
 from totemviz.replay.inference.link_state import LinkObserver
 from totemviz.replay.inference.message_table import MessageTable
 from totemviz.replay.inference.node_identity import NodeIdentities
 from totemviz.replay.inference.node_state import NodeObserver
-from totemviz.replay.inference.pending_events import PendingEvent, PendingEvents
-from totemviz.replay.inference.pmxcfs_activity import PmxcfsBlock, PmxcfsObserver
-from totemviz.replay.inference.rings import RingFacts
+from totemviz.replay.inference.pending_events import PendingEvent, PendingEventBuffer
+from totemviz.replay.inference.pmxcfs_activity import PmxcfsBlockedPeriod, PmxcfsObserver
+from totemviz.replay.inference.ring_facts import RingFacts
 from totemviz.replay.inference.token_delay import (
     CAPTURE_GAP_NS,
     FOREVER_NS,
     CaptureAnomaly,
-    Route,
+    FlowRoute,
     TokenDelayDetector,
     Viewpoint,
     find_route_at,
 )
+from totemviz.replay.inference.traffic_collector import Flow, TrafficCollector
 from totemviz.totem import wire
 from totemviz.totem.effects import RingId
+from totemviz.trace.compact_token_runs import CompactTokenRun
 from totemviz.trace.events import (
     UNKNOWN,
     WORLD,
@@ -52,7 +53,6 @@ from totemviz.trace.events import (
     ProcessBlocked,
     ProcessResumed,
 )
-from totemviz.trace.token_runs import TokenRun
 from totemviz.units import MS, SECOND
 
 MULTICAST_COPY_WINDOW_NS = 45 * MS
@@ -108,13 +108,13 @@ class EventBuilder:
     """
 
     def __init__(
-        self, nodes: list[int], pending: PendingEvents, token_ms: int, hold_ns: int, retransmit_ms: int
+        self, nodes: list[int], pending: PendingEventBuffer, token_ms: int, hold_ns: int, retransmit_ms: int
     ) -> None:
         self.pending = pending
         self._token_ms, self._hold_ns = token_ms, hold_ns
         self._links: dict[int, LinkObserver] = {}
         self._announced_nodes = set(nodes)
-        self._routes: list[list[Route]] = []
+        self._routes: list[list[FlowRoute]] = []
         self._capturing_node = UNKNOWN
         self._flow_senders: list[int] = []
         self._in_transit: dict[tuple[int, int, bytes], list[_MessageInTransit]] = {}
@@ -152,7 +152,7 @@ class EventBuilder:
             is_captured = any(not nodes or node in nodes for nodes in capturing_nodes)
             self._observers[node].set_visibility(is_captured, cluster.last_sent_ns.get(node, -1))
 
-    def _get_fixed_sender(self, routes: Sequence[Route]) -> int:
+    def _get_fixed_sender(self, routes: Sequence[FlowRoute]) -> int:
         """Return a flow's sender if it never changes and the flow involves the capturing node.
 
         Otherwise, return `UNKNOWN`.
@@ -162,7 +162,7 @@ class EventBuilder:
         return route.source if is_fixed and route.target != UNKNOWN else UNKNOWN
 
     @staticmethod
-    def _build_route(cluster: NodeIdentities, flow: Flow, since_ns: int) -> Route:
+    def _build_route(cluster: NodeIdentities, flow: Flow, since_ns: int) -> FlowRoute:
         source, target = (cluster.node_at(address, since_ns) for address in (flow.source_ip, flow.target_ip))
         capturing_nodes = cluster.capturing_nodes[flow.capture_point]
         watched = capturing_nodes or set(cluster.nodes)
@@ -186,9 +186,9 @@ class EventBuilder:
             captured_at_target,
             viewpoints,
         )
-        return Route(since_ns, source, target, flow.target_ip, *visibility)
+        return FlowRoute(since_ns, source, target, flow.target_ip, *visibility)
 
-    def process(self, traffic: Traffic, until_ns: int | None) -> int:
+    def process(self, traffic: TrafficCollector, until_ns: int | None) -> int:
         """Convert the messages up to the Unix time `until_ns` (None for all), and discard them.
 
         Duplicates are skipped.
@@ -258,7 +258,7 @@ class EventBuilder:
                 elif route.shows_departure and route.source != UNKNOWN:
                     self._links[route.source].preview_heartbeat(time_ns, route.target, link, is_ping=True)
 
-    def _process_message(self, traffic: Traffic, index: int) -> None:
+    def _process_message(self, traffic: TrafficCollector, index: int) -> None:
         """Process the message, ping, or pong at `index` in the message table."""
         messages = traffic.messages
         time_ns, data, flow = messages.times_ns[index], messages.data[index], traffic.flows[messages.flows[index]]
@@ -280,7 +280,7 @@ class EventBuilder:
             self._handle_arrival(time_ns, key, message, route, node)
 
     def _process_token_run(self, messages: MessageTable, index: int, end: int) -> int:
-        """Store the uneventful token visits that start at `index` as one `TokenRun`.
+        """Store the uneventful token visits that start at `index` as one `CompactTokenRun`.
 
         This requires a single capturing node. Returns the index after the run, or `index` if no run starts there.
         """
@@ -304,7 +304,7 @@ class EventBuilder:
             return index
         self._last_knet_seqs.update(zip(sources, seqs, strict=True))
         epoch_ns, target = self.pending.epoch_ns, self._routes[messages.flows[end - 1]][0].target
-        run = TokenRun(0, node, target, tuple([ns - epoch_ns for ns in times_ns]), sources, datagrams)
+        run = CompactTokenRun(0, node, target, tuple([ns - epoch_ns for ns in times_ns]), sources, datagrams)
         event = self.pending.add(times_ns[0], node, run)
         sent_to = {route.target_ip for route in routes if route.source == node}
         for time_ns, seq, source, data in zip(*map(reversed, (times_ns, seqs, sources, datagrams)), strict=True):
@@ -322,7 +322,7 @@ class EventBuilder:
         messages.data[index:end] = [b""] * (end - index)
         return end
 
-    def _is_steady_state(self, ring_id: RingId, routes: list[Route], messages: Iterable[tuple[int, bytes]]) -> bool:
+    def _is_steady_state(self, ring_id: RingId, routes: list[FlowRoute], messages: Iterable[tuple[int, bytes]]) -> bool:
         """Return whether all senders and links are already known, and the senders are in the ring."""
         senders = {source for source, data in messages if data[3] == wire.MCAST}
         return (
@@ -358,7 +358,7 @@ class EventBuilder:
         self._complete_until_ns = max(self._complete_until_ns, until_ns)
         self.pending.flush(self._complete_until_ns)
 
-    def _handle_heartbeat(self, time_ns: int, data: bytes, route: Route) -> None:
+    def _handle_heartbeat(self, time_ns: int, data: bytes, route: FlowRoute) -> None:
         """Handle a ping that a node sent, or a pong that a node received."""
         if data[1] != knet.PING:
             for node in route.reached:
@@ -366,7 +366,7 @@ class EventBuilder:
         elif route.shows_departure and route.target != UNKNOWN:
             self._links[route.source].handle_ping(time_ns, route.target, data[knet.LINK_ID_OFFSET])
 
-    def _handle_departure(self, time_ns: int, key: _MessageKey, message: wire.TotemMessage, route: Route) -> None:
+    def _handle_departure(self, time_ns: int, key: _MessageKey, message: wire.TotemMessage, route: FlowRoute) -> None:
         if UNKNOWN not in (route.link, route.target):
             self._links[route.source].handle_data(time_ns, route.target, route.link)
         for sent in self._find_matching_sends(time_ns, key):
@@ -380,7 +380,7 @@ class EventBuilder:
         self._add_send(time_ns, key, message, route, {route.target_ip}, inferred=False)
 
     def _handle_arrival(
-        self, time_ns: int, key: _MessageKey, message: wire.TotemMessage, route: Route, node: int
+        self, time_ns: int, key: _MessageKey, message: wire.TotemMessage, route: FlowRoute, node: int
     ) -> None:
         for sent in self._find_matching_sends(time_ns, key):
             if node not in sent.reached:
@@ -414,7 +414,7 @@ class EventBuilder:
         time_ns: int,
         key: _MessageKey,
         message: wire.TotemMessage,
-        route: Route,
+        route: FlowRoute,
         sent_to: set[str],
         inferred: bool,
     ) -> _MessageInTransit:
@@ -434,7 +434,7 @@ class EventBuilder:
         return sent
 
 
-def _convert_pmxcfs_block(block: PmxcfsBlock) -> tuple[int, int, ProcessBlocked | ProcessResumed]:
+def _convert_pmxcfs_block(block: PmxcfsBlockedPeriod) -> tuple[int, int, ProcessBlocked | ProcessResumed]:
     """Return the (Unix time, node, body) of the event for the start of a block, or for its end if it is over."""
     if block.has_resumed:
         return block.until_ns, block.node, ProcessResumed(("pmxcfs",), block.until_ns - block.since_ns, UNKNOWN)

@@ -15,7 +15,7 @@ from collections import defaultdict
 
 import msgspec
 
-from totemviz.replay.inference.pending_events import PendingEvents
+from totemviz.replay.inference.pending_events import PendingEventBuffer
 from totemviz.replay.inference.token_delay import MAX_PONG_DELAY_NS
 from totemviz.trace.events import UNKNOWN, HostLinkChanged
 from totemviz.units import MS, SECOND
@@ -66,7 +66,7 @@ class _HeartbeatState(msgspec.Struct):
 class LinkObserver:
     """An observer that infers the state of one node's knet links from its packets."""
 
-    def __init__(self, node: int, pending: PendingEvents, token_ms: int) -> None:
+    def __init__(self, node: int, pending: PendingEventBuffer, token_ms: int) -> None:
         self._node, self._pending = node, pending
         self._timeout_ns = token_ms * MS // 2
         self._links: dict[tuple[int, int], _HeartbeatState] = {}

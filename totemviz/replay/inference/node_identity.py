@@ -10,7 +10,7 @@ from itertools import pairwise
 import msgspec
 
 from totemviz.replay.capture.pcap import Capture
-from totemviz.replay.inference.flows import Traffic
+from totemviz.replay.inference.traffic_collector import TrafficCollector
 from totemviz.totem.config import PROCESSOR_COUNT_MAX
 from totemviz.trace.events import UNKNOWN
 
@@ -40,7 +40,7 @@ class NodeIdentities:
         last_sent_ns: The time of each node's last packet, by node ID.
     """
 
-    def __init__(self, traffic: Traffic, captures: Sequence[Capture]) -> None:
+    def __init__(self, traffic: TrafficCollector, captures: Sequence[Capture]) -> None:
         self._local_addresses = [*{capture.capture_point: capture.local_address for capture in captures}.values()]
         self.facts = traffic.facts
         self.flows = traffic.flows

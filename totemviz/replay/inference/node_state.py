@@ -19,8 +19,8 @@ from __future__ import annotations
 import msgspec
 
 from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
-from totemviz.replay.inference.pending_events import PendingEvent, PendingEvents
-from totemviz.replay.inference.rings import RingFacts
+from totemviz.replay.inference.pending_events import PendingEvent, PendingEventBuffer
+from totemviz.replay.inference.ring_facts import RingFacts
 from totemviz.totem import wire
 from totemviz.totem.config import RING_SEQ_STEP
 from totemviz.totem.effects import (
@@ -36,8 +36,8 @@ from totemviz.totem.effects import (
 from totemviz.totem.seq import seq_lte
 from totemviz.totem.states import GatherReason
 from totemviz.totem.token import token_event_fields
+from totemviz.trace.compact_token_runs import infer_token_stages
 from totemviz.trace.events import UNKNOWN, ProcessStarted
-from totemviz.trace.token_runs import infer_token_stages
 from totemviz.units import MS, SECOND
 
 GATHER, COMMIT, RECOVERY, OPERATIONAL, NO_STATE = "GATHER", "COMMIT", "RECOVERY", "OPERATIONAL", ""
@@ -81,7 +81,7 @@ class NodeObserver:
         last_heard_ns: The time of the node's last packet in the capture.
     """
 
-    def __init__(self, nodeid: int, pending: PendingEvents, facts: RingFacts, hold_ns: int) -> None:
+    def __init__(self, nodeid: int, pending: PendingEventBuffer, facts: RingFacts, hold_ns: int) -> None:
         self.nodeid = nodeid
         self.is_captured = False
         self.last_heard_ns = 0

@@ -12,6 +12,7 @@ from operator import attrgetter
 
 from totemviz.totem.effects import MembershipInstalled, StateEntered
 from totemviz.totem.states import GatherReason
+from totemviz.trace.compact_token_runs import CompactTokenRun
 from totemviz.trace.events import (
     NO_CAUSE,
     Body,
@@ -25,7 +26,6 @@ from totemviz.trace.events import (
     RunStarted,
 )
 from totemviz.trace.timeline import CompressedTimeline
-from totemviz.trace.token_runs import TokenRun
 
 _NOTABLE_TYPES = (RunStarted, ProcessStarted, ProcessBlocked, MembershipInstalled, NodeSilent, CaptureGap)
 
@@ -47,7 +47,7 @@ class PendingEvent:
         "time_ns",
     )
 
-    def __init__(self, time_ns: int, position: int, node: int, body: Body | TokenRun, inferred: bool) -> None:
+    def __init__(self, time_ns: int, position: int, node: int, body: Body | CompactTokenRun, inferred: bool) -> None:
         self.time_ns = time_ns
         self.position = position
         self.node = node
@@ -64,7 +64,7 @@ class PendingEvent:
             self.cause = cause
 
 
-class PendingEvents:
+class PendingEventBuffer:
     """A buffer that sorts pending events and appends them to a timeline.
 
     Attributes:
@@ -80,7 +80,12 @@ class PendingEvents:
         self._position = 0
 
     def add(
-        self, time_ns: int, node: int, body: Body | TokenRun, cause: PendingEvent | None = None, inferred: bool = False
+        self,
+        time_ns: int,
+        node: int,
+        body: Body | CompactTokenRun,
+        cause: PendingEvent | None = None,
+        inferred: bool = False,
     ) -> PendingEvent:
         """Add an event, and reserve positions around it for the events that are inferred from it."""
         self._position += _POSITIONS_PER_PACKET
@@ -119,7 +124,7 @@ class PendingEvents:
         for event in self._events[:end]:
             cause = NO_CAUSE if event.cause is None else event.cause.event_id
             body = event.body
-            if isinstance(body, TokenRun):
+            if isinstance(body, CompactTokenRun):
                 event.event_id = timeline.append_token_run(body)
                 continue
             if isinstance(body, DatagramReceived):

@@ -20,7 +20,7 @@ from totemviz.replay.inference.message_table import MessageTable
 from totemviz.totem import wire
 from totemviz.totem.effects import RingId
 from totemviz.totem.seq import seq_lte
-from totemviz.trace.dissect import iter_file_changes, iter_service_messages
+from totemviz.trace.multicast_dissector import iter_file_changes, iter_service_messages
 from totemviz.units import SECOND
 
 MAX_STATUS_INTERVAL_NS = 15 * SECOND
@@ -42,7 +42,7 @@ class CapturedWrite(NamedTuple):
     path: str
 
 
-class PmxcfsBlock(msgspec.Struct):
+class PmxcfsBlockedPeriod(msgspec.Struct):
     """A period in which a node passed the token but its pmxcfs sent nothing. The times are Unix times.
 
     Attributes:
@@ -64,7 +64,7 @@ class _Sender(msgspec.Struct):
     last_ns: int
     status_ns: int = 0
     is_regular: bool = False
-    block: PmxcfsBlock | None = None
+    block: PmxcfsBlockedPeriod | None = None
 
 
 class PmxcfsObserver:
@@ -77,13 +77,13 @@ class PmxcfsObserver:
 
     def __init__(self) -> None:
         self.writes: list[CapturedWrite] = []
-        self.blocks: list[PmxcfsBlock] = []
+        self.blocks: list[PmxcfsBlockedPeriod] = []
         self._rings: dict[RingId, dict[int, _Sender]] = {}
         self._status_ns: dict[RingId, int] = {}
         self._write_messages: set[tuple[RingId, int]] = set()
         self._scanned_until_ns = 0
 
-    def scan(self, messages: MessageTable) -> Iterator[PmxcfsBlock]:
+    def scan(self, messages: MessageTable) -> Iterator[PmxcfsBlockedPeriod]:
         """Read the messages that weren't read before, and yield each block when it is detected and when it ends."""
         previous = b""
         for time_ns, data in zip(messages.times_ns, messages.data, strict=True):
@@ -94,7 +94,7 @@ class PmxcfsObserver:
                     yield from self._read_multicast(time_ns, data)
         self._scanned_until_ns = max([self._scanned_until_ns, *messages.times_ns[-1:]])
 
-    def _read_multicast(self, time_ns: int, data: bytes) -> Iterator[PmxcfsBlock]:
+    def _read_multicast(self, time_ns: int, data: bytes) -> Iterator[PmxcfsBlockedPeriod]:
         message = wire.decode(data)
         if not isinstance(message, wire.Mcast) or message.encapsulated != wire.ORDINARY:
             return
@@ -118,7 +118,7 @@ class PmxcfsObserver:
             sender.status_ns = time_ns
             yield from self._check_other_senders(time_ns, message.ring_id, sender)
 
-    def _check_other_senders(self, time_ns: int, ring_id: RingId, active: _Sender) -> Iterator[PmxcfsBlock]:
+    def _check_other_senders(self, time_ns: int, ring_id: RingId, active: _Sender) -> Iterator[PmxcfsBlockedPeriod]:
         """Extend or begin the blocks of the nodes that are silent while another node sends its status."""
         was_ring_quiet = time_ns - self._status_ns.get(ring_id, time_ns) > MAX_STATUS_INTERVAL_NS
         self._status_ns[ring_id] = time_ns
@@ -131,7 +131,7 @@ class PmxcfsObserver:
                 sender.is_regular = False
                 # When pmxcfs exits, corosync announces that it has left its groups.
                 if not any(isinstance(body, ProcLeave) for body in iter_service_messages(sender.last)):
-                    sender.block = PmxcfsBlock(node, sender.last_ns, time_ns)
+                    sender.block = PmxcfsBlockedPeriod(node, sender.last_ns, time_ns)
                     self.blocks.append(sender.block)
                     yield sender.block
 

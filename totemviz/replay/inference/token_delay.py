@@ -21,7 +21,7 @@ import msgspec
 
 from totemviz.replay.capture import knet
 from totemviz.replay.inference.message_table import MessageTable
-from totemviz.replay.inference.rings import RingFacts
+from totemviz.replay.inference.ring_facts import RingFacts
 from totemviz.totem import wire
 from totemviz.totem.config import RING_SEQ_STEP
 from totemviz.totem.effects import RingId
@@ -52,7 +52,7 @@ None for the packets that it receives.
 """
 
 
-class Route(msgspec.Struct, frozen=True):
+class FlowRoute(msgspec.Struct, frozen=True):
     """What a message in one flow proves, from `since_ns` onward.
 
     Attributes:
@@ -80,7 +80,7 @@ class Route(msgspec.Struct, frozen=True):
     viewpoints: tuple[Viewpoint, ...]
 
 
-def find_route_at(routes: Sequence[Route], time_ns: int) -> Route:
+def find_route_at(routes: Sequence[FlowRoute], time_ns: int) -> FlowRoute:
     """Return the route that a flow had at `time_ns`. In most captures, each flow has only one."""
     return routes[0] if len(routes) == 1 else next(route for route in reversed(routes) if route.since_ns <= time_ns)
 
@@ -146,7 +146,7 @@ class TokenDelayDetector:
         self._restart_times_ns: defaultdict[int, list[int]] = defaultdict(list)
         self._own_rings: defaultdict[int, list[tuple[int, RingId]]] = defaultdict(list)
 
-    def scan(self, messages: MessageTable, routes: Sequence[Sequence[Route]]) -> None:
+    def scan(self, messages: MessageTable, routes: Sequence[Sequence[FlowRoute]]) -> None:
         """Process the messages that are newer than those of the previous scan.
 
         `routes` holds the routes of each flow, sorted by start time.
@@ -169,7 +169,7 @@ class TokenDelayDetector:
             elif data[3] != wire.MCAST:
                 self._handle_membership_message(time_ns, route, wire.decode(data))
 
-    def _handle_heartbeat(self, time_ns: int, route: Route, data: bytes) -> None:
+    def _handle_heartbeat(self, time_ns: int, route: FlowRoute, data: bytes) -> None:
         """Process a ping or pong.
 
         A pong echoes the timestamp of its ping, and a ping carries the sender's latest knet sequence number.
@@ -192,7 +192,7 @@ class TokenDelayDetector:
         elif sent <= MAX_PACKETS_WHILE_HUNG and route.captured_at_source and pinged_ns <= self._gap_candidates[-1][0]:
             self._gap_candidates.pop()  # The node sent nothing in that time, so it was hung and the capture has no gap.
 
-    def _handle_token(self, time_ns: int, route: Route, data: bytes) -> None:
+    def _handle_token(self, time_ns: int, route: FlowRoute, data: bytes) -> None:
         token_seq, ring = wire.peek_token_identity(data)
         last = self._last_hops.get(ring)
         if last is not None:
@@ -219,12 +219,12 @@ class TokenDelayDetector:
                 )
         self._last_hops[ring] = _TokenHop(ring, token_seq, time_ns, route.target, route.captured_at_target)
 
-    def _expect_reply(self, time_ns: int, route: Route) -> None:
+    def _expect_reply(self, time_ns: int, route: FlowRoute) -> None:
         self._asked.setdefault((route.target, route.captured_at_target), time_ns)
         if route.captured_at_source:
             self._asked.setdefault((route.source, None), time_ns)
 
-    def _handle_membership_message(self, time_ns: int, route: Route, message: wire.TotemMessage) -> None:
+    def _handle_membership_message(self, time_ns: int, route: FlowRoute, message: wire.TotemMessage) -> None:
         """Process a join, merge detect, commit token, or hold cancel message.
 
         These messages name previous rings, and a join can mark the end of a ring.

@@ -1,21 +1,23 @@
 """Parsing of logs and command output from real nodes.
 
-- `reader` reads the lines of a file and removes copy-and-paste artifacts.
-- `structured` reads JSON, CSV, and journal export formats.
+- `line_reader` reads the lines of a file and removes copy-and-paste artifacts.
+- `structured_formats` reads JSON, CSV, and journal export formats.
 - `syslog_header` splits a line into time, node, daemon, and text, and `timestamps` parses the time.
 - `parser` matches the lines against `totemviz.logcatalog` to produce log entries.
-- `merge` combines the entries of several files and corrects clock skew, and `time_zones` aligns their time zones.
-- `history` reconstructs each node's starts, stops, and membership changes (`group_ring_changes`).
-- `command_output` parses the output of status commands, and `combine` adds it to the history.
-- `mixed_text` finds the logs, configuration, and command output in a forum post, and `pasted_lines` restores the
-  messages that lack a header.
-- `guest_outages` finds the periods in which HA-managed guests were down (`outage_model`).
-- `watchdog_resets` dates the resets of a node, and `cluster_facts` infers node IDs and timeouts.
-- `events` converts log entries to events, and `to_timeline` puts those into a timeline, with or without a capture.
+- `merge_files` combines the entries of several files and corrects clock skew, and `time_zones` aligns their time zones.
+- `node_history` reconstructs each node's starts, stops, and membership changes (`group_ring_changes`).
+- `command_output` parses the output of status commands, and `combine_with_command_output` adds it to the history.
+- `forum_post_splitter` finds the logs, configuration, and command output in a forum post, and `headerless_lines`
+  restores the messages that lack a header.
+- `guest_outages` finds the periods in which HA-managed guests were down (`guest_outage_types`).
+- `watchdog_resets` dates the resets of a node, and `node_ids_and_timeouts` infers node IDs and timeouts.
+- `events_from_lines` converts log entries to events, and `to_timeline` puts those into a timeline, with or without a
+  capture.
 - `from_capture` converts a capture to log entries.
 """
 
-from totemviz.replay.logs.merge import MergedLogs, read_logs
+from totemviz.replay.logs.line_reader import JOURNALCTL_COMMAND, LogError
+from totemviz.replay.logs.merge_files import MergedLogs, read_logs
 from totemviz.replay.logs.parser import (
     BOOT_MARKER,
     BOOT_TEMPLATES,
@@ -28,7 +30,6 @@ from totemviz.replay.logs.parser import (
     LogEntry,
     ParseStats,
 )
-from totemviz.replay.logs.reader import JOURNALCTL_COMMAND, LogError
 from totemviz.replay.logs.timestamps import NO_TIME
 from totemviz.units import SECOND
 

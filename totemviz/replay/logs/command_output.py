@@ -17,8 +17,8 @@ from pathlib import Path
 from totemviz.logcatalog.command_errors import match_command_error
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import LAST_LINE_BEFORE_BOOT, NO_TIME, LogEntry
-from totemviz.replay.logs.reader import clean_line
-from totemviz.replay.logs.syslog_header import UNRELATED_PROCESS, split_line
+from totemviz.replay.logs.line_reader import clean_line
+from totemviz.replay.logs.syslog_header import UNRELATED_PROCESS, split_log_line
 from totemviz.replay.logs.timestamps import TimestampParser
 
 STATUS_CHANNEL, RECORD_CHANNEL, CAPTURE_CHANNEL = "status", "record", "capture"
@@ -61,7 +61,9 @@ def _to_decimal(number: str) -> str:
     return str(int(number, 16 if "x" in number else 10))
 
 
-def create_output_entry(host: str, text: str, time_ns: int = NO_TIME, stamp: str = "", template: str = "") -> LogEntry:
+def create_log_entry_for_output(
+    host: str, text: str, time_ns: int = NO_TIME, stamp: str = "", template: str = ""
+) -> LogEntry:
     """Create a log entry for a line of command output.
 
     With a `template`, the entry records a past event. Without one, it describes the current state.
@@ -133,7 +135,9 @@ class CommandOutput:
         """Return the lines with these keys as log entries, or the first line if no key is present."""
         time = self.time
         lines = [self.lines[key] for key in keys if key in self.lines] or list(self.lines.values())[:1]
-        return [create_output_entry(self.host, line, TimestampParser().parse("iso", time), time) for line in lines]
+        return [
+            create_log_entry_for_output(self.host, line, TimestampParser().parse("iso", time), time) for line in lines
+        ]
 
 
 class QdeviceToolStatus(CommandOutput):
@@ -395,7 +399,7 @@ class BootList(CommandOutput):
 
         def create_entry(fields: dict[str, str], group: str, template: str) -> LogEntry:
             kind, stamp = ("month", f"{fields[group]}:00") if group == "at" else ("iso", fields[group])
-            return create_output_entry(self.host, fields["line"], clock.parse(kind, stamp), stamp, template)
+            return create_log_entry_for_output(self.host, fields["line"], clock.parse(kind, stamp), stamp, template)
 
         (starts,), (unloading,) = catalog.KERNEL_STARTS, catalog.UNLOADING
         exact = [create_entry(fields, "first", starts) for fields in self.get_matches("first")]
@@ -417,7 +421,7 @@ class BootList(CommandOutput):
             # The time of the crash is unknown, so use the time of the next boot.
             if boot := min(later, key=lambda candidate: candidate.time_ns, default=None):
                 crashes.append(
-                    create_output_entry(self.host, crash.text, boot.time_ns, boot.stamp, LAST_LINE_BEFORE_BOOT)
+                    create_log_entry_for_output(self.host, crash.text, boot.time_ns, boot.stamp, LAST_LINE_BEFORE_BOOT)
                 )
         return [*crashes, *exact, *ends, *rough, *stops]
 
@@ -476,7 +480,7 @@ class CommandErrorOutput(CommandOutput):
         return True
 
 
-class TypedCommand(CommandOutput):
+class TypedRemovalCommand(CommandOutput):
     """A command line that changed the cluster, regardless of its output.
 
     The `deleted` group of a match names a node whose directory was removed.
@@ -529,7 +533,7 @@ def parse_command_outputs(text: Iterable[str]) -> list[CommandOutput]:
         if (prompt := SHELL_PROMPT.match(line)) is not None:
             host, prompt_line, line, current = prompt["host"], number, line[prompt.end() :], None
             command = line
-            if (typed := TypedCommand(host, command)).feed(line):
+            if (typed := TypedRemovalCommand(host, command)).feed(line):
                 typed.line_numbers.append(number)
                 outputs.append(typed)
         if not line or _SEPARATOR_LINE.fullmatch(line):
@@ -562,7 +566,7 @@ def parse_command_outputs(text: Iterable[str]) -> list[CommandOutput]:
 
 def _is_daemon_log_line(line: str) -> bool:
     """Return whether a daemon logged the line. A `TASK ERROR` line counts as command output too."""
-    header = split_line(line)
+    header = split_log_line(line)
     return (
         header is not None
         and (header.pid > 0 or header.process != UNRELATED_PROCESS)

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from totemviz.logcatalog.matcher import COROSYNC, catalog
 from totemviz.narration.event_text import describe_event
 from totemviz.narration.formatting import format_node
-from totemviz.replay.loader import Recording
+from totemviz.replay.capture_loader import Recording
 from totemviz.replay.logs import (
     CAPTURE_GAP,
     FILE_WRITTEN,
@@ -27,12 +27,12 @@ from totemviz.replay.logs import (
     ParseStats,
 )
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
-from totemviz.replay.logs.history import LogHistory
+from totemviz.replay.logs.node_history import LogHistory
 from totemviz.replay.logs.to_timeline import TIME_ZONE_STEP_NS, estimate_log_offset_ns
 from totemviz.state.cluster import ClusterState
 from totemviz.totem.effects import MembershipInstalled, StateEntered
-from totemviz.trace.dissect import PVE_PATH_PREFIX
 from totemviz.trace.events import CaptureGap, Event, HostLinkChanged, NodeSilent, ProcessStarted, RunStarted
+from totemviz.trace.multicast_dissector import PVE_PATH_PREFIX
 from totemviz.units import MS, SECOND
 
 EquivalentLine = tuple[int, str, tuple[str, ...]]

@@ -15,8 +15,8 @@ import msgspec
 from totemviz.ha.node_status import FENCE_DELAY_S
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import BOOT_TEMPLATES, NO_TIME, TOKEN_DELAYED, LogEntry
-from totemviz.replay.logs.history import MASTER_TAKEOVER_S, HostLog, LogHistory, parse_number
-from totemviz.replay.logs.outage_model import GuestOutage, OutageCause
+from totemviz.replay.logs.guest_outage_types import GuestOutage, OutageCause
+from totemviz.replay.logs.node_history import MASTER_TAKEOVER_S, HostLog, LogHistory, parse_number
 from totemviz.replay.logs.watchdog_resets import find_watchdog_resets
 from totemviz.units import SECOND
 

@@ -27,9 +27,9 @@ from totemviz.logcatalog.matcher import (
     match_line,
     match_truncated_line,
 )
-from totemviz.replay.logs.reader import clean_line, read_numbered_lines
-from totemviz.replay.logs.structured import STRUCTURED_FORMATS
-from totemviz.replay.logs.syslog_header import UNRELATED_PROCESS, SplitLine, split_line, strip_function_name
+from totemviz.replay.logs.line_reader import clean_line, read_numbered_lines
+from totemviz.replay.logs.structured_formats import STRUCTURED_FORMATS
+from totemviz.replay.logs.syslog_header import UNRELATED_PROCESS, SplitLogLine, split_log_line, strip_function_name
 from totemviz.replay.logs.timestamps import NO_TIME, TimestampParser
 from totemviz.units import SECOND
 
@@ -190,10 +190,10 @@ class LogFileParser:
         self._file_index = number
         self._timestamps = TimestampParser(source.mtime_s)
         self._last: LogEntry | None = None
-        self._last_header: SplitLine | None = None
+        self._last_header: SplitLogLine | None = None
         self._continuation_count = 0
         self._was_counted_unknown = False
-        self._last_skipped: tuple[int, str | SplitLine] | None = None
+        self._last_skipped: tuple[int, str | SplitLogLine] | None = None
         self._template_counts: Counter[tuple[str, str]] = Counter()
         self._latest: dict[tuple[str, str], LogEntry] = {}
         self._ignored_programs: set[str] = set()
@@ -245,10 +245,10 @@ class LogFileParser:
         if self._last_skipped is None:
             return None
         line, skipped = self._last_skipped
-        header = split_line(clean_line(skipped)) if isinstance(skipped, str) else skipped
+        header = split_log_line(clean_line(skipped)) if isinstance(skipped, str) else skipped
         return None if header is None else self._create_entry(line, header, header.text.strip(), LAST_LINE_BEFORE_BOOT)
 
-    def _iter_split_lines(self) -> Iterator[tuple[int, SplitLine | str]]:
+    def _iter_split_lines(self) -> Iterator[tuple[int, SplitLogLine | str]]:
         """Yield (line number, split line) for each line, or (line number, text) if it has no header."""
         lines = read_numbered_lines(self._source, self.stats.warnings)
         first = next((line for line in lines if line[1].strip()), (0, ""))
@@ -267,7 +267,7 @@ class LogFileParser:
                 self._skip_lines(skipped, number - 1, before)
                 skipped = 0
             text = clean_line(line)
-            header = split_line(text)
+            header = split_log_line(text)
             if header is not None and header.process == UNRELATED_PROCESS and header.channel and program:
                 ignored.add(program)
             yield number, header if header is not None else text
@@ -283,12 +283,12 @@ class LogFileParser:
 
     # Lines with a header
 
-    def _parse_line(self, line: int, header: SplitLine) -> LogEntry | None:
+    def _parse_line(self, line: int, header: SplitLogLine) -> LogEntry | None:
         """Convert a line to an entry, or return None if it is irrelevant."""
         self._last_header, self._continuation_count = header, 0
         text, count = header.text.strip(), 1
         if (repeated := _REPEATED.fullmatch(text)) is not None:
-            count, inner = int(repeated[1]), split_line(repeated[2].strip())
+            count, inner = int(repeated[1]), split_log_line(repeated[2].strip())
             text = inner.text.strip() if inner is not None else repeated[2]
             header = header._replace(tag=inner.tag, level=inner.level) if inner is not None else header
         elif (repeated := _LAST_REPEATED.fullmatch(text)) is not None and self._last is not None:
@@ -311,7 +311,7 @@ class LogFileParser:
     def _create_entry(
         self,
         line: int,
-        header: SplitLine,
+        header: SplitLogLine,
         text: str,
         template: str,
         values: tuple[str, ...] = (),
@@ -339,7 +339,7 @@ class LogFileParser:
             utc_offset_ns=None if time_ns == NO_TIME else self._timestamps.offset_ns,
         )
 
-    def _count_unknown(self, header: SplitLine, text: str) -> None:
+    def _count_unknown(self, header: SplitLogLine, text: str) -> None:
         self._last, self._was_counted_unknown = None, False
         if (
             header.process not in (COROSYNC, PMXCFS)
@@ -353,7 +353,7 @@ class LogFileParser:
         if len(self.stats.samples) < MAX_UNKNOWN_SAMPLES:
             self.stats.samples.append(f"[{header.tag}] {text}" if header.tag else text)
 
-    def _parse_time_ns(self, header: SplitLine) -> int:
+    def _parse_time_ns(self, header: SplitLogLine) -> int:
         """Return the time of a line, or `NO_TIME` if it has no usable timestamp."""
         if not header.stamp_format or (header.stamp_format == "boot" and not header.node):
             return NO_TIME  # Raw dmesg times count from boot, and can't be compared with the journal's times.
@@ -367,17 +367,17 @@ class LogFileParser:
             node = self._last_header.node if self._last_header is not None else ""
             self._last_header = None
             return self._create_entry(
-                line, SplitLine("", "", node, "kernel", 0, "", "", text, "syslog"), text, BOOT_MARKER
+                line, SplitLogLine("", "", node, "kernel", 0, "", "", text, "syslog"), text, BOOT_MARKER
             )
         self.stats.is_empty_journal |= text.startswith("-- No entries --")
         return self._join_continuation(line, text)
 
-    def _recover_skipped_line(self, line: int, text: str) -> SplitLine | None:
+    def _recover_skipped_line(self, line: int, text: str) -> SplitLogLine | None:
         """Return the previous line if it was skipped but becomes relevant when `text` is appended."""
         if self._last_skipped is None or self._last_skipped[0] != line - 1:
             return None
         skipped = self._last_skipped[1]
-        header = split_line(clean_line(skipped)) if isinstance(skipped, str) else skipped
+        header = split_log_line(clean_line(skipped)) if isinstance(skipped, str) else skipped
         return (
             header._replace(process=header.tag)
             if header is not None and is_cfs_unavailable_error(f"{header.text} {text}")
@@ -451,7 +451,7 @@ def _is_list_continuation(entry: LogEntry, text: str) -> bool:
     return not count.isdecimal() or len(entry.values[-1].split()) < int(count)
 
 
-def _is_reportable_error(header: SplitLine, text: str) -> bool:
+def _is_reportable_error(header: SplitLogLine, text: str) -> bool:
     """Return whether an unknown line is an error from a cluster service or the kernel.
 
     Prose that only mentions one of these programs doesn't count, because it has no log header.

@@ -1,6 +1,6 @@
 """Splitting of a log line into its header (time, node, daemon, process ID, and tag) and its text.
 
-`split_line` accepts all of these formats:
+`split_log_line` accepts all of these formats:
 
     Oct 14 08:53:18 pve1 corosync[2815]:   [KNET  ] rx: host: 2 link: 1 is up           journal, syslog
     2026-10-14T23:45:01-04:00 pve2 corosync[1866]:   [QUORUM] Members[1]: 2             short-iso, rsyslog
@@ -33,7 +33,7 @@ UNRELATED_PROCESS = ""
 """The `process` of a line from a program that is irrelevant to the cluster."""
 
 
-class SplitLine(NamedTuple):
+class SplitLogLine(NamedTuple):
     """A log line, split into its header fields and its text. Missing fields are empty or 0.
 
     Attributes:
@@ -112,7 +112,7 @@ _COROSYNC_SUBSYSTEMS = {
 }
 
 
-def split_line(line: str) -> SplitLine | None:
+def split_log_line(line: str) -> SplitLogLine | None:
     """Split a log line into its header fields and text.
 
     Returns None if the line has no known header, in which case it might continue the previous line.
@@ -122,28 +122,28 @@ def split_line(line: str) -> SplitLine | None:
         if (file_header := _COROSYNC_FILE_HEADER.match(line)) is not None:
             return _split_corosync_file_line(file_header, line[file_header.end() :], "file")
         if (container := _CONTAINER_PREFIX.match(line)) is not None:
-            parsed = split_line(line[container.end() :])
+            parsed = split_log_line(line[container.end() :])
             return parsed and parsed._replace(node=parsed.node or container["service"] or container["pod"])
         if (prefix := _PREFIX_BEFORE_TIMESTAMP.match(line)) is not None:
-            return split_line(line[prefix.end() :].rstrip('",'))
+            return split_log_line(line[prefix.end() :].rstrip('",'))
         if (
             (parsed := _split_fragment(line)) is None
             and " [" in line
             and (inner := _EMBEDDED_COROSYNC_LINE.search(line, 0, 160)) is not None
         ):
-            return split_line(line[inner.start() :])
+            return split_log_line(line[inner.start() :])
         return parsed
     stamp_format = start.lastgroup or ""
-    parsed = SplitLine(stamp_format, start[stamp_format], *_split_after_timestamp(line[start.end() :])[2:])
+    parsed = SplitLogLine(stamp_format, start[stamp_format], *_split_after_timestamp(line[start.end() :])[2:])
     if stamp_format in ("boot", "ctime") and not parsed.pid and parsed.process not in TEMPLATES_BY_PROGRAM:
-        return SplitLine(
+        return SplitLogLine(
             stamp_format, start[stamp_format], "", "kernel", 0, "", "kernel", line[start.end() :], "syslog"
         )
     return parsed
 
 
 @lru_cache(maxsize=4096)
-def _split_after_timestamp(line: str) -> SplitLine:
+def _split_after_timestamp(line: str) -> SplitLogLine:
     """Split the part of a line after its timestamp. This is cached, because long logs are repetitive."""
     if (match := _SYSLOG.match(line)) is not None and not match["node"].endswith(":"):
         return _split_program_line(match, line[match.end() :])
@@ -157,53 +157,55 @@ def _split_after_timestamp(line: str) -> SplitLine:
         return _split_program_line(named, line[named.end() :])
     direct = _NESTED_HEADER.match(line) or _LEVEL_BEFORE_TAG.match(line)
     if direct is not None and (tag := _COROSYNC_MESSAGE.fullmatch(line, direct.end())) is not None:
-        return SplitLine("", "", "", COROSYNC, 0, direct["level"] or "", tag["tag"], tag["text"], "stderr")
+        return SplitLogLine("", "", "", COROSYNC, 0, direct["level"] or "", tag["tag"], tag["text"], "stderr")
     if (domain := _PMXCFS_MESSAGE.fullmatch(line)) is not None and domain["tag"] in _PMXCFS_DOMAINS:
-        return SplitLine("", "", "", PMXCFS, 0, domain["level"], domain["tag"], domain["text"], "stderr")
-    return SplitLine("", "", "", UNRELATED_PROCESS, 0, "", "", line, "")
+        return SplitLogLine("", "", "", PMXCFS, 0, domain["level"], domain["tag"], domain["text"], "stderr")
+    return SplitLogLine("", "", "", UNRELATED_PROCESS, 0, "", "", line, "")
 
 
-def build_split_line(stamp_format: str, stamp: str, node: str, program: str, pid: str, message: str) -> SplitLine:
-    """Build a `SplitLine` from the separate fields of a structured log record."""
+def build_split_log_line(
+    stamp_format: str, stamp: str, node: str, program: str, pid: str, message: str
+) -> SplitLogLine:
+    """Build a `SplitLogLine` from the separate fields of a structured log record."""
     return _split_message(stamp_format, stamp, node, program, int(pid) if pid.isdecimal() else 0, message)
 
 
-def _split_program_line(match: re.Match[str], text: str) -> SplitLine:
+def _split_program_line(match: re.Match[str], text: str) -> SplitLogLine:
     pid = match["pid"]
     number = int(pid) if pid and pid.isdecimal() else 0
     return _split_message("", "", (match["node"] or "").strip(_COLUMN_SEPARATORS), match["program"], number, text)
 
 
-def _split_message(stamp_format: str, stamp: str, node: str, program: str, pid: int, text: str) -> SplitLine:
+def _split_message(stamp_format: str, stamp: str, node: str, program: str, pid: int, text: str) -> SplitLogLine:
     program = program.removesuffix(".service").rsplit("/", 1)[-1]
     if program == COROSYNC:
         inner = _NESTED_HEADER.match(text)
         level, channel = (inner["level"], "stderr") if inner is not None else ("", "syslog")
         tag = _COROSYNC_MESSAGE.fullmatch(text, inner.end() if inner is not None else 0)
         if tag is not None:
-            return SplitLine(stamp_format, stamp, node, COROSYNC, pid, level, tag["tag"], tag["text"], channel)
+            return SplitLogLine(stamp_format, stamp, node, COROSYNC, pid, level, tag["tag"], tag["text"], channel)
     elif program == PMXCFS:
         domain = _PMXCFS_MESSAGE.fullmatch(text)
         if domain is not None:
-            return SplitLine(
+            return SplitLogLine(
                 stamp_format, stamp, node, PMXCFS, pid, domain["level"], domain["tag"], domain["text"], "syslog"
             )
     elif program == "kernel" and (uptime := _KERNEL_UPTIME.match(text)) is not None:
         text = text[uptime.end() :]
     elif program not in TEMPLATES_BY_PROGRAM and not is_cfs_unavailable_error(text):
-        return SplitLine(stamp_format, stamp, node, UNRELATED_PROCESS, pid, "", program, text, "syslog")
-    return SplitLine(stamp_format, stamp, node, program, pid, "", program, text, "syslog")
+        return SplitLogLine(stamp_format, stamp, node, UNRELATED_PROCESS, pid, "", program, text, "syslog")
+    return SplitLogLine(stamp_format, stamp, node, program, pid, "", program, text, "syslog")
 
 
-def _split_corosync_file_line(header: re.Match[str], text: str, channel: str) -> SplitLine:
+def _split_corosync_file_line(header: re.Match[str], text: str, channel: str) -> SplitLogLine:
     tag = _COROSYNC_MESSAGE.fullmatch(text)
     name, message = (tag["tag"], tag["text"]) if tag is not None else ("", text)
-    return SplitLine(
+    return SplitLogLine(
         "", "", header["node"], COROSYNC, int(header["pid"]), header["level"] or "", name, message, channel
     )
 
 
-def _split_fragment(line: str) -> SplitLine | None:
+def _split_fragment(line: str) -> SplitLogLine | None:
     """Split a line that has no timestamp, or return None if its program or tag is unknown.
 
     The tag must be a known one, because ordinary text also contains brackets.
@@ -211,7 +213,7 @@ def _split_fragment(line: str) -> SplitLine | None:
     if (named := _KNOWN_DAEMON_HEADER.match(line)) is not None:
         return _split_program_line(named, line[named.end() :])
     if _HA_GUEST_MESSAGE.match(line) is not None:
-        return SplitLine("", "", "", "pve-ha-crm", 0, "", "", line, "")
+        return SplitLogLine("", "", "", "pve-ha-crm", 0, "", "", line, "")
     if (other := _ANY_PROGRAM_HEADER.match(line)) is not None and (
         other["pid"] or is_cfs_unavailable_error(line[other.end() :])
     ):
@@ -222,9 +224,9 @@ def _split_fragment(line: str) -> SplitLine | None:
         and (tag := _COROSYNC_MESSAGE.fullmatch(line, direct.end())) is not None
         and tag["tag"] in _COROSYNC_SUBSYSTEMS
     ):
-        return SplitLine("", "", "", COROSYNC, 0, direct["level"] or "", tag["tag"], tag["text"], "")
+        return SplitLogLine("", "", "", COROSYNC, 0, direct["level"] or "", tag["tag"], tag["text"], "")
     if (domain := _PMXCFS_MESSAGE.fullmatch(line)) is not None and domain["tag"] in _PMXCFS_DOMAINS:
-        return SplitLine("", "", "", PMXCFS, 0, domain["level"], domain["tag"], domain["text"], "")
+        return SplitLogLine("", "", "", PMXCFS, 0, domain["level"], domain["tag"], domain["text"], "")
     return None
 
 

@@ -19,7 +19,7 @@ class _Timed(Protocol):
 T = TypeVar("T", bound=_Timed)
 
 
-class TimeIndex(list[T]):
+class TimeIndexedList(list[T]):
     """A list of log entries or membership changes, in log order, with fast lookups by time.
 
     Lookups ignore the items without a timestamp, unless a method says otherwise.

@@ -193,7 +193,7 @@ def format_iso_time(time_ns: int, utc_offset_ns: int | None) -> str:
     return (parsed if time_ns > 366 * _DAY_NS else parsed.time()).isoformat()
 
 
-def to_time_zone_hours(ahead_ns: int) -> float:
+def detect_time_zone_hours(ahead_ns: int) -> float:
     """Return a clock offset in hours if it looks like a time zone difference, or 0 otherwise."""
     quarters = round(ahead_ns / (900 * SECOND))
     return quarters / 4 if abs(ahead_ns - quarters * 900 * SECOND) < 1.5 * SECOND else 0.0

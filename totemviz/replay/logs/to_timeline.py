@@ -17,12 +17,12 @@ from msgspec.structs import replace
 
 from totemviz.corosync.effects import DaemonExited
 from totemviz.replay.logs import NO_TIME
-from totemviz.replay.logs.cluster_facts import assign_node_ids, infer_timeouts_ms
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
-from totemviz.replay.logs.events import DraftEvent, LogEvents, to_ring_id
-from totemviz.replay.logs.history import LogHistory
-from totemviz.replay.logs.merge import explain_missing_entries
-from totemviz.replay.logs.reader import LogError
+from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents, to_ring_id
+from totemviz.replay.logs.line_reader import LogError
+from totemviz.replay.logs.merge_files import explain_missing_entries
+from totemviz.replay.logs.node_history import LogHistory
+from totemviz.replay.logs.node_ids_and_timeouts import assign_node_ids, infer_timeouts_ms
 from totemviz.totem.effects import MembershipInstalled, RetransmitChecked, StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev

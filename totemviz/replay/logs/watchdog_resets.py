@@ -11,7 +11,7 @@ from typing import NamedTuple
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, CLIENT_WARNING_S, DEVICE_TIMEOUT_S
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import BOOT_TEMPLATES, NO_TIME, TOKEN_DELAYED, LogEntry
-from totemviz.replay.logs.history import IMMINENT_RESET_TEMPLATES, HostLog
+from totemviz.replay.logs.node_history import IMMINENT_RESET_TEMPLATES, HostLog
 from totemviz.units import MS, SECOND
 
 EXPIRY_TO_RESET_NS = (1 + DEVICE_TIMEOUT_S) * SECOND

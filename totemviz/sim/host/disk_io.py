@@ -176,7 +176,7 @@ class HostStorage:
             device.backup_until_ns = until_ns
         else:
             device.guests_until_ns = until_ns
-        self._fault_event = self._processes.record(cause, ev.DiskLoaded(kind, duration_ns))
+        self._fault_event = self._processes.record(cause, ev.DiskLoadStarted(kind, duration_ns))
 
     def inject_fault(self, fault: str, factor: int, cause: int) -> None:
         """Inject a persistent fault: `full`, `io_error`, `lies`, `stuck`, or `slow` (by `factor`)."""

@@ -145,7 +145,7 @@ class FuseClients:
     ) -> int | None:
         """Start a system call. If it fails because pmxcfs isn't running, return its event ID."""
         self._call_ids += 1
-        body = ev.SystemCalled(client.write, self._call_ids, call.operation, call.path)
+        body = ev.SystemCallMade(client.write, self._call_ids, call.operation, call.path)
         event = host.record(cause, body)
         if host.pmxcfs is None:
             return event

@@ -11,7 +11,7 @@ from totemviz.sim.conf_edits import EDITABLE_KEY_PATTERN, edit_conf_text, with_t
 from totemviz.sim.host import pve_commands
 from totemviz.sim.interventions.base import FieldError, Intervention
 from totemviz.totem.config import TOTEM_KEYS
-from totemviz.trace.events import ToolAnswered
+from totemviz.trace.events import CorosyncRepliedToTool
 
 if TYPE_CHECKING:
     from totemviz.sim.interventions.simulation_api import InterventionTarget
@@ -86,7 +86,7 @@ class EditConf(Intervention, frozen=True, kw_only=True, tag="edit_conf"):
         try:
             content = edit_conf_text(text, key=self.key, value=self.value, bump=self.increment_version).encode()
         except ConfError as error:
-            host.record(event, ToolAnswered(f"edit {self.file}", str(error)))
+            host.record(event, CorosyncRepliedToTool(f"edit {self.file}", str(error)))
             return
         if is_local:
             host.host_conf.content = content
@@ -144,5 +144,5 @@ class SetExpectedVotes(Intervention, frozen=True, kw_only=True, tag="expected_vo
         host.processes.call_corosync(
             event,
             lambda daemon: daemon.call_votequorum(world.now_ns, lambda service: service.set_expected(self.votes)),
-            lambda error: host.record(event, ToolAnswered(f"pvecm expected {self.votes}", error.name)),
+            lambda error: host.record(event, CorosyncRepliedToTool(f"pvecm expected {self.votes}", error.name)),
         )

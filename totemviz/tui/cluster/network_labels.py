@@ -13,7 +13,7 @@ from totemviz.state.multicasts import MulticastProgress
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import RingGroup
 from totemviz.trace import events as ev
-from totemviz.trace.dissect import extract_file_path
+from totemviz.trace.multicast_dissector import extract_file_path
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.cluster.scene import NO_LABEL, Label, PacketScene, create_label
 from totemviz.tui.palette import Tone

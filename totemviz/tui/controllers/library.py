@@ -151,7 +151,7 @@ class Library:
 
     def prompt_for_files(self, open_lesson: Callable[[Path], None]) -> None:
         """Explain how to collect files from a real cluster, and open them. `open_lesson` opens a lesson file."""
-        from totemviz.replay.logs.reader import JOURNALCTL_COMMAND  # noqa: PLC0415 - most users never open a file
+        from totemviz.replay.logs.line_reader import JOURNALCTL_COMMAND  # noqa: PLC0415 - most users never open a file
 
         field = Field(OPEN_FILES_HELP.format(command=JOURNALCTL_COMMAND))
         parse = partial(self._read_files, open_lesson)

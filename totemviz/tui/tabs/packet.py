@@ -10,8 +10,8 @@ from typing import NamedTuple
 from totemviz.narration.formatting import PACKET_LABELS, format_node
 from totemviz.totem import wire
 from totemviz.trace import events as ev
-from totemviz.trace.dissect import dissect_multicast
 from totemviz.trace.events import Event
+from totemviz.trace.multicast_dissector import dissect_multicast
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.render.spans import DIM, ERROR, FAINT, HEADING, PLAIN, TOKEN, Drawing, Line, join_columns

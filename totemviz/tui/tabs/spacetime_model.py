@@ -33,9 +33,9 @@ from totemviz.totem import effects as totem
 from totemviz.totem import wire
 from totemviz.totem.effects import RingId
 from totemviz.trace import events as ev
-from totemviz.trace.dissect import extract_file_path
 from totemviz.trace.events import Event
 from totemviz.trace.incremental_index import IncrementalIndex
+from totemviz.trace.multicast_dissector import extract_file_path
 from totemviz.tui.render.spans import DIM, ERROR, HEADING, PLAIN, SUCCESS, USER, Span
 from totemviz.units import MS
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import partial
 
-from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
+from totemviz.diagnosis.incident.finding import Finding, make_finding, register_rule
 from totemviz.diagnosis.incident.rules.nics import get_network_prefix
 from totemviz.logcatalog.command_errors import COMMAND_ERROR_PATTERNS
 from totemviz.replay.logs.command_output import (
@@ -18,7 +18,7 @@ from totemviz.replay.logs.command_output import (
     QuorumStatus,
     SystemdUnitStatus,
 )
-from totemviz.replay.logs.history import LogHistory
+from totemviz.replay.logs.node_history import LogHistory
 
 _PREFERRED_OUTPUTS = {"quorum_lost": QuorumStatus, "disk_fault": DiskFreeOutput, "daemon_refuses": SystemdUnitStatus}
 """For these kinds, the output of another command is more informative than the error message."""
@@ -40,10 +40,10 @@ def _detect_command_errors(kind: str, history: LogHistory) -> Iterator[Finding]:
 
 
 for _kind in dict.fromkeys(name.partition(".")[0] for name in COMMAND_ERROR_PATTERNS):
-    rule(_kind)(partial(_detect_command_errors, _kind))
+    register_rule(_kind)(partial(_detect_command_errors, _kind))
 
 
-@rule("join_refused")
+@register_rule("join_refused")
 def _detect_join_on_wrong_network(history: LogHistory) -> Iterator[Finding]:
     """Detect that a joining node can't reach the cluster because an address is in a different network."""
     if not any(output.error_name == "join_refused.unreachable" for output in history.get_outputs(CommandErrorOutput)):

@@ -7,14 +7,14 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 
-from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
+from totemviz.diagnosis.incident.finding import Finding, make_finding, register_rule
 from totemviz.diagnosis.incident.rules.membership import detect_split_brain
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import HaManagerStatus
+from totemviz.replay.logs.guest_outage_types import GuestOutage, OutageCause
 from totemviz.replay.logs.guest_outages import LRM_INTERVAL_NS, find_guest_outages
-from totemviz.replay.logs.history import MASTER_TAKEOVER_S, LogHistory
-from totemviz.replay.logs.outage_model import GuestOutage, OutageCause
+from totemviz.replay.logs.node_history import MASTER_TAKEOVER_S, LogHistory
 from totemviz.units import SECOND
 
 _VMID_IN_VOLUME = re.compile(r"\b(?:vm|subvol|base)-([0-9]+)-")
@@ -67,7 +67,7 @@ QUORUM_AFTER_BOOT_NS = 60 * SECOND
 """The time within which a node normally has quorum after it starts, if the other nodes are online."""
 
 
-@rule("guest_recovered")
+@register_rule("guest_recovered")
 def detect_guest_recovery(history: LogHistory) -> Iterator[Finding]:
     """Detect that HA restarted the guests of a failed node on other nodes."""
     recovered = [*history.iter_entries(*catalog.GUEST_RECOVERED)]
@@ -79,7 +79,7 @@ def detect_guest_recovery(history: LogHistory) -> Iterator[Finding]:
 # Guests that need manual intervention
 
 
-@rule("guest_failed")
+@register_rule("guest_failed")
 def detect_guest_failure(history: LogHistory) -> Iterator[Finding]:
     """Detect guests that HA can't start, stop, migrate, or place without manual intervention."""
     by_guest: dict[str, list[LogEntry]] = defaultdict(list)
@@ -181,7 +181,7 @@ def _extract_vmid(entry: LogEntry) -> str:
     return disk[1] if disk is not None else ""
 
 
-@rule("guest_failed")
+@register_rule("guest_failed")
 def _detect_stuck_guests(history: LogHistory) -> Iterator[Finding]:
     """Detect guest states in `ha-manager status` that persist until an admin intervenes."""
     for ha in history.get_outputs(HaManagerStatus):
@@ -207,7 +207,7 @@ def _detect_stuck_guests(history: LogHistory) -> Iterator[Finding]:
             yield make_finding(homes, ha.to_entries(*frozen), "frozen", _make_id_placeholders(frozen), guests=frozen)
 
 
-@rule("guest_killed")
+@register_rule("guest_killed")
 def detect_oom_killed_guest(history: LogHistory) -> Iterator[Finding]:
     """Detect that the OOM killer ended a VM's process, which stops the guest without a task."""
     for host in history.hosts:
@@ -218,7 +218,7 @@ def detect_oom_killed_guest(history: LogHistory) -> Iterator[Finding]:
                 yield make_finding([host.name], [entry], is_explained=True, guests=[guest])
 
 
-@rule("guest_hangs")
+@register_rule("guest_hangs")
 def detect_hung_guest(history: LogHistory) -> Iterator[Finding]:
     """Detect a VM whose process doesn't respond. Errors from stopped VMs and guest agents are ignored."""
     for host in history.hosts:
@@ -234,7 +234,7 @@ def detect_hung_guest(history: LogHistory) -> Iterator[Finding]:
 # Guests that HA moves or restarts
 
 
-@rule("guest_moved_back")
+@register_rule("guest_moved_back")
 def detect_guest_moved_back(history: LogHistory) -> Iterator[Finding]:
     """Detect that HA moved a guest back after a manual migration, or after its node returned."""
     for host in history.hosts:
@@ -261,7 +261,7 @@ def detect_guest_moved_back(history: LogHistory) -> Iterator[Finding]:
                 )
 
 
-@rule("guest_started_again")
+@register_rule("guest_started_again")
 def detect_guest_restart(history: LogHistory) -> Iterator[Finding]:
     """Detect that HA restarted a single guest that had exited without HA stopping it."""
     known = {(outage.guest, outage.until_ns // (60 * SECOND)) for outage in find_guest_outages(history)}
@@ -289,7 +289,7 @@ def detect_guest_restart(history: LogHistory) -> Iterator[Finding]:
 # Downtime
 
 
-@rule("guests_off")
+@register_rule("guests_off")
 def detect_guest_downtime(history: LogHistory) -> Iterator[Finding]:
     """Detect each period in which guests were down, and what they were waiting for."""
     groups: list[list[GuestOutage]] = []

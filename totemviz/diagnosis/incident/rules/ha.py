@@ -5,14 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
+from totemviz.diagnosis.incident.finding import Finding, make_finding, register_rule
 from totemviz.diagnosis.incident.rules.nics import find_nic_failures
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, PMXCFS_SILENT, LogEntry
 from totemviz.replay.logs.command_output import HaManagerStatus, QuorumStatus, SystemdUnitStatus
 from totemviz.replay.logs.guest_outages import find_last_contact_ns
-from totemviz.replay.logs.history import WATCHDOG_TIMEOUT_MS, HostLog, LogHistory, TimeBeforeEntry
-from totemviz.replay.logs.time_index import TimeIndex
+from totemviz.replay.logs.node_history import WATCHDOG_TIMEOUT_MS, HostLog, LogHistory, TimeBeforeEntry
+from totemviz.replay.logs.time_index import TimeIndexedList
 from totemviz.replay.logs.watchdog_resets import EXPIRY_TO_RESET_NS, WatchdogReset, find_watchdog_resets
 from totemviz.units import MS, SECOND
 
@@ -22,7 +22,7 @@ WARNING_TO_RESET_S = 30
 _UNRESPONSIVE_STATE = re.compile("dead|unable")
 
 
-@rule("fenced_by_watchdog")
+@register_rule("fenced_by_watchdog")
 def detect_watchdog_reset(history: LogHistory) -> Iterator[Finding]:
     """Detect that the watchdog reset a node, because its HA services stopped or couldn't renew their lock."""
     for host in history.hosts:
@@ -65,11 +65,11 @@ def find_pmxcfs_block(host: HostLog, reset_ns: int) -> LogEntry | None:
     return next(iter(blocks), None)
 
 
-@rule("watchdog_warning")
+@register_rule("watchdog_warning")
 def detect_watchdog_warning(history: LogHistory) -> Iterator[Finding]:
     """Detect that the watchdog was about to expire, where the log doesn't show that it did."""
     for host in history.hosts:
-        resets = TimeIndex(reset.entries[0] for reset in find_watchdog_resets(host))
+        resets = TimeIndexedList(reset.entries[0] for reset in find_watchdog_resets(host))
         warnings = [
             entry
             for entry in host.iter_entries(*catalog.WATCHDOG_ABOUT_TO_EXPIRE)
@@ -90,7 +90,7 @@ def _classify_watchdog_expiry(host: HostLog, expired: LogEntry) -> str:
         return "clock_jumped"
     # pmxcfs returns this error without quorum.
     refused = [entry for entry in host.iter_entries(*catalog.NO_HA_WRITE) if "Permission denied" in entry.text]
-    isolation_lines = TimeIndex(
+    isolation_lines = TimeIndexedList(
         [*host.iter_entries(*catalog.NOT_QUORATE, *catalog.PMXCFS_LOST_QUORUM), *find_nic_failures(host), *refused]
     )
     if isolation_lines.has_any_within(expired.time_ns, 2 * WATCHDOG_S, 0):
@@ -115,7 +115,7 @@ def was_shutdown_planned(history: LogHistory, node: str, time_ns: int) -> bool:
     return any(ring.ring_id is not None and ring.unannounced is None for ring in rings)
 
 
-@rule("node_fenced")
+@register_rule("node_fenced")
 def detect_fenced_node(history: LogHistory) -> Iterator[Finding]:
     """Detect that the HA master fenced a node, which means waiting until its watchdog must have reset it."""
     by_node: dict[str, list[LogEntry]] = {}
@@ -153,7 +153,7 @@ def _has_ha_activity(history: LogHistory, ha: HaManagerStatus, node: str) -> boo
     return any(entry.values[2] == "online" and entry.time_ns > ha.time_s * SECOND for entry in states)
 
 
-@rule("ha_silent")
+@register_rule("ha_silent")
 def detect_unresponsive_ha(history: LogHistory) -> Iterator[Finding]:
     """Detect nodes whose HA services don't report, or a cluster without an HA master."""
     states = (entry.values for entry in history.iter_entries(*catalog.HA_NODE_STATE))
@@ -176,7 +176,7 @@ def detect_unresponsive_ha(history: LogHistory) -> Iterator[Finding]:
             )
 
 
-@rule("service_stopped")
+@register_rule("service_stopped")
 def _detect_inactive_ha_service(history: LogHistory) -> Iterator[Finding]:
     """Detect that `pve-ha-lrm` or `pve-ha-crm` is inactive on a node."""
     for unit in history.get_outputs(SystemdUnitStatus):
@@ -184,7 +184,7 @@ def _detect_inactive_ha_service(history: LogHistory) -> Iterator[Finding]:
             yield make_finding([unit.host], unit.to_entries("name", "Active"), "ha")
 
 
-@rule("ha_well")
+@register_rule("ha_well")
 def detect_healthy_ha(history: LogHistory) -> Iterator[Finding]:
     """Detect that HA is healthy, and report the master and the number of started guests."""
     for ha in history.get_outputs(HaManagerStatus):
@@ -213,7 +213,7 @@ def detect_healthy_ha(history: LogHistory) -> Iterator[Finding]:
             )
 
 
-@rule("ha_waits")
+@register_rule("ha_waits")
 def detect_ha_waiting(history: LogHistory) -> Iterator[Finding]:
     """Detect nodes and guests that HA is waiting for or isn't managing at the moment."""
     for ha in history.get_outputs(HaManagerStatus):

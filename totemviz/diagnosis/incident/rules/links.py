@@ -7,15 +7,15 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from functools import cached_property
 
-from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
+from totemviz.diagnosis.incident.finding import Finding, make_finding, register_rule
 from totemviz.diagnosis.incident.rules.membership import find_clean_leavers, find_unclean_leavers
 from totemviz.diagnosis.incident.rules.nics import check_own_addresses, find_nic_failures, find_outlier_address
-from totemviz.diagnosis.incident.rules.ring import TOKEN_LOSS_MESSAGES
+from totemviz.diagnosis.incident.rules.ring_instability import TOKEN_LOSS_MESSAGES
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import LinkStatus, PingOutput
-from totemviz.replay.logs.history import HostLog, LogHistory, parse_number
-from totemviz.replay.logs.time_index import T, TimeIndex
+from totemviz.replay.logs.node_history import HostLog, LogHistory, parse_number
+from totemviz.replay.logs.time_index import T, TimeIndexedList
 from totemviz.units import SECOND
 
 STARTUP_MESSAGES = (*catalog.LINK_SET_UP, *catalog.WATCHDOG_OFF)
@@ -97,12 +97,12 @@ class LinkHistory:
         return bool(find_nic_failures(self._host))
 
 
-def _index_by_peer(pairs: Iterable[tuple[str, T]]) -> dict[str, TimeIndex[T]]:
+def _index_by_peer(pairs: Iterable[tuple[str, T]]) -> dict[str, TimeIndexedList[T]]:
     """Build a time index for each peer from (peer, item) pairs. Unknown peers get an empty index."""
     by_peer: dict[str, list[T]] = defaultdict(list)
     for peer, item in pairs:
         by_peer[peer].append(item)
-    return defaultdict(lambda: TimeIndex(()), {peer: TimeIndex(items) for peer, items in by_peer.items()})
+    return defaultdict(lambda: TimeIndexedList(()), {peer: TimeIndexedList(items) for peer, items in by_peer.items()})
 
 
 def _select_affected_nodes(history: LogHistory, host: HostLog, peers: Iterable[str]) -> list[str]:
@@ -128,7 +128,7 @@ def find_link_losses(host: HostLog, links: LinkHistory) -> list[LogEntry]:
     ]
 
 
-@rule("node_unreachable")
+@register_rule("node_unreachable")
 def detect_unreachable_node(history: LogHistory) -> Iterator[Finding]:
     """Detect that all links to a node are down."""
     for host in history.hosts:
@@ -205,7 +205,7 @@ def _find_single_link_failures(
     return by_link
 
 
-@rule("link_down")
+@register_rule("link_down")
 def detect_link_down(history: LogHistory) -> Iterator[Finding]:
     """Detect that one link was down while another link carried the traffic."""
     for host in history.hosts:
@@ -278,14 +278,14 @@ def _find_replacement_link(host: HostLog, down: LogEntry, peer: str) -> str:
     return next((entry.values[1] for entry in after), "")
 
 
-@rule("link_flapping")
+@register_rule("link_flapping")
 def detect_link_flapping(history: LogHistory) -> Iterator[Finding]:
     """Detect a link that went down at least twice."""
     for host in history.hosts:
         for link, peers in _find_single_link_failures(history, host, repeated=True).items():
             downs = [entry for entries in peers.values() for entry in entries]
             most = max(sum(entry.count for entry in entries) for entries in peers.values())
-            other_side = TimeIndex(
+            other_side = TimeIndexedList(
                 entry
                 for other in history.hosts
                 for entry in other.iter_entries(*catalog.LINK_DOWN)
@@ -305,7 +305,7 @@ def detect_link_flapping(history: LogHistory) -> Iterator[Finding]:
         yield from _detect_faulty_rings(host, repeated=True)
 
 
-@rule("links_up")
+@register_rule("links_up")
 def detect_healthy_links(history: LogHistory) -> Iterator[Finding]:
     """Detect that `corosync-cfgtool` shows all links of a node as connected."""
     for output in history.get_outputs(LinkStatus):
@@ -321,7 +321,7 @@ def detect_healthy_links(history: LogHistory) -> Iterator[Finding]:
 # MTU
 
 
-@rule("mtu_shrank")
+@register_rule("mtu_shrank")
 def detect_mtu_decrease(history: LogHistory) -> Iterator[Finding]:
     """Detect that a link's MTU decreased, or is lower for some peers. Normal discovery only raises it."""
     for entry in history.iter_entries(*catalog.LINK_MTU):
@@ -336,7 +336,7 @@ def detect_mtu_decrease(history: LogHistory) -> Iterator[Finding]:
                 yield make_finding(small, lines, "current", link=link, observer=[output.local_id or output.host])
 
 
-@rule("mtu_discovery_failed")
+@register_rule("mtu_discovery_failed")
 def detect_mtu_discovery_failure(history: LogHistory) -> Iterator[Finding]:
     """Detect that knet's path MTU discovery failed."""
     failed = {host.name: list(host.iter_entries(*catalog.MTU_DISCOVERY_FAILED)) for host in history.hosts}

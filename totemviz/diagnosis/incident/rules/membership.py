@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from totemviz.diagnosis.incident.finding import Finding, FindingValue, make_finding, rule
-from totemviz.diagnosis.incident.rules.ring import PAUSE_MESSAGES, TOKEN_LOSS_MESSAGES
+from totemviz.diagnosis.incident.finding import Finding, FindingValue, make_finding, register_rule
+from totemviz.diagnosis.incident.rules.ring_instability import PAUSE_MESSAGES, TOKEN_LOSS_MESSAGES
 from totemviz.logcatalog.matcher import COROSYNC, catalog
 from totemviz.replay.logs import BOOT_MARKER, NO_TIME, TOKEN_DELAYED, LogEntry
-from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, RECORD_CHANNEL, TypedCommand
-from totemviz.replay.logs.history import HostLog, LogHistory, TimeBeforeEntry, parse_number
-from totemviz.replay.logs.ring_changes import RingChange
+from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, RECORD_CHANNEL, TypedRemovalCommand
+from totemviz.replay.logs.membership_changes import RingChange
+from totemviz.replay.logs.node_history import HostLog, LogHistory, TimeBeforeEntry, parse_number
 from totemviz.units import SECOND
 
 PARTITION_WINDOW_S = 90.0
@@ -112,7 +112,7 @@ def _estimate_detection_delay_ms(history: LogHistory, host: HostLog, ring: RingC
     return (ring.time_ns - lost.time_ns) / 1e6 + parse_number(lost.values[0])
 
 
-def kept_running(history: LogHistory, node: str, ring: RingChange) -> bool:
+def did_node_keep_running(history: LogHistory, node: str, ring: RingChange) -> bool:
     """Return whether any log shows that a node's corosync kept running after it left this membership.
 
     The evidence is either the node's own log, or another log with a ring that contains the node and no member of this
@@ -140,7 +140,7 @@ def kept_running(history: LogHistory, node: str, ring: RingChange) -> bool:
 # Nodes that left
 
 
-@rule("node_left_in_order")
+@register_rule("node_left_in_order")
 def detect_clean_shutdown(history: LogHistory) -> Iterator[Finding]:
     """Detect that a node, or its corosync, was shut down on purpose."""
     reported = {host.name for host in history.hosts if host.stops}
@@ -185,10 +185,10 @@ def _make_shutdown_finding(host: HostLog) -> Finding:
     return make_finding([host.name], host.stops[:6], case, command=command, powered_off=[host.name] if is_off else ())
 
 
-@rule("configurations_deleted")
+@register_rule("configurations_deleted")
 def detect_deleted_guest_configs(history: LogHistory) -> Iterator[Finding]:
     """Detect that a node's directory in /etc/pve was deleted, along with its guests' configurations."""
-    for typed in history.get_outputs(TypedCommand):
+    for typed in history.get_outputs(TypedRemovalCommand):
         yield make_finding([typed.get_last_value("deleted")], typed.to_entries("command"))
 
 
@@ -249,7 +249,7 @@ def _make_vanished_finding(history: LogHistory, host: HostLog, ring: RingChange,
     )
 
 
-@rule("node_vanished")
+@register_rule("node_vanished")
 def detect_vanished_node(history: LogHistory) -> Iterator[Finding]:
     """Detect a node that left without a leave message. One side can't tell a crash from isolation."""
     for host in history.hosts:
@@ -259,14 +259,14 @@ def detect_vanished_node(history: LogHistory) -> Iterator[Finding]:
                 ring.time_ns, 30, 5
             ):
                 continue  # This node was isolated itself, or it left the membership on its own.
-            if dead := frozenset(node for node in gone if not kept_running(history, node, ring)):
+            if dead := frozenset(node for node in gone if not did_node_keep_running(history, node, ring)):
                 yield _make_vanished_finding(history, host, ring, dead)
         for ring in host.rings:
             if len(ring.returned) == 1 and not host.select(*PAUSE_MESSAGES).has_any_within(ring.time_ns, 30, 5):
                 yield make_finding(sorted(ring.returned), ring.entries, "rejoined_immediately")
 
 
-@rule("node_vanished")
+@register_rule("node_vanished")
 def _detect_silent_node_in_capture(history: LogHistory) -> Iterator[Finding]:
     """Detect a node that went silent in a capture that doesn't show the resulting membership change."""
     for host in history.hosts:
@@ -281,13 +281,13 @@ def _detect_silent_node_in_capture(history: LogHistory) -> Iterator[Finding]:
                 yield make_finding([host.name], [entry], case, duration=float(entry.values[2]))
 
 
-@rule("split")
+@register_rule("split")
 def detect_partition(history: LogHistory) -> Iterator[Finding]:
     """Detect a partition in which both sides kept running. The smaller side is reported as affected."""
     for host in history.hosts:
         for ring in host.rings:
             gone = find_unclean_leavers(history, host, ring)
-            alive = frozenset(node for node in gone if kept_running(history, node, ring))
+            alive = frozenset(node for node in gone if did_node_keep_running(history, node, ring))
             if host.select(*PAUSE_MESSAGES, *catalog.FAILED_TO_RECEIVE).has_any_within(ring.time_ns, 30, 5):
                 continue  # This node was paused, or it left the membership on its own.
             if gone and (alive or len(gone) >= max(2, ring.size or 2)):
@@ -325,7 +325,7 @@ def _locate_fault(alone: Sequence[str]) -> dict[str, FindingValue]:
     return {"isolated_node": alone} if alone else {"is_partition": True}
 
 
-@rule("quorum_twice")
+@register_rule("quorum_twice")
 def detect_split_brain(history: LogHistory) -> Iterator[Finding]:
     """Detect a split brain: the minority regained quorum on its own while the other nodes kept running."""
     for host in history.hosts:
@@ -339,7 +339,7 @@ def detect_split_brain(history: LogHistory) -> Iterator[Finding]:
                 continue
             if (start := host.starts.find_last_before(entry.time_ns)) is not None and start.time_ns > ring.time_ns:
                 continue
-            if alive := {node for node in ring.gone if kept_running(history, node, ring)}:
+            if alive := {node for node in ring.gone if did_node_keep_running(history, node, ring)}:
                 yield make_finding([host.name], [entry], others=alive)
 
 
@@ -380,7 +380,7 @@ def _detect_node_stuck_outside_ring(history: LogHistory) -> Iterator[Finding]:
 # Nodes that joined
 
 
-@rule("node_joined")
+@register_rule("node_joined")
 def detect_node_join(history: LogHistory) -> Iterator[Finding]:
     """Detect that nodes joined or rejoined. The smaller side is reported as the one that joined."""
     for host in history.hosts:
@@ -395,7 +395,7 @@ def detect_node_join(history: LogHistory) -> Iterator[Finding]:
             yield make_finding(sorted(newcomers), ring.entries, size=ring.size)
 
 
-@rule("node_restarted")
+@register_rule("node_restarted")
 def detect_node_restart(history: LogHistory) -> Iterator[Finding]:
     """Detect that a node, or its corosync, started again."""
     for host in history.hosts:

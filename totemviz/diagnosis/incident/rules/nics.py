@@ -6,12 +6,12 @@ import re
 from collections.abc import Iterator
 from itertools import chain
 
-from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
+from totemviz.diagnosis.incident.finding import Finding, make_finding, register_rule
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import LogEntry
-from totemviz.replay.logs.combine import IP_ADDRESS_PATTERN
+from totemviz.replay.logs.combine_with_command_output import IP_ADDRESS_PATTERN
 from totemviz.replay.logs.command_output import InterfacesFile, LinkStatus, NicStatus, QuorumStatus
-from totemviz.replay.logs.history import HostLog, LogHistory
+from totemviz.replay.logs.node_history import HostLog, LogHistory
 from totemviz.units import SECOND
 
 _VIRTUAL_NIC = re.compile(r"\b(?:tap|veth|fwbr|fwln|fwpr|docker|lo\b)")
@@ -53,7 +53,7 @@ def find_nic_failures(host: HostLog) -> list[LogEntry]:
     ]
 
 
-@rule("nic_down")
+@register_rule("nic_down")
 def detect_nic_failure(history: LogHistory) -> Iterator[Finding]:
     """Detect a NIC that lost its link or hung, according to the kernel log or `ip` output."""
     failed = {host.name: lines for host in history.hosts if (lines := find_nic_failures(host))}
@@ -83,7 +83,7 @@ def detect_nic_failure(history: LogHistory) -> Iterator[Finding]:
                 yield make_finding([nics.host], nics.to_entries(nic), "current", nic=nic, address=address)
 
 
-@rule("port_missing")
+@register_rule("port_missing")
 def detect_missing_bridge_port(history: LogHistory) -> Iterator[Finding]:
     """Detect that a bridge or /etc/network/interfaces refers to a NIC that doesn't exist."""
     for host in history.hosts:
@@ -131,7 +131,7 @@ def _find_unassigned_addresses(nics: NicStatus, addresses: list[str]) -> Iterato
             )
 
 
-@rule("own_address")
+@register_rule("own_address")
 def detect_wrong_local_address(history: LogHistory) -> Iterator[Finding]:
     """Detect that corosync's own address doesn't belong to this host."""
     for links in history.get_outputs(LinkStatus):

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
+from totemviz.diagnosis.incident.finding import Finding, make_finding, register_rule
 from totemviz.diagnosis.incident.rules.links import LinkHistory, find_link_losses
-from totemviz.diagnosis.incident.rules.ring import PAUSE_MESSAGES
+from totemviz.diagnosis.incident.rules.ring_instability import PAUSE_MESSAGES
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, TOKEN_DELAYED, LogEntry
-from totemviz.replay.logs.history import LogHistory
-from totemviz.replay.logs.time_index import TimeIndex, split_at_gaps
+from totemviz.replay.logs.node_history import LogHistory
+from totemviz.replay.logs.time_index import TimeIndexedList, split_at_gaps
 from totemviz.units import SECOND
 
 SAME_PERIOD_NS = 30 * SECOND
@@ -51,7 +51,7 @@ def _find_common_node(outages: Sequence[_BriefOutage]) -> frozenset[str]:
     return common if len(common) == 1 else frozenset()
 
 
-@rule("links_interrupted")
+@register_rule("links_interrupted")
 def detect_brief_link_outages(history: LogHistory) -> Iterator[Finding]:
     """Detect that nodes lost all links to each other so briefly that the membership didn't change."""
     survived = [outage for outage in _find_brief_outages(history) if outage.has_survived]
@@ -66,7 +66,7 @@ def detect_brief_link_outages(history: LogHistory) -> Iterator[Finding]:
         )
 
 
-@rule("packet_loss")
+@register_rule("packet_loss")
 def detect_packet_loss(history: LogHistory) -> Iterator[Finding]:
     """Detect a period in which packets were lost repeatedly, unless a paused node explains the signs."""
     delays = list(history.iter_entries(TOKEN_DELAYED))
@@ -74,8 +74,8 @@ def detect_packet_loss(history: LogHistory) -> Iterator[Finding]:
     retransmits = [entry for entry in history.iter_entries(*catalog.RETRANSMIT) if entry.time_ns != NO_TIME]
     if not (lost_tokens or retransmits):
         return
-    outages = TimeIndex(_find_brief_outages(history))
-    pauses = TimeIndex(history.iter_entries(*PAUSE_MESSAGES))
+    outages = TimeIndexedList(_find_brief_outages(history))
+    pauses = TimeIndexedList(history.iter_entries(*PAUSE_MESSAGES))
     signs = sorted((*lost_tokens, *retransmits, *(outage.entry for outage in outages)), key=lambda entry: entry.time_ns)
     for period in split_at_gaps(signs, SAME_PERIOD_NS):
         duration_s = (period[-1].time_ns - period[0].time_ns) / SECOND

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from itertools import zip_longest
 
-from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
-from totemviz.diagnosis.incident.rules.startup import KILLED
+from totemviz.diagnosis.incident.finding import Finding, make_finding, register_rule
+from totemviz.diagnosis.incident.rules.start_failures_and_exits import KILLED
 from totemviz.logcatalog.matcher import PMXCFS, catalog
 from totemviz.replay.logs import BOOT_TEMPLATES, NO_TIME, LogEntry
 from totemviz.replay.logs.command_output import ClusterMembersFile, QuorumStatus
-from totemviz.replay.logs.history import CLEAN_STOP_TEMPLATES, HostLog, LogHistory, parse_number
-from totemviz.replay.logs.ring_changes import SEQ_STEP
-from totemviz.replay.logs.time_index import TimeIndex
+from totemviz.replay.logs.membership_changes import SEQ_STEP
+from totemviz.replay.logs.node_history import CLEAN_STOP_TEMPLATES, HostLog, LogHistory, parse_number
+from totemviz.replay.logs.time_index import TimeIndexedList
 from totemviz.units import SECOND
 
 MIN_BLOCKED_RETRIES = 20
@@ -29,7 +29,7 @@ _SYNC_ENDING_MESSAGES = frozenset(
 PMXCFS_STARTUP_NS = 10 * SECOND
 
 
-@rule("sync_not_completed")
+@register_rule("sync_not_completed")
 def detect_incomplete_sync(history: LogHistory) -> Iterator[Finding]:
     """Detect a membership whose service synchronization never completed, which blocks all messages."""
     for host in history.hosts:
@@ -49,7 +49,7 @@ def detect_incomplete_sync(history: LogHistory) -> Iterator[Finding]:
                 yield make_finding([host.name], [*ring.entries, *waits], duration=duration_s * 1000, newcomer=last)
 
 
-@rule("pmxcfs_blocked")
+@register_rule("pmxcfs_blocked")
 def detect_blocked_pmxcfs(history: LogHistory) -> Iterator[Finding]:
     """Detect that pmxcfs is running but /etc/pve isn't writable."""
     for host in history.hosts:
@@ -89,7 +89,7 @@ def find_unfinished_sync(host: HostLog) -> list[LogEntry]:
 
 def find_sync_blocked_by_retransmits(history: LogHistory, host: HostLog) -> list[LogEntry]:
     """Return the lines that show that pmxcfs waited while corosync was retransmitting, or [] if there are none."""
-    if not (retransmits := TimeIndex(history.iter_entries(*catalog.RETRANSMIT))):
+    if not (retransmits := TimeIndexedList(history.iter_entries(*catalog.RETRANSMIT))):
         return []
     waits = find_unfinished_sync(host) or _find_stalled_sync(host)
     if waits and NO_TIME < waits[0].time_ns > host.entries[-1].time_ns - NOT_SYNCED_AFTER_S * SECOND:
@@ -137,7 +137,7 @@ def _iter_blocking_symptoms(host: HostLog) -> Iterator[tuple[str, Sequence[LogEn
 
 def _find_stalled_sync(host: HostLog) -> list[LogEntry]:
     """Return the first line of a pmxcfs synchronization that took too long and blocked writes, if any."""
-    done = TimeIndex(entry for entry in host.iter_entries(*catalog.DATA_SYNCED) if entry.tag == "dcdb")
+    done = TimeIndexedList(entry for entry in host.iter_entries(*catalog.DATA_SYNCED) if entry.tag == "dcdb")
     for entry in host.iter_entries(*catalog.DATA_SYNCING):
         end_ns = (done.find_first_since(entry.time_ns) or host.entries[-1]).time_ns
         if entry.tag == "dcdb" and NO_TIME < entry.time_ns < end_ns - NOT_SYNCED_AFTER_S * SECOND:
@@ -157,7 +157,7 @@ def _find_failed_connects(host: HostLog) -> list[LogEntry]:
     return [] if has_connected else tries
 
 
-@rule("data_differed")
+@register_rule("data_differed")
 def detect_data_mismatch(history: LogHistory) -> Iterator[Finding]:
     """Detect that the hourly data verification found a different tree on this node than on the others."""
     for host in history.hosts:
@@ -167,7 +167,7 @@ def detect_data_mismatch(history: LogHistory) -> Iterator[Finding]:
             yield make_finding([host.name], lines, is_explained=True, until=synced)
 
 
-@rule("pmxcfs_missing")
+@register_rule("pmxcfs_missing")
 def detect_missing_pmxcfs(history: LogHistory) -> Iterator[Finding]:
     """Detect that pmxcfs crashed or that other services can't reach it, except briefly at startup."""
     for host in history.hosts:
@@ -194,7 +194,7 @@ def _find_pmxcfs_crashes(host: HostLog) -> list[LogEntry]:
     return [entry for entry in ended if not host.is_stopping(entry.time_ns)]
 
 
-@rule("pmxcfs_missing")
+@register_rule("pmxcfs_missing")
 def _detect_member_without_pmxcfs(history: LogHistory) -> Iterator[Finding]:
     """Detect a node that is in the corosync membership but that pmxcfs lists as offline."""
     in_ring = {node for output in history.get_outputs(QuorumStatus) for node in output.members}

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
+from totemviz.diagnosis.incident.finding import Finding, make_finding, register_rule
 from totemviz.diagnosis.incident.rules.ha import find_pmxcfs_block
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import FILE_WRITTEN, PMXCFS_SILENT
-from totemviz.replay.logs.history import LogHistory, parse_number
+from totemviz.replay.logs.node_history import LogHistory, parse_number
 from totemviz.replay.logs.time_index import split_at_gaps
 from totemviz.replay.logs.watchdog_resets import find_watchdog_resets
 from totemviz.units import SECOND
@@ -19,7 +19,7 @@ MAX_NAMED_FILES = 2
 SAME_SERIES_NS = 10 * SECOND
 
 
-@rule("pmxcfs_blocked")
+@register_rule("pmxcfs_blocked")
 def detect_silent_pmxcfs(history: LogHistory) -> Iterator[Finding]:
     """Detect in a capture that a node kept passing the token while its pmxcfs sent nothing."""
     for host in history.hosts:
@@ -32,7 +32,7 @@ def detect_silent_pmxcfs(history: LogHistory) -> Iterator[Finding]:
             )
 
 
-@rule("caught_up")
+@register_rule("caught_up")
 def detect_missed_changes(history: LogHistory) -> Iterator[Finding]:
     """Detect that a node received the changes that it had missed while it was offline or isolated."""
     for host in history.hosts:
@@ -47,8 +47,8 @@ def detect_missed_changes(history: LogHistory) -> Iterator[Finding]:
                 yield make_finding([host.name], [entry], count=count)
 
 
-@rule("file_written")
-def detect_writes(history: LogHistory) -> Iterator[Finding]:
+@register_rule("file_written")
+def detect_file_writes(history: LogHistory) -> Iterator[Finding]:
     """Detect in a capture that nodes wrote files in /etc/pve. A series of writes is one finding."""
     entries = history.logs.entries if history.logs.captured_ns is not None else []
     for writes in split_at_gaps([entry for entry in entries if entry.template == FILE_WRITTEN], SAME_SERIES_NS):

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Sequence
 
 from totemviz.corosync.vote_table import majority
-from totemviz.diagnosis.incident.finding import Finding, FindingValue, make_finding, rule
+from totemviz.diagnosis.incident.finding import Finding, FindingValue, make_finding, register_rule
 from totemviz.diagnosis.incident.rules.membership import find_clean_leavers, find_unclean_leavers
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import LogEntry
@@ -17,7 +17,7 @@ from totemviz.replay.logs.command_output import (
     QdeviceToolStatus,
     QuorumStatus,
 )
-from totemviz.replay.logs.history import IMMINENT_RESET_TEMPLATES, HostLog, LogHistory, parse_number
+from totemviz.replay.logs.node_history import IMMINENT_RESET_TEMPLATES, HostLog, LogHistory, parse_number
 from totemviz.units import SECOND
 
 DAY_S = 86_400.0
@@ -37,7 +37,7 @@ _VOTE_FIELDS = "Quorate", "Total votes", "Quorum"
 # Loss of quorum in logs
 
 
-@rule("quorum_lost")
+@register_rule("quorum_lost")
 def detect_quorum_loss(history: LogHistory) -> Iterator[Finding]:
     """Detect that a node lost quorum, except during a shutdown or a corosync restart."""
     for host in history.hosts:
@@ -76,7 +76,7 @@ def _is_ha_quorum_loss(entry: LogEntry) -> bool:
     return entry.values[0] in ("slave", "master", "lost_manager_lock") and entry.values[1] == "wait_for_quorum"
 
 
-@rule("quorum_lost")
+@register_rule("quorum_lost")
 def _detect_no_quorum_in_status(history: LogHistory) -> Iterator[Finding]:
     """Detect nodes whose status shows no quorum while no other node is known to have it."""
     outputs = history.get_outputs(QuorumStatus)
@@ -184,7 +184,7 @@ def _make_no_quorum_finding(history: LogHistory, output: QuorumStatus) -> Findin
     )
 
 
-@rule("node_missing")
+@register_rule("node_missing")
 def detect_missing_node(history: LogHistory) -> Iterator[Finding]:
     """Detect that a node is missing while the other nodes have quorum."""
     outputs = history.get_outputs(QuorumStatus)
@@ -215,7 +215,7 @@ def _are_disjoint(outputs: Sequence[QuorumStatus]) -> bool:
     return len(sides) > 1 and sum(map(len, sides)) == len(set().union(*sides))
 
 
-@rule("split")
+@register_rule("split")
 def _detect_partition_in_status(history: LogHistory) -> Iterator[Finding]:
     """Detect running nodes that don't see each other, whether none, one, or several sides have quorum."""
     outputs = [output for output in history.get_outputs(QuorumStatus) if output.local_id]
@@ -246,7 +246,7 @@ def _detect_partition_in_status(history: LogHistory) -> Iterator[Finding]:
         )
 
 
-@rule("all_there")
+@register_rule("all_there")
 def detect_healthy_quorum(history: LogHistory) -> Iterator[Finding]:
     """Detect that the cluster is quorate, and whether all nodes are members."""
     for output in history.get_outputs(QuorumStatus):
@@ -263,7 +263,7 @@ def detect_healthy_quorum(history: LogHistory) -> Iterator[Finding]:
             yield make_finding(sorted(output.members), output.to_entries(*output.lines), "members")
 
 
-@rule("votes_to_spare")
+@register_rule("votes_to_spare")
 def report_spare_votes(history: LogHistory) -> Iterator[Finding]:
     """Report how many more votes the cluster can lose without losing quorum."""
     for output in history.get_outputs(QuorumStatus):
@@ -287,7 +287,7 @@ def report_spare_votes(history: LogHistory) -> Iterator[Finding]:
 # Waiting for quorum
 
 
-@rule("waiting_for_all")
+@register_rule("waiting_for_all")
 def detect_wait_for_all(history: LogHistory) -> Iterator[Finding]:
     """Detect that `wait_for_all` withholds quorum until all nodes have been online together."""
     for host in history.hosts:
@@ -298,7 +298,7 @@ def detect_wait_for_all(history: LogHistory) -> Iterator[Finding]:
             yield make_finding([output.local_id or output.host], output.to_entries("Quorate", "Flags"))
 
 
-@rule("quorum_awaited")
+@register_rule("quorum_awaited")
 def detect_delayed_quorum(history: LogHistory) -> Iterator[Finding]:
     """Detect a node that started while too few nodes were online, which delays the start of its guests."""
     for host in history.hosts:
@@ -335,7 +335,7 @@ def _find_start_without_majority(history: LogHistory, host: HostLog) -> Sequence
 # QDevice
 
 
-@rule("qdevice_unreachable")
+@register_rule("qdevice_unreachable")
 def detect_unreachable_qdevice(history: LogHistory) -> Iterator[Finding]:
     """Detect that a node and the QNetd host can't reach each other, according to either side."""
     for host in history.hosts:
@@ -383,7 +383,7 @@ def _make_qdevice_lost_finding(host: HostLog, lines: list[LogEntry]) -> Finding:
     return make_finding([host.name], lines, "timeout" if lines[0].text == "Connect timeout" else "")
 
 
-@rule("qdevice_late")
+@register_rule("qdevice_late")
 def detect_late_qdevice_vote(history: LogHistory) -> Iterator[Finding]:
     """Detect that a new membership was blocked for several seconds while it waited for the QDevice's vote."""
     for host in history.hosts:

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
-from totemviz.diagnosis.incident.finding import Finding, FindingValue, make_finding, rule
+from totemviz.diagnosis.incident.finding import Finding, FindingValue, make_finding, register_rule
 from totemviz.diagnosis.incident.rules.pmxcfs import find_sync_blocked_by_retransmits
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, TOKEN_DELAYED, LogEntry
-from totemviz.replay.logs.cluster_facts import PAUSE_THRESHOLD_FRACTION, TOKEN_WARNING_FRACTION
-from totemviz.replay.logs.history import HostLog, LogHistory, TimeBeforeEntry, parse_number
-from totemviz.replay.logs.ring_changes import SEQ_STEP, RingChange
-from totemviz.replay.logs.time_index import TimeIndex
+from totemviz.replay.logs.membership_changes import SEQ_STEP, RingChange
+from totemviz.replay.logs.node_history import HostLog, LogHistory, TimeBeforeEntry, parse_number
+from totemviz.replay.logs.node_ids_and_timeouts import PAUSE_THRESHOLD_FRACTION, TOKEN_WARNING_FRACTION
+from totemviz.replay.logs.time_index import TimeIndexedList
 from totemviz.trace.events import STALLED
 from totemviz.units import SECOND
 
@@ -42,7 +42,7 @@ def find_next_ring(host: HostLog, entry: LogEntry, within_s: float) -> RingChang
     return next((ring for ring in following if ring.ring_id is not None or ring.left or ring.joined), None)
 
 
-@rule("token_late")
+@register_rule("token_late")
 def detect_late_token(history: LogHistory) -> Iterator[Finding]:
     """Detect a warning about a late token that wasn't followed by a token timeout or a new membership."""
     for host in history.hosts:
@@ -65,7 +65,7 @@ def detect_late_token(history: LogHistory) -> Iterator[Finding]:
             )
 
 
-@rule("token_lost")
+@register_rule("token_lost")
 def detect_token_loss(history: LogHistory) -> Iterator[Finding]:
     """Detect that the token timed out, so corosync started to form a new membership."""
     for host in history.hosts:
@@ -107,7 +107,7 @@ def summarize_retransmits(host: HostLog, entry: LogEntry) -> dict[str, FindingVa
     return {"retransmitted": len(numbers)} if numbers else {}
 
 
-@rule("process_not_scheduled")
+@register_rule("process_not_scheduled")
 def detect_scheduling_pause(history: LogHistory) -> Iterator[Finding]:
     """Detect that corosync wasn't scheduled for a while, so it couldn't pass on the token."""
     for host in history.hosts:
@@ -148,7 +148,7 @@ def find_captured_pause(host: HostLog, report: LogEntry) -> LogEntry | None:
     return next((entry for entry in reversed(delays) if entry.values[0] == STALLED), None)
 
 
-@rule("process_not_scheduled")
+@register_rule("process_not_scheduled")
 def detect_pause_in_capture(history: LogHistory) -> Iterator[Finding]:
     """Detect in a capture that a node held the token and answered its queued packets late."""
     for host in history.hosts:
@@ -161,7 +161,7 @@ def detect_pause_in_capture(history: LogHistory) -> Iterator[Finding]:
                 yield make_finding([host.name], lines, "held_token", pause=float(lasted_ms), since=entry, until=back)
 
 
-@rule("token_late")
+@register_rule("token_late")
 def _detect_late_token_in_capture(history: LogHistory) -> Iterator[Finding]:
     """Detect in a capture that the token was late although no node went silent."""
     for entry in history.iter_entries(TOKEN_DELAYED):
@@ -180,7 +180,7 @@ def _formed_ring_during_pause(host: HostLog, pause: LogEntry) -> bool:
     return any(since_ns < ring.time_ns < pause.time_ns - RESUME_MARGIN_NS for ring in host.rings)
 
 
-@rule("pause_claimed")
+@register_rule("pause_claimed")
 def detect_unverified_pause(history: LogHistory) -> Iterator[Finding]:
     """Detect a pause message that can't be verified, because the log shows no membership changes."""
     for host in history.hosts:
@@ -204,10 +204,10 @@ def find_ring_failures(host: HostLog) -> list[LogEntry]:
     return [*host.iter_entries(*TOKEN_LOSS_MESSAGES, *catalog.FAILED_TO_RECEIVE), *ends]
 
 
-@rule("retransmits_harmless")
+@register_rule("retransmits_harmless")
 def detect_harmless_retransmits(history: LogHistory) -> Iterator[Finding]:
     """Detect retransmissions that didn't lead to a ring failure."""
-    failures = TimeIndex(entry for host in history.hosts for entry in find_ring_failures(host))
+    failures = TimeIndexedList(entry for host in history.hosts for entry in find_ring_failures(host))
     if any(
         find_stuck_retransmit(host) or _find_growing_backlog(host) or find_sync_blocked_by_retransmits(history, host)
         for host in history.hosts
@@ -255,7 +255,7 @@ def _find_growing_backlog(host: HostLog) -> list[LogEntry]:
     return [run[0], run[-1]] if is_unresolved else []
 
 
-@rule("message_never_arrived")
+@register_rule("message_never_arrived")
 def detect_stuck_retransmit(history: LogHistory) -> Iterator[Finding]:
     """Detect that the same message is requested in every token rotation while the ring stays up."""
     for host in history.hosts:
@@ -266,7 +266,7 @@ def detect_stuck_retransmit(history: LogHistory) -> Iterator[Finding]:
             yield make_finding([], lines, "backlog", observer=[host.name], messages=len(lines[1].values[0].split()))
 
 
-@rule("failed_to_receive")
+@register_rule("failed_to_receive")
 def detect_failed_to_receive(history: LogHistory) -> Iterator[Finding]:
     """Detect that a node receives the token but never receives a certain message."""
     for host in history.hosts:
@@ -274,7 +274,7 @@ def detect_failed_to_receive(history: LogHistory) -> Iterator[Finding]:
             yield make_finding([host.name], entries, "", summarize_retransmits(host, entries[0]))
 
 
-@rule("no_stable_ring")
+@register_rule("no_stable_ring")
 def detect_unstable_membership(history: LogHistory) -> Iterator[Finding]:
     """Detect repeated attempts to form a ring, or repeated new rings with the same members."""
     for host in history.hosts:

@@ -16,7 +16,7 @@ from totemviz.replay.capture import knet
 from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.capture.pcap import Capture, CapturedDatagram, CaptureError
 from totemviz.replay.inference.message_table import MessageTable
-from totemviz.replay.inference.rings import ObservedRing, RingFacts
+from totemviz.replay.inference.ring_facts import ObservedRing, RingFacts
 from totemviz.totem import wire
 from totemviz.trace.events import UNKNOWN
 from totemviz.units import MS
@@ -105,7 +105,7 @@ class Flow(msgspec.Struct):
     heard_ns: int = 0
     has_pings: bool = False
     reassembler: knet.KnetReassembler = msgspec.field(default_factory=knet.KnetReassembler)
-    repeated_packets: dict[bytes, RepeatedPacket] = msgspec.field(default_factory=dict)
+    repeated_packets: dict[bytes, RecurringPacketHeader] = msgspec.field(default_factory=dict)
     distinct_count: int = 0
     duplicated_count: int = 0
     recent_payloads: dict[bytes, int] = msgspec.field(default_factory=dict)
@@ -131,7 +131,7 @@ class Flow(msgspec.Struct):
         return False
 
 
-class RepeatedPacket(msgspec.Struct):
+class RecurringPacketHeader(msgspec.Struct):
     """A packet header that recurs in a flow, and the node IDs that it reveals.
 
     Attributes:
@@ -164,7 +164,7 @@ _FINGERPRINT_OFFSETS = {
 """The bytes that many messages of a type share: (end of the node IDs, ring ID start, ring ID end)."""
 
 
-class Traffic:
+class TrafficCollector:
     """The cluster traffic in a set of captures, collected from datagrams in time order.
 
     Attributes:
@@ -181,13 +181,13 @@ class Traffic:
         self.flows: list[Flow] = []
         self.ports: dict[int, PortStats] = {}
         self.facts = RingFacts()
-        self.repeated_packets: list[RepeatedPacket] = []
+        self.repeated_packets: list[RecurringPacketHeader] = []
         self.mentioned: set[int] = set()
         self.type_counts: Counter[int] = Counter()
         self.last_token_ns = 0
         self._flows_by_key: dict[tuple[int, str, str, int], Flow] = {}
 
-    def copy(self) -> Traffic:
+    def copy(self) -> TrafficCollector:
         """Return an independent copy that shares only the keys."""
         return deepcopy(self, {id(self._keys): self._keys})
 
@@ -228,7 +228,7 @@ class Traffic:
         data, seq, host = packet, 0, 0
         if packet[8:14] in knet.UNFRAGMENTED_HEADER_TAILS and packet.startswith(knet.DATA_PREFIX):
             data, seq, host = packet[14:], packet[6] << 8 | packet[7], packet[2] << 8 | packet[3]
-        elif knet.is_knet(packet):
+        elif knet.is_knet_packet(packet):
             knet_packet = knet.decode_knet_packet(packet)
             if knet_packet.control_type:
                 self._add_control_packet(knet_packet, packet, flow, time_ns)
@@ -261,7 +261,9 @@ class Traffic:
         self.type_counts[kind] += 1
         self.messages.append(time_ns, flow.number, seq, is_repeat, data)
 
-    def _register_repeated_packet(self, flow: Flow, fingerprint: bytes, repeated: RepeatedPacket) -> RepeatedPacket:
+    def _register_repeated_packet(
+        self, flow: Flow, fingerprint: bytes, repeated: RecurringPacketHeader
+    ) -> RecurringPacketHeader:
         """Store `repeated` unless the flow already has this fingerprint, and return the stored packet."""
         if (stored := flow.repeated_packets.setdefault(fingerprint, repeated)) is repeated:
             self.repeated_packets.append(repeated)
@@ -284,7 +286,7 @@ class Traffic:
     def _add_control_packet(self, packet: knet.KnetPacket, data: bytes, flow: Flow, time_ns: int) -> None:
         """Add a knet control packet. These are the only packets on standby links."""
         repeated = flow.repeated_packets.get(data[2:4]) or self._register_repeated_packet(
-            flow, data[2:4], RepeatedPacket(flow.source_ip, flow.target_ip, time_ns, packet.host)
+            flow, data[2:4], RecurringPacketHeader(flow.source_ip, flow.target_ip, time_ns, packet.host)
         )
         repeated.until_ns = time_ns
         repeated.count += 1
@@ -294,7 +296,9 @@ class Traffic:
             flow.message_count += 1
             self.messages.append(time_ns, flow.number, 0, False, data)
 
-    def _extract_identities(self, time_ns: int, message: wire.TotemMessage, flow: Flow, host: int) -> RepeatedPacket:
+    def _extract_identities(
+        self, time_ns: int, message: wire.TotemMessage, flow: Flow, host: int
+    ) -> RecurringPacketHeader:
         """Return the node IDs that a message reveals, and update the ring facts.
 
         A multicast names its originator, but any node can retransmit it, so the originator only identifies an address
@@ -317,7 +321,7 @@ class Traffic:
             elif isinstance(message, wire.CommitToken):
                 self.mentioned.update(message.addr)
         ring = self.facts.add_message(time_ns, message, flow.source_ip, flow.target_ip)
-        return RepeatedPacket(flow.source_ip, flow.target_ip, time_ns, sender, target, originator, ring)
+        return RecurringPacketHeader(flow.source_ip, flow.target_ip, time_ns, sender, target, originator, ring)
 
     @property
     def cluster_ports(self) -> dict[int, PortStats]:
@@ -360,7 +364,7 @@ def _is_legacy_packet(data: bytes) -> bool:
     return (
         data[2:4] in _LEGACY_ENDIAN_MARKS
         or data[:4] in _LEGACY_CRYPTO_HEADERS
-        or (data[2:4] == b"\0\0" and data[0] < 8 and data[1] < 8 and not knet.is_knet(data))
+        or (data[2:4] == b"\0\0" and data[0] < 8 and data[1] < 8 and not knet.is_knet_packet(data))
         or (data[-1:] in (b"\0", b"\1") and len(set(data)) > len(data[:256]) // 2)
     )
 

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator
 
 from totemviz.logcatalog.matcher import catalog
-from totemviz.replay.logs.history import HostLog, LogHistory, find_candidate_ids, parse_number
+from totemviz.replay.logs.node_history import HostLog, LogHistory, find_candidate_node_ids, parse_number
 from totemviz.totem.config import TotemConfig
 
 TOKEN_WARNING_FRACTION = 0.75
@@ -47,7 +47,7 @@ def assign_node_ids(history: LogHistory) -> dict[str, int]:
         if (suffix := _parse_suffix(name)) is not None and len(offsets) <= 1:
             assign(name, str(suffix - min(offsets, default=0)))
     for name, host in hosts.items():
-        if host is not None and find_candidate_ids(host):  # The host is certainly one of its memberships' nodes.
+        if host is not None and find_candidate_node_ids(host):  # The host is certainly one of its memberships' nodes.
             for node in candidates[name]:
                 assign(name, node)
     numbers |= {f"node {node}": int(node) for node in unnamed}
@@ -71,7 +71,7 @@ def _list_possible_ids(host: HostLog | None, unnamed: list[str]) -> list[str]:
     """Return the IDs in `unnamed` that a host's own log doesn't rule out."""
     if host is None:
         return [*unnamed]
-    if members := find_candidate_ids(host):
+    if members := find_candidate_node_ids(host):
         return [node for node in unnamed if node in members]
     return [node for node in unnamed if node not in host.mentioned_ids]
 

@@ -3,7 +3,7 @@
 An *episode* is a short chain of events, such as a node that goes silent and is then removed from the membership. The
 first event of an episode gets a cause only if the type of its finding lists the kind of an earlier episode in
 `caused_by`. The report uses the same relation, so the picture agrees with the report. A finding that has no event of
-its own becomes a `ProblemReported`, whose text is in `episodes.toml`.
+its own becomes a `ProblemReported`, whose text is in `timeline_causes.toml`.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from totemviz.corosync.effects import QuorumChanged
 from totemviz.diagnosis.incident.correlate import Diagnosis
 from totemviz.diagnosis.incident.finding import FINDING_TYPES, Finding, FindingCategory
 from totemviz.replay.logs import NO_TIME, LogEntry
-from totemviz.replay.logs.events import DraftEvent, LogEvents
+from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
 from totemviz.totem.effects import Log, MembershipInstalled, StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
@@ -37,7 +37,7 @@ BY_ORDER = attrgetter("order")
 
 
 class EpisodeType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """How one kind of finding appears in a timeline. See `episodes.toml` for the keys."""
+    """How one kind of finding appears in a timeline. See `timeline_causes.toml` for the keys."""
 
     subject: str = "{node}"
     summary: str = ""
@@ -54,7 +54,7 @@ EPISODE_TYPES = defaultdict(
 )
 
 
-class Episodes:
+class EpisodeBuilder:
     """The events of a cluster's logs, and the episodes that have been added to them."""
 
     def __init__(self, diagnosis: Diagnosis) -> None:
@@ -78,7 +78,7 @@ class Episodes:
                 effect.cause = effect.cause or cause
         self._first_events += [(kind, draft) for draft in drafts[:1]]
         for draft in drafts:
-            if draft not in select_between(self.by_kind[kind], draft.time_ns, draft.time_ns):
+            if draft not in select_drafts_between(self.by_kind[kind], draft.time_ns, draft.time_ns):
                 insort(self.by_kind[kind], draft, key=BY_ORDER)
 
     def link_causes(self) -> None:
@@ -92,14 +92,14 @@ class Episodes:
         since_ns = effect.time_ns - (EPISODE_TYPES[kind].max_delay_s + finding_type.extra_delay_s) * SECOND
         if _is_token_timeout(effect.body) or isinstance(effect.body, ev.NodeSilent):
             # A new membership with the node shows that any earlier failure was over for it.
-            earlier = select_between(self._memberships, since_ns, effect.time_ns - SECOND)
-            own = [draft for draft in earlier if effect.node in get_membership(draft).members]
+            earlier = select_drafts_between(self._memberships, since_ns, effect.time_ns - SECOND)
+            own = [draft for draft in earlier if effect.node in get_membership_body(draft).members]
             since_ns = own[-1].time_ns if own else since_ns
         candidates = []
         for cause_kind in finding_type.caused_by:
             cause_type, drafts = FINDING_TYPES[cause_kind], self.by_kind[cause_kind]
             is_lasting = cause_type.category is FindingCategory.CAUSE and not cause_type.is_harmless_alone
-            for cause in select_between(drafts, NO_TIME if is_lasting else since_ns, effect.time_ns):
+            for cause in select_drafts_between(drafts, NO_TIME if is_lasting else since_ns, effect.time_ns):
                 is_same_node = not nodes.isdisjoint(_get_nodes(cause))
                 is_nearby_peer = EPISODE_TYPES[cause_kind].affects_peers and cause.time_ns >= since_ns
                 if cause.order < effect.order and (is_same_node or is_nearby_peer) and _can_cause(cause, effect):
@@ -119,11 +119,11 @@ class Episodes:
 
     def find_onset(self, node: int, since_ns: int, until_ns: int) -> DraftEvent | None:
         """Return the last event in a period with which a node dropped out, unless the node rejoined afterward."""
-        onsets = select_between(self.onsets[node], since_ns, until_ns)
+        onsets = select_drafts_between(self.onsets[node], since_ns, until_ns)
         if not onsets:
             return None
-        later = select_between(self._memberships, onsets[-1].time_ns + 1, until_ns - 1)
-        return None if any(node in get_membership(draft).joined for draft in later) else onsets[-1]
+        later = select_drafts_between(self._memberships, onsets[-1].time_ns + 1, until_ns - 1)
+        return None if any(node in get_membership_body(draft).joined for draft in later) else onsets[-1]
 
     def add_silence(self, finding: Finding, nodes: tuple[int, ...], kind: ev.SilenceKind) -> DraftEvent:
         """Add the moment at which some nodes fell silent, which is before the line that reports it."""
@@ -133,7 +133,9 @@ class Episodes:
             since_ns, position = symptom.order
         # The estimate can be slightly earlier than the line with the cause, because a driver needs time to notice.
         for cause_kind in FINDING_TYPES[finding.kind].caused_by:
-            for cause in select_between(self.by_kind[cause_kind], since_ns, min(logged_ns, since_ns + DETECTION_NS)):
+            for cause in select_drafts_between(
+                self.by_kind[cause_kind], since_ns, min(logged_ns, since_ns + DETECTION_NS)
+            ):
                 if cause.node in nodes:
                     since_ns, position = cause.time_ns, cause.position + 0.75
                     break
@@ -149,7 +151,7 @@ class Episodes:
         """Return the first failed link or token timeout that led to the removal of some nodes, or None."""
         symptoms = [self.find_token_timeout(membership_ns)]
         failed_links: dict[tuple[int, int], DraftEvent] = {}
-        for draft in select_between(self._links, membership_ns - SAME_ONSET_NS, membership_ns):
+        for draft in select_drafts_between(self._links, membership_ns - SAME_ONSET_NS, membership_ns):
             assert isinstance(draft.body, ev.HostLinkChanged)
             if draft.body.change == "up":
                 failed_links.pop((draft.node, draft.body.host), None)
@@ -160,16 +162,16 @@ class Episodes:
     def _find_rejoin(self, nodes: Sequence[int], since_ns: int) -> DraftEvent | None:
         """Return the first membership since a time that unites any of the nodes with other nodes."""
         for index in range(bisect_left(self._memberships, (since_ns, -1), key=BY_ORDER), len(self._memberships)):
-            body = get_membership(self._memberships[index])
+            body = get_membership_body(self._memberships[index])
             if body.joined and {*body.members} & {*nodes} and {*body.members} - {*nodes}:
                 return self._memberships[index]
         return None
 
     def find_token_timeout(self, membership_ns: int) -> DraftEvent | None:
         """Return the first token timeout, on any node, that led to the membership of the given time."""
-        earlier = select_between(self._memberships, membership_ns - 120 * SECOND, membership_ns - SECOND - 1)
+        earlier = select_drafts_between(self._memberships, membership_ns - 120 * SECOND, membership_ns - SECOND - 1)
         since_ns = earlier[-1].time_ns + 1 if earlier else membership_ns - 120 * SECOND
-        return next(iter(select_between(self._timeouts, since_ns, membership_ns)), None)
+        return next(iter(select_drafts_between(self._timeouts, since_ns, membership_ns)), None)
 
     # Findings without events of their own
 
@@ -191,7 +193,7 @@ class Episodes:
                 self.add_episode(finding.kind, [card])
 
 
-def select_between(drafts: list[DraftEvent], since_ns: int, until_ns: int) -> list[DraftEvent]:
+def select_drafts_between(drafts: list[DraftEvent], since_ns: int, until_ns: int) -> list[DraftEvent]:
     """Return the drafts from `since_ns` up to and including `until_ns`, from a list that is in time order."""
     get_time = attrgetter("time_ns")
     return drafts[bisect_left(drafts, since_ns, key=get_time) : bisect_left(drafts, until_ns + 1, key=get_time)]
@@ -201,7 +203,7 @@ def _get_nodes(draft: DraftEvent) -> set[int]:
     return set(draft.body.nodes) if isinstance(draft.body, ev.NodeSilent) else {draft.node}
 
 
-def get_membership(draft: DraftEvent) -> MembershipInstalled:
+def get_membership_body(draft: DraftEvent) -> MembershipInstalled:
     """Return the body of a draft that is known to be a membership."""
     assert isinstance(draft.body, MembershipInstalled)
     return draft.body

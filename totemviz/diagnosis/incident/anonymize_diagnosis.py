@@ -16,12 +16,12 @@ import msgspec
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.diagnosis.anonymize import Anonymizer
 from totemviz.diagnosis.incident.correlate import Diagnosis
-from totemviz.diagnosis.incident.rules.hosts import extract_storage_names
+from totemviz.diagnosis.incident.rules.host_faults import extract_storage_names
 from totemviz.fileio.streams import InputWarning
 from totemviz.logcatalog.matcher import TEMPLATES_BY_PROGRAM, catalog
 from totemviz.replay.logs import LogEntry
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL, CommandOutput
-from totemviz.replay.logs.history import LogHistory
+from totemviz.replay.logs.node_history import LogHistory
 
 _OWN_FIELDS = frozenset(("kind", "case", "verdict", "error_name", "programs"))
 """The fields whose values are identifiers from totemviz."""
@@ -32,7 +32,7 @@ _HEX_SEQ = re.compile(r"[0-9a-f]{1,6}")
 _HEX_RING_ID = re.compile(r"[0-9a-f]{1,3}\.[0-9a-f]{1,8}")
 
 
-def register_names(anonymizer: Anonymizer, diagnosis: Diagnosis) -> None:
+def register_private_names(anonymizer: Anonymizer, diagnosis: Diagnosis) -> None:
     """Tell the anonymizer what the names in a diagnosis stand for, so that their pseudonyms are descriptive."""
     history = diagnosis.history
     names = {host.name for host in history.hosts} | {output.host for output in history.outputs}
@@ -49,7 +49,7 @@ def register_names(anonymizer: Anonymizer, diagnosis: Diagnosis) -> None:
 
 
 def anonymize_diagnosis(diagnosis: Diagnosis, anonymizer: Anonymizer) -> Diagnosis:
-    """Return a masked copy of a diagnosis. Call `register_names` first.
+    """Return a masked copy of a diagnosis. Call `register_private_names` first.
 
     The copy has no corosync.conf and no `conf_errors`. To get those, parse the result of `Anonymizer.mask_conf`.
     """

@@ -14,8 +14,8 @@ from typing import Any
 
 import msgspec
 
-from totemviz.replay.logs.reader import clean_line
-from totemviz.replay.logs.syslog_header import SplitLine, build_split_line, split_line
+from totemviz.replay.logs.line_reader import clean_line
+from totemviz.replay.logs.syslog_header import SplitLogLine, build_split_log_line, split_log_line
 from totemviz.replay.logs.timestamps import TIMESTAMP_PATTERN
 
 _EXPORT_PREFIXES = ("__CURSOR=", "__REALTIME_TIMESTAMP=")
@@ -65,7 +65,7 @@ def _parse_column_names(line: str) -> list[str]:
     return [cell.lower().replace(" ", "") for cell in _split_csv_line(line)]
 
 
-def read_csv(lines: NumberedLines) -> Iterator[tuple[int, SplitLine | None]]:
+def read_csv(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLine | None]]:
     """Yield (line number, split line or None) for each row of a CSV file that starts with a header."""
     columns = _parse_column_names(next(lines)[1])
     yield from (
@@ -75,7 +75,7 @@ def read_csv(lines: NumberedLines) -> Iterator[tuple[int, SplitLine | None]]:
     )
 
 
-def read_journal_export(lines: NumberedLines) -> Iterator[tuple[int, SplitLine | None]]:
+def read_journal_export(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLine | None]]:
     """Yield (number of the entry's last line, parsed entry) for each entry in the export or verbose format.
 
     Both formats have one field on each line. An export entry ends with an empty line, and a verbose entry starts with a
@@ -106,7 +106,7 @@ def read_journal_export(lines: NumberedLines) -> Iterator[tuple[int, SplitLine |
         yield number, _convert_record(fields)
 
 
-def read_json(lines: NumberedLines) -> Iterator[tuple[int, SplitLine | None]]:
+def read_json(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLine | None]]:
     """Yield (line number, split line) for each JSON log record, with None for anything invalid.
 
     An object can span several lines, and the objects can be in an array.
@@ -153,7 +153,7 @@ def _flatten(record: dict[str, Any]) -> dict[str, Any]:
     return flattened | {name: value for name, value in record.items() if name not in inner}
 
 
-def _convert_record(fields: Mapping[str, Any]) -> SplitLine | None:
+def _convert_record(fields: Mapping[str, Any]) -> SplitLogLine | None:
     time, node, program, pid, message = (
         _format_field(next((fields[name] for name in names if fields.get(name)), ""))
         for names in (_TIME_FIELDS, _NODE_FIELDS, _PROGRAM_FIELDS, _PID_FIELDS, _MESSAGE_FIELDS)
@@ -161,9 +161,9 @@ def _convert_record(fields: Mapping[str, Any]) -> SplitLine | None:
     if not message:
         return None
     kind, stamp = _normalize_timestamp(time[:_MAX_FIELD_LENGTH])
-    header = None if program else split_line(clean_line(message.strip()))
+    header = None if program else split_log_line(clean_line(message.strip()))
     if header is None:
-        return build_split_line(kind, stamp, node, program, pid[:_MAX_FIELD_LENGTH], clean_line(message))
+        return build_split_log_line(kind, stamp, node, program, pid[:_MAX_FIELD_LENGTH], clean_line(message))
     return header if header.stamp_format else header._replace(stamp_format=kind, stamp=stamp, node=header.node or node)
 
 

@@ -17,8 +17,8 @@ import msgspec
 
 from totemviz.fileio.streams import InputSource
 from totemviz.logcatalog.matcher import catalog
+from totemviz.replay.logs.line_reader import JOURNALCTL_COMMAND, LogError
 from totemviz.replay.logs.parser import LogEntry, LogFileParser, ParseStats
-from totemviz.replay.logs.reader import JOURNALCTL_COMMAND, LogError
 from totemviz.replay.logs.time_zones import TimeZoneSummary, align_time_zones, is_dst_end
 from totemviz.replay.logs.timestamps import NO_TIME
 from totemviz.units import SECOND

@@ -22,14 +22,14 @@ from totemviz.corosync.conf_parser import ConfSection
 from totemviz.diagnosis.lint.fixes import ConfEdit, apply_edits, can_apply_edits, describe_edits
 from totemviz.diagnosis.runbooks import render_advice
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S
-from totemviz.replay.logs.mixed_text import FILLER_NODE_PREFIX
+from totemviz.replay.logs.forum_post_splitter import FILLER_NODE_PREFIX
 from totemviz.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS, Transport, default_consensus_ms
 
 WATCHDOG_MS = 1000 * CLIENT_TIMEOUT_S
 """How long a node with active HA resources can fail to renew its lock before it is fenced."""
 
 
-class Severity(StrEnum):
+class LintSeverity(StrEnum):
     """How serious a lint warning is."""
 
     DANGER = "danger"
@@ -49,7 +49,7 @@ class LintWarning(msgspec.Struct, frozen=True):
     """
 
     topic: str
-    severity: Severity
+    severity: LintSeverity
     text: str
     line: int = 0
     edits: tuple[ConfEdit, ...] = ()
@@ -74,7 +74,7 @@ def make_warning(conf: CorosyncConf, name: str, line: int = 0, *edits: ConfEdit,
     values["changes"] = describe_edits(conf, edits)
     text = render_advice(table["template"], values)
     return LintWarning(
-        topic, Severity(table["severity"]), " ".join(text.split()), line, edits, table.get("runbook", "")
+        topic, LintSeverity(table["severity"]), " ".join(text.split()), line, edits, table.get("runbook", "")
     )
 
 
@@ -219,12 +219,16 @@ def _check_encryption(conf: CorosyncConf) -> LintWarning | None:
     key = "Create /etc/corosync/authkey with corosync-keygen, and copy the file to every node."
     conflicting = ("crypto_cipher", "crypto_hash") if is_knet else ("crypto_cipher", "crypto_hash", "transport")
     to_remove = [key for key in conflicting if key in configured]
-    edits = [*(ConfEdit(f"totem.{key}") for key in to_remove), ConfEdit("totem.secauth", "on"), *add_node_ids(conf)]
+    edits = [
+        *(ConfEdit(f"totem.{key}") for key in to_remove),
+        ConfEdit("totem.secauth", "on"),
+        *suggest_node_id_edits(conf),
+    ]
     name = "encryption.without_knet" if is_proxmox(conf) and not is_knet else "encryption"
     return make_warning(conf, name, line, *edits, reason=reason, key="" if is_proxmox(conf) else key)
 
 
-def add_node_ids(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
+def suggest_node_id_edits(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
     """Return edits that set an explicit `nodeid` for each node that has none."""
     nodes = enumerate(conf.nodes)
     return tuple(

@@ -12,19 +12,19 @@ from msgspec.structs import replace
 from totemviz.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently
 from totemviz.diagnosis.anonymize import Anonymizer
 from totemviz.diagnosis.incident import Diagnosis, diagnose
-from totemviz.diagnosis.incident.anonymous import anonymize_diagnosis, register_names
+from totemviz.diagnosis.incident.anonymize_diagnosis import anonymize_diagnosis, register_private_names
 from totemviz.diagnosis.incident.report import build_incident_report
 from totemviz.diagnosis.report import Report, render_text
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import SUPPORTED_TYPES, FileType, check_conf_file_type
 from totemviz.fileio.streams import MAX_SMALL_FILE_BYTES, InputSource, InputWarning
 from totemviz.replay.capture.crypto import Keyring
-from totemviz.replay.loader import Recording, load_recording
+from totemviz.replay.capture_loader import Recording, load_recording
 from totemviz.replay.logs import LogError, MergedLogs, read_logs
-from totemviz.replay.logs.combine import combine_evidence
+from totemviz.replay.logs.combine_with_command_output import combine_evidence
 from totemviz.replay.logs.command_output import CommandOutput, parse_command_outputs
+from totemviz.replay.logs.forum_post_splitter import FILLER_MARKER, FILLER_NODE_PREFIX
 from totemviz.replay.logs.from_capture import add_capture_to_logs, convert_capture_to_logs
-from totemviz.replay.logs.mixed_text import FILLER_MARKER, FILLER_NODE_PREFIX
 
 MAX_COMMAND_OUTPUTS = 128
 """The most command outputs to use from one file. The rules compare each of them with all others."""
@@ -180,7 +180,7 @@ class DiagnosisInputs:
 
     def anonymize_diagnosis(self, anonymizer: Anonymizer) -> Diagnosis:
         """Return a copy of the diagnosis in which all private names are replaced."""
-        register_names(anonymizer, self.diagnosis)
+        register_private_names(anonymizer, self.diagnosis)
         masked, errors = anonymize_diagnosis(self.diagnosis, anonymizer), list[str]()
         masked.history.conf = self._parse_confs(errors, anonymizer)
         masked.conf_errors = _describe_conf_errors(errors)

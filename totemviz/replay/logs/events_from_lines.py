@@ -16,10 +16,10 @@ from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.pmxcfs.effects import DfsmModeChanged
 from totemviz.replay.logs import BOOT_MARKER, BOOT_TEMPLATES, NO_TIME, LogEntry
-from totemviz.replay.logs.cluster_facts import assign_node_ids
 from totemviz.replay.logs.command_output import CAPTURE_CHANNEL
-from totemviz.replay.logs.history import HostLog, LogHistory, parse_number
-from totemviz.replay.logs.ring_changes import RingChange
+from totemviz.replay.logs.membership_changes import RingChange
+from totemviz.replay.logs.node_history import HostLog, LogHistory, parse_number
+from totemviz.replay.logs.node_ids_and_timeouts import assign_node_ids
 from totemviz.totem.effects import Log, LogLevel, MembershipInstalled, RetransmitChecked, RingId, StateEntered
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev

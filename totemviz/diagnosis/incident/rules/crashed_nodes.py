@@ -7,12 +7,18 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
+from totemviz.diagnosis.incident.finding import Finding, make_finding, register_rule
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import NO_TIME, UNKNOWN_ERROR
 from totemviz.replay.logs.command_output import RECORD_CHANNEL
 from totemviz.replay.logs.guest_outages import measure_time_to_failure_ms
-from totemviz.replay.logs.history import IMMINENT_RESET_TEMPLATES, HostLog, LogHistory, TimeBeforeEntry, UncleanReboot
+from totemviz.replay.logs.node_history import (
+    IMMINENT_RESET_TEMPLATES,
+    HostLog,
+    LogHistory,
+    TimeBeforeEntry,
+    UncleanReboot,
+)
 from totemviz.units import SECOND
 
 SIMULTANEOUS_CRASH_NS = 120 * SECOND
@@ -50,7 +56,7 @@ def _had_lost_quorum(host: HostLog, end: UncleanReboot, within_s: float) -> bool
     )
 
 
-@rule("node_crashed")
+@register_rule("node_crashed")
 def detect_node_crash(history: LogHistory) -> Iterator[Finding]:
     """Detect a boot without a preceding shutdown."""
     for host, end in _find_unexplained_reboots(history):
@@ -80,7 +86,7 @@ def detect_node_crash(history: LogHistory) -> Iterator[Finding]:
         )
 
 
-@rule("power_lost")
+@register_rule("power_lost")
 def detect_power_failure(history: LogHistory) -> Iterator[Finding]:
     """Detect a shared power failure: all logs end at about the same time, without prior loss of quorum."""
     ends = sorted(_find_unexplained_reboots(history, include_uncertain=True), key=lambda reboot: reboot[1].boot.time_ns)

@@ -44,7 +44,7 @@ def infer_token_stages(
     )
 
 
-class TokenRun(msgspec.Struct, gc=False):
+class CompactTokenRun(msgspec.Struct, gc=False):
     """Consecutive uneventful token visits at one node, with the multicasts between them.
 
     The run starts with an incoming token and ends with an outgoing one. The node forwards each token immediately, and

@@ -11,10 +11,10 @@ from collections.abc import Iterable, Sequence
 
 from totemviz.fileio.filetypes import FileType
 from totemviz.replay.logs.command_output import SHELL_PROMPT, CommandErrorOutput, parse_command_outputs
-from totemviz.replay.logs.pasted_lines import restore_log_lines
-from totemviz.replay.logs.reader import clean_line
-from totemviz.replay.logs.structured import STRUCTURED_FORMATS
-from totemviz.replay.logs.syslog_header import split_line
+from totemviz.replay.logs.headerless_lines import restore_headerless_lines
+from totemviz.replay.logs.line_reader import clean_line
+from totemviz.replay.logs.structured_formats import STRUCTURED_FORMATS
+from totemviz.replay.logs.syslog_header import split_log_line
 
 _NON_LOG_MARKERS = (
     *("Quorate:", "Expected votes:", "Membership information", "Local node ID ", "LINK ID ", "quorum OK", "\nlrm "),
@@ -61,7 +61,7 @@ def split_mixed_text(text: str) -> dict[FileType, str]:
         parts[FileType.CONF] = _complete_conf(
             clean_line(line) if number in conf else "" for number, line in enumerate(lines)
         )
-    if is_small and (restored := restore_log_lines(rest.split("\n"))):
+    if is_small and (restored := restore_headerless_lines(rest.split("\n"))):
         parts[FileType.LOG] = "\n".join(restored.get(number, line) for number, line in enumerate(rest.split("\n")))
     elif parts and FileType.LOG.matches(rest.encode("utf-8", "replace")):
         parts[FileType.LOG] = rest
@@ -73,7 +73,7 @@ def split_mixed_text(text: str) -> dict[FileType, str]:
             for number in others
             if lines[number].strip()
             and (
-                (header := split_line(clean_line(lines[number]))) is None
+                (header := split_log_line(clean_line(lines[number]))) is None
                 or (number == title and not (header.stamp or header.node))
             )
         }
@@ -112,7 +112,9 @@ def _find_conf_lines(lines: Sequence[str]) -> set[int]:
     depth = 0
     for number, raw in enumerate(lines):
         line = clean_line(raw).strip()
-        if depth and (_CODE_BLOCK_END.match(raw.strip()) or SHELL_PROMPT.match(line) or split_line(line) is not None):
+        if depth and (
+            _CODE_BLOCK_END.match(raw.strip()) or SHELL_PROMPT.match(line) or split_log_line(line) is not None
+        ):
             depth = 0
         elif depth or (_ANY_SECTION_START if indexes else _CONF_SECTION_START).fullmatch(line) is not None:
             indexes.add(number)

@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator
 
-from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
+from totemviz.diagnosis.incident.finding import Finding, make_finding, register_rule
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs import LogEntry
 from totemviz.replay.logs.command_output import ClockStatus, DirectorySizes, DiskFreeOutput, HaManagerStatus
-from totemviz.replay.logs.history import HostLog, LogHistory
-from totemviz.replay.logs.timestamps import to_time_zone_hours
+from totemviz.replay.logs.node_history import HostLog, LogHistory
+from totemviz.replay.logs.timestamps import detect_time_zone_hours
 from totemviz.units import SECOND
 
 DISK_ERROR_MESSAGES = (
@@ -39,7 +39,7 @@ MAX_CLOCK_SKEW_S = 300
 DAY_S = 86_400
 
 
-@rule("kernel_panic")
+@register_rule("kernel_panic")
 def detect_kernel_panic(history: LogHistory) -> Iterator[Finding]:
     """Detect a kernel panic, or a kernel oops shortly before the log ends."""
     for host in history.hosts:
@@ -53,7 +53,7 @@ def detect_kernel_panic(history: LogHistory) -> Iterator[Finding]:
             yield make_finding([host.name], lines, reason=lines[0].values[-1].lstrip(": "))
 
 
-@rule("disk_fault")
+@register_rule("disk_fault")
 def detect_disk_fault(history: LogHistory) -> Iterator[Finding]:
     """Detect a disk that failed, disappeared, is full, or blocks the kernel's storage threads."""
     for host in history.hosts:
@@ -107,7 +107,7 @@ def _classify_full_disk(history: LogHistory, node: str, entry: LogEntry) -> str:
     return "was_full" if has_restarted else "space_freed"
 
 
-@rule("tasks_hung")
+@register_rule("tasks_hung")
 def detect_hung_tasks(history: LogHistory) -> Iterator[Finding]:
     """Detect processes that are blocked in the kernel. The message doesn't say what they are waiting for."""
     for host in history.hosts:
@@ -118,7 +118,7 @@ def detect_hung_tasks(history: LogHistory) -> Iterator[Finding]:
             yield make_finding([host.name], lines, case, tasks=sorted(tasks[:_MAX_LISTED_TASKS]))
 
 
-@rule("file_system_read_only")
+@register_rule("file_system_read_only")
 def detect_read_only_file_system(history: LogHistory) -> Iterator[Finding]:
     """Detect that the kernel made a file system read-only, or that the journal can't be written for that reason."""
     for host in history.hosts:
@@ -132,7 +132,7 @@ def detect_read_only_file_system(history: LogHistory) -> Iterator[Finding]:
             yield make_finding([host.name], journal, "journal")
 
 
-@rule("disk_fault")
+@register_rule("disk_fault")
 def _detect_full_file_system(history: LogHistory) -> Iterator[Finding]:
     """Detect a full file system in `df` output, and large directories that should be separate mounts."""
     for space in history.get_outputs(DiskFreeOutput):
@@ -175,7 +175,7 @@ def extract_storage_names(lines: Iterable[LogEntry]) -> dict[str, None]:
     return dict.fromkeys(entry.values[entry.template.startswith("{}")].strip("\\") for entry in lines)
 
 
-@rule("storage_silent")
+@register_rule("storage_silent")
 def detect_unresponsive_storage(history: LogHistory) -> Iterator[Finding]:
     """Detect network storage that is offline or whose mount doesn't respond."""
     for host in history.hosts:
@@ -183,7 +183,7 @@ def detect_unresponsive_storage(history: LogHistory) -> Iterator[Finding]:
             yield make_finding([host.name], lines, storages=tuple(extract_storage_names(lines)))
 
 
-@rule("clock_differs")
+@register_rule("clock_differs")
 def detect_clock_skew(history: LogHistory) -> Iterator[Finding]:
     """Detect clock skew between nodes from the HA status, the logs, or the output of time commands."""
     for ha in history.get_outputs(HaManagerStatus):
@@ -210,7 +210,7 @@ def detect_clock_skew(history: LogHistory) -> Iterator[Finding]:
     elif unsynchronized:
         yield make_finding(unsynchronized, clocks[0].to_entries(*clocks[0].lines), "unsynchronized")
     for node, ahead_ns in history.logs.ahead_ns.items():
-        if abs(ahead_ns) > MAX_CLOCK_SKEW_S * SECOND and not to_time_zone_hours(ahead_ns):
+        if abs(ahead_ns) > MAX_CLOCK_SKEW_S * SECOND and not detect_time_zone_hours(ahead_ns):
             host = history.find_host(node)
             lines = host.entries[:1] if host is not None else []
             yield make_finding([node], lines, "ahead" if ahead_ns > 0 else "behind", skew=abs(ahead_ns) / 1e6)

@@ -6,13 +6,13 @@ import re
 from collections.abc import Iterator, Sequence
 from itertools import chain
 
-from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
-from totemviz.diagnosis.incident.rules.hosts import RING_ID_EXIT
+from totemviz.diagnosis.incident.finding import Finding, make_finding, register_rule
+from totemviz.diagnosis.incident.rules.host_faults import RING_ID_EXIT
 from totemviz.logcatalog.matcher import COROSYNC, PMXCFS, catalog
 from totemviz.replay.logs import BOOT_TEMPLATES, LogEntry
 from totemviz.replay.logs.command_output import QuorumStatus, SystemdUnitStatus
 from totemviz.replay.logs.guest_outages import measure_time_to_failure_ms
-from totemviz.replay.logs.history import HostLog, LogHistory
+from totemviz.replay.logs.node_history import HostLog, LogHistory
 from totemviz.units import MS, SECOND
 
 EXIT_CODE_CASES = {
@@ -33,7 +33,7 @@ _SIGNAL = re.compile(r"code=(?:killed|dumped), (?:signal|status)=(?:\d+/)?(\w+)"
 _SENDER = re.compile(r"\b(?:from|source:?) ([\d.]{7,15}):\d")
 
 
-@rule("crypto_mismatch")
+@register_rule("crypto_mismatch")
 def detect_crypto_mismatch(history: LogHistory) -> Iterator[Finding]:
     """Detect packets that use a different key or cipher, possibly from a host outside the cluster."""
     for host in history.hosts:
@@ -48,7 +48,7 @@ def detect_crypto_mismatch(history: LogHistory) -> Iterator[Finding]:
             yield make_finding([host.name], lines, case, is_explained=is_known, senders=", ".join(senders))
 
 
-@rule("nodeid_missing")
+@register_rule("nodeid_missing")
 def detect_missing_nodeid(history: LogHistory) -> Iterator[Finding]:
     """Detect a node that has no ID in the nodelist."""
     for host in history.hosts:
@@ -70,7 +70,7 @@ _CONF_ERROR_CASES = {
 """The case of `corosync_refuses` for each phrase in corosync's error message."""
 
 
-@rule("corosync_refuses")
+@register_rule("corosync_refuses")
 def detect_corosync_config_error(history: LogHistory) -> Iterator[Finding]:
     """Detect that corosync exited at startup with an error message, usually about corosync.conf."""
     for host in history.hosts:
@@ -93,7 +93,7 @@ def _kept_running_after(host: HostLog, error: LogEntry) -> bool:
     )
 
 
-@rule("corosync_gave_up")
+@register_rule("corosync_gave_up")
 def detect_corosync_exit(history: LogHistory) -> Iterator[Finding]:
     """Detect that corosync exited or crashed for a reason that no known message explains."""
     for host in history.hosts:
@@ -228,7 +228,7 @@ def _extract_exit_code(lines: Sequence[LogEntry]) -> str:
     return "" if match is None else match[1]
 
 
-@rule("daemon_refuses")
+@register_rule("daemon_refuses")
 def detect_daemon_start_failure(history: LogHistory) -> Iterator[Finding]:
     """Detect that corosync or pmxcfs failed to start for a reason that has no finding kind of its own."""
     for host in history.hosts:
@@ -256,7 +256,7 @@ def detect_daemon_start_failure(history: LogHistory) -> Iterator[Finding]:
 _DAEMONS = {"corosync", "pve-cluster", "pve-ha-lrm", "pve-ha-crm", "watchdog-mux", "corosync-qdevice"}
 
 
-@rule("daemon_refuses")
+@register_rule("daemon_refuses")
 def _detect_failed_unit(history: LogHistory) -> Iterator[Finding]:
     """Detect a cluster daemon that `systemctl status` shows as failed or restarting."""
     for unit in history.get_outputs(SystemdUnitStatus):
@@ -273,7 +273,7 @@ def _detect_failed_unit(history: LogHistory) -> Iterator[Finding]:
         yield make_finding([unit.host], lines, case, daemon=unit.name, signal=signal[1] if signal is not None else None)
 
 
-@rule("service_stopped")
+@register_rule("service_stopped")
 def detect_stopped_service(history: LogHistory) -> Iterator[Finding]:
     """Detect a cluster daemon that was stopped or disabled."""
     for unit in history.get_outputs(SystemdUnitStatus):
@@ -284,7 +284,7 @@ def detect_stopped_service(history: LogHistory) -> Iterator[Finding]:
             yield make_finding([unit.host], unit.to_entries("name", "Loaded", "Active"), case, daemon=unit.name)
 
 
-@rule("pve_not_mounted")
+@register_rule("pve_not_mounted")
 def detect_mount_failure(history: LogHistory) -> Iterator[Finding]:
     """Detect that pmxcfs couldn't mount /etc/pve, or that systemd didn't start it."""
     for host in history.hosts:

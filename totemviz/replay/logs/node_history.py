@@ -25,9 +25,9 @@ from totemviz.replay.logs import (
     LogEntry,
     MergedLogs,
 )
-from totemviz.replay.logs.outage_model import GuestOutage
-from totemviz.replay.logs.ring_changes import RingChange, group_ring_changes
-from totemviz.replay.logs.time_index import TimeIndex
+from totemviz.replay.logs.guest_outage_types import GuestOutage
+from totemviz.replay.logs.membership_changes import RingChange, group_ring_changes
+from totemviz.replay.logs.time_index import TimeIndexedList
 from totemviz.units import SECOND
 
 if TYPE_CHECKING:
@@ -79,24 +79,24 @@ class HostLog(msgspec.Struct, dict=True):
     """
 
     name: str
-    entries: TimeIndex[LogEntry]
+    entries: TimeIndexedList[LogEntry]
     entries_by_template: dict[str, list[LogEntry]]
-    rings: TimeIndex[RingChange]
-    starts: TimeIndex[LogEntry]
-    stops: TimeIndex[LogEntry]
+    rings: TimeIndexedList[RingChange]
+    starts: TimeIndexedList[LogEntry]
+    stops: TimeIndexedList[LogEntry]
     local_id: str = ""
     unclean_reboots: list[UncleanReboot] | None = None
-    _time_indexes: dict[tuple[str, ...], TimeIndex[LogEntry]] = msgspec.field(default_factory=dict)
+    _time_indexes: dict[tuple[str, ...], TimeIndexedList[LogEntry]] = msgspec.field(default_factory=dict)
 
     def iter_entries(self, *templates: str) -> Iterator[LogEntry]:
         """Yield the entries that match these templates, grouped by template."""
         for template in templates:
             yield from self.entries_by_template.get(template, ())
 
-    def select(self, *templates: str) -> TimeIndex[LogEntry]:
+    def select(self, *templates: str) -> TimeIndexedList[LogEntry]:
         """Return the entries that match these templates, as a cached index for lookups by time."""
         if templates not in self._time_indexes:
-            self._time_indexes[templates] = TimeIndex(self.iter_entries(*templates))
+            self._time_indexes[templates] = TimeIndexedList(self.iter_entries(*templates))
         return self._time_indexes[templates]
 
     @cached_property
@@ -131,8 +131,8 @@ class HostLog(msgspec.Struct, dict=True):
         return next((entry for entry in new if old_pids or entry.template in catalog.PMXCFS_STARTS), None)
 
     @cached_property
-    def _pmxcfs_entries(self) -> TimeIndex[LogEntry]:
-        return TimeIndex(entry for entry in self.entries if entry.process == PMXCFS and entry.pid)
+    def _pmxcfs_entries(self) -> TimeIndexedList[LogEntry]:
+        return TimeIndexedList(entry for entry in self.entries if entry.process == PMXCFS and entry.pid)
 
     def is_starting(self, time_ns: int, before_s: float = 60.0) -> bool:
         """Return whether corosync or the node started within `before_s` before `time_ns`."""
@@ -332,7 +332,7 @@ def build_history(
         is_stable = True
         assigned_ids = {host.local_id for host in hosts}
         for host in hosts:
-            possible = find_candidate_ids(host) - assigned_ids
+            possible = find_candidate_node_ids(host) - assigned_ids
             if not host.local_id and len(possible) == 1:
                 host.local_id, is_stable = possible.pop(), False
     ids = {node for host in hosts for node in host.mentioned_ids}
@@ -424,7 +424,7 @@ def _match_last_unnamed_id(
     return {} if ids & peer_ids else {ids.pop(): names.pop()}
 
 
-def find_candidate_ids(host: HostLog) -> set[str]:
+def find_candidate_node_ids(host: HostLog) -> set[str]:
     """Return the node IDs that a host might have.
 
     A node is a member of all its own memberships, and never logs itself as a peer. It lists itself as joined only in
@@ -457,10 +457,10 @@ def _build_host_log(name: str, entries: list[LogEntry]) -> HostLog:
         if entry.process == COROSYNC and entry.pid:
             pid = entry.pid
     stops += _iter_implied_stops(entries)
-    version_mismatches = TimeIndex(lines.get(catalog.CONFIG_VERSION_MISMATCH[0], ()))
+    version_mismatches = TimeIndexedList(lines.get(catalog.CONFIG_VERSION_MISMATCH[0], ()))
     stops = [entry for entry in stops if not version_mismatches.has_any_within(entry.time_ns, 10, 0)]
-    rings = TimeIndex(group_ring_changes(name, entries))
-    return HostLog(name, TimeIndex(entries), dict(lines), rings, TimeIndex(starts), TimeIndex(stops))
+    rings = TimeIndexedList(group_ring_changes(name, entries))
+    return HostLog(name, TimeIndexedList(entries), dict(lines), rings, TimeIndexedList(starts), TimeIndexedList(stops))
 
 
 def _iter_implied_stops(entries: list[LogEntry]) -> Iterator[LogEntry]:

@@ -9,8 +9,8 @@ import re
 from collections.abc import Iterator, Sequence
 
 from totemviz.logcatalog.matcher import TEMPLATES_BY_PROGRAM, LineMatch, match_line, match_truncated_line
-from totemviz.replay.logs.reader import clean_line
-from totemviz.replay.logs.syslog_header import UNRELATED_PROCESS, SplitLine, split_line
+from totemviz.replay.logs.line_reader import clean_line
+from totemviz.replay.logs.syslog_header import UNRELATED_PROCESS, SplitLogLine, split_log_line
 
 _QUOTATION = re.compile(r'`([^`]{1,400})`|["“„«]([^"“”„«»]{1,400})["“”»]')
 _MIN_QUOTATION_LENGTH = 15
@@ -32,7 +32,7 @@ _DEVICE_PREFIX = re.compile(r"(?:[^ ]+ ){0,3}[^ ]*(?::|:? \[\w+\]) ?(?:[^ ]+ ){0
 _PROSE_WORD = re.compile(r"\b(?:I|the|a|my|our|if|that|when|why|no|not|is|was|are|maybe)\b(?![:.])", re.IGNORECASE)
 
 
-def restore_log_lines(lines: Sequence[str]) -> dict[int, str]:
+def restore_headerless_lines(lines: Sequence[str]) -> dict[int, str]:
     """Rewrite the daemon messages in prose, tables, and console output as proper log lines.
 
     Quotations from a log that is also in the text are skipped, and a title above a log is blanked.
@@ -44,7 +44,7 @@ def restore_log_lines(lines: Sequence[str]) -> dict[int, str]:
     nonblank = [number for number, text in enumerate(texts) if text]
     if len(nonblank) == 1 and (restored := _restore_truncated_line(texts[nonblank[0]])):
         return {nonblank[0]: restored}
-    headers = [split_line(text) for text in texts]
+    headers = [split_log_line(text) for text in texts]
     log = "\n".join(
         text
         for text, header in zip(texts, headers, strict=True)
@@ -64,20 +64,20 @@ def restore_log_lines(lines: Sequence[str]) -> dict[int, str]:
     return replacements
 
 
-def _is_title(number: int, texts: Sequence[str], headers: Sequence[SplitLine | None]) -> bool:
+def _is_title(number: int, texts: Sequence[str], headers: Sequence[SplitLogLine | None]) -> bool:
     """Return whether a line stands apart from a log that has full headers, and has no such header itself."""
     has_header = [header is not None and bool(header.channel and (header.stamp or header.node)) for header in headers]
     return any(has_header) and not has_header[number] and not texts[number + 1]
 
 
-def _might_lack_program(header: SplitLine) -> bool:
+def _might_lack_program(header: SplitLogLine) -> bool:
     """Return whether a line names no program, or starts with a device that only looks like a host and a program."""
     return header.process == UNRELATED_PROCESS and (
         not header.channel or (header.stamp_format == "clock" and not header.pid)
     )
 
 
-def _restore_messages(text: str, sentence: str, header: SplitLine | None, log: str) -> Iterator[str]:
+def _restore_messages(text: str, sentence: str, header: SplitLogLine | None, log: str) -> Iterator[str]:
     """Yield a log line for the message that a line consists of, or else for each message that it quotes."""
     stamp, message = "", text[marker.end() :] if (marker := _LIST_MARKER.match(text)) else text
     if header is not None and header.stamp:
@@ -101,7 +101,7 @@ def _restore_messages(text: str, sentence: str, header: SplitLine | None, log: s
 
 def _restore_message(text: str, *, is_quoted: bool) -> str:
     """Return a known message with the name of its daemon in front, or "" if it is unknown or might be prose."""
-    if (header := split_line(text)) is not None and header.process != UNRELATED_PROCESS and header.tag:
+    if (header := split_log_line(text)) is not None and header.process != UNRELATED_PROCESS and header.tag:
         return text
     for process in TEMPLATES_BY_PROGRAM:
         match = match_line(process, text)

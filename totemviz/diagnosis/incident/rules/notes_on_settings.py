@@ -5,24 +5,24 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from totemviz.corosync.conf import CorosyncConf
-from totemviz.diagnosis.incident.finding import Finding, make_finding, rule
+from totemviz.diagnosis.incident.finding import Finding, make_finding, register_rule
 from totemviz.diagnosis.incident.rules.ha import detect_watchdog_reset
 from totemviz.diagnosis.incident.rules.membership import detect_partition
 from totemviz.diagnosis.incident.rules.nics import find_nic_failures
-from totemviz.diagnosis.incident.rules.ring import detect_pause_in_capture, detect_scheduling_pause
+from totemviz.diagnosis.incident.rules.ring_instability import detect_pause_in_capture, detect_scheduling_pause
+from totemviz.diagnosis.lint.general_rules import WATCHDOG_MS
 from totemviz.diagnosis.lint.quorum_rules import calculate_votes
-from totemviz.diagnosis.lint.rules import WATCHDOG_MS
 from totemviz.logcatalog.matcher import catalog
 from totemviz.replay.logs.command_output import QuorumStatus
-from totemviz.replay.logs.history import IMMINENT_RESET_TEMPLATES, LogHistory, parse_number
-from totemviz.replay.logs.ring_changes import SEQ_STEP
+from totemviz.replay.logs.membership_changes import SEQ_STEP
+from totemviz.replay.logs.node_history import IMMINENT_RESET_TEMPLATES, LogHistory, parse_number
 
 MANY_RINGS = 100_000
 LONG_TIMEOUTS_MS = 25_000
 """A sum of the token and consensus timeouts above this value means that they were raised manually."""
 
 
-@rule("many_rings")
+@register_rule("many_rings")
 def detect_frequent_membership_changes(history: LogHistory) -> Iterator[Finding]:
     """Detect a ring sequence number that shows an unusually high number of past membership changes."""
     seq = max((ring.seq for host in history.hosts for ring in host.rings), default=0)
@@ -30,7 +30,7 @@ def detect_frequent_membership_changes(history: LogHistory) -> Iterator[Finding]
         yield make_finding([], [], seq=seq, rings=f"{seq // SEQ_STEP:,}")
 
 
-@rule("long_timeouts")
+@register_rule("long_timeouts")
 def detect_long_timeouts(history: LogHistory) -> Iterator[Finding]:
     """Detect unusually long token and consensus timeouts in corosync's token loss message."""
     lost = history.iter_entries(*catalog.TOKEN_LOST)
@@ -38,7 +38,7 @@ def detect_long_timeouts(history: LogHistory) -> Iterator[Finding]:
         yield make_finding([], [], timeouts=timeouts_ms)
 
 
-@rule("few_left")
+@register_rule("few_left")
 def detect_bare_majority(history: LogHistory) -> Iterator[Finding]:
     """Detect that the nodes that remain after a shutdown are just enough for quorum."""
     latest, count = history.latest_ring, len(history.ids)
@@ -50,14 +50,14 @@ def detect_bare_majority(history: LogHistory) -> Iterator[Finding]:
         yield make_finding([], [], size=size, count=count)
 
 
-@rule("fencing_scope")
+@register_rule("fencing_scope")
 def report_fencing_scope(history: LogHistory) -> Iterator[Finding]:
     """Report which nodes fence themselves, because it surprises admins that only some nodes rebooted."""
     if any(finding.case in ("isolated", "without_quorum") for finding in detect_watchdog_reset(history)):
         yield make_finding([], [])
 
 
-@rule("own_timeouts")
+@register_rule("own_timeouts")
 def report_configured_timeouts(history: LogHistory) -> Iterator[Finding]:
     """Report the timeouts and votes in the cluster's corosync.conf, and compare them with the incident."""
     lost = any(ring.gone for host in history.hosts for ring in host.rings) or any(history.get_outputs(QuorumStatus))
@@ -103,7 +103,7 @@ def _compare_pauses_with_timeout(history: LogHistory, conf: CorosyncConf) -> Ite
         )
 
 
-@rule("node_not_in_conf")
+@register_rule("node_not_in_conf")
 def detect_node_missing_from_conf(history: LogHistory) -> Iterator[Finding]:
     """Detect more expected votes than the nodelist and QDevice provide, so the file lacks a node."""
     if (conf := history.conf) is None:

@@ -2,8 +2,8 @@
 
 Loading has two passes:
 
-1. `Traffic` reads the datagrams of all files in time order. It stores their messages and collects the evidence that
-   maps addresses to nodes.
+1. `TrafficCollector` reads the datagrams of all files in time order. It stores their messages and collects the evidence
+that maps addresses to nodes.
 2. `EventBuilder` converts the messages into events, in the same order.
 
 For a finished capture, the first pass completes before the second begins. For a live capture, the first pass stays
@@ -23,17 +23,17 @@ from pathlib import Path
 import msgspec
 
 from totemviz.corosync.conf import CorosyncConf
-from totemviz.export.summary import Membership, collect_memberships
+from totemviz.export.summary import InstalledMembership, collect_memberships
 from totemviz.fileio.streams import STDIN, InputSource, InputWarning
 from totemviz.narration.formatting import format_count, format_time_of_day
 from totemviz.replay.capture.clock_sync import synchronize_clocks
 from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.capture.pcap import Capture, CapturedDatagram, CaptureError, merge_captures
 from totemviz.replay.inference.event_builder import EventBuilder
-from totemviz.replay.inference.flows import LINK_PORTS, Traffic
 from totemviz.replay.inference.node_identity import NodeIdentities
-from totemviz.replay.inference.pending_events import PendingEvents
-from totemviz.replay.inference.pmxcfs_activity import CapturedWrite, PmxcfsBlock
+from totemviz.replay.inference.pending_events import PendingEventBuffer
+from totemviz.replay.inference.pmxcfs_activity import CapturedWrite, PmxcfsBlockedPeriod
+from totemviz.replay.inference.traffic_collector import LINK_PORTS, TrafficCollector
 from totemviz.totem import wire
 from totemviz.totem.config import TotemConfig, Transport
 from totemviz.trace.events import (
@@ -64,7 +64,7 @@ class CaptureSummary(msgspec.Struct, frozen=True):
     frames: int
     decoded: int
     messages: dict[str, int]
-    memberships: tuple[Membership, ...]
+    memberships: tuple[InstalledMembership, ...]
     undecoded: list[str]
     cut: int
     duration_seconds: float
@@ -83,7 +83,7 @@ class Recording(msgspec.Struct, frozen=True):
     notable_events: list[Event]
     warnings: list[InputWarning]
     writes: Sequence[CapturedWrite] = ()
-    pmxcfs_blocks: Sequence[PmxcfsBlock] = ()
+    pmxcfs_blocks: Sequence[PmxcfsBlockedPeriod] = ()
 
 
 def load_recording(
@@ -123,7 +123,7 @@ class CaptureLoader:
         self.timeline = CompressedTimeline()
         self.complete_until_ns = 0
         self._captures = [Capture(file) for file in files]
-        self._traffic = Traffic(keys)
+        self._traffic = TrafficCollector(keys)
         self._conf = conf
         self._builder: EventBuilder | None = None
         self._clock_warnings: list[InputWarning] = []
@@ -201,7 +201,7 @@ class CaptureLoader:
             transport=str(config.transport),
             epoch_ns=epoch_ns,
         )
-        pending = PendingEvents(self.timeline, epoch_ns)
+        pending = PendingEventBuffer(self.timeline, epoch_ns)
         pending.add(epoch_ns, WORLD, started, inferred=self._conf is None)
         hold_ns = effective.get("hold", config.hold_ms) * MS
         retransmit_ms = effective.get("token_retransmit", config.timeouts_ms["token_retransmit"])
@@ -259,7 +259,7 @@ class CaptureLoader:
             message = f"The capture has {format_count(len(gaps), 'gap')}, starting at {start}."
             yield InputWarning(self._file_names, f"{message} Nothing was captured for {total_s:.1f} s in total.")
 
-    def _summarize(self, rings: tuple[Membership, ...], warnings: Sequence[InputWarning]) -> CaptureSummary:
+    def _summarize(self, rings: tuple[InstalledMembership, ...], warnings: Sequence[InputWarning]) -> CaptureSummary:
         """Compute the statistics of the capture."""
         ports, kinds = self._traffic.cluster_ports, self._traffic.type_counts
         failed = sum(port.failed for port in ports.values())
