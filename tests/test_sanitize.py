@@ -26,7 +26,7 @@ ALLOWED_WRITERS = {
     "tui/terminal/line_filters.py",
     "tui/terminal/frame_throttle.py",
     "web/__main__.py",
-    "web/driver.py",
+    "web/textual_driver.py",
     "web/dependencies.py",
     "web/paper_differences.py",
 }

@@ -12,7 +12,7 @@ from collections.abc import Callable
 import pytest
 
 from tests.analysis.histories import index_world, run_demo, start_demo
-from totemviz.tui.palette import create_palette
+from totemviz.tui.color_palette import create_palette
 from totemviz.tui.theme import DARK
 from totemviz.tui.timeline.picture import draw_timeline
 from totemviz.tui.timeline.scene import Run, Scene

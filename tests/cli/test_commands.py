@@ -14,7 +14,7 @@ import pytest
 from tests.commands import run_totemviz
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.replay.capture_loader import load_recording
-from totemviz.session.serialize import load_share_string
+from totemviz.session.serialize import load_scenario_from_share_string
 from totemviz.sim.scenario import HaSpec, Scenario
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES
 
@@ -85,7 +85,7 @@ def build_scenario_from(*options: object) -> tuple[Scenario, CorosyncConf]:
     """Return the scenario that `totemviz run` builds from the options."""
     result = run_totemviz("run", "--share", *options)
     assert result.returncode == 0, result.stderr
-    return load_share_string(result.stdout.strip())
+    return load_scenario_from_share_string(result.stdout.strip())
 
 
 @pytest.mark.parametrize("count", [1, 5])

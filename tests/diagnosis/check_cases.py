@@ -24,7 +24,7 @@ from typing import Any
 
 from totemviz.diagnosis.report import Report, render_text
 from totemviz.errors import UserError
-from totemviz.session.inputs import InputOpener
+from totemviz.session.input_loading import InputOpener
 
 CASES = Path(__file__).with_name("cases")
 

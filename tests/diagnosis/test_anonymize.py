@@ -19,7 +19,7 @@ from totemviz.export.pcapng import write_capture
 from totemviz.logcatalog.matcher import TEMPLATES_BY_PROGRAM
 from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.capture.decrypted_export import iter_decrypted_packets
-from totemviz.session.inputs import InputOpener
+from totemviz.session.input_loading import InputOpener
 
 PRIVATE_INPUTS = Path(__file__).with_name("private_inputs")
 RECORDINGS = Path(__file__).parents[2] / "lessons" / "recordings"

@@ -11,7 +11,7 @@ import pytest
 
 from tests.diagnosis.check_cases import CASES, build_case_report, find_mismatches
 from totemviz.diagnosis.incident import templates
-from totemviz.session.inputs import InputOpener
+from totemviz.session.input_loading import InputOpener
 
 CASE_DIRECTORIES = sorted(path.parent for path in CASES.glob("*/case.toml"))
 USER_INPUTS = sorted(CASES.glob("*/journal.txt")) + sorted(Path("tests/session/posts").glob("*.txt"))

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from tests.interop.qdevice_recorder import build_conf
 from tests.manual.reference import DOCS
 from totemviz.debugger.conditions import compile_condition
-from totemviz.debugger.steps import StepSize
+from totemviz.debugger.step_sizes import StepSize
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.schema import Lesson
@@ -22,7 +22,7 @@ from totemviz.session.session import Session, Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import build_node_infos
-from totemviz.tui.svg.recorder import Recorder, record
+from totemviz.tui.svg.headless_recorder import Recorder, record
 from totemviz.units import SECOND
 from totemviz.web.manual import NARROW_SUFFIX
 

@@ -16,7 +16,7 @@ from totemviz.debugger.cursor import Cursor
 from totemviz.lessons.catalog import find_lesson
 from totemviz.narration.headline import render_headline
 from totemviz.narration.statements.nodes import report_partitions
-from totemviz.session.inputs import InputOpener
+from totemviz.session.input_loading import InputOpener
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import CutLinks, CutPower, RunHaManager
 from totemviz.sim.scenario import HaSpec, load_scenario

@@ -20,7 +20,7 @@ from totemviz.corosync.conf import parse
 from totemviz.corosync.effects import QuorumChanged
 from totemviz.debugger.conditions import compile_condition
 from totemviz.debugger.cursor import Cursor
-from totemviz.debugger.idle import is_idle
+from totemviz.debugger.idle_rotations import is_idle
 from totemviz.narration.guest_status import explain_guest_wait
 from totemviz.narration.headline import render_statements, select_statements
 from totemviz.narration.statements import EventOccurred, RunNotStarted, Statement, guests, nodes, ring, watchdog, writes
@@ -31,7 +31,7 @@ from totemviz.sim.host.host import Host
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import World
-from totemviz.state.waits import FenceCause
+from totemviz.state.stall_detection import FenceCause
 from totemviz.state.writes import WriteStage
 from totemviz.totem import effects as totem
 from totemviz.totem.state_machine import TotemStateMachine

@@ -14,7 +14,7 @@ from pathlib import Path
 from totemviz.cli.output import print_line
 from totemviz.narration.event_text import describe_event
 from totemviz.narration.formatting import format_wall_time
-from totemviz.session.inputs import InputOpener, Inputs
+from totemviz.session.input_loading import InputOpener, Inputs
 from totemviz.state.cluster import ClusterState
 from totemviz.totem.effects import MembershipInstalled
 from totemviz.trace.events import UNKNOWN, CaptureGap, NodeSilent, RunStarted

@@ -19,7 +19,7 @@ from totemviz.diagnosis.incident.finding import FINDING_TYPES
 from totemviz.errors import UserError
 from totemviz.replay.capture.crypto import Keyring
 from totemviz.replay.capture_loader import Recording, load_recording
-from totemviz.session.inputs import InputOpener
+from totemviz.session.input_loading import InputOpener
 from totemviz.trace.events import NodeSilent
 from totemviz.units import SECOND
 

@@ -14,7 +14,7 @@ from unittest.mock import patch
 import pytest
 
 from tests.commands import run_totemviz
-from totemviz.cli.dispatch import is_stdin_redirected
+from totemviz.cli.file_dispatch import is_stdin_redirected
 from totemviz.session.session import Simulation
 from totemviz.sim.interventions import CutLinks
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf

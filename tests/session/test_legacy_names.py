@@ -16,8 +16,13 @@ from msgspec.structs import replace
 
 from totemviz.lessons.schema import parse_lesson
 from totemviz.session.autosave import list_autosaves
-from totemviz.session.paths import get_autosave_dir
-from totemviz.session.serialize import REPLAYED_BY_TIME_WARNING, load_share_string, restore_session, serialize_session
+from totemviz.session.serialize import (
+    REPLAYED_BY_TIME_WARNING,
+    load_scenario_from_share_string,
+    restore_session,
+    serialize_session,
+)
+from totemviz.session.storage_paths import get_autosave_dir
 from totemviz.sim.interventions import INTERVENTION_TYPES
 from totemviz.sim.legacy_names import ACTIONS, KEYS, upgrade_names
 from totemviz.sim.scenario import ScenarioError, dump_scenario, load_scenario, parse_scenario
@@ -61,7 +66,7 @@ def test_interventions_keep_their_times_if_the_event_numbers_have_changed():
 
 
 def test_a_share_string_holds_the_same_session():
-    scenario, _ = load_share_string((FIXTURES / "share-string.txt").read_text(encoding="utf-8"))
+    scenario, _ = load_scenario_from_share_string((FIXTURES / "share-string.txt").read_text(encoding="utf-8"))
     assert scenario == load_scenario(FIXTURES / "saved.toml")[0]
 
 

@@ -7,7 +7,7 @@ import pytest
 
 from tests.replay.capture_files import read_frames, write_frames
 from tests.replay.recordings import DATA
-from totemviz.session.inputs import InputOpener
+from totemviz.session.input_loading import InputOpener
 from totemviz.session.session import Session
 from totemviz.trace.events import NodeSilent
 from totemviz.units import SECOND

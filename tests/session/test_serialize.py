@@ -14,7 +14,7 @@ from totemviz.session.jobs import run_job
 from totemviz.session.serialize import (
     encode_share_string,
     extract_current_branch,
-    load_share_string,
+    load_scenario_from_share_string,
     restore_session,
     serialize_session,
 )
@@ -64,7 +64,7 @@ def test_session_survives_share_string_and_file(session: Simulation, tmp_path: P
     path = tmp_path / "saved.toml"
     path.write_text(dump_scenario(serialize_session(session)), encoding="utf-8")
     wrapped = f"\n {text[:40]}\n{text[40:]} "
-    for saved in (load_share_string(text), load_share_string(wrapped), load_scenario(path)):
+    for saved in (load_scenario_from_share_string(text), load_scenario_from_share_string(wrapped), load_scenario(path)):
         assert_same_session(session, restore_session(*saved))
 
 
@@ -89,12 +89,12 @@ def test_damaged_share_string_gives_one_line_error(session: Simulation) -> None:
         if text == good:
             continue
         try:
-            loaded, _ = load_share_string(text)
+            loaded, _ = load_scenario_from_share_string(text)
         except ScenarioError as error:
             assert "\n" not in str(error)
             assert "share string" in str(error)
         else:  # The last base64 character has unused bits.
-            assert loaded == load_share_string(good)[0]
+            assert loaded == load_scenario_from_share_string(good)[0]
 
 
 def test_inconsistent_session_is_rejected(session: Simulation) -> None:

@@ -7,7 +7,12 @@ import pytest
 
 from tests.invariants import check
 from totemviz.debugger.cursor import StepUnit
-from totemviz.session.serialize import encode_share_string, load_share_string, restore_session, serialize_session
+from totemviz.session.serialize import (
+    encode_share_string,
+    load_scenario_from_share_string,
+    restore_session,
+    serialize_session,
+)
 from totemviz.session.session import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.interventions.config import RELOADABLE_KEYS
@@ -192,7 +197,7 @@ def test_added_node_joins_with_its_vote() -> None:
     assert len(session.cursor.state.writes[1].changes[-1].applied) == 4
     session.intervene(do.KillProcess(node=4))
     session.advance(SECOND)
-    reloaded, conf = load_share_string(encode_share_string(serialize_session(session)))
+    reloaded, conf = load_scenario_from_share_string(encode_share_string(serialize_session(session)))
     assert restore_session(reloaded, conf).timeline[-1] == session.timeline[-1]
     assert check(session.timeline) == []
 

@@ -6,7 +6,7 @@ import pytest
 
 from tests.tui.harness import drive
 from tests.tui.sessions import started
-from totemviz.debugger.steps import StepSize
+from totemviz.debugger.step_sizes import StepSize
 from totemviz.pmxcfs.corosync_conf import HOST_PATH
 from totemviz.session.session import Simulation
 from totemviz.sim import interventions as do

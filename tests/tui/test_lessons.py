@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.tui.harness import User, drive
-from totemviz.debugger.steps import StepSize
+from totemviz.debugger.step_sizes import StepSize
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.progress import ProgressStore
 from totemviz.lessons.quiz import CHOICE_KEYS
@@ -17,7 +17,7 @@ from totemviz.lessons.solver import choose_answers, wait_for_task_job
 from totemviz.lessons.tracks import COURSE_ORDER, TRACKS
 from totemviz.session.jobs import run_job
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.pages import Page
+from totemviz.tui.view_names import Page
 from totemviz.units import SECOND
 
 FIRST_TRACK = TRACKS["protocol"].lessons

@@ -11,14 +11,14 @@ from textual.widgets import Tooltip
 from tests.tui.harness import drive
 from tests.tui.sessions import partition, started
 from tests.tui.synthetic import recording
-from totemviz.debugger.steps import StepSize
+from totemviz.debugger.step_sizes import StepSize
 from totemviz.narration.glossary import GLOSSARY
 from totemviz.session.session import Session
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.pages import DETAILS_PAGES, Page
 from totemviz.tui.playback_clock import PlaybackClock
 from totemviz.tui.screens import dialogs
 from totemviz.tui.screens.dialogs import ProgressDialog
+from totemviz.tui.view_names import DETAILS_PAGES, Page
 from totemviz.units import MS, SECOND
 
 

@@ -19,8 +19,8 @@ from totemviz.session.session import Session
 from totemviz.tui import workspace
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.commands import COMMANDS, Group
-from totemviz.tui.messages import CommandRequested
 from totemviz.tui.screens import dialogs
+from totemviz.tui.widget_messages import CommandRequested
 
 IS_DEEP = os.environ.get("TOTEMVIZ_SEARCH") == "deep"
 SEED_COUNT, INPUT_COUNT = (5, 500) if IS_DEEP else (1, 60)

@@ -23,7 +23,7 @@ async def test_recording_is_two_selections_from_the_start_screen() -> None:
 async def test_one_key_stacks_the_recording_and_its_simulation(tmp_path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
     session = find_recording("corosync-paused").open_session()
-    async with drive(TotemvizApp(on_start=lambda app: app.library.open_session(session))) as user:
+    async with drive(TotemvizApp(on_start=lambda app: app.session_opener.open_session(session))) as user:
         assert "press c." in " ".join(user.text.replace("│", " ").split())
         await user.press("escape", "c")
         await user.wait_until(user.simulator.comparison.update)

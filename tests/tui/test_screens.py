@@ -9,7 +9,7 @@ from syrupy.extensions.single_file import SingleFileSnapshotExtension, WriteMode
 from tests.tui.harness import User, drive
 from tests.tui.sessions import started
 from tests.tui.test_lessons import open_lesson
-from totemviz.debugger.steps import StepSize
+from totemviz.debugger.step_sizes import StepSize
 from totemviz.sim.interventions import WriteFile
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.settings import Settings

@@ -10,7 +10,7 @@ from tests.tui.harness import drive
 from tests.tui.sessions import started
 from totemviz.errors import UserError
 from totemviz.lessons.tracks import COURSE_ORDER
-from totemviz.session.serialize import load_share_string
+from totemviz.session.serialize import load_scenario_from_share_string
 from totemviz.sim.scenario import load_scenario
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.screens.start import StartScreen
@@ -88,7 +88,7 @@ async def test_run_is_copied_as_a_string_and_saved_as_a_file() -> None:
         await user.press("w", "enter")
         await user.command("share")
         await user.press("enter")
-        assert len(load_share_string(user.app.clipboard)[0].interventions) == 1
+        assert len(load_scenario_from_share_string(user.app.clipboard)[0].interventions) == 1
         assert len(load_scenario(Path("session.toml"))[0].interventions) == 1
         assert "totemviz session.toml" in user.workspace.exit_message
 

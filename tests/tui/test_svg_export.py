@@ -9,14 +9,14 @@ from tests.commands import run_totemviz
 from tests.tui.harness import drive
 from tests.tui.sessions import started
 from tests.tui.test_svg_renderer import read_visible_text
-from totemviz.cli.figures import VIEWS
+from totemviz.cli.svg_export import VIEWS
 from totemviz.lessons.catalog import find_lesson
 from totemviz.session.session import Simulation
 from totemviz.sim.interventions import WriteFile
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.pages import Page
-from totemviz.tui.svg.capture import MAX_FRAMES, choose_moments
-from totemviz.tui.svg.recorder import record
+from totemviz.tui.svg.frame_capture import MAX_FRAMES, choose_moments
+from totemviz.tui.svg.headless_recorder import record
+from totemviz.tui.view_names import Page
 from totemviz.units import MS, SECOND
 
 POWER_LOSS = '[[interventions]]\nat = "3s"\naction = "power_loss"\nnode = 3\n'

@@ -11,7 +11,7 @@ import pytest
 
 from totemviz.errors import UserError
 from totemviz.fileio import streams
-from totemviz.session.serialize import load_share_string
+from totemviz.session.serialize import load_scenario_from_share_string
 from totemviz.sim.scenario import (
     load_scenario,
     parse_scenario,
@@ -23,7 +23,7 @@ def get_load_error(text: str, directory: Path | None = None) -> str:
     """Return the error message for loading a scenario as a file in `directory`, or as a share string."""
     with pytest.raises(UserError) as raised:
         if directory is None:
-            load_share_string(encode_share_string(text))
+            load_scenario_from_share_string(encode_share_string(text))
         else:
             (directory / "scenario.toml").write_text(text, encoding="utf-8")
             load_scenario(directory / "scenario.toml")

@@ -15,7 +15,7 @@ import pytest
 from tests.untrusted_input import editing_app
 from tests.untrusted_input.pty_process import LEAVE_ALTERNATE_SCREEN, PtyProcess, PtyShell
 from totemviz.session.autosave import list_autosaves
-from totemviz.session.serialize import load_share_string
+from totemviz.session.serialize import load_scenario_from_share_string
 from totemviz.tui.workspace import BOOTING_NOTICE
 
 
@@ -112,7 +112,7 @@ def test_failed_autosave_warns_and_prints_share_string(tmp_path, options):
             assert terminal.quit() == 0
         string = re.search(rb"totemviz1\.[\w-]+", terminal.output)
         assert string is not None
-        assert [action.text for action in load_share_string(string[0].decode())[0].interventions]
+        assert [action.text for action in load_scenario_from_share_string(string[0].decode())[0].interventions]
 
 
 def test_ctrl_z_suspends_app_until_fg():

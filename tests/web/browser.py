@@ -19,7 +19,7 @@ import click
 
 from totemviz.lessons.catalog import find_lesson
 from totemviz.web.build import build_site
-from totemviz.web.server import create_server
+from totemviz.web.preview_server import create_server
 
 CHROMIUM = next(filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None)
 TIMEOUT_S = 90

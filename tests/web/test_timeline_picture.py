@@ -11,7 +11,7 @@ from xml.etree import ElementTree as ET
 
 import pytest
 
-from totemviz.web.report import analyze_files, render_shared_chart
+from totemviz.web.log_analyzer import analyze_files, render_shared_chart
 
 DIAGNOSIS_TESTS = Path(__file__).parents[1] / "diagnosis"
 EXAMPLE_LOGS = DIAGNOSIS_TESTS / "incident" / "golden"

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from totemviz.corosync import effects as corosync
-from totemviz.debugger.idle import is_idle
+from totemviz.debugger.idle_rotations import is_idle
 from totemviz.narration.event_text import EVENT_TEXTS, is_milestone
 from totemviz.narration.headline import MERGE_DETECT, is_headline_event, select_statements
 from totemviz.narration.statements import Statement, guests, nodes, ring
 from totemviz.pmxcfs import effects as pmxcfs
 from totemviz.state.cluster import ClusterState
-from totemviz.state.watchdog import get_watchdog_countdown
+from totemviz.state.watchdog_countdown import get_watchdog_countdown
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
 

@@ -10,8 +10,8 @@ from urllib.parse import quote
 
 import click
 
-from totemviz.cli.dispatch import open_inputs
 from totemviz.cli.errors import EXIT_BAD_INPUT
+from totemviz.cli.file_dispatch import open_inputs
 from totemviz.cli.options import report_options
 from totemviz.cli.output import print_line, print_report, warn
 from totemviz.errors import UserError

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 
 import click
 
-from totemviz.cli.dispatch import open_inputs, show_read_progress
 from totemviz.cli.errors import format_os_error
-from totemviz.cli.examples import example_option, select_input_files
+from totemviz.cli.example_option import example_option, select_input_files
+from totemviz.cli.file_dispatch import open_inputs, show_read_progress
 from totemviz.cli.lint import print_lint_report
 from totemviz.cli.options import authkey_option, conf_option, report_options
 from totemviz.cli.output import print_line, print_report, warn

@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from totemviz.cli.errors import EXIT_BAD_INPUT, EXIT_CHECK_FAILED, EXIT_INTERRUPTED
-from totemviz.cli.figures import FigureOptions, write_figures
 from totemviz.cli.output import print_json, print_line, progress_bar, warn
+from totemviz.cli.svg_export import FigureOptions, write_figures
 from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.atomic import check_directory_writable, check_output_path, write_atomic
 

@@ -10,7 +10,7 @@ import click
 
 from totemviz.cli.errors import EXIT_CHECK_FAILED
 from totemviz.cli.output import print_line
-from totemviz.cli.terminal import require_terminal, wait_for_tui
+from totemviz.cli.tui_launch import require_terminal, wait_for_tui
 from totemviz.errors import UserError
 
 if TYPE_CHECKING:
@@ -86,7 +86,7 @@ def _check_lesson(selected: Lesson) -> int:
 def _write_draft(path: Path) -> None:
     """Write a lesson draft whose tasks repeat the most recent autosaved session."""
     from totemviz.lessons.scaffold import generate_lesson
-    from totemviz.session.paths import list_autosave_paths
+    from totemviz.session.storage_paths import list_autosave_paths
     from totemviz.sim.scenario import load_scenario
 
     if path.suffix != ".toml":

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from totemviz.cli.dispatch import open_inputs
 from totemviz.cli.errors import EXIT_BAD_INPUT
+from totemviz.cli.file_dispatch import open_inputs
 from totemviz.cli.options import report_options
 from totemviz.cli.output import print_report
 from totemviz.fileio.filetypes import FileType

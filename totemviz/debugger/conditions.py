@@ -34,7 +34,7 @@ from totemviz.narration.formatting import PACKET_LABELS
 from totemviz.state.cluster import ClusterState
 from totemviz.state.multicasts import NO_ARU
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.watchdog import get_watchdog_countdown
+from totemviz.state.watchdog_countdown import get_watchdog_countdown
 from totemviz.state.writes import WriteProgress
 from totemviz.trace.events import BODY_BY_KIND, Event, NodeInfo
 from totemviz.units import TIME_OF_DAY_PATTERN, UNITS_NS, parse_time_of_day

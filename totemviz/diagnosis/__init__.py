@@ -8,6 +8,6 @@
 - `report`: the report model that all analyses share, and its text, Markdown, and JSON renderers.
 - `anonymize`: replaces names and addresses in the input with pseudonyms.
 
-This package doesn't open files or display anything. `totemviz.session.inputs` opens and classifies the input,
+This package doesn't open files or display anything. `totemviz.session.input_loading` opens and classifies the input,
 `totemviz.replay` parses it, and `totemviz.cli` and `totemviz.tui` show the report.
 """

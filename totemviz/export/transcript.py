@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from totemviz.corosync.effects import DaemonExited
-from totemviz.debugger.idle import is_idle
+from totemviz.debugger.idle_rotations import is_idle
 from totemviz.narration.event_text import describe_event
 from totemviz.narration.formatting import format_count
 from totemviz.pmxcfs.effects import ChangeApplied, ChangeCommitted, TreeLoaded

@@ -20,7 +20,7 @@ from totemviz.lessons.quiz import QuizAnswer
 from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.schema import Lesson
 from totemviz.lessons.tracks import RENAMED_LESSONS
-from totemviz.session.paths import PROGRESS_SUBDIR, get_state_dir, write_private_file
+from totemviz.session.storage_paths import PROGRESS_SUBDIR, get_state_dir, write_private_file
 from totemviz.sim.scenario import Scenario, ScenarioError, dump_scenario, parse_scenario, validate_scenario
 from totemviz.trace.events import Event
 

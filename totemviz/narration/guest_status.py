@@ -9,7 +9,7 @@ from totemviz.corosync.vote_table import QDEVICE_NODEID
 from totemviz.narration.formatting import format_node
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import STOPPED_STATES, GuestSnapshot, NodeSnapshot
-from totemviz.state.waits import find_fence_threat
+from totemviz.state.stall_detection import find_fence_threat
 from totemviz.units import SECOND
 
 LOCK_EXPIRY_NS = 121 * SECOND

@@ -20,7 +20,7 @@ from totemviz.narration.statements import (
     writes,
 )
 from totemviz.state.cluster import ClusterState
-from totemviz.state.waits import URGENT_NS
+from totemviz.state.stall_detection import URGENT_NS
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 

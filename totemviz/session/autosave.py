@@ -18,9 +18,9 @@ import msgspec
 
 from totemviz.errors import UserError
 from totemviz.fileio.streams import read_small_text
-from totemviz.session.paths import get_autosave_dir, list_autosave_paths, write_private_file
 from totemviz.session.serialize import serialize_session
 from totemviz.session.session import Simulation
+from totemviz.session.storage_paths import get_autosave_dir, list_autosave_paths, write_private_file
 from totemviz.sim.scenario import SavedSession, Scenario, build_cluster_conf, dump_scenario, parse_scenario
 from totemviz.sim.world import build_node_infos
 from totemviz.trace.events import NodeInfo

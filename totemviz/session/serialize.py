@@ -238,7 +238,7 @@ def resembles_share_string(text: str) -> bool:
     return re.match(r"totemviz\d*[.:]", text.strip()) is not None and not text.strip().endswith(".toml")
 
 
-def load_share_string(text: str) -> tuple[Scenario, CorosyncConf]:
+def load_scenario_from_share_string(text: str) -> tuple[Scenario, CorosyncConf]:
     """Decode a share string or link, and return the scenario and its corosync configuration.
 
     Raises:

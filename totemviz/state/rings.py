@@ -8,8 +8,8 @@ import msgspec
 
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import NodeSnapshot
+from totemviz.state.stall_detection import find_stall, measure_token_wait_ns
 from totemviz.state.token import TokenPosition
-from totemviz.state.waits import find_stall, measure_token_wait_ns
 from totemviz.totem import effects as totem
 
 FORMING_STATES = ("GATHER", "COMMIT", "RECOVERY")

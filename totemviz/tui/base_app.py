@@ -18,7 +18,7 @@ from textual.widgets import OptionList
 
 from totemviz.fileio.atomic import write_atomic
 from totemviz.sanitize import escape_controls_multiline, sanitize_paste
-from totemviz.tui.palette import Palette, create_palette
+from totemviz.tui.color_palette import Palette, create_palette
 from totemviz.tui.screens.dialogs import PromptDialog
 from totemviz.tui.settings import Settings
 from totemviz.tui.terminal.frame_throttle import FrameThrottle
@@ -83,7 +83,7 @@ class BaseApp(App[None]):
 
     def action_save_svg(self) -> None:
         """Save a screenshot in the current directory."""
-        from totemviz.tui.svg.capture import capture_screen  # noqa: PLC0415 - not needed for the first frame
+        from totemviz.tui.svg.frame_capture import capture_screen  # noqa: PLC0415 - not needed for the first frame
         from totemviz.tui.svg.renderer import Frame, render_svg  # noqa: PLC0415
 
         path = Path(f"totemviz-{datetime.now():%Y-%m-%d-%H%M%S}.svg").absolute()

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from totemviz.debugger.steps import StepSize
-from totemviz.tui.pages import Page
+from totemviz.debugger.step_sizes import StepSize
 from totemviz.tui.render.context import RenderContext
+from totemviz.tui.view_names import Page
 from totemviz.tui.widgets.footer import KeyHint
 
 _PAGE_KEYS = {

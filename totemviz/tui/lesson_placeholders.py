@@ -8,7 +8,7 @@ from itertools import chain
 
 import msgspec
 
-from totemviz.debugger.steps import StepSize
+from totemviz.debugger.step_sizes import StepSize
 from totemviz.errors import suggest_names
 from totemviz.lessons.placeholders import PLACEHOLDER_PATTERN, UI_PLACEHOLDERS
 from totemviz.lessons.schema import Lesson, LessonError
@@ -17,7 +17,7 @@ from totemviz.trace.events import BODY_BY_KIND
 from totemviz.tui.cluster.layers import SHOW_NAMES
 from totemviz.tui.commands import COMMANDS, Keymap, resolve_command_id
 from totemviz.tui.faults import ALL_FAULTS
-from totemviz.tui.pages import PAGES_BY_NAME
+from totemviz.tui.view_names import PAGES_BY_NAME
 
 SHOWABLE_NAMES = (*SHOW_NAMES, *PAGES_BY_NAME)
 """The names that a step's `show` list can contain: layers of the Cluster view, other views, and pages."""

@@ -1,6 +1,6 @@
 """The built-in color themes, and the mapping from span roles to styles.
 
-Each theme has one color for each meaning in `totemviz.tui.palette`. Shapes, bold, and underline carry the same
+Each theme has one color for each meaning in `totemviz.tui.color_palette`. Shapes, bold, and underline carry the same
 information, so the UI also works with `NO_COLOR` and on monochrome terminals. The `safe` themes use colors that people
 with any type of color blindness can distinguish (yellow, orange, sky blue, bluish green, and reddish purple).
 
@@ -16,7 +16,7 @@ from rich.style import Style
 from textual.color import Color
 from textual.theme import Theme
 
-from totemviz.tui.palette import TINT, Blend, Tone, create_palette
+from totemviz.tui.color_palette import TINT, Blend, Tone, create_palette
 from totemviz.tui.render import spans
 
 _COLORS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))

@@ -5,7 +5,8 @@ xterm.js, the Python dependencies, and the unmodified `totemviz` package.
 
 Building the site:
 
-- `build` assembles the site, `dependencies` downloads the pinned packages, and `server` serves the result locally.
+- `build` assembles the site, `dependencies` downloads the pinned packages, and `preview_server` serves the result
+  locally.
 - `pages` renders the HTML pages from `templates/`, and `paper_differences` generates the page about the Totem paper.
 - `manual` builds the manual from `assets/docs`.
 - `bundler` packs the Python modules into bundles, so that the browser downloads only what it needs.
@@ -13,10 +14,10 @@ Building the site:
 In the browser:
 
 - `site/page.js` runs on every page, and loads the simulator or the log analyzer on demand.
-- The simulator runs in `site/app-worker.js`, which calls `totemviz.cli.run_in_browser`. `driver` connects Textual to
-  the xterm.js terminal in `site/app.js`. `html_mirror` also renders lessons and dialogs as HTML, so that they work
-  with a touch screen and a screen reader, and `ring_svg` draws the cluster on narrow screens.
-- The log analyzer runs in `site/analyzer-worker.js`. `report` and `timeline_picture` render its results as HTML.
+- The simulator runs in `site/app-worker.js`, which calls `totemviz.cli.run_in_browser`. `textual_driver` connects
+  Textual to the xterm.js terminal in `site/app.js`. `html_mirror` also renders lessons and dialogs as HTML, so that
+  they work with a touch screen and a screen reader, and `ring_svg` draws the cluster on narrow screens.
+- The log analyzer runs in `site/analyzer-worker.js`. `log_analyzer` and `timeline_picture` render its results as HTML.
 
 Progress, sessions, and settings are stored in the browser. A content security policy prevents the pages and their
 workers from connecting to any other host.

@@ -10,7 +10,7 @@ import click
 from totemviz.errors import UserError
 from totemviz.sanitize import escape_controls
 from totemviz.web.build import build_site
-from totemviz.web.server import create_server
+from totemviz.web.preview_server import create_server
 
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})

@@ -20,7 +20,7 @@ try {
     const python = await loadPyodide({
         indexURL: runtime,
         stdLibURL: `${runtime}/empty.zip`,
-        env: { PYTHONPATH: "/lib/python3.14:/app", TEXTUAL_DRIVER: "totemviz.web.driver:BrowserDriver" },
+        env: { PYTHONPATH: "/lib/python3.14:/app", TEXTUAL_DRIVER: "totemviz.web.textual_driver:BrowserDriver" },
         async fsInit(FS) {
             for (const [path, root] of [["/lib/python3.14", library], ["/app", sources], ["/out", outputDirectory]]) {
                 FS.mkdirTree(path);

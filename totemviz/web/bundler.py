@@ -68,7 +68,7 @@ def record_analyzer_modules() -> dict[str, ModuleType]:
     The totemviz modules are unloaded again, and threads are disabled, so that neither adds modules to `start`.
     """
     sys.dont_write_bytecode = False  # Cached bytecode speeds up the next build.
-    import_module("totemviz.web.report").analyze_files([SAMPLE_LOG])
+    import_module("totemviz.web.log_analyzer").analyze_files([SAMPLE_LOG])
     modules = dict(sys.modules)
     for name in modules:
         if name.startswith("totemviz.") and name != __name__:

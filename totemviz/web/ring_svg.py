@@ -14,7 +14,7 @@ from totemviz.narration.formatting import format_guest
 from totemviz.narration.statements.nodes import MIN_REPORTED_WAIT_NS
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.watchdog import WATCHDOG_RESET_NS, get_watchdog_countdown
+from totemviz.state.watchdog_countdown import WATCHDOG_RESET_NS, get_watchdog_countdown
 from totemviz.state.writes import WriteProgress
 from totemviz.units import SECOND
 

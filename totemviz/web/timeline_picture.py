@@ -15,7 +15,7 @@ from totemviz.diagnosis.incident import Diagnosis
 from totemviz.diagnosis.incident.correlate import build_incident_chain
 from totemviz.diagnosis.incident.timeline_events import derive_timeline_events
 from totemviz.replay.logs.to_timeline import build_log_timeline
-from totemviz.tui.palette import create_palette
+from totemviz.tui.color_palette import create_palette
 from totemviz.tui.svg.renderer import Frame, render_svg
 from totemviz.tui.svg.timeline import build_incident_scene
 from totemviz.tui.theme import DARK

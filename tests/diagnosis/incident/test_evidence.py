@@ -16,7 +16,7 @@ from totemviz.diagnosis.incident import Diagnosis
 from totemviz.diagnosis.incident.correlate import CANNOT_TELL, NOTHING_BROKE
 from totemviz.diagnosis.incident.report import build_incident_report
 from totemviz.diagnosis.incident.templates import ENGINE, load_finding_texts
-from totemviz.session.inputs import InputOpener
+from totemviz.session.input_loading import InputOpener
 
 POSTS = Path(__file__).parents[2] / "session" / "posts"
 QUIET_LOG = """\

@@ -14,7 +14,7 @@ import pytest
 from tests.diagnosis.incident.test_timeline_events import ROOT, open_files, open_log
 from totemviz.diagnosis.report import render_json
 from totemviz.narration.event_text import describe_event
-from totemviz.session.inputs import Inputs
+from totemviz.session.input_loading import Inputs
 from totemviz.state.cluster import ClusterState
 from totemviz.trace.events import DatagramSent
 

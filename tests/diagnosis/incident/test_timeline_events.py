@@ -16,7 +16,7 @@ from totemviz.analysis.history.dominoes import Domino
 from totemviz.diagnosis.incident.correlate import HealthStatus
 from totemviz.diagnosis.incident.finding import FINDING_TYPES, FindingCategory
 from totemviz.diagnosis.incident.timeline_causes import EPISODE_TYPES
-from totemviz.session.inputs import InputOpener, Inputs
+from totemviz.session.input_loading import InputOpener, Inputs
 from totemviz.state.cluster import ClusterState
 from totemviz.totem.config import TotemConfig
 from totemviz.totem.effects import Log

@@ -10,7 +10,7 @@ from typing import Any
 from tests.interop.qdevice_recorder import build_conf
 from totemviz.corosync.conf import parse
 from totemviz.debugger.cursor import StepUnit
-from totemviz.session.inputs import InputOpener
+from totemviz.session.input_loading import InputOpener
 from totemviz.session.session import Session, Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel

@@ -23,16 +23,16 @@ from tests.narration.test_statements import (
     has_message,
     make_random_world,
 )
-from totemviz.debugger.idle import is_idle
+from totemviz.debugger.idle_rotations import is_idle
 from totemviz.session.session import Session
 from totemviz.sim.host.host import Host
 from totemviz.totem.state_machine import TotemStateMachine
 from totemviz.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY
 from totemviz.tui import cluster
-from totemviz.tui.cluster.builder import build_scene
 from totemviz.tui.cluster.corosync_labels import MAX_MESSAGE_COLUMNS
-from totemviz.tui.cluster.picture import draw_scene
 from totemviz.tui.cluster.scene import NodeScene, Receipt
+from totemviz.tui.cluster.scene_builder import build_scene
+from totemviz.tui.cluster.scene_renderer import draw_scene
 from totemviz.tui.render.context import RenderContext
 from totemviz.units import MS
 

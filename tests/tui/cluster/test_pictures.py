@@ -20,13 +20,13 @@ from totemviz.sim import interventions as do
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import Timeline
-from totemviz.tui.cluster.builder import build_scene
 from totemviz.tui.cluster.layers import ALL_LAYERS, SHOW_NAMES, resolve_layers
 from totemviz.tui.cluster.layout import lay_out_cards
 from totemviz.tui.cluster.narration import fit_sentences, narrate
-from totemviz.tui.cluster.picture import draw_scene
 from totemviz.tui.cluster.scene import TokenMotion
-from totemviz.tui.palette import Tone
+from totemviz.tui.cluster.scene_builder import build_scene
+from totemviz.tui.cluster.scene_renderer import draw_scene
+from totemviz.tui.color_palette import Tone
 from totemviz.tui.render.context import RenderContext
 
 LARGE, SMALL, PHONE, LESSON = (120, 26), (80, 20), (45, 30), (80, 14)

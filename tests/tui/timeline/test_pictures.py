@@ -17,7 +17,7 @@ from tests.tui.timeline.situations import CASES, SITUATIONS, get_scene, read_fil
 from totemviz.analysis.history import History
 from totemviz.narration.glossary import GLOSSARY
 from totemviz.tui.cluster.canvas import Canvas
-from totemviz.tui.palette import Blend, create_palette
+from totemviz.tui.color_palette import Blend, create_palette
 from totemviz.tui.theme import DARK
 from totemviz.tui.timeline.picture import draw_timeline, render_timeline
 from totemviz.tui.timeline.time_axis import Axis, fit_incident

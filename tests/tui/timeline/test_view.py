@@ -13,8 +13,8 @@ from totemviz.session.session import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import load_scenario
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.pages import Page
 from totemviz.tui.timeline.time_axis import Axis
+from totemviz.tui.view_names import Page
 from totemviz.units import SECOND
 
 
@@ -118,7 +118,7 @@ async def test_why_shows_only_the_causes_of_the_event_and_keeps_them_while_stepp
 @pytest.mark.parametrize(("name", "page"), [("one-write", Page.CLUSTER), ("power-loss", Page.TIMELINE)])
 async def test_a_recording_opens_on_the_timeline_if_something_went_wrong(name, page):
     session = find_recording(name).open_session()
-    async with drive(TotemvizApp(None, on_start=lambda app: app.library.open_session(session))) as user:
+    async with drive(TotemvizApp(None, on_start=lambda app: app.session_opener.open_session(session))) as user:
         await user.press("escape")  # Close the diagnosis.
         assert user.simulator.page is page
         await user.press("c")

@@ -11,7 +11,7 @@ from totemviz.narration.statements import Statement
 from totemviz.narration.statements.ring import find_peers_listing_node, is_corosync_running
 from totemviz.state.cluster import LEFT_CLEANLY, REMOVED, ClusterState
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.watchdog import get_time_until_reset_ns, get_watchdog_countdown, is_waiting_for_hung_disk
+from totemviz.state.watchdog_countdown import get_time_until_reset_ns, get_watchdog_countdown, is_waiting_for_hung_disk
 from totemviz.totem.effects import RingId
 from totemviz.units import MS, SECOND
 

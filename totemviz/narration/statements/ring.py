@@ -9,8 +9,8 @@ from totemviz.narration.statements import EventOccurred, Statement, render_table
 from totemviz.state.cluster import ClusterState
 from totemviz.state.multicasts import NO_ARU
 from totemviz.state.node import NodeSnapshot
+from totemviz.state.stall_detection import STALL_NS, measure_silence_ns, measure_token_wait_ns
 from totemviz.state.token import TokenPosition
-from totemviz.state.waits import STALL_NS, measure_silence_ns, measure_token_wait_ns
 from totemviz.totem import effects as totem
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev

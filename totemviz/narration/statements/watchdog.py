@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from totemviz.narration.statements import Statement
 from totemviz.narration.statements.ring import find_peers_listing_node
 from totemviz.state.cluster import ClusterState
-from totemviz.state.waits import FenceCause, find_fence_threat
+from totemviz.state.stall_detection import FenceCause, find_fence_threat
 
 
 class GuestsRunningTwice(Statement, frozen=True):

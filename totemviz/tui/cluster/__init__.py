@@ -2,9 +2,10 @@
 
 A picture is made in three steps:
 
-1. `builder` reads the cluster state and returns an immutable `Scene`, with the help of the `*_labels` modules.
+1. `scene_builder` reads the cluster state and returns an immutable `Scene`, with the help of the `*_labels` modules.
 2. `layout` decides what fits into the available space.
-3. `picture` draws the scene on a `Canvas`, with the help of `card`, `ring`, `network`, `tables`, and `rows`.
+3. `scene_renderer` draws the scene on a `Canvas`, with the help of `card`, `ring`, `network`, `tables`, and
+   `compact_node_rows`.
 
 `view` has the Textual widget, and `narration` has the two lines of text above it.
 """

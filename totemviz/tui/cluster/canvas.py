@@ -11,7 +11,7 @@ from rich.segment import Segment
 from textual.geometry import Region
 
 from totemviz.sanitize import escape_controls
-from totemviz.tui.palette import Blend, Paint, Palette, Tone
+from totemviz.tui.color_palette import Blend, Paint, Palette, Tone
 
 
 class Hotspot(NamedTuple):

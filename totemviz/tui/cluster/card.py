@@ -17,7 +17,7 @@ from totemviz.tui.cluster.corosync_labels import STAGE_NAMES
 from totemviz.tui.cluster.layers import Layer
 from totemviz.tui.cluster.layout import FULL_CARD_WIDTH, CardPlan, Row
 from totemviz.tui.cluster.scene import NO_LABEL, Label, NodeScene, Receipt, Scene, create_label, fit_text
-from totemviz.tui.palette import HUES, TINT, Blend, Paint, Tone
+from totemviz.tui.color_palette import HUES, TINT, Blend, Paint, Tone
 
 _NOTES = {
     Row.WATCHDOG_NOTE: ("resets the node if it runs out", "a reset timer"),

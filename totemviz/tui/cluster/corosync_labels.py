@@ -16,13 +16,13 @@ from totemviz.narration.formatting import (
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import FORMING_STATES, RingGroup, RingStatus
+from totemviz.state.stall_detection import STALL_NS, find_stall, measure_silence_ns, measure_token_wait_ns
 from totemviz.state.token import TokenVisit
-from totemviz.state.waits import STALL_NS, find_stall, measure_silence_ns, measure_token_wait_ns
 from totemviz.totem.effects import RingId
 from totemviz.tui.cluster.host_labels import label_unrecorded
 from totemviz.tui.cluster.layers import Layer
 from totemviz.tui.cluster.scene import NO_LABEL, Block, Label, MessageRow, Receipt, create_label, format_countdown
-from totemviz.tui.palette import Tone
+from totemviz.tui.color_palette import Tone
 from totemviz.units import MS
 
 STAGE_NAMES = ("receive", "retransmit", "multicast", "pass")

@@ -9,11 +9,11 @@ from totemviz.narration.formatting import format_count, format_duration, format_
 from totemviz.narration.guest_status import classify_guest
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.waits import FenceCause, find_fence_threat, find_stall
-from totemviz.state.watchdog import WATCHDOG_RESET_NS, get_time_until_reset_ns
+from totemviz.state.stall_detection import FenceCause, find_fence_threat, find_stall
+from totemviz.state.watchdog_countdown import WATCHDOG_RESET_NS, get_time_until_reset_ns
 from totemviz.state.writes import ChangeProgress, WriteProgress, WriteStage
 from totemviz.tui.cluster.scene import NO_LABEL, Block, Checklist, Label, create_label, format_countdown
-from totemviz.tui.palette import Tone
+from totemviz.tui.color_palette import Tone
 from totemviz.units import SECOND
 
 RESULT_VISIBLE_NS = 3 * SECOND

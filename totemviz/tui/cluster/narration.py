@@ -12,12 +12,12 @@ from textual.strip import Strip
 
 from totemviz.narration.headline import Topics, select_statements
 from totemviz.sanitize import escape_controls
-from totemviz.tui.cluster.builder import is_too_fast_to_follow
 from totemviz.tui.cluster.layers import ALL_LAYERS, HA_LAYERS, Layer
-from totemviz.tui.palette import Palette, Tone, create_palette
+from totemviz.tui.cluster.scene_builder import is_too_fast_to_follow
+from totemviz.tui.color_palette import Palette, Tone, create_palette
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.theme import DARK
-from totemviz.tui.widgets.rows import RowWidget
+from totemviz.tui.widgets.fast_render_widget import RowWidget
 
 _MIN_INDENTED_WIDTH = 60
 

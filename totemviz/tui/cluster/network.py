@@ -12,7 +12,7 @@ from totemviz.tui.cluster.canvas import Canvas, Hotspot
 from totemviz.tui.cluster.layers import Layer
 from totemviz.tui.cluster.layout import Layout, Row
 from totemviz.tui.cluster.scene import Label, PacketScene, RingScene, Scene, fit_text
-from totemviz.tui.palette import Blend, Paint, Tone
+from totemviz.tui.color_palette import Blend, Paint, Tone
 
 
 def draw_network(canvas: Canvas, scene: Scene, layout: Layout) -> None:

@@ -16,7 +16,7 @@ from totemviz.trace import events as ev
 from totemviz.trace.multicast_dissector import extract_file_path
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.cluster.scene import NO_LABEL, Label, PacketScene, create_label
-from totemviz.tui.palette import Tone
+from totemviz.tui.color_palette import Tone
 from totemviz.units import MS
 
 SLOW_LINK_NS = MS

@@ -13,7 +13,7 @@ from totemviz.tui.cluster.corosync_labels import STAGE_NAMES
 from totemviz.tui.cluster.layers import Layer
 from totemviz.tui.cluster.layout import FULL_CARD_WIDTH, Layout, Row
 from totemviz.tui.cluster.scene import Label, NodeScene, RingScene, Scene, TokenMotion, TokenScene
-from totemviz.tui.palette import Blend, Paint, Tone
+from totemviz.tui.color_palette import Blend, Paint, Tone
 
 RING_COLOR = Blend(Tone.PAGE, Tone.TOKEN, 0.6)
 MAX_TRAIL_LENGTH = 20

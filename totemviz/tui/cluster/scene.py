@@ -10,7 +10,7 @@ from typing import NamedTuple
 from totemviz.narration.formatting import format_duration
 from totemviz.state.rings import RingStatus
 from totemviz.tui.cluster.layers import Layer
-from totemviz.tui.palette import Tone
+from totemviz.tui.color_palette import Tone
 from totemviz.units import SECOND
 
 

@@ -8,7 +8,7 @@ from totemviz.tui.cluster.canvas import Canvas
 from totemviz.tui.cluster.card import draw_messages
 from totemviz.tui.cluster.layers import Layer
 from totemviz.tui.cluster.scene import Checklist, Scene, fit_text
-from totemviz.tui.palette import Tone
+from totemviz.tui.color_palette import Tone
 
 CHECKLIST_COLUMNS = ("delivered", "applied", "durable")
 _CHECKLIST_WIDTH = 34

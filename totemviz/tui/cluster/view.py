@@ -12,16 +12,16 @@ from textual.reactive import var
 from textual.strip import Strip
 
 from totemviz.narration.glossary import GLOSSARY
-from totemviz.tui.cluster.builder import build_scene, is_too_fast_to_follow
 from totemviz.tui.cluster.canvas import Canvas, Hotspot
 from totemviz.tui.cluster.layers import ALL_LAYERS, Layer
 from totemviz.tui.cluster.layout import measure_ideal_height
-from totemviz.tui.cluster.picture import draw_scene
 from totemviz.tui.cluster.scene import Scene
-from totemviz.tui.palette import Palette, create_palette
+from totemviz.tui.cluster.scene_builder import build_scene, is_too_fast_to_follow
+from totemviz.tui.cluster.scene_renderer import draw_scene
+from totemviz.tui.color_palette import Palette, create_palette
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.theme import DARK
-from totemviz.tui.widgets.rows import RowWidget
+from totemviz.tui.widgets.fast_render_widget import RowWidget
 
 _RIGHT_BUTTON = 3
 

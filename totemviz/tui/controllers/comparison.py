@@ -10,11 +10,11 @@ from totemviz.session import comparison as compare
 from totemviz.session.session import Session, Simulation
 from totemviz.sim.scenario import Scenario, load_scenario
 from totemviz.tui.controllers.branches import HOST_MODEL_DESCRIPTIONS
-from totemviz.tui.pages import Page
 from totemviz.tui.playback_clock import FRAME_BUDGET_S
 from totemviz.tui.render.glyphs import replace_node_ids
 from totemviz.tui.screens.dialogs import JobRunner, MenuDialog, MenuItem
 from totemviz.tui.timeline.scene import Run
+from totemviz.tui.view_names import Page
 from totemviz.tui.workspace import Workspace
 from totemviz.units import SECOND
 

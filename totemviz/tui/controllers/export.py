@@ -12,10 +12,10 @@ from totemviz.debugger.breakpoints import select_event_range
 from totemviz.errors import UserError
 from totemviz.fileio.atomic import write_atomic
 from totemviz.trace.events import Intervened
+from totemviz.tui.color_palette import Palette
 from totemviz.tui.controllers.sharing import find_unused_filename, validate_new_filename
-from totemviz.tui.palette import Palette
 from totemviz.tui.screens.dialogs import Field, PromptDialog
-from totemviz.tui.svg.capture import choose_moments, record_moments_job
+from totemviz.tui.svg.frame_capture import choose_moments, record_moments_job
 from totemviz.tui.svg.renderer import Frame, render_svg
 from totemviz.tui.svg.timeline import build_incident_scene, render_timeline_svg
 from totemviz.tui.timeline.view import TimelineView

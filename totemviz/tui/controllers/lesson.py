@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from functools import cached_property
 
-from totemviz.debugger.steps import StepSize
+from totemviz.debugger.step_sizes import StepSize
 from totemviz.errors import UserError
 from totemviz.lessons.actions import WhatIfAction
 from totemviz.lessons.catalog import load_all_lessons

@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Iterable
 from functools import partial
 
-from totemviz.debugger.steps import StepSize
+from totemviz.debugger.step_sizes import StepSize
 from totemviz.session.jobs import Job
 from totemviz.tui.screens.dialogs import Field, MenuChoice, MenuDialog, MenuItem, PromptDialog
 from totemviz.tui.workspace import Workspace

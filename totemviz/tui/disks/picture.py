@@ -23,8 +23,8 @@ from totemviz.session.disk_comparison import (
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.storage.disk_profiles import DiskProfile
 from totemviz.tui.cluster.canvas import Canvas
+from totemviz.tui.color_palette import Blend, Paint, Tone
 from totemviz.tui.disks.text import MODEL_HEADINGS, OUTCOME_LABELS, format_rate
-from totemviz.tui.palette import Blend, Paint, Tone
 from totemviz.units import MS, SECOND, US
 
 LABEL_WIDTH = 9

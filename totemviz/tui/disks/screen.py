@@ -24,9 +24,9 @@ from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import Scenario
 from totemviz.sim.storage.disk_profiles import MAX_FSYNCS_PER_SECOND, DiskProfile, get_profile
 from totemviz.tui.cluster.canvas import Canvas
+from totemviz.tui.color_palette import Palette, create_palette
 from totemviz.tui.disks.picture import draw_comparison, place_cards
 from totemviz.tui.disks.text import ADVICE, HEADLINE, METHOD, describe_selection
-from totemviz.tui.palette import Palette, create_palette
 from totemviz.tui.screens.dialogs import Field, KeyButton, PromptDialog
 from totemviz.tui.theme import DARK
 from totemviz.units import MS

@@ -16,28 +16,28 @@ from textual.reactive import var
 from textual.screen import Screen
 from textual.widgets import Input, Static
 
-from totemviz.debugger.steps import STEP_DESCRIPTIONS, StepSize
+from totemviz.debugger.step_sizes import STEP_DESCRIPTIONS, StepSize
 from totemviz.session.session import Session
 from totemviz.trace.events import Event
 from totemviz.tui.cluster.layers import ALL_LAYERS, Layer, resolve_layers
 from totemviz.tui.cluster.narration import NarrationBar
 from totemviz.tui.cluster.view import ClusterView
+from totemviz.tui.color_palette import Palette, create_palette
 from totemviz.tui.commands import build_bindings
 from totemviz.tui.controllers.playback import PlaybackController
 from totemviz.tui.key_hints import choose_hints, choose_lesson_hints
-from totemviz.tui.messages import Answered, CommandRequested, LessonResized, NodeClicked, SeekToEvent, SeekToTime
-from totemviz.tui.pages import CHALLENGE_PAGES, DETAILS_PAGES, PAGES_BY_NAME, Page
-from totemviz.tui.palette import Palette, create_palette
 from totemviz.tui.render.context import RenderContext, choose_displayed_node
 from totemviz.tui.screens.dialogs import MenuChoice, MenuDialog, MenuItem, TextDialog
 from totemviz.tui.settings import Settings
 from totemviz.tui.terminal.frame_throttle import FrameThrottle
 from totemviz.tui.theme import DARK
+from totemviz.tui.view_names import CHALLENGE_PAGES, DETAILS_PAGES, PAGES_BY_NAME, Page
+from totemviz.tui.widget_messages import Answered, CommandRequested, LessonResized, NodeClicked, SeekToEvent, SeekToTime
 from totemviz.tui.widgets.base import Navigable
 from totemviz.tui.widgets.footer import KeyFooter, KeyHint
 from totemviz.tui.widgets.header import Header, PageTabs
 from totemviz.tui.widgets.scrubber import Scrubber
-from totemviz.tui.widgets.views import ViewSwitcher
+from totemviz.tui.widgets.view_switcher import ViewSwitcher
 from totemviz.tui.workspace import Workspace
 
 if TYPE_CHECKING:
@@ -415,7 +415,7 @@ class SimulatorScreen(Screen[None]):
             self.post_message(CommandRequested("menu"))
 
     def action_show_origins(self) -> None:
-        from totemviz.tui.controllers.inspection import show_origins
+        from totemviz.tui.controllers.info_dialogs import show_origins
 
         if self._can_inspect():
             show_origins(self.workspace, choose_displayed_node(self.selected_node, self.workspace.state))
@@ -438,7 +438,7 @@ class SimulatorScreen(Screen[None]):
             self.workspace.show_report()
 
     def action_links(self) -> None:
-        from totemviz.tui.controllers.inspection import format_link_status
+        from totemviz.tui.controllers.info_dialogs import format_link_status
 
         session = self.workspace.session
         if not session.can_intervene:

@@ -15,17 +15,17 @@ from textual.reactive import var
 from textual.screen import Screen
 from textual.widgets import OptionList, Static
 
-from totemviz.debugger.steps import StepSize
+from totemviz.debugger.step_sizes import StepSize
 from totemviz.session.jobs import Job
 from totemviz.session.session import Simulation
 from totemviz.tui.cluster.layers import resolve_layers
 from totemviz.tui.cluster.narration import narrate
 from totemviz.tui.cluster.view import ClusterView
+from totemviz.tui.color_palette import Palette
 from totemviz.tui.commands import Command, Keymap
-from totemviz.tui.messages import CommandRequested
-from totemviz.tui.palette import Palette
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.screens.dialogs import JobRunner, MenuItem, build_options
+from totemviz.tui.widget_messages import CommandRequested
 from totemviz.tui.widgets.footer import KeyFooter, KeyHint
 from totemviz.units import MS
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from totemviz.analysis.history import History
 from totemviz.trace.timeline import Timeline
-from totemviz.tui.palette import Palette
+from totemviz.tui.color_palette import Palette
 from totemviz.tui.svg.renderer import Frame, render_svg
 from totemviz.tui.timeline.picture import draw_timeline
 from totemviz.tui.timeline.scene import Run, Scene

@@ -1,1 +1,1 @@
-"""The Sequence view (`spacetime`) and the pages of the Details view, one per module."""
+"""The Sequence view (`sequence_diagram`) and the pages of the Details view, one per module."""

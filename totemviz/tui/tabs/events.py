@@ -14,7 +14,6 @@ from totemviz.state.cluster import ClusterState
 from totemviz.trace.events import Event, get_event_kind
 from totemviz.trace.incremental_index import MAX_EVENTS_PER_SYNC, IncrementalIndex
 from totemviz.trace.timeline import Timeline
-from totemviz.tui.messages import SeekToEvent
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.render.spans import (
     CURSOR,
@@ -30,6 +29,7 @@ from totemviz.tui.render.spans import (
     format_virtual_time,
     wrap_text,
 )
+from totemviz.tui.widget_messages import SeekToEvent
 from totemviz.tui.widgets.base import ScrollablePanel
 
 

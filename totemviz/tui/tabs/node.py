@@ -18,7 +18,7 @@ from totemviz.narration.formatting import (
 )
 from totemviz.state.file_trees import FileTreeIndex
 from totemviz.state.node import NodeSnapshot
-from totemviz.state.watchdog import get_watchdog_countdown
+from totemviz.state.watchdog_countdown import get_watchdog_countdown
 from totemviz.totem.effects import TotemTimer
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event

@@ -8,7 +8,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from totemviz.tui.cluster.canvas import Canvas
-from totemviz.tui.palette import Tone
+from totemviz.tui.color_palette import Tone
 from totemviz.tui.timeline.run_canvas import tint
 
 

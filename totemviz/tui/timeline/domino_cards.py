@@ -15,7 +15,7 @@ from totemviz.analysis.history.domino_graph import link_dominoes
 from totemviz.analysis.history.dominoes import Domino, Role
 from totemviz.analysis.history.history_data import Source
 from totemviz.narration.formatting import format_duration
-from totemviz.tui.palette import Paint, Tone
+from totemviz.tui.color_palette import Paint, Tone
 from totemviz.tui.timeline.run_canvas import ROLE_TONES, RunCanvas, Target, choose_label, tint
 
 MAX_CARDS = 9

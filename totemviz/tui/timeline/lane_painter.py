@@ -9,7 +9,7 @@ from textual.geometry import Region
 
 from totemviz.analysis.history.ha_tracker import EXPIRY_NS, UPDATE_INTERVAL_NS
 from totemviz.analysis.history.lanes import BEGINNING_NS, Component, LaneKey, Mark, Severity
-from totemviz.tui.palette import Blend, Paint, Tone
+from totemviz.tui.color_palette import Blend, Paint, Tone
 from totemviz.tui.timeline.lane_rows import Row, Span
 from totemviz.tui.timeline.run_canvas import RunCanvas, Target, choose_label
 

@@ -11,7 +11,7 @@ from rich.segment import Segment
 from totemviz.analysis.history import History
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.cluster.canvas import Canvas
-from totemviz.tui.palette import Palette
+from totemviz.tui.color_palette import Palette
 from totemviz.tui.timeline.detail_level import Detail, choose_detail
 from totemviz.tui.timeline.event_lines import draw_steps, list_log_lines, wrap_steps
 from totemviz.tui.timeline.ruler import draw_ruler

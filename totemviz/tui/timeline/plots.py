@@ -13,7 +13,7 @@ from totemviz.analysis.history.history_data import HistoryData, Source
 from totemviz.analysis.history.lanes import MEMBERSHIP_LANE, Lane, Severity
 from totemviz.analysis.history.time_series import CountSeries, PeakSeries
 from totemviz.narration.formatting import format_duration
-from totemviz.tui.palette import Blend, Paint, Tone
+from totemviz.tui.color_palette import Blend, Paint, Tone
 from totemviz.tui.timeline.run_canvas import RunCanvas, choose_label, tint
 from totemviz.units import MS, SECOND
 

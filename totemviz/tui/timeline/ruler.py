@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from totemviz.narration.formatting import format_round_duration
-from totemviz.tui.palette import Tone
+from totemviz.tui.color_palette import Tone
 from totemviz.tui.timeline.run_canvas import RunCanvas, choose_label
 from totemviz.units import MS, SECOND
 

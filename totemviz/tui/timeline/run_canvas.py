@@ -11,7 +11,7 @@ from textual.geometry import Region
 
 from totemviz.analysis.history.dominoes import Role
 from totemviz.tui.cluster.canvas import Canvas
-from totemviz.tui.palette import Blend, Paint, Tone
+from totemviz.tui.color_palette import Blend, Paint, Tone
 from totemviz.tui.timeline.scene import Run, Scene
 from totemviz.tui.timeline.time_axis import Axis
 

@@ -10,7 +10,7 @@ from textual.geometry import Region
 from totemviz.analysis.history.dominoes import Domino
 from totemviz.analysis.history.history_data import Source
 from totemviz.analysis.history.lanes import Component
-from totemviz.tui.palette import Tone
+from totemviz.tui.color_palette import Tone
 from totemviz.tui.timeline.connector_lines import Connector, draw_connectors, is_next_to_text
 from totemviz.tui.timeline.detail_level import Detail
 from totemviz.tui.timeline.domino_cards import Card, arrange_cards, draw_badge, draw_cards

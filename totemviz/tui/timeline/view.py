@@ -13,16 +13,16 @@ from totemviz.analysis.focus_event import find_focus_event
 from totemviz.analysis.history import History
 from totemviz.narration.glossary import GLOSSARY
 from totemviz.sanitize import escape_controls
-from totemviz.tui.messages import CommandRequested, SeekToEvent, SeekToTime
-from totemviz.tui.palette import Palette, create_palette
+from totemviz.tui.color_palette import Palette, create_palette
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.theme import DARK
 from totemviz.tui.timeline.picture import Picture, draw_timeline, measure_axis_width
 from totemviz.tui.timeline.run_canvas import Target
 from totemviz.tui.timeline.scene import Explanation, Run, Scene, Step
 from totemviz.tui.timeline.viewport import Viewport
+from totemviz.tui.widget_messages import CommandRequested, SeekToEvent, SeekToTime
 from totemviz.tui.widgets.base import Navigable
-from totemviz.tui.widgets.rows import RowWidget
+from totemviz.tui.widgets.fast_render_widget import RowWidget
 
 EVENTS_PER_FRAME = 40_000
 """The number of events that one frame indexes. A large recording appears from left to right, and keys keep working."""

@@ -11,7 +11,7 @@ from textual.reactive import reactive
 from textual.widget import Widget
 
 from totemviz.tui.commands import Keymap
-from totemviz.tui.messages import CommandRequested
+from totemviz.tui.widget_messages import CommandRequested
 
 MAX_KEYS = 12
 _PAIRS = (("step.back", "step.next"), ("up", "down"), ("slower", "faster"), ("page.up", "page.down"))

@@ -6,8 +6,6 @@ from textual.reactive import var
 
 from totemviz.narration.formatting import format_duration, format_thousands, format_wall_time
 from totemviz.tui.commands import Keymap
-from totemviz.tui.messages import CommandRequested, NodeClicked
-from totemviz.tui.pages import CHALLENGE_PAGES, DETAILS_PAGES, VIEWS, Page
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.render.glyphs import node_letter
 from totemviz.tui.render.spans import (
@@ -24,6 +22,8 @@ from totemviz.tui.render.spans import (
     clip_line,
     line_width,
 )
+from totemviz.tui.view_names import CHALLENGE_PAGES, DETAILS_PAGES, VIEWS, Page
+from totemviz.tui.widget_messages import CommandRequested, NodeClicked
 from totemviz.tui.widgets.base import Panel
 
 MIN_WIDTH_FOR_ALL_VIEW_NAMES = 76

@@ -18,7 +18,7 @@ from totemviz.lessons.quiz import CHOICE_KEYS, parse_typed_duration
 from totemviz.narration.formatting import format_sentence
 from totemviz.narration.glossary import GLOSSARY
 from totemviz.tui.lesson_text import LessonText, Paragraph
-from totemviz.tui.messages import Answered, CommandRequested, LessonResized
+from totemviz.tui.widget_messages import Answered, CommandRequested, LessonResized
 
 CODE_STYLE = "bold $secondary"
 _INLINE_MARKUP = re.compile(r"\*\*(.+?)\*\*|\*(.+?)\*|`(.+?)`")

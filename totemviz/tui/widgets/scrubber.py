@@ -15,7 +15,6 @@ from totemviz.trace import events as ev
 from totemviz.trace.events import Event
 from totemviz.trace.incremental_index import IncrementalIndex
 from totemviz.trace.timeline import Timeline
-from totemviz.tui.messages import SeekToTime
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.render.spans import (
     DIM,
@@ -28,6 +27,7 @@ from totemviz.tui.render.spans import (
     Drawing,
     Line,
 )
+from totemviz.tui.widget_messages import SeekToTime
 from totemviz.tui.widgets.base import Panel
 from totemviz.units import SECOND
 

@@ -1,4 +1,4 @@
-// Runs the log analyzer (report.py). It has its own worker and bundle, so it starts faster than the simulator.
+// Runs the log analyzer (log_analyzer.py). It has its own worker and bundle, so it starts faster than the simulator.
 import { startPython } from "./python.js";
 
 const pythonReady = startPython("analyzer", { TOTEMVIZ_PAGE: new URL("../", import.meta.url).href });
@@ -8,7 +8,7 @@ function analyzeFiles(python, files) {
     const uploads = files.filter(({ content }) => content);
     for (const { name, content } of uploads) python.FS.writeFile(name, new Uint8Array(content));
     try {
-        return python.pyimport("totemviz.web.report").analyze_files(python.toPy(files.map(({ name }) => name)));
+        return python.pyimport("totemviz.web.log_analyzer").analyze_files(python.toPy(files.map(({ name }) => name)));
     } finally {
         for (const { name } of uploads) python.FS.unlink(name);
     }
@@ -19,7 +19,7 @@ onmessage = async ({ data: { files, sharedChart } }) => {
         const python = await pythonReady;
         const json = files
             ? analyzeFiles(python, files)
-            : python.pyimport("totemviz.web.report").render_shared_chart(sharedChart);
+            : python.pyimport("totemviz.web.log_analyzer").render_shared_chart(sharedChart);
         postMessage(JSON.parse(json));
     } catch (error) {
         const lastLine = String(error.message ?? error).trim().split("\n").at(-1);

@@ -42,7 +42,7 @@ async function prepareFileSystem(fileSystem) {
 
 async function initialize({ siteUrl, prefersLight }) {
     const env = {
-        TEXTUAL_DRIVER: "totemviz.web.driver:BrowserDriver",
+        TEXTUAL_DRIVER: "totemviz.web.textual_driver:BrowserDriver",
         TOTEMVIZ_STATE_DIR: STATE_DIRECTORY,
         TOTEMVIZ_CONFIG: `${STATE_DIRECTORY}/config.toml`,
         TOTEMVIZ_PAGE: siteUrl,
@@ -59,7 +59,7 @@ async function initialize({ siteUrl, prefersLight }) {
     python.setStdin({ stdin: () => null, isatty: true });
     python.setStdout({ write, isatty: true });
     python.setStderr({ write, isatty: true });
-    driver = python.pyimport("totemviz.web.driver");
+    driver = python.pyimport("totemviz.web.textual_driver");
     driver.disable_threads();
     driver.set_terminal_size(...terminalSize);
     python.pyimport("totemviz.lessons.recordings").download_recording = downloadRecording;

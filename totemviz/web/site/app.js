@@ -10,7 +10,7 @@ import { Terminal } from "./xterm.js";
 const RELEASE_URL = new URL(".", import.meta.url).href;
 const SITE_URL = new URL("..", import.meta.url).href;
 const FOCUS_KEY = "F6"; // The application uses Tab and Escape, so this key moves the focus out of the terminal.
-const PAGE_STATE_OSC = 7378; // See driver.py.
+const PAGE_STATE_OSC = 7378; // See textual_driver.py.
 const CLIPBOARD_OSC = 52;
 
 const { body } = document;
@@ -69,7 +69,7 @@ function patchHtml(id, html) {
     morphdom(byId(id), updated, { childrenOnly: true, onBeforeElUpdated: element => !isBeingEdited(element) });
 }
 
-/** The handlers for the messages from driver.py, which sends only the values that have changed. */
+/** The handlers for the messages from textual_driver.py, which sends only the values that have changed. */
 const pageStateHandlers = {
     chooseFiles: () => byId("files").click(),
     headline: text => (byId("headline").textContent = text),

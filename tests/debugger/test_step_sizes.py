@@ -7,7 +7,7 @@ from itertools import pairwise
 import pytest
 
 from tests.tui.cluster.situations import CUT, DROP, simulate, start_write
-from totemviz.debugger.steps import STEP_DESCRIPTIONS, StepSize
+from totemviz.debugger.step_sizes import STEP_DESCRIPTIONS, StepSize
 from totemviz.narration.headline import render_headline
 from totemviz.session.session import Session
 from totemviz.sim.interventions import WriteFile

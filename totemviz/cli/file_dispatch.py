@@ -19,7 +19,7 @@ from totemviz.fileio.filetypes import FileType
 from totemviz.fileio.streams import is_inline_text
 
 if TYPE_CHECKING:
-    from totemviz.session.inputs import Inputs
+    from totemviz.session.input_loading import Inputs
 
 REMOVED_COMMANDS = {
     "conf": "The conf command was renamed. Run: totemviz lint FILE",
@@ -47,7 +47,7 @@ def open_inputs(names: Iterable[str], conf: str | None = None, authkeys: Iterabl
         OSError: An input can't be read.
     """
     from totemviz.fileio.streams import InputSource
-    from totemviz.session.inputs import InputOpener
+    from totemviz.session.input_loading import InputOpener
 
     root = click.get_current_context().find_root()
     if root.obj is None:  # Reuse the opener that selected the command, because a pipe can be read only once.

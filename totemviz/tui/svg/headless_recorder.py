@@ -21,9 +21,9 @@ from textual.pilot import Pilot
 from totemviz.session.jobs import run_job
 from totemviz.session.session import Session
 from totemviz.tui.app import TotemvizApp
+from totemviz.tui.idle_wait import wait_until_settled
 from totemviz.tui.settings import Settings
-from totemviz.tui.settling import wait_until_settled
-from totemviz.tui.svg.capture import (
+from totemviz.tui.svg.frame_capture import (
     FINAL_DURATION_S,
     MAX_FRAMES,
     STEP_DURATION_S,

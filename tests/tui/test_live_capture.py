@@ -17,8 +17,8 @@ from tests.replay.capture_files import write_capture_tail
 from tests.tui.harness import drive
 from totemviz.replay.capture.pcap import CaptureError
 from totemviz.replay.capture_loader import CaptureLoader, load_recording
-from totemviz.session import live
-from totemviz.session.live import LiveSession
+from totemviz.session import live_capture
+from totemviz.session.live_capture import LiveSession
 from totemviz.trace.events import NodeSilent
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.app import TotemvizApp
@@ -76,9 +76,9 @@ def test_incremental_loading_gives_the_same_events_as_loading_the_file(name: str
     recorder, due_ns = CaptureLoader([source]), 0
     for file, datagram in recorder.iter_datagrams():
         recorder.add_datagram(file, datagram)
-        due_ns = due_ns or datagram.time_ns + live.DISCOVERY_NS
+        due_ns = due_ns or datagram.time_ns + live_capture.DISCOVERY_NS
         if datagram.time_ns >= due_ns:
-            recorder.build_events(datagram.time_ns - live.LOOKAHEAD_NS)
+            recorder.build_events(datagram.time_ns - live_capture.LOOKAHEAD_NS)
             due_ns = datagram.time_ns + 100 * MS
     recorder.finish()
     times = [event.time_ns for event in recorder.timeline]

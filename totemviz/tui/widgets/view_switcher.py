@@ -11,9 +11,9 @@ from textual.widget import Widget
 
 from totemviz.tui.cluster.layers import ALL_LAYERS, Layer
 from totemviz.tui.cluster.view import ClusterView
-from totemviz.tui.pages import Page
-from totemviz.tui.palette import Palette
+from totemviz.tui.color_palette import Palette
 from totemviz.tui.render.context import RenderContext
+from totemviz.tui.view_names import Page
 from totemviz.tui.widgets.base import Panel
 
 if TYPE_CHECKING:
@@ -80,10 +80,10 @@ def _create_view(page: Page) -> Widget:
         return ClusterPage()
     if page.view == Page.TIMELINE:
         return _create_timeline(explains=page is Page.WHY)
-    from totemviz.tui.tabs import events, files, log, node, packet, source, spacetime
+    from totemviz.tui.tabs import events, files, log, node, packet, sequence_diagram, source
 
     panels: dict[Page, type[Panel]] = {
-        Page.SEQUENCE: spacetime.SpaceTimePanel,
+        Page.SEQUENCE: sequence_diagram.SequenceDiagramPanel,
         Page.EVENTS: events.FilteredEventsPanel,
         Page.LOG: log.LogPanel,
         Page.PACKET: packet.PacketPanel,

@@ -9,10 +9,10 @@ from textual.geometry import Region
 from totemviz.state.rings import RingStatus
 from totemviz.tui.cluster.canvas import Canvas
 from totemviz.tui.cluster.card import draw_card
+from totemviz.tui.cluster.compact_node_rows import draw_rows
 from totemviz.tui.cluster.layout import Row, lay_out_cards
 from totemviz.tui.cluster.network import draw_network, draw_qdevice
 from totemviz.tui.cluster.ring import draw_ring, find_circled_nodes
-from totemviz.tui.cluster.rows import draw_rows
 from totemviz.tui.cluster.scene import Scene
 from totemviz.tui.cluster.tables import draw_legend, draw_tables
 

@@ -17,7 +17,7 @@ from totemviz.sanitize import escape_controls
 from totemviz.trace.timeline import Timeline
 from totemviz.tui.render import glyphs
 from totemviz.tui.render.spans import DIM, ERROR, SUCCESS, USER, format_virtual_time
-from totemviz.tui.tabs.spacetime_model import (
+from totemviz.tui.tabs.sequence_diagram_model import (
     ROW_GAP_NS,
     TOKEN_KINDS,
     DiagramPacket,
@@ -52,7 +52,7 @@ LEGEND_SPACING_PX, LEGEND_WIDTH_PX = 130, 640
 STATE_COLORS = {"GATHER": "#f8dedb", "COMMIT": "#dbe8f5", "RECOVERY": "#dbe8f5"}
 
 
-class SpaceTimeFigure:
+class SequenceDiagramFigure:
     """A space-time diagram of part of a timeline, for export as SVG.
 
     Args:

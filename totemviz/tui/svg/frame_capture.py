@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 from rich.segment import Segment
 from textual.screen import Screen
 
-from totemviz.debugger.steps import StepSize
+from totemviz.debugger.step_sizes import StepSize
 from totemviz.session.jobs import EVENTS_PER_CHUNK, Job, run_job
 from totemviz.session.session import Session
 from totemviz.trace.timeline import Timeline

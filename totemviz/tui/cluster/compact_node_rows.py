@@ -32,7 +32,7 @@ from totemviz.tui.cluster.ring import (
 )
 from totemviz.tui.cluster.scene import NO_LABEL, Label, NodeScene, RingScene, Scene, TokenMotion, create_label, fit_text
 from totemviz.tui.cluster.tables import CHECKLIST_COLUMNS, draw_checkmark, draw_tables
-from totemviz.tui.palette import HUES, Blend, Tone
+from totemviz.tui.color_palette import HUES, Blend, Tone
 
 _LOOP_LEFT, _BUS_X, _LOOP_RIGHT, _NAME_X = 0, 2, 5, 8
 _MAX_NAME_WIDTH = 14

@@ -17,9 +17,9 @@ import zstandard
 
 from tests.commands import run_totemviz
 from totemviz.fileio.filetypes import SUPPORTED_TYPES, FileType, detect_file_type
-from totemviz.session.inputs import InputOpener
+from totemviz.session.input_loading import InputOpener
 from totemviz.sim.scenario import Scenario
-from totemviz.web.report import analyze_files
+from totemviz.web.log_analyzer import analyze_files
 
 NAMES = {1: "alpha", 2: "beta", 3: "gamma"}
 VOTES = "provider: corosync_votequorum"
@@ -127,7 +127,7 @@ def test_pipe_is_read_once_and_archive_size_is_limited(tmp_path, monkeypatch):
     writer.join()
     with zipfile.ZipFile(tmp_path / "bomb", "w", zipfile.ZIP_DEFLATED) as archive:
         archive.writestr("zeros", bytes(3 << 20))
-    monkeypatch.setattr("totemviz.session.inputs.MAX_EXTRACTED_BYTES", 2 << 20)
+    monkeypatch.setattr("totemviz.session.input_loading.MAX_EXTRACTED_BYTES", 2 << 20)
     assert "The archive is too large" in run_totemviz("bomb", cwd=tmp_path).stderr
 
 

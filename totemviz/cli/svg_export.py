@@ -86,11 +86,11 @@ def write_figures(timeline: Timeline, options: FigureOptions, events: range, sta
     if options.paths and not events:
         raise UserError("There are no events to draw. Select a longer time range.")
     if options.diagram is not None:
-        from totemviz.tui.svg.spacetime import SpaceTimeFigure
+        from totemviz.tui.svg.sequence_diagram import SequenceDiagramFigure
 
-        write_atomic(Path(options.diagram), SpaceTimeFigure(timeline, start, until).render_svg())
+        write_atomic(Path(options.diagram), SequenceDiagramFigure(timeline, start, until).render_svg())
     if options.timeline is not None:
-        from totemviz.tui.palette import create_palette
+        from totemviz.tui.color_palette import create_palette
         from totemviz.tui.svg.timeline import build_incident_scene, render_timeline_svg
         from totemviz.tui.theme import DARK
 
@@ -105,7 +105,7 @@ def write_figures(timeline: Timeline, options: FigureOptions, events: range, sta
 
 async def _record_animation(timeline: Timeline, events: range, view: str, size: tuple[int, int]) -> str:
     from totemviz.session.session import Session
-    from totemviz.tui.svg.recorder import record
+    from totemviz.tui.svg.headless_recorder import record
 
     session = Session(timeline)
     session.cursor.move_to(events.start)

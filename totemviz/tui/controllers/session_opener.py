@@ -21,10 +21,10 @@ from totemviz.session.serialize import prepare_session, restore_session
 from totemviz.session.session import Session, Simulation
 from totemviz.sim.scenario import Scenario, build_cluster_conf, load_scenario, make_default_scenario
 from totemviz.state.node import NodeSnapshot
-from totemviz.tui.controllers.recordings import introduce_recording
-from totemviz.tui.pages import Page
+from totemviz.tui.controllers.example_recordings import introduce_recording
 from totemviz.tui.render.glyphs import replace_node_ids
 from totemviz.tui.screens.dialogs import Field, MenuChoice, MenuDialog, MenuItem, PromptDialog, TextDialog
+from totemviz.tui.view_names import Page
 from totemviz.tui.workspace import Workspace
 
 MAX_EVENTS_BEFORE_OPENING = 100_000
@@ -36,7 +36,7 @@ OPEN_FILES_HELP = """\
 3. Drag the files or their directory into this window, or type their paths. You can also paste a log or a forum post."""
 
 
-class Library:
+class SessionOpener:
     """Opens simulations and recordings in the workspace."""
 
     def __init__(self, workspace: Workspace) -> None:
@@ -164,7 +164,7 @@ class Library:
         Raises:
             ValueError: The input can't be read or isn't supported.
         """
-        from totemviz.session.inputs import InputOpener  # noqa: PLC0415 - most users never open a file
+        from totemviz.session.input_loading import InputOpener  # noqa: PLC0415 - most users never open a file
 
         if not text:
             raise ValueError("Enter a path, or paste a log.")

@@ -33,7 +33,7 @@ from totemviz.fileio.streams import MAX_SMALL_FILE_BYTES, InputSource, InputWarn
 from totemviz.replay.capture_loader import CaptureLoader, Recording
 from totemviz.replay.logs.forum_post_splitter import split_mixed_text
 from totemviz.replay.logs.to_timeline import build_log_timeline, find_first_anomaly, merge_capture_with_logs
-from totemviz.session.live import LiveSession
+from totemviz.session.live_capture import LiveSession
 from totemviz.session.partial_capture import PartialCaptureSession, read_to_first_anomaly
 from totemviz.session.serialize import restore_session
 from totemviz.session.session import Session

@@ -6,7 +6,7 @@ from totemviz.narration.formatting import format_count, format_node, format_node
 from totemviz.state.cluster import LEFT_CLEANLY, ClusterState
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import RingGroup, RingStatus, group_rings
-from totemviz.state.waits import measure_silence_ns
+from totemviz.state.stall_detection import measure_silence_ns
 from totemviz.state.writes import WriteProgress
 from totemviz.tui.cluster.corosync_labels import (
     MAX_MESSAGE_COLUMNS,
@@ -29,7 +29,7 @@ from totemviz.tui.cluster.scene import (
     TokenScene,
     create_label,
 )
-from totemviz.tui.palette import Tone
+from totemviz.tui.color_palette import Tone
 from totemviz.tui.render.context import RenderContext
 from totemviz.units import SECOND
 

@@ -6,7 +6,7 @@ from enum import StrEnum
 
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import NodeSnapshot, ProcessWait
-from totemviz.state.watchdog import get_watchdog_countdown, is_waiting_for_hung_disk
+from totemviz.state.watchdog_countdown import get_watchdog_countdown, is_waiting_for_hung_disk
 from totemviz.trace import events as ev
 from totemviz.units import MS, SECOND
 

@@ -1,7 +1,7 @@
 """The space-time diagram tab, with one column per node and time running downward.
 
 Node states are shaded, and labels beside each row describe its events. Clicking a row seeks to its event. Events after
-the cursor are drawn faintly. `spacetime_model` groups the events into rows.
+the cursor are drawn faintly. `sequence_diagram_model` groups the events into rows.
 """
 
 from __future__ import annotations
@@ -14,7 +14,6 @@ from typing import Any
 from totemviz.narration.formatting import format_duration
 from totemviz.totem import effects as totem
 from totemviz.trace.events import Event
-from totemviz.tui.messages import SeekToEvent
 from totemviz.tui.render import glyphs
 from totemviz.tui.render.braille_canvas import Canvas
 from totemviz.tui.render.context import RenderContext
@@ -40,7 +39,7 @@ from totemviz.tui.render.spans import (
     format_virtual_time,
 )
 from totemviz.tui.tabs.events import FilteredEventIndex
-from totemviz.tui.tabs.spacetime_model import (
+from totemviz.tui.tabs.sequence_diagram_model import (
     ROW_GAP_NS,
     TOKEN_KINDS,
     DiagramPacket,
@@ -52,6 +51,7 @@ from totemviz.tui.tabs.spacetime_model import (
     get_event_label,
     has_arrived,
 )
+from totemviz.tui.widget_messages import SeekToEvent
 from totemviz.tui.widgets.base import ScrollablePanel
 
 TIME_COLUMN_WIDTH = 13
@@ -84,7 +84,7 @@ LIFELINE_STYLES = {
 }
 
 
-class SpaceTimePanel(ScrollablePanel):
+class SequenceDiagramPanel(ScrollablePanel):
     """A space-time diagram that follows the cursor. The arrow keys step by row."""
 
     help_text = (

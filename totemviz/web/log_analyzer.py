@@ -18,7 +18,7 @@ from totemviz.diagnosis.report import Report, render_markdown
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
 from totemviz.replay.logs import LogError
-from totemviz.session.inputs import InputOpener, Inputs
+from totemviz.session.input_loading import InputOpener, Inputs
 from totemviz.web.timeline_picture import TimelinePicture, draw_picture, render_picture
 
 ANALYZER_PAGE = "analyze.html"

@@ -22,8 +22,8 @@ from textual.geometry import Size
 from textual.keys import key_to_character
 from textual.widgets import Input, OptionList
 
-from totemviz.tui.messages import CommandRequested
 from totemviz.tui.screens.fault_menu import NodeButton
+from totemviz.tui.widget_messages import CommandRequested
 from totemviz.web.html_mirror import render_page_state
 
 if TYPE_CHECKING:

@@ -62,7 +62,7 @@ def _load_base_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf
     from totemviz.session.serialize import (
         SHARE_STRING_PREFIX,
         is_share_string,
-        load_share_string,
+        load_scenario_from_share_string,
         resembles_share_string,
     )
     from totemviz.sim.scenario import load_scenario, make_default_scenario, validate_scenario
@@ -80,7 +80,7 @@ def _load_base_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf
     if is_share_string(name):
         if options.conf is not None:
             raise UserError("A share string includes its own corosync.conf. Remove --conf.")
-        return load_share_string(name)
+        return load_scenario_from_share_string(name)
     if resembles_share_string(name) and not Path(name).exists():
         raise UserError(
             f"{name[:40]} is neither a file nor a share string. A share string starts with {SHARE_STRING_PREFIX}"
