@@ -6,7 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
-from totemviz.session import comparison as compare
+from totemviz.session import comparison_runs as compare
 from totemviz.session.session import Session, Simulation
 from totemviz.sim.scenario import Scenario, load_scenario
 from totemviz.tui.controllers.branches import HOST_MODEL_DESCRIPTIONS

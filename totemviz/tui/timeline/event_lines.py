@@ -7,7 +7,7 @@ from bisect import bisect_right
 
 from textual.geometry import Region
 
-from totemviz.tui.palette import Tone
+from totemviz.tui.color_palette import Tone
 from totemviz.tui.timeline.run_canvas import RunCanvas, Target, choose_label
 from totemviz.tui.timeline.scene import Step
 
