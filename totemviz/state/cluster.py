@@ -495,7 +495,7 @@ class ClusterState:
         guest = self.guests.get(name) or GuestSnapshot(name)
         self.guests[name] = msgspec.structs.replace(guest, **changes)
 
-    def _on_guest_placed(self, event: ev.Event, body: ev.GuestConfigPlaced) -> None:
+    def _on_guest_config_placed(self, event: ev.Event, body: ev.GuestConfigPlaced) -> None:
         self._update_guest(body.guest, home=event.node)
 
     def _on_guest_started(self, event: ev.Event, body: ev.GuestStarted) -> None:

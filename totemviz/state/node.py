@@ -221,7 +221,7 @@ class NodeSnapshot(msgspec.Struct):
         self.disk = body.profile
         self.stalled_until_ns = event.time_ns + body.stall_ns if body.stall_ns else -1
 
-    def on_disk_loaded(self, event: ev.Event, body: ev.DiskLoadStarted) -> None:
+    def on_disk_load_started(self, event: ev.Event, body: ev.DiskLoadStarted) -> None:
         self.loaded_until_ns, self.loaded_by = event.time_ns + body.duration_ns, body.kind
 
     def on_disk_faulted(self, event: ev.Event, body: ev.DiskFaulted) -> None:

@@ -166,7 +166,7 @@ class WriteTracker:
             self.writes[body.write] = write
             self._unshared_writes.add(body.write)
 
-    def on_system_called(self, event: ev.Event, body: ev.SystemCallMade) -> None:
+    def on_system_call_made(self, event: ev.Event, body: ev.SystemCallMade) -> None:
         if body.write > 0:
             changes = self._get_mutable_write(body.write).changes
             self._refs["call", event.node, body.call_id] = ((body.write, len(changes)),)

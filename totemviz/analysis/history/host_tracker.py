@@ -71,7 +71,7 @@ class HostTracker:
             ev.FsyncFinished: self._on_fsync_finished,
             ev.DiskFaulted: self._on_disk_faulted,
             ev.DiskChanged: self._on_disk_changed,
-            ev.DiskLoadStarted: self._on_disk_loaded,
+            ev.DiskLoadStarted: self._on_disk_load_started,
             ev.DiskRepaired: self._on_disk_repaired,
         }
         for node in data.names:
@@ -258,7 +258,7 @@ class HostTracker:
             self._disk_profiles[event.node] = make_state(Severity.HEALTHY, body.profile)
         self._update_disk_until(event, body.stall_ns)
 
-    def _on_disk_loaded(self, event: ev.Event, body: ev.DiskLoadStarted) -> None:
+    def _on_disk_load_started(self, event: ev.Event, body: ev.DiskLoadStarted) -> None:
         self._loaded_until_ns[event.node] = event.time_ns + body.duration_ns
         self._update_disk_until(event, body.duration_ns)
 
