@@ -334,17 +334,17 @@ class HaHarness:
         online = {name: node.power and node.network for name, node in self.nodes.items()}
         return online if sum(online.values()) > len(online) // 2 else dict.fromkeys(online, False)
 
-    def _refresh(self, node: HarnessNode, _: HarnessProcess, __: syscalls.RefreshCluster) -> ClusterSnapshot:
+    def _refresh(self, node: HarnessNode, _: HarnessProcess, __: syscalls.RefreshClusterCall) -> ClusterSnapshot:
         guests = {sid: GuestStatus(service["node"], False) for sid, service in self.services.items()}
         return ClusterSnapshot(self._online, guests, "" if node.works["update"] else NOT_MOUNTED)
 
-    def _quorate(self, node: HarnessNode, _: HarnessProcess, __: syscalls.CheckQuorum) -> bool:
+    def _quorate(self, node: HarnessNode, _: HarnessProcess, __: syscalls.CheckQuorumCall) -> bool:
         return self._online[node.name]
 
     def _guest_at(self, path: str) -> dict[str, Any] | None:
         """Return the guest whose configuration is at `path`, or None."""
         matches = [
-            sid for sid, service in self.services.items() if formats.guest_config_path(sid, service["node"]) == path
+            sid for sid, service in self.services.items() if formats.get_guest_config_path(sid, service["node"]) == path
         ]
         return self.services[matches[0]] if matches else None
 
@@ -480,8 +480,8 @@ class HaHarness:
 
 
 CALL_HANDLERS: dict[type, Callable[..., Any]] = {
-    syscalls.RefreshCluster: HaHarness._refresh,
-    syscalls.CheckQuorum: HaHarness._quorate,
+    syscalls.RefreshClusterCall: HaHarness._refresh,
+    syscalls.CheckQuorumCall: HaHarness._quorate,
     syscalls.ReadFileCall: HaHarness._read,
     syscalls.WriteFileCall: HaHarness._write,
     syscalls.FileOperation: HaHarness._change,

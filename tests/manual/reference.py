@@ -71,7 +71,7 @@ def render_keys() -> Iterator[str]:
 def render_scenarios() -> Iterator[str]:
     yield "# Scenario files"
     yield "This reference is also available in the terminal, with `totemviz run --actions`."
-    yield "```text\n" + "\n".join(scenario_docs.render_reference()) + "\n```"
+    yield "```text\n" + "\n".join(scenario_docs.render_scenario_reference()) + "\n```"
 
 
 def render_conditions() -> Iterator[str]:

@@ -319,10 +319,10 @@ def test_exported_database_opens_with_standard_sqlite(tmp_path):
 def test_latency_sequence_continues_after_a_crash():
     sync = DiskIo("sync", "f", 0, 0)
     crashed, reference = make_disk(), make_disk()
-    expected = [reference.cost_ns(sync, turn * SECOND) for turn in range(6)]
-    drawn = [crashed.cost_ns(sync, turn * SECOND) for turn in range(3)]
+    expected = [reference.start_io(sync, turn * SECOND) for turn in range(6)]
+    drawn = [crashed.start_io(sync, turn * SECOND) for turn in range(3)]
     crashed = crashed.crash()
-    assert drawn + [crashed.cost_ns(sync, turn * SECOND) for turn in range(3, 6)] == expected
+    assert drawn + [crashed.start_io(sync, turn * SECOND) for turn in range(3, 6)] == expected
     crashed.close()
     reference.close()
 
@@ -332,19 +332,19 @@ def test_writes_are_fast_until_they_wait_for_a_stalled_device():
     write_ns = PAGE_WRITE_NS
     frame, header, blob = (DiskIo("write", "f", 0, length) for length in (4096, 24, 8193))
     truncate, sync = DiskIo("truncate", "f", 0, 0), DiskIo("sync", "f", 0, 0)
-    assert [disk.cost_ns(io, 0) for io in (frame, header, blob)] == [write_ns, write_ns, 3 * write_ns]
+    assert [disk.start_io(io, 0) for io in (frame, header, blob)] == [write_ns, write_ns, 3 * write_ns]
     disk.device.hang(0, until_ns=8_000_000_000)
-    assert disk.cost_ns(frame, 4_900_000_000) == write_ns, "writes are fast until the next journal commit"
-    assert disk.cost_ns(frame, 5_000_000_000) == 3_000_000_000 + write_ns
+    assert disk.start_io(frame, 4_900_000_000) == write_ns, "writes are fast until the next journal commit"
+    assert disk.start_io(frame, 5_000_000_000) == 3_000_000_000 + write_ns
     disk.device.hang(10_000_000_000, until_ns=14_000_000_000)
-    assert disk.cost_ns(truncate, 11_000_000_000) == write_ns
-    assert disk.cost_ns(truncate, 11_000_000_000) == 3_000_000_000 + write_ns, "a second file creation always blocks"
-    assert disk.cost_ns(truncate, 15_000_000_000) == write_ns
+    assert disk.start_io(truncate, 11_000_000_000) == write_ns
+    assert disk.start_io(truncate, 11_000_000_000) == 3_000_000_000 + write_ns, "a second file creation always blocks"
+    assert disk.start_io(truncate, 15_000_000_000) == write_ns
     reference = make_disk()
-    assert disk.cost_ns(sync, 16_000_000_000) == reference.cost_ns(sync, 0)
+    assert disk.start_io(sync, 16_000_000_000) == reference.start_io(sync, 0)
     disk.device.hang(17_000_000_000, until_ns=22_000_000_000)
-    assert disk.cost_ns(sync, 18_000_000_000) == 4_000_000_000 + reference.cost_ns(sync, 5_000_000_000)
-    assert disk.cost_ns(frame, 19_000_000_000) > 3_000_000_000, "a sync makes the journal commit at once"
+    assert disk.start_io(sync, 18_000_000_000) == 4_000_000_000 + reference.start_io(sync, 5_000_000_000)
+    assert disk.start_io(frame, 19_000_000_000) > 3_000_000_000, "a sync makes the journal commit at once"
     disk.close()
     reference.close()
 

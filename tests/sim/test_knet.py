@@ -34,7 +34,7 @@ def test_pings_stop_while_a_node_is_off_and_after_it_is_back() -> None:
     world = run_cluster(10, do.CutPower(at=seconds(3), node=3), do.StartNode(at=seconds(11), node=3))
     for until_s in (10, 20):
         world.run_until(seconds(until_s))
-        assert not [entry for entry in world.scheduler.iter_pending() if "Heartbeat" in repr(entry.action)]
+        assert not [entry for entry in world.scheduler.iter_pending() if "LinkHeartbeat" in repr(entry.action)]
 
 
 def test_link_goes_down_after_the_pong_timeout_and_up_at_the_third_pong() -> None:

@@ -66,20 +66,20 @@ def test_qdevice_votes_at_startup_and_after_restart() -> None:
     assert [host.daemon and host.daemon.votequorum.total_votes for host in world.hosts.values()] == [3, 3]
 
 
-@pytest.mark.parametrize("protects", [True, False])
+@pytest.mark.parametrize("ha_managed", [True, False])
 @pytest.mark.parametrize("has_device", [True, False])
-def test_survivor_of_two_nodes_depends_on_qdevice_and_ha(protects: bool, has_device: bool) -> None:
+def test_survivor_of_two_nodes_depends_on_qdevice_and_ha(ha_managed: bool, has_device: bool) -> None:
     """Check that with HA, the survivor recovers the guest if the QDevice is up, and is fenced if not."""
     conf = parse(build_conf(2, "ffsplit"), "home")
-    world = World(make_default_scenario(conf, protects=protects), conf)
+    world = World(make_default_scenario(conf, ha_managed=ha_managed), conf)
     world.run_until(int(seconds(10)))
     if not has_device:
         world.intervene(do.SetQdevicePower())
     world.intervene(do.CutPower(node=2))
     world.run_until(int(seconds(200)))
     resets = [event.node for event, _ in find_events(world.timeline, NodeFenced)]
-    assert resets == [1] * (protects and not has_device)
-    assert world.guests.is_running("vm:120", 1) == (protects and has_device)
+    assert resets == [1] * (ha_managed and not has_device)
+    assert world.guests.is_running("vm:120", 1) == (ha_managed and has_device)
     assert world.hosts[1].daemon.votequorum.quorate == has_device
 
 

@@ -8,13 +8,13 @@ import msgspec
 
 from totemviz.sim.interventions import INTERVENTION_TYPES, Intervention
 from totemviz.sim.scenario import Scenario, load_scenario
-from totemviz.sim.scenario_docs import EXAMPLE_SCENARIO, WIDTH, render_reference
+from totemviz.sim.scenario_docs import EXAMPLE_SCENARIO, WIDTH, render_scenario_reference
 from totemviz.sim.world import World
 from totemviz.trace.events import Intervened
 
 
 def test_example_scenario_runs(tmp_path: Path) -> None:
-    lines = list(render_reference())
+    lines = list(render_scenario_reference())
     printed = "\n".join(line[4:] for line in lines if line.startswith("    "))
     assert EXAMPLE_SCENARIO.replace("\n\n", "\n") in printed
     (tmp_path / "example.toml").write_text(EXAMPLE_SCENARIO, encoding="utf-8")
@@ -27,7 +27,7 @@ def test_example_scenario_runs(tmp_path: Path) -> None:
 
 
 def test_reference_lists_every_field_and_fits_the_terminal() -> None:
-    lines = list(render_reference())
+    lines = list(render_scenario_reference())
     assert max(map(len, lines)) <= WIDTH
     text = "\n".join(lines)
     sections = [field.type for field in msgspec.structs.fields(Scenario) if isinstance(field.default, msgspec.Struct)]

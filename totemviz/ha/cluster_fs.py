@@ -11,13 +11,13 @@ from typing import NamedTuple
 
 from totemviz.ha import formats
 from totemviz.ha.syscalls import (
-    CheckQuorum,
+    CheckQuorumCall,
     ClusterSnapshot,
     FileOperation,
     HaCoroutine,
     HaHost,
     ReadFileCall,
-    RefreshCluster,
+    RefreshClusterCall,
     SyscallError,
     WriteFileCall,
 )
@@ -34,7 +34,10 @@ class _LockState(NamedTuple):
 
 
 class ClusterFs:
-    """One HA daemon's interface to /etc/pve. `cluster` holds the result of the last `refresh`."""
+    """One HA daemon's interface to /etc/pve. `cluster` holds the result of the last `refresh`.
+
+    The methods are generators that yield system calls to the host, so call them with `yield from`.
+    """
 
     def __init__(self, host: HaHost) -> None:
         self.cluster = ClusterSnapshot({}, {})
@@ -43,16 +46,17 @@ class ClusterFs:
 
     def refresh(self) -> HaCoroutine[bool]:
         """Update `cluster` from pmxcfs, and return False if pmxcfs doesn't respond."""
-        self.cluster = yield RefreshCluster()
+        self.cluster = yield RefreshClusterCall()
         if self.cluster.failure:
             self._host.log("warning", f"cluster file system update failed - {self.cluster.failure}")
         return not self.cluster.failure
 
     def is_quorate(self) -> HaCoroutine[bool]:
-        return bool((yield CheckQuorum()))
+        """Return whether the node is quorate, which means that /etc/pve is writable."""
+        return bool((yield CheckQuorumCall()))
 
     def acquire_lock(self, name: str) -> HaCoroutine[bool]:
-        """Make one attempt to acquire or renew a lock, and return whether it succeeded.
+        """Make one attempt to acquire or renew the lock `name` in /etc/pve/priv/lock, and return whether it succeeded.
 
         A lock that this daemon renewed within its lifetime is renewed again. Otherwise, the daemon tries to create it.
         If another node holds the lock, the daemon sends an unlock request. pmxcfs removes the lock if it hasn't been
@@ -82,7 +86,7 @@ class ClusterFs:
         return acquired
 
     def release_lock(self, name: str) -> HaCoroutine[bool]:
-        """Remove a lock so that other nodes don't have to wait for it, and return whether that succeeded."""
+        """Remove the lock `name`, so that other nodes don't have to wait for it, and return whether that succeeded."""
         self._locks.pop(name, None)
         try:
             yield FileOperation("rmdir", f"{LOCK_DIRECTORY}/{name}")
@@ -91,10 +95,19 @@ class ClusterFs:
         return True
 
     def read_manager_status(self) -> HaCoroutine[formats.ManagerStatus]:
+        """Read `ha/manager_status`. If the file is missing, return an empty status.
+
+        Raises:
+            SyscallError: pmxcfs isn't running, or the content is invalid.
+        """
         return formats.decode_json((yield ReadFileCall(formats.MANAGER_STATUS_PATH)), formats.ManagerStatus)
 
     def read_lrm_status(self, node: str) -> HaCoroutine[formats.LrmStatus]:
-        """Read the status of a node's LRM. If the file is missing, the mode is "unknown"."""
+        """Read the `lrm_status` file of the node with the name `node`. If the file is missing, the mode is "unknown".
+
+        Raises:
+            SyscallError: pmxcfs isn't running, or the content is invalid.
+        """
         path = f"nodes/{node}/lrm_status"
         content = yield ReadFileCall(path)
         if content is None:
@@ -103,7 +116,11 @@ class ClusterFs:
         return formats.decode_json(content, formats.LrmStatus)
 
     def read_resources(self) -> HaCoroutine[dict[str, formats.HaResource]]:
-        """Return the configured HA resources by service ID, each with the node that it is on."""
+        """Return the configured HA resources by service ID, each with the node that it is on.
+
+        Raises:
+            SyscallError: `ha/resources.cfg` can't be read.
+        """
         resources = formats.parse_resources((yield ReadFileCall(formats.RESOURCES_PATH)))
         for sid, resource in resources.items():
             if sid in self.cluster.guests:
@@ -111,13 +128,21 @@ class ClusterFs:
         return resources
 
     def request_stopped_state(self, sid: str) -> HaCoroutine[None]:
-        """Set the requested state of service `sid` to "stopped" in `resources.cfg`."""
+        """Set the requested state of the service `sid`, such as `vm:100`, to "stopped" in `ha/resources.cfg`.
+
+        Raises:
+            SyscallError: The file can't be locked or written.
+        """
         yield from self._update_file(
             formats.RESOURCES_PATH, lambda content: formats.set_resource_state(content, sid, "stopped")
         )
 
     def pop_crm_commands(self) -> HaCoroutine[list[str]]:
-        """Return the queued CRM commands and empty the file. The file is rewritten even if it is empty."""
+        """Return the lines of `ha/crm_commands`, and empty the file. The file is rewritten even if it is already empty.
+
+        Raises:
+            SyscallError: The file can't be locked or written.
+        """
         content = yield from self._update_file(formats.CRM_COMMANDS_PATH, lambda _: b"")
         return (content or b"").decode(errors="replace").splitlines()
 
@@ -137,7 +162,10 @@ class ClusterFs:
         return content
 
     def read_datacenter_setting(self, option: str, key: str = "") -> HaCoroutine[str]:
-        """Return an option of `datacenter.cfg` or its property `key`, or "" if it is unset or unreadable."""
+        """Return the value of an option in `datacenter.cfg`, or "" if it isn't set or the file can't be read.
+
+        `key` selects one property of the option, such as `shutdown_policy` in `ha: shutdown_policy=freeze`.
+        """
         try:
             content = yield ReadFileCall(formats.DATACENTER_PATH)
         except SyscallError as error:

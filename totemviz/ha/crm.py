@@ -11,7 +11,7 @@ from contextlib import suppress
 from typing import ClassVar, TypeVar
 
 from totemviz.ha import formats
-from totemviz.ha.daemon_base import IDLE_ROUND_S, ROUND_S, HaDaemon, StateSpec
+from totemviz.ha.daemon_base import IDLE_ROUND_S, ROUND_S, DaemonStateSpec, HaDaemon
 from totemviz.ha.manager import HaManager
 from totemviz.ha.states import HaNodeState, ServiceState
 from totemviz.ha.syscalls import HaCoroutine, HaHost, ReadFileCall, Sleep, SleepUntil, SyscallError
@@ -24,7 +24,11 @@ _T = TypeVar("_T")
 
 
 class ClusterResourceManager(HaDaemon):
-    """The pve-ha-crm daemon. `manager` is set only while this daemon is the master."""
+    """The pve-ha-crm daemon, which competes for the manager lock and acts as the HA master while it holds the lock.
+
+    Attributes:
+        manager: The master's state and logic, or None while this daemon isn't the master.
+    """
 
     def __init__(self, host: HaHost) -> None:
         super().__init__(host, "ha_manager_lock")
@@ -177,9 +181,13 @@ class ClusterResourceManager(HaDaemon):
             self.host.log("info", "re-arming HA stack")
         self._disarmed = self.manager.disarmed
 
-    STATES: ClassVar[Mapping[str, StateSpec]] = {
-        WAITING: StateSpec("no quorum, or nothing for a master to do", (SLAVE, MASTER), _decide_waiting, _work_waiting),
-        SLAVE: StateSpec("another node is master", (MASTER, WAITING), _decide_slave, _work_slave),
-        MASTER: StateSpec("it holds the manager's lock and decides", (LOST, WAITING), _decide_master, _work_master),
-        LOST: StateSpec("its lock was not renewed; left at once", (WAITING,), None, _work_lost),
+    STATES: ClassVar[Mapping[str, DaemonStateSpec]] = {
+        WAITING: DaemonStateSpec(
+            "no quorum, or nothing for a master to do", (SLAVE, MASTER), _decide_waiting, _work_waiting
+        ),
+        SLAVE: DaemonStateSpec("another node is master", (MASTER, WAITING), _decide_slave, _work_slave),
+        MASTER: DaemonStateSpec(
+            "it holds the manager's lock and decides", (LOST, WAITING), _decide_master, _work_master
+        ),
+        LOST: DaemonStateSpec("its lock was not renewed; left at once", (WAITING,), None, _work_lost),
     }

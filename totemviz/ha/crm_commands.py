@@ -8,7 +8,11 @@ from totemviz.ha.states import HaNodeState
 
 
 def execute_crm_command(manager: ManagerApi, command: str, resources: dict[str, HaResource]) -> None:
-    """Execute one line of `ha/crm_commands`. A service command is stored for the service's next step."""
+    """Execute one line of `ha/crm_commands`, such as `migrate vm:100 pve2`, on the HA master.
+
+    A command for a service is only stored in its status, and takes effect when the master next advances that service.
+    An invalid command is logged and ignored. `resources` holds the configured HA resources by service ID.
+    """
     match command.split():
         case ["migrate" | "relocate" as task, sid, node]:
             _request_move(manager, command, task, sid, node)

@@ -16,7 +16,7 @@ SLOW_ROUND_S = 30
 LOCK_RETRIES, LOCK_RETRY_TIMEOUT_S = 5, 5
 
 
-class StateSpec(NamedTuple):
+class DaemonStateSpec(NamedTuple):
     """The definition of one state of an HA daemon.
 
     Attributes:
@@ -35,10 +35,11 @@ class StateSpec(NamedTuple):
 class HaDaemon:
     """Base class of the LRM and CRM daemons.
 
-    `run` is the main coroutine. On SIGTERM, the host runs `terminate` concurrently with it.
+    `run` is the main coroutine. On SIGTERM, the host runs `terminate` concurrently with it. The constructor's `lock` is
+    the name of the daemon's lock in /etc/pve/priv/lock. A subclass defines its states in `STATES`.
     """
 
-    STATES: ClassVar[Mapping[str, StateSpec]]
+    STATES: ClassVar[Mapping[str, DaemonStateSpec]]
 
     def __init__(self, host: HaHost, lock: str) -> None:
         self.host = host
@@ -51,7 +52,10 @@ class HaDaemon:
         self._watchdog_open = False
 
     def run(self) -> HaCoroutine[None]:
-        """Run rounds until the daemon shuts down or a call fails unexpectedly."""
+        """Run the daemon's main loop until it shuts down or a system call fails unexpectedly.
+
+        The generator yields each system call, and must be resumed with its result.
+        """
         self.host.log("info", "starting server")
         self.enter_initial_state()
         try:
@@ -70,10 +74,14 @@ class HaDaemon:
         yield from self.request_shutdown(job)
 
     def enter_initial_state(self) -> None:
+        """Enter the first state in `STATES`, in which the daemon waits for quorum or for its lock."""
         self.enter_state(next(iter(self.STATES)))
 
     def request_shutdown(self, job: str = "") -> HaCoroutine[None]:
-        """Make the main loop end as soon as it safely can. For `job`, see `terminate`."""
+        """Make the main loop end as soon as it safely can. Subclasses implement this method.
+
+        `job` is "reboot" or "shutdown" if systemd is stopping the whole node, or "" if only the daemon is stopping.
+        """
         raise NotImplementedError
 
     def run_round(self) -> HaCoroutine[bool]:
@@ -86,13 +94,21 @@ class HaDaemon:
         return keep_running
 
     def work(self) -> HaCoroutine[bool]:
-        """Update the state, do the work of that state, and return whether to continue."""
+        """Run the current state's `decide` step and then the resulting state's `work` step, once.
+
+        Returns:
+            Whether the daemon keeps running.
+        """
         decide = self.STATES[self.state].decide
         if decide is not None:
             yield from decide(self)
         return (yield from self.STATES[self.state].work(self))
 
     def enter_state(self, state: str) -> None:
+        """Change to `state`, a key of `STATES`, and log and report the change.
+
+        Do nothing if it is the current state.
+        """
         old, self.state = self.state, state
         if state != old:
             self.entered_s = self.host.now_s
@@ -116,7 +132,11 @@ class HaDaemon:
         return False
 
     def feed_watchdog(self) -> HaCoroutine[None]:
-        """Send a keepalive to watchdog-mux, or connect to it if the watchdog isn't open yet."""
+        """Send a keepalive to watchdog-mux, or connect to it if the watchdog isn't open yet.
+
+        Raises:
+            SyscallError: The connection can't be opened. A failed keepalive is only logged.
+        """
         if self._watchdog_open:
             try:
                 yield WatchdogCall("feed")
@@ -138,4 +158,5 @@ class HaDaemon:
             self.host.log("info", WATCHDOG_CLOSED)
 
     def release_lock(self) -> HaCoroutine[bool]:
+        """Remove the daemon's lock from /etc/pve, and return whether that succeeded."""
         return (yield from self.fs.release_lock(self._lock))

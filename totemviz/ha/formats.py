@@ -27,9 +27,17 @@ _NODE = re.compile(r"([a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?)(?::(\d+))?")
 
 
 class ServiceStatus(msgspec.Struct, omit_defaults=True):
-    """The master's record of an HA-managed guest.
+    """The HA master's record of an HA-managed guest, as stored in `ha/manager_status`.
 
-    `uid` identifies the current command to the LRM, which reports the result under the same ID.
+    Attributes:
+        node: The name of the node that the guest is assigned to.
+        uid: The ID of the current command. The LRM reports the result under the same ID.
+        target: The name of the node that the guest is moving to, or "".
+        timeout: The number of seconds that a requested stop can take, or None for the default.
+        running: 1 if the LRM has confirmed that the guest is running, and otherwise 0.
+        failed_nodes: The names of the nodes on which the guest has failed to start.
+        maintenance_node: The name of the node to return to after its maintenance, or "".
+        cmd: A pending command of the administrator, such as `["migrate", "pve2"]` or `["stop", 30]`, or an empty list.
     """
 
     state: ServiceState
@@ -62,7 +70,16 @@ class DisarmStatus(msgspec.Struct):
 
 
 class ManagerStatus(msgspec.Struct, omit_defaults=True):
-    """The content of `ha/manager_status`, from which a new master resumes."""
+    """The content of `ha/manager_status`, from which a new master resumes.
+
+    Attributes:
+        master_node: The name of the node that wrote the file.
+        timestamp: The Unix time at which the file was written.
+        node_status: The state of each node, by node name.
+        service_status: The status of each HA-managed guest, by service ID, such as `vm:100`.
+        node_request: The maintenance requests, by node name.
+        disarm: The progress of a request to disarm HA, or None if HA is armed.
+    """
 
     master_node: str = ""
     timestamp: int = 0
@@ -73,7 +90,13 @@ class ManagerStatus(msgspec.Struct, omit_defaults=True):
 
 
 class CommandResult(msgspec.Struct):
-    """The result of a command that an LRM has executed for a service."""
+    """The result of a command that an LRM has executed for a service.
+
+    Attributes:
+        sid: The service ID, such as `vm:100`.
+        state: The service state that the command was meant to establish, such as "started".
+        exit_code: An `AgentExitCode`, or 255 if the worker died.
+    """
 
     sid: str
     state: str
@@ -81,7 +104,14 @@ class CommandResult(msgspec.Struct):
 
 
 class LrmStatus(msgspec.Struct):
-    """The content of `nodes/NODE/lrm_status`, in which an LRM reports to the master."""
+    """The content of `nodes/NODE/lrm_status`, in which an LRM reports to the master.
+
+    Attributes:
+        state: The state of the daemon, such as "active" or "wait_for_agent_lock".
+        mode: "active", "restart", "shutdown", "maintenance", or "disarm".
+        results: The result of each finished command, by the `uid` that the master gave it.
+        timestamp: The Unix time at which the file was written.
+    """
 
     state: str = ""
     mode: str = "active"
@@ -105,7 +135,16 @@ def decode_json(content: bytes | None, struct_type: type[_T]) -> _T:
 
 
 class HaResource(msgspec.Struct):
-    """The configuration of an HA-managed guest, and the node that holds the guest's configuration file."""
+    """The configuration of an HA-managed guest in `ha/resources.cfg`.
+
+    Attributes:
+        sid: The service ID, such as `vm:100`.
+        node: The name of the node that holds the guest's configuration file, or "" if it is unknown.
+        state: The requested state: "started", "stopped", "disabled", or "ignored".
+        failback: Whether the guest moves to a node with a higher priority when one becomes available.
+        max_restart: How often a failed start is retried on the same node.
+        max_relocate: How often the guest is moved to another node after it has failed to start.
+    """
 
     sid: str
     node: str = ""
@@ -131,9 +170,11 @@ class NodeAffinityRule(NamedTuple):
 
 
 def parse_sections(content: bytes | None) -> Iterator[tuple[str, str, dict[str, str]]]:
-    """Yield (type, name, options) for each section of a section configuration file.
+    """Yield (type, name, options) for each section of a Proxmox VE file such as `ha/resources.cfg`.
 
     A section's options are filled in after it is yielded, so exhaust the iterator before you read them.
+
+    `content` is None if the file is missing.
     """
     options: dict[str, str] | None = None
     for line in (content or b"").decode(errors="replace").splitlines():
@@ -165,7 +206,7 @@ def parse_resources(content: bytes | None) -> dict[str, HaResource]:
 
 
 def set_resource_state(content: bytes | None, sid: str, state: str) -> bytes:
-    """Return the content of `ha/resources.cfg` with the requested state of `sid` set to `state`.
+    """Return the content of `ha/resources.cfg` with the requested state of `sid`, such as `vm:100`, set to `state`.
 
     If `state` is empty, the resource is removed.
     """
@@ -205,8 +246,11 @@ def parse_datacenter_setting(content: bytes | None, option: str, key: str = "") 
     return ""
 
 
-def guest_config_path(sid: str, node: str) -> str:
-    """Return the path of the configuration of guest `sid` on `node`, relative to /etc/pve."""
+def get_guest_config_path(sid: str, node: str) -> str:
+    """Return the path of a guest's configuration file, relative to /etc/pve.
+
+    For example, the service ID `vm:100` and the node name `pve1` give `nodes/pve1/qemu-server/100.conf`.
+    """
     kind, _, vmid = sid.partition(":")
     return f"nodes/{node}/{CONFIG_DIRECTORIES[kind]}/{vmid}.conf"
 

@@ -13,7 +13,7 @@ from typing import ClassVar
 
 import msgspec
 
-from totemviz.ha.daemon_base import IDLE_ROUND_S, ROUND_S, HaDaemon, StateSpec
+from totemviz.ha.daemon_base import IDLE_ROUND_S, ROUND_S, DaemonStateSpec, HaDaemon
 from totemviz.ha.formats import CommandResult, HaResource, LrmStatus, ServiceStatus
 from totemviz.ha.resource_agent import ServiceCommand, execute_command
 from totemviz.ha.service_transitions import SERVICE_STATES
@@ -67,7 +67,7 @@ class LrmWorker(msgspec.Struct):
 
 
 class LocalResourceManager(HaDaemon):
-    """The pve-ha-lrm daemon.
+    """The pve-ha-lrm daemon, which starts, stops, and migrates the HA-managed guests of its node for the HA master.
 
     If `forks` is true, commands run in separate processes, as on a real node. Otherwise, they run one at a time.
 
@@ -102,7 +102,10 @@ class LocalResourceManager(HaDaemon):
     # Shutdown
 
     def request_shutdown(self, job: str = "") -> HaCoroutine[None]:
-        """Apply the shutdown policy, and report the resulting mode to the master."""
+        """Apply the shutdown policy, and report the resulting mode to the master.
+
+        `job` is "reboot" or "shutdown" if systemd is stopping the whole node, or "" if only the daemon is stopping.
+        """
         if self._shutdown_requested:
             return
         policy = (yield from self.fs.read_datacenter_setting("ha", "shutdown_policy")) or "conditional"
@@ -142,7 +145,7 @@ class LocalResourceManager(HaDaemon):
     # Communication with the master
 
     def _write_status(self) -> HaCoroutine[bool]:
-        """Write the node's `read_lrm_status` file, and return whether that succeeded."""
+        """Write the node's `lrm_status` file, and return whether that succeeded."""
         if not (yield from self.fs.is_quorate()):
             return False
         status = LrmStatus(self.state, self.mode, self._results, self.host.now_s)
@@ -400,9 +403,11 @@ class LocalResourceManager(HaDaemon):
             yield SleepUntil(start_s + IDLE_ROUND_S)
         return not ended
 
-    STATES: ClassVar[Mapping[str, StateSpec]] = {
-        WAITING: StateSpec("nothing here to protect, no watchdog", (ACTIVE,), _decide_waiting, _work_waiting),
-        ACTIVE: StateSpec("it holds the node's lock", (LOST, MAINTENANCE, WAITING), _decide_active, _work_active),
-        LOST: StateSpec("its lock was not renewed: the watchdog runs down", (ACTIVE,), _try_lock, _work_lost),
-        MAINTENANCE: StateSpec("its guests move away", (ACTIVE, LOST, WAITING), _decide_maintenance, _work_maintenance),
+    STATES: ClassVar[Mapping[str, DaemonStateSpec]] = {
+        WAITING: DaemonStateSpec("nothing here to protect, no watchdog", (ACTIVE,), _decide_waiting, _work_waiting),
+        ACTIVE: DaemonStateSpec("it holds the node's lock", (LOST, MAINTENANCE, WAITING), _decide_active, _work_active),
+        LOST: DaemonStateSpec("its lock was not renewed: the watchdog runs down", (ACTIVE,), _try_lock, _work_lost),
+        MAINTENANCE: DaemonStateSpec(
+            "its guests move away", (ACTIVE, LOST, WAITING), _decide_maintenance, _work_maintenance
+        ),
     }

@@ -29,7 +29,13 @@ class ManagerApi(Protocol):
     lrm_modes: dict[str, str]
 
     def change_service_state(self, sid: str, new_state: ServiceState, **fields: str | int) -> None:
-        """Move service `sid` to `new_state`, give it a new UID, and set `fields` on its status."""
+        """Move a service to a new state, log the change, and give the service a new command ID.
 
-    def new_uid(self, state: str) -> str:
-        """Return a unique ID for a command to an LRM."""
+        Args:
+            sid: The service ID, such as `vm:100`.
+            new_state: A state that can follow the current one, according to `SERVICE_STATES`.
+            **fields: The `ServiceStatus` fields to set, such as `target="pve2"`.
+        """
+
+    def make_uid(self, state: str) -> str:
+        """Return a new unique ID for a command to an LRM. `state` is the service state, and only goes into the hash."""

@@ -15,7 +15,8 @@ FORGET_AFTER_S = 3600
 class NodeStatusTracker:
     """The master's record of each node's state and of when it was last online.
 
-    `states` is saved in the manager status. The times aren't saved, so a new master doesn't know them.
+    `states` maps node names to states. It is updated in place, and saved in the manager status. The times aren't saved,
+    so a new master doesn't know them.
     """
 
     def __init__(self, host: HaHost, fs: ClusterFs, states: dict[str, HaNodeState]) -> None:
@@ -33,7 +34,12 @@ class NodeStatusTracker:
         return sorted(node for node, state in self.states.items() if state is HaNodeState.ONLINE)
 
     def update(self, online: Mapping[str, bool], modes: Mapping[str, str]) -> None:
-        """Update the node states from the pmxcfs membership and the LRM modes, both by node name."""
+        """Update the state of each node at the start of a round of the HA master.
+
+        Args:
+            online: Whether each configured node is a member of the pmxcfs group, by node name.
+            modes: The mode of each node's LRM, such as "active" or "maintenance", by node name.
+        """
         for node in sorted(online):
             if online[node]:
                 self._last_online_s[node] = self._host.now_s
@@ -64,7 +70,7 @@ class NodeStatusTracker:
             self._host.report_state_change("node", node, old, state)
 
     def is_offline_delayed(self, node: str, delay_s: int = FENCE_DELAY_S) -> bool:
-        """Return whether `node` has been offline for at least `delay_s` seconds.
+        """Return whether the node with the name `node` has been offline for at least `delay_s` seconds.
 
         A new master starts counting at its first call for that node.
         """
@@ -73,9 +79,11 @@ class NodeStatusTracker:
         return self._host.now_s - self._last_online_s.setdefault(node, self._host.now_s) >= delay_s
 
     def fence(self, node: str) -> HaCoroutine[bool]:
-        """Try to acquire the agent lock of `node`, and return whether that succeeded.
+        """Put the node with the name `node` into the fence state, and make one attempt to acquire its agent lock.
 
-        Holding the lock proves that the node's watchdog has expired.
+        Returns:
+            Whether the lock was acquired, which proves that the node's watchdog has expired. The node's state is then
+            `unknown`.
         """
         if self[node] is not HaNodeState.FENCE:
             self._set_state(node, HaNodeState.FENCE)

@@ -12,7 +12,11 @@ from totemviz.ha.formats import HaResource, NodeAffinityRule, ServiceStatus
 
 
 class NodePreference(Enum):
-    """How to choose among the nodes that the affinity rules allow."""
+    """How to choose among the nodes that the affinity rules allow.
+
+    `STAY` keeps a guest on its current node if that is among the best. `BEST` selects the best node. `NEXT` avoids the
+    nodes on which the guest has failed to start.
+    """
 
     STAY = "the node it is on, if that is among the best"
     BEST = "the best node"
@@ -20,19 +24,23 @@ class NodePreference(Enum):
 
 
 class PlacementScheduler:
-    """A scheduler that tracks the guests on each online node. The master rebuilds it in every round."""
+    """The scheduler that selects a node for a guest, by affinity rule, then by fewest guests, and then by name.
+
+    `nodes` are the names of the online nodes. The HA master creates a new scheduler in every round, and reports where
+    the guests are with `set_usage`.
+    """
 
     def __init__(self, nodes: Iterable[str], rules: Sequence[NodeAffinityRule]) -> None:
         self._rule_by_sid = {sid: rule for rule in rules for sid in rule.resources}
         self._guests_by_node: dict[str, set[str]] = {node: set() for node in nodes}
 
     def set_usage(self, sid: str, nodes: Collection[str]) -> None:
-        """Count guest `sid` toward the load of `nodes`, and remove it from all other nodes."""
+        """Count the guest with the service ID `sid` toward the load of the named `nodes`, and of no other node."""
         for node, guests in self._guests_by_node.items():
             (guests.add if node in nodes else guests.discard)(sid)
 
     def select_node(self, service: ServiceStatus, resource: HaResource, preference: NodePreference) -> str | None:
-        """Return the node on which a service should run, or None if no node is suitable."""
+        """Return the name of the node on which a service should run, or None if no node is suitable."""
         allowed, best = self._candidate_nodes(resource.sid)
         if not best:
             return None

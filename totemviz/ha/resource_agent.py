@@ -12,7 +12,14 @@ WORKER_DIED_EXIT_CODE = 255
 
 
 class ServiceCommand(NamedTuple):
-    """A command for an LRM worker: the state that the master has set for a service, and its options."""
+    """A command for an LRM worker, which must bring one guest into the state that the master has set.
+
+    Attributes:
+        sid: The service ID, such as `vm:100`.
+        state: A `ServiceState` value, such as "started" or "migrate".
+        target: The name of the node to move the guest to, or "".
+        timeout_s: The time that a stop can take, or None for the default.
+    """
 
     sid: str
     state: str
@@ -21,9 +28,12 @@ class ServiceCommand(NamedTuple):
 
 
 def execute_command(host: HaHost, command: ServiceCommand, resource: HaResource | None) -> HaCoroutine[int]:
-    """Execute a command, and return an `AgentExitCode`, or 255 if a call fails.
+    """Start, stop, or move a guest as `command` requests. This can run in a forked process or in the LRM itself.
 
-    This can run in a forked process or in the LRM itself.
+    `resource` is the guest's HA configuration, or None if it has none, which fails the command.
+
+    Returns:
+        An `AgentExitCode`, or 255 if a system call fails.
     """
     try:
         return (yield from _execute(host, command, resource))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
-from totemviz.ha.formats import CommandResult, HaResource, ServiceStatus, guest_config_path
+from totemviz.ha.formats import CommandResult, HaResource, ServiceStatus, get_guest_config_path
 from totemviz.ha.manager_api import ManagerApi
 from totemviz.ha.placement import NodePreference
 from totemviz.ha.states import AgentExitCode, HaNodeState, ServiceState
@@ -57,8 +57,11 @@ class ServiceStateSpec(NamedTuple):
     loads_node: bool = True
     loads_target: bool = False
 
-    def used_nodes(self, service: ServiceStatus) -> tuple[str, str]:
-        """Return the (current node, target node) that the service loads, with "" for one that it doesn't."""
+    def get_used_nodes(self, service: ServiceStatus) -> tuple[str, str]:
+        """Return the names of the nodes toward whose load a service in this state counts, as (current, target).
+
+        A name is "" if the service doesn't count toward that node.
+        """
         return service.node if self.loads_node else "", service.target if self.loads_target else ""
 
 
@@ -227,7 +230,7 @@ def _place_service(manager: ManagerApi, context: ServiceContext, preference: Nod
         log("info", f"service '{sid}': clearing stale maintenance node '{maintenance_node}' setting (is current node)")
         service.maintenance_node = ""
     if result is not None:  # A new UID makes the LRM check again whether the guest is running.
-        service.uid = manager.new_uid(service.state)
+        service.uid = manager.make_uid(service.state)
 
 
 def _next_state_freeze(manager: ManagerApi, context: ServiceContext) -> None:
@@ -255,7 +258,7 @@ def _next_state_recovery(manager: ManagerApi, context: ServiceContext) -> HaCoro
     else:
         log("info", f"recover service '{sid}' from fenced node '{fenced_node}' to node '{node}'")
     yield from _remove_config_lock(manager, sid, fenced_node)
-    yield FileOperation("rename", guest_config_path(sid, fenced_node), to=guest_config_path(sid, node))
+    yield FileOperation("rename", get_guest_config_path(sid, fenced_node), to=get_guest_config_path(sid, node))
     yield from manager.fs.refresh()
     resource.node = service.node = node
     manager.change_service_state(sid, _requested_state(resource), node=node)
@@ -263,7 +266,7 @@ def _next_state_recovery(manager: ManagerApi, context: ServiceContext) -> HaCoro
 
 def _remove_config_lock(manager: ManagerApi, sid: str, node: str) -> HaCoroutine[None]:
     """Remove a lock that the fenced node left in the guest's configuration."""
-    path = guest_config_path(sid, node)
+    path = get_guest_config_path(sid, node)
     content: bytes = (yield ReadFileCall(path)) or b""
     for line in content.splitlines(keepends=True):
         option, _, lock = line.decode(errors="replace").strip().partition(": ")

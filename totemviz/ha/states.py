@@ -59,9 +59,11 @@ class NodePresence(StrEnum):
 
 
 class NodeStateSpec(msgspec.Struct, frozen=True):
-    """The description of a node state and its transitions.
+    """One state that the HA master can assign to a node, with its transitions.
 
-    If a `NodePresence` isn't in `next`, it leaves the state unchanged.
+    Attributes:
+        text: A short description for users.
+        next: The next state for each observation of the node. Any other observation leaves the state unchanged.
     """
 
     text: str

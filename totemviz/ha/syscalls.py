@@ -11,18 +11,23 @@ from typing import Any, Literal, NamedTuple, Protocol, TypeAlias, TypeVar
 
 
 class SyscallError(Exception):
-    """A failed call. The message is the reason as the daemons log it, such as "Permission denied"."""
+    """A failed system call of an HA daemon. The message is the reason as it is logged, such as "Permission denied"."""
 
 
 class HaHost(Protocol):
     """The process that an HA daemon runs in, with its node name, PID, wall clock, and log."""
 
     @property
-    def name(self) -> str: ...
+    def name(self) -> str:
+        """The name of the node."""
+
     @property
-    def pid(self) -> int: ...
+    def pid(self) -> int:
+        """The ID of the process."""
+
     @property
-    def now_s(self) -> int: ...
+    def now_s(self) -> int:
+        """The node's wall-clock time, in whole seconds since the Unix epoch."""
 
     def log(self, level: Literal["err", "warning", "notice", "info", ""], text: str) -> None:
         """Write a message to syslog. A message with an empty level is dropped."""
@@ -44,7 +49,7 @@ class HaHost(Protocol):
 
 
 class GuestStatus(NamedTuple):
-    """The node that holds a guest's configuration, and whether that node reports it as running."""
+    """The name of the node that holds a guest's configuration, and whether the guest is running on that node."""
 
     node: str
     running: bool
@@ -64,22 +69,22 @@ class ClusterSnapshot(NamedTuple):
     failure: str = ""
 
 
-class RefreshCluster(NamedTuple):
+class RefreshClusterCall(NamedTuple):
     """A call that fetches a `ClusterSnapshot` from pmxcfs over IPC (`Cluster.pm: cfs_update`)."""
 
 
-class CheckQuorum(NamedTuple):
+class CheckQuorumCall(NamedTuple):
     """A call that returns whether /etc/pve is writable (`Cluster.pm: check_cfs_quorum`)."""
 
 
 class ReadFileCall(NamedTuple):
-    """A call that returns the content of a file in /etc/pve, or None if it doesn't exist."""
+    """A call that returns the content of the file at `path`, relative to /etc/pve, or None if it doesn't exist."""
 
     path: str
 
 
 class WriteFileCall(NamedTuple):
-    """A call that replaces a file by using a temporary file (`PVE/File.pm: file_set_contents`)."""
+    """A call that replaces the file at `path`, relative to /etc/pve, atomically (`PVE/File.pm: file_set_contents`)."""
 
     path: str
     content: bytes
@@ -90,6 +95,10 @@ class FileOperation(NamedTuple):
 
     "utime" sets the mtime of a lock to `time_s`, and a time of 0 is an unlock request. "lock" and "unlock" each take
     several system calls. "lock" tries to acquire a cluster lock for up to 10 seconds (`Cluster.pm: $cfs_lock`).
+
+    Attributes:
+        path: The file or directory, relative to /etc/pve. For "lock" and "unlock", it is the name of the lock.
+        to: The new path for "rename".
     """
 
     operation: Literal["mkdir", "rmdir", "utime", "rename", "lock", "unlock"]
@@ -124,6 +133,11 @@ class GuestOperation(NamedTuple):
 
     "running" returns whether the guest is running. "move" returns whether the guest is now on `target`. If `live` is
     true, a VM is migrated without being stopped.
+
+    Attributes:
+        service: The service ID of the guest, such as `vm:100`.
+        target: The name of the node to move the guest to.
+        timeout_s: The time that a stop can take, or None for the default.
     """
 
     action: Literal["running", "start", "stop", "move"]
@@ -167,8 +181,8 @@ class PingWatchdogDevice(NamedTuple):
 
 
 Syscall: TypeAlias = (
-    RefreshCluster
-    | CheckQuorum
+    RefreshClusterCall
+    | CheckQuorumCall
     | ReadFileCall
     | WriteFileCall
     | FileOperation

@@ -458,7 +458,7 @@ class LessonRun:
         if not isinstance(self.session, Simulation):
             return None, self.session.cursor.position
         bookmark = self._bookmark if self._bookmark is not None else self._make_bookmark(self.session)
-        return bookmark.branch.world.scenario_until(bookmark.event_count - 1), bookmark.position
+        return bookmark.branch.world.get_scenario_until(bookmark.event_count - 1), bookmark.position
 
     def resume(
         self,

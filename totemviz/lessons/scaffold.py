@@ -18,7 +18,7 @@ from totemviz.narration.event_text import describe_intervention
 from totemviz.narration.formatting import format_sentence
 from totemviz.session.serialize import extract_current_branch
 from totemviz.sim.interventions import AnyIntervention, Intervention, PacketIntervention, WriteFile
-from totemviz.sim.scenario import Scenario, to_toml_table
+from totemviz.sim.scenario import Scenario, convert_to_toml_table
 from totemviz.sim.world import World
 from totemviz.trace.events import DatagramSent, Event, Intervened, get_event_kind
 from totemviz.trace.timeline import Timeline
@@ -88,7 +88,7 @@ def generate_lesson(saved: Scenario, conf: CorosyncConf, title: str) -> str:
         "title": title,
         "summary": f"{TODO_MARKER} the question that this lesson answers",
         "start": str(Duration(begin_ns // 1_000_000 * 1_000_000)),
-        "scenario": to_toml_table(scenario),
+        "scenario": convert_to_toml_table(scenario),
         "steps": steps,
     }
     return tomlkit.dumps(document)
@@ -131,7 +131,9 @@ def _find_outcome(timeline: Timeline, intervention: Event, end: int) -> Event | 
 
 
 def _build_step(action: AnyIntervention, event: Event, description: str, outcome: Event | None) -> dict[str, Any]:
-    solution = {key: value for key, value in to_toml_table(action).items() if key not in Intervention.__struct_fields__}
+    solution = {
+        key: value for key, value in convert_to_toml_table(action).items() if key not in Intervention.__struct_fields__
+    }
     hint = next(hint for kind, hint in DEFAULT_HINTS.items() if isinstance(action, kind))
     # The text identifies the affected nodes.
     where = {"action": solution["action"]} if event.node else {"text": action.text}

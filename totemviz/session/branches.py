@@ -61,7 +61,7 @@ class Branch:
 
     def to_scenario(self) -> Scenario:
         """Return a scenario that reproduces this branch, including the user's interventions."""
-        return self.world.scenario_until(len(self.timeline))
+        return self.world.get_scenario_until(len(self.timeline))
 
 
 class BranchTree:

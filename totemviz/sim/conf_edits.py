@@ -17,25 +17,35 @@ _VERSION_KEY = "config_version"
 
 
 def copy_quirks(conf: CorosyncConf, changed: CorosyncConf) -> CorosyncConf:
-    """Return `changed` with the quirks and build settings of `conf`, which a file can't express."""
+    """Return a copy of `changed` that has the quirks and compile-time options of `conf`.
+
+    Quirks are the switches that turn known corosync bugs on or off. A corosync.conf can't express them, so they must be
+    carried over whenever an edited file is parsed again.
+    """
     return msgspec.structs.replace(changed, totem=changed.totem.with_build_options(conf.totem))
 
 
 def apply_if_valid(change: Callable[[CorosyncConf], CorosyncConf], conf: CorosyncConf) -> CorosyncConf:
-    """Return `change(conf)`, or `conf` itself if corosync would reject the result."""
+    """Return `change(conf)`, or `conf` itself if `change` raises `ConfError` because the result is invalid."""
     try:
         return change(conf)
     except ConfError:
         return conf
 
 
-def with_totem_key(conf: CorosyncConf, key: str, value: int) -> CorosyncConf:
-    """Return a copy of `conf` with a `totem` key changed. Raise `ConfError` if the value is invalid."""
-    text = edit_conf_text(format_tree(conf.tree), f"totem.{key}", str(value), bump=False)
+def copy_with_totem_key(conf: CorosyncConf, key: str, value: int) -> CorosyncConf:
+    """Return a copy of `conf` in which one key of the `totem` section is set to `value`.
+
+    `key` has no section prefix, as in `token`. `config_version` isn't incremented.
+
+    Raises:
+        ConfError: The value is invalid.
+    """
+    text = edit_conf_text(format_tree(conf.tree), f"totem.{key}", str(value), increment_version=False)
     return copy_quirks(conf, parse(text, conf.path))
 
 
-def with_node(conf: CorosyncConf, nodeid: int) -> CorosyncConf:
+def copy_with_node(conf: CorosyncConf, nodeid: int) -> CorosyncConf:
     """Return `conf` with a node added to the node list, unless the node ID is already in it.
 
     The node gets a generated name and addresses. Raises `ConfError` if the result is invalid.
@@ -55,20 +65,20 @@ def with_node(conf: CorosyncConf, nodeid: int) -> CorosyncConf:
     return copy_quirks(conf, parse(format_tree(tree), conf.path))
 
 
-def edit_conf_text(text: str, key: str, value: str, *, bump: bool) -> str:
+def edit_conf_text(text: str, key: str, value: str, *, increment_version: bool) -> str:
     """Return the text of a corosync.conf with one key changed. The new value isn't validated.
 
     Args:
         text: The original text.
         key: A dotted key, such as `totem.token`.
         value: The new value, or "" to remove the key.
-        bump: Whether to increment `config_version`, which makes pmxcfs distribute the file.
+        increment_version: Whether to increment `config_version`, which makes pmxcfs distribute the file.
 
     Raises:
         ConfError: The text can't be parsed.
     """
     tree = parse_tree(text, "corosync.conf").with_value(key, value)
-    if bump:
+    if increment_version:
         entry = tree.effective_entry("totem", _VERSION_KEY)
         version = int(entry.value) if entry is not None and entry.value.isdecimal() else 0
         tree = tree.with_value(f"totem.{_VERSION_KEY}", str(version + 1))

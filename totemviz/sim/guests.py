@@ -17,6 +17,7 @@ from totemviz.pmxcfs.vmlist import parse_guest_path
 from totemviz.sim.host import pve_commands
 from totemviz.sim.host.fuse_clients import FuseClients
 from totemviz.trace import events as ev
+from totemviz.trace.events import EventId
 from totemviz.units import MS, SECOND
 
 START_NS, STOP_NS, COPY_NS = 2 * SECOND, 3 * SECOND, 4 * SECOND
@@ -28,7 +29,7 @@ STOP_DETECTION_NS = 1300 * MS
 REMOTE_COMMAND_NS = 100 * MS
 """The time to run a command on another node over SSH."""
 
-GuestTaskCallback: TypeAlias = Callable[[Any, int], None]
+GuestTaskCallback: TypeAlias = Callable[[Any, EventId], None]
 """Called with the result of a task and the ID of its last event."""
 
 _SID_PREFIX_BY_TYPE = {"qemu": "vm", "lxc": "ct", "openvz": "ct"}
@@ -37,6 +38,8 @@ _TYPE_BY_SID_PREFIX = {"vm": "qemu", "ct": "lxc"}
 
 class GuestManager:
     """The running state of all guests, which are identified by HA service IDs such as `vm:100`.
+
+    `clients` gives access to the hosts, and runs the commands that change /etc/pve.
 
     Attributes:
         broken: The (guest, node ID) pairs for which a start fails. Node 0 means every node.
@@ -47,12 +50,12 @@ class GuestManager:
         self._clients = clients
         self._running_on: dict[str, list[int]] = {}
 
-    def list_running(self, node: int, vmid: int = 0) -> list[str]:
-        """Return the guests that run on a node. A nonzero `vmid` selects only that guest."""
+    def list_running(self, nodeid: int, vmid: int = 0) -> list[str]:
+        """Return the sorted service IDs of the guests that run on a node. A nonzero `vmid` selects only that guest."""
         return [
             guest
             for guest in sorted(self._running_on)
-            if self.is_running(guest, node) and (not vmid or guest[3:] == str(vmid))
+            if self.is_running(guest, nodeid) and (not vmid or guest[3:] == str(vmid))
         ]
 
     @staticmethod
@@ -60,12 +63,13 @@ class GuestManager:
         """Return the HA service ID of a guest, such as `vm:100`."""
         return f"{_SID_PREFIX_BY_TYPE[guest.kind]}:{guest.vmid}"
 
-    def is_ha_managed(self, guest: str, node: int) -> bool:
-        """Return whether a guest is an HA resource, according to the copy of /etc/pve on `node`."""
-        return guest in parse_resources(self._clients.hosts[node].read_file(RESOURCES_PATH))
+    def is_ha_managed(self, guest: str, nodeid: int) -> bool:
+        """Return whether `guest`, a service ID such as `vm:100`, is in the node's copy of `ha/resources.cfg`."""
+        return guest in parse_resources(self._clients.hosts[nodeid].read_file(RESOURCES_PATH))
 
-    def is_running(self, guest: str, node: int) -> bool:
-        return node in self._running_on.get(guest, ())
+    def is_running(self, guest: str, nodeid: int) -> bool:
+        """Return whether `guest`, a service ID such as `vm:100`, is running on the node."""
+        return nodeid in self._running_on.get(guest, ())
 
     def list_configured(self, pmxcfs: Pmxcfs) -> Mapping[str, syscalls.GuestStatus]:
         """Return the guests that have a configuration file in a node's pmxcfs, by service ID."""
@@ -76,14 +80,15 @@ class GuestManager:
         ids = {host.info.name: nodeid for nodeid, host in self._clients.hosts.items()}
         return {sid: syscalls.GuestStatus(name, self.is_running(sid, ids.get(name, 0))) for sid, name in owners.items()}
 
-    def record_placement(self, guest: str, node: int, cause: int) -> int:
-        """Record that a node now owns a guest's configuration, and return the event ID."""
-        return self._clients.hosts[node].record(cause, ev.GuestConfigPlaced(guest))
+    def record_placement(self, guest: str, nodeid: int, cause: EventId) -> EventId:
+        """Record that a node now owns the configuration of `guest`, such as `vm:100`, and return the new event's ID."""
+        return self._clients.hosts[nodeid].record(cause, ev.GuestConfigPlaced(guest))
 
-    def record_placement_by_path(self, path: str, cause: int) -> int:
-        """Record the owner of the guest configuration at `path`, and return the event ID.
+    def record_placement_by_path(self, path: str, cause: EventId) -> EventId:
+        """Record which node owns the guest whose configuration file is at `path`, relative to /etc/pve.
 
-        Returns `cause` if the path isn't a guest configuration of a known node.
+        Returns:
+            The ID of the new event, or `cause` if the path isn't a guest configuration of a known node.
         """
         guest_path = parse_guest_path(path)
         ids = {host.info.name: nodeid for nodeid, host in self._clients.hosts.items()}
@@ -93,32 +98,42 @@ class GuestManager:
             f"{_SID_PREFIX_BY_TYPE[guest_path.type]}:{guest_path.vmid}", ids[guest_path.node], cause
         )
 
-    def mark_started(self, guest: str, node: int, cause: int, source: int = 0) -> int:
-        """Mark a guest as running on a node, and return the event ID.
+    def mark_started(self, guest: str, nodeid: int, cause: EventId, source: int = 0) -> EventId:
+        """Mark `guest`, such as `vm:100`, as running on a node, and return the ID of the `GuestStarted` event.
 
-        `source` is the node that the guest live-migrated from, or 0.
+        `source` is the ID of the node that the guest live-migrated from, or 0 for a normal start.
         """
         is_duplicate = bool(self._running_on.get(guest)) and not source
-        self._running_on.setdefault(guest, []).append(node)
-        return self._clients.hosts[node].record(cause, ev.GuestStarted(guest, source, is_duplicate))
+        self._running_on.setdefault(guest, []).append(nodeid)
+        return self._clients.hosts[nodeid].record(cause, ev.GuestStarted(guest, source, is_duplicate))
 
-    def mark_stopped(self, guest: str, node: int, reason: str, cause: int) -> int:
-        """Mark a guest as stopped on a node. Return the event ID, or `cause` if it wasn't running."""
-        if not self.is_running(guest, node):
+    def mark_stopped(self, guest: str, nodeid: int, reason: str, cause: EventId) -> EventId:
+        """Mark `guest`, such as `vm:100`, as stopped on a node.
+
+        `reason` is `stopped`, `moved`, `crashed`, or `host` (the node went down).
+
+        Returns:
+            The ID of the `GuestStopped` event, or `cause` if the guest wasn't running on that node.
+        """
+        if not self.is_running(guest, nodeid):
             return cause
-        self._running_on[guest].remove(node)
-        return self._clients.hosts[node].record(cause, ev.GuestStopped(guest, reason))
+        self._running_on[guest].remove(nodeid)
+        return self._clients.hosts[nodeid].record(cause, ev.GuestStopped(guest, reason))
 
-    def power_off(self, node: int, cause: int) -> None:
+    def power_off(self, nodeid: int, cause: EventId) -> None:
         """Stop all guests on a node that has lost power."""
         for guest in self._running_on:
-            self.mark_stopped(guest, node, "host", cause)
+            self.mark_stopped(guest, nodeid, "host", cause)
 
     def run_agent_action(
-        self, node: int, call: syscalls.GuestOperation, cause: int, on_done: GuestTaskCallback
+        self, nodeid: int, call: syscalls.GuestOperation, cause: EventId, on_done: GuestTaskCallback
     ) -> None:
-        """Start, stop, or migrate a guest for the HA manager, and call `on_done` when the task ends."""
-        host, guest = self._clients.hosts[node], call.service
+        """Start, stop, or migrate a guest on a node, as the HA manager requests in `call`.
+
+        When the task ends, `on_done` is called with the result and the ID of the last event. The result is whether a
+        migration succeeded, or None for a start or stop. `on_done` isn't called if the host loses power first.
+        """
+        host, guest = self._clients.hosts[nodeid], call.service
         boot = host.reset_count
 
         def schedule(delay_ns: int, step: Callable[[], None]) -> None:
@@ -129,21 +144,21 @@ class GuestManager:
             host.scheduler.after(delay_ns, run_unless_rebooted)
 
         def start() -> None:
-            fails = {(guest, node), (guest, 0)} & self.broken
-            on_done(None, cause if fails or self.is_running(guest, node) else self.mark_started(guest, node, cause))
+            fails = {(guest, nodeid), (guest, 0)} & self.broken
+            on_done(None, cause if fails or self.is_running(guest, nodeid) else self.mark_started(guest, nodeid, cause))
 
-        def stop(on_stopped: Callable[[int], None]) -> None:
-            event = self.mark_stopped(guest, node, "stopped", cause)
+        def stop(on_stopped: Callable[[EventId], None]) -> None:
+            event = self.mark_stopped(guest, nodeid, "stopped", cause)
             schedule(STOP_DETECTION_NS, partial(on_stopped, event))
 
-        def move(event: int = cause) -> None:
-            self.migrate(guest, node, call.target, event, on_done)
+        def move(event: EventId = cause) -> None:
+            self.migrate(guest, nodeid, call.target, event, on_done)
 
         if call.action == "start":
             schedule(START_NS, start)
         elif call.action == "stop":
             schedule(STOP_NS, partial(stop, partial(on_done, None)))
-        elif call.live or not self.is_running(guest, node):
+        elif call.live or not self.is_running(guest, nodeid):
             move()
         else:
             schedule(STOP_NS, partial(stop, move))
@@ -153,16 +168,22 @@ class GuestManager:
         guest: str,
         node: int,
         target_name: str,
-        cause: int,
+        cause: EventId,
         on_done: GuestTaskCallback = lambda _result, _event: None,
         *,
         copy_ns: int = COPY_NS,
-        service: bool = True,
+        by_daemon: bool = True,
     ) -> None:
         """Migrate a guest as `qm migrate` does. A running guest keeps running on the target node.
 
-        `on_done` receives whether the migration succeeded. `service` is true if the HA manager requested the migration,
-        and false if the user did.
+        Args:
+            guest: The service ID of the guest, such as `vm:100`.
+            node: The ID of the node that the guest is on.
+            target_name: The name of the target node.
+            cause: The ID of the event that caused this call.
+            on_done: Called with whether the migration succeeded, and the ID of its last event.
+            copy_ns: The time that it takes to copy the guest.
+            by_daemon: Whether the HA manager requested the migration, rather than the user.
         """
         clients = self._clients
         target = next(nodeid for nodeid, host in clients.hosts.items() if host.info.name == target_name)
@@ -170,7 +191,7 @@ class GuestManager:
         source_guest = pve_commands.GuestRef(int(vmid), _TYPE_BY_SID_PREFIX[kind], clients.hosts[node].info.name)
         target_guest = source_guest._replace(node_name=target_name)
 
-        def finish_migration(result: int, event: int) -> None:
+        def finish_migration(result: int, event: EventId) -> None:
             if result >= 0:
                 event = self.record_placement(guest, target, event)
                 if self.is_running(guest, node):
@@ -178,11 +199,11 @@ class GuestManager:
                 clients.hosts[node].scheduler.after(REMOTE_COMMAND_NS, unlock, event)
             on_done(result >= 0, event)
 
-        def unlock(event: int) -> None:
+        def unlock(event: EventId) -> None:
             unlock_program = pve_commands.unlock_guest(clients.hosts[target].make_client_process(), target_guest)
-            clients.run(target, target_guest.path, unlock_program, event, service=service)
+            clients.run(target, target_guest.path, unlock_program, event, by_daemon=by_daemon)
 
         program = pve_commands.migrate_guest(
             clients.hosts[node].make_client_process(), source_guest, target_name, copy_ns
         )
-        clients.run(node, source_guest.path, program, cause, on_done=finish_migration, service=service)
+        clients.run(node, source_guest.path, program, cause, on_done=finish_migration, by_daemon=by_daemon)

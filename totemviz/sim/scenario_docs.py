@@ -38,7 +38,7 @@ _NONBREAKING_SPACE = "\x00"
 _PLACEHOLDERS = {int: "<number>", float: "<number>", str: "<text>", tuple[int, ...]: "<[numbers]>"}
 
 
-def render_reference() -> Iterator[str]:
+def render_scenario_reference() -> Iterator[str]:
     """Yield the lines of the scenario reference. Only a long default value can exceed `WIDTH`."""
     yield from INTRODUCTION.splitlines()
     yield from _render_struct("Top-level settings", Scenario, skip=("interventions", "session"))

@@ -92,7 +92,10 @@ def _format_number(value: float) -> str:
 
 
 def find_excessive_write(interventions: Iterable[Any]) -> int | None:
-    """Return the index of the intervention at which the writes exceed `MAX_WRITTEN_BYTES`, or None."""
+    """Return the index of the intervention at which the total size of all writes exceeds 64 MiB, or None.
+
+    Each intervention counts as its `content` plus a fixed overhead, multiplied by its `count`.
+    """
     total_bytes = 0
     for index, action in enumerate(interventions):
         total_bytes += getattr(action, "count", 1) * (len(getattr(action, "content", "")) + WRITE_OVERHEAD_BYTES)

@@ -72,7 +72,7 @@ class Scheduler:
         return self._heap[0][0] if self._heap else None
 
     def step(self) -> bool:
-        """Advance the time to the next action and run it. Return False if no action is pending."""
+        """Advance the virtual time to the next action, run it, and return True, or return False if there is none."""
         if not self._heap:
             return False
         self.steps += 1

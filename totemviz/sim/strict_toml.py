@@ -105,7 +105,12 @@ def _truncate(message: str) -> str:
 
 
 def decode_duration(kind: type, value: Any) -> Any:
-    """Decode a duration string for msgspec. Raise `ValueError` if it has no valid unit."""
+    """Convert a string such as "250ms" to the `Duration` type `kind`. This is a `dec_hook` for msgspec.
+
+    Raises:
+        ValueError: The value isn't a string with a valid unit.
+        NotImplementedError: `kind` isn't a `Duration` type.
+    """
     if not issubclass(kind, Duration):
         raise NotImplementedError
     if not isinstance(value, str):

@@ -4,10 +4,15 @@ from __future__ import annotations
 
 from totemviz.totem.effects import RingId
 from totemviz.totem.wire import ORF_TOKEN, Token, decode
+from totemviz.trace.events import EventId
 
 
-class StallCauses:
-    """The event that stalled each ring's token, and the node that currently holds each token."""
+class TokenStallCauses:
+    """A tracker of the event that stalled each ring's token, so that a later token timeout can name it as its cause.
+
+    The simulator reports token movements and faults through the `note_*` methods, and looks up the result with
+    `get_cause`.
+    """
 
     def __init__(self) -> None:
         self._events: dict[RingId, int] = {}
@@ -23,22 +28,25 @@ class StallCauses:
         """Note that a node has forwarded or lost the token."""
         self._held.pop(nodeid, None)
 
-    def note_packet_blocked(self, datagram: bytes, event: int) -> None:
-        """Note that `event` delayed or dropped a packet. Packets other than the token are ignored."""
+    def note_packet_blocked(self, datagram: bytes, event: EventId) -> None:
+        """Note that `event` delayed or dropped the encoded Totem packet `datagram`.
+
+        If the packet is a token, the event becomes the cause of its ring's stall, unless there is an earlier cause.
+        """
         if datagram[3] == ORF_TOKEN:
             token = decode(datagram)
             assert isinstance(token, Token)
             self._events.setdefault(token.ring_id, event)
 
-    def note_node_stopped(self, nodeid: int, event: int) -> None:
+    def note_node_stopped(self, nodeid: int, event: EventId) -> None:
         """Note that `event` stopped a node. This stalls the ring only if the node holds the token."""
         if nodeid in self._held:
             self._events.setdefault(self._held[nodeid], event)
 
-    def note_formation_blocked(self, ring_id: RingId, event: int) -> None:
+    def note_formation_blocked(self, ring_id: RingId, event: EventId) -> None:
         """Note that `event` blocks a ring that is forming. This replaces any earlier cause."""
         self._events[ring_id] = event
 
-    def get_cause(self, ring_id: RingId, default: int) -> int:
+    def get_cause(self, ring_id: RingId, default: EventId) -> EventId:
         """Return the ID of the event that stalled a ring's token, or `default` if none is known."""
         return self._events.get(ring_id, default)

@@ -17,7 +17,7 @@ from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import COROSYNC
 from totemviz.sim.interventions import INTERVENTION_TYPES, Intervention, WriteFile
 from totemviz.sim.legacy_names import resolve_action
-from totemviz.sim.scenario import to_toml_table
+from totemviz.sim.scenario import convert_to_toml_table
 from totemviz.sim.strict_toml import decode_duration, parse_validation_error
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.token import InFlightPacket
@@ -189,7 +189,7 @@ class Fault(NamedTuple):
     def format_parameters(self, intervention: Intervention) -> str:
         """Return the text to type at the prompt to get `intervention`, or "" unless that text is one plain value."""
         preset = {"action", *Intervention.__struct_fields__, *self.fixed_fields, self.node_field}
-        values = [value for field, value in to_toml_table(intervention).items() if field not in preset]
+        values = [value for field, value in convert_to_toml_table(intervention).items() if field not in preset]
         return str(values[0]) if len(values) == 1 and isinstance(values[0], str | int | float) else ""
 
     def build_intervention(self, node: int, text: str, nodes: list[NodeSnapshot]) -> Intervention:

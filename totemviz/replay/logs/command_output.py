@@ -229,7 +229,7 @@ class QuorumStatus(CommandOutput):
 
     @property
     def quorate(self) -> bool | None:
-        """Whether the node is quorate, or None if unknown. Without a `CheckQuorum` line, the votes decide."""
+        """Whether the node is quorate, or None if unknown. Without a `CheckQuorumCall` line, the votes decide."""
         if "Quorate" in self.lines:
             return "No" not in self.lines["Quorate"]
         return self.total_votes >= self.quorum_votes if self.total_votes and self.quorum_votes else None

@@ -18,6 +18,7 @@ from totemviz.sim.storage.disk import Disk
 from totemviz.sim.storage.disk_profiles import DiskProfile
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
+from totemviz.trace.events import EventId
 
 DONE_STORE_RINGID = 21
 CREATE_FAILED_LINE, WRITE_FAILED_LINE = 707, 718
@@ -32,9 +33,10 @@ def get_ring_id_filename(nodeid: int) -> str:
 
 
 class HostStorage:
-    """Executor of a host's disk effects and disk faults.
+    """The component of a host that performs the disk I/O of its daemons and injects disk faults.
 
-    If `sync_ring_id` is true, corosync syncs its ring ID file. The real corosync doesn't.
+    A process in `processes` is blocked for as long as its I/O takes on `disk`. If `sync_ring_id` is true, corosync
+    syncs its ring ID file, which the real corosync doesn't do.
     """
 
     def __init__(self, processes: HostProcesses, disk: Disk, *, sync_ring_id: bool) -> None:
@@ -50,7 +52,7 @@ class HostStorage:
             pmxcfs.DiskIo: self._handle_disk_io,
         }
 
-    def _store_ring_id(self, process: str, effect: totem.StoreRingId, cause: int) -> int:
+    def _store_ring_id(self, process: str, effect: totem.StoreRingId, cause: EventId) -> EventId:
         """Rewrite the ring ID file on corosync's main thread (`main.c: corosync_ring_id_store`).
 
         Corosync exits if the write fails.
@@ -66,7 +68,7 @@ class HostStorage:
         cost_ns: int | None = 0
         for io in ios:
             if cost_ns is not None:
-                took_ns = disk.cost_ns(io, now_ns + cost_ns)
+                took_ns = disk.start_io(io, now_ns + cost_ns)
                 cost_ns = None if took_ns is None else cost_ns + took_ns
             disk.complete(io, now_ns)
         if cost_ns is None or cost_ns >= NOTICEABLE_BLOCK_NS:
@@ -81,14 +83,14 @@ class HostStorage:
         if self._processes.daemon is not None:
             self._processes.stall_causes.note_formation_blocked(self._processes.daemon.ring.ring_id, blocked)
 
-    def _handle_disk_io(self, process: str, io: pmxcfs.DiskIo, cause: int) -> int:
+    def _handle_disk_io(self, process: str, io: pmxcfs.DiskIo, cause: EventId) -> EventId:
         """Execute one SQLite I/O operation. A plain write can block only in the `measured` host model."""
         if io.op == "sync":
             return self._sync(process, io, cause)
         disk, now_ns = self.disk, self._processes.scheduler.now_ns
         event = self._processes.record(cause, io)
         if io.op != "write" or (disk.device.is_unresponsive(now_ns) and self._processes.model is HostModel.MEASURED):
-            cost_ns = disk.cost_ns(io, now_ns)
+            cost_ns = disk.start_io(io, now_ns)
             if cost_ns is None or cost_ns >= NOTICEABLE_BLOCK_NS:
                 self._block_process(
                     process, io, cost_ns, f"{_OPERATION_LABELS[io.op]} {io.file}", self._get_slowness_cause(event)
@@ -98,7 +100,7 @@ class HostStorage:
             self._schedule_flusher()
         return event
 
-    def _sync(self, process: str, io: pmxcfs.DiskIo, cause: int) -> int:
+    def _sync(self, process: str, io: pmxcfs.DiskIo, cause: EventId) -> EventId:
         disk, began_ns = self.disk, self._processes.now_ns
         event = self._processes.record(self._get_slowness_cause(cause), ev.FsyncStarted(process, io.file))
 
@@ -106,7 +108,7 @@ class HostStorage:
             self.disk.complete(io, self._processes.now_ns)
             self._processes.record(event, ev.FsyncFinished(process, io.file, self._processes.now_ns - began_ns))
 
-        self._block_process(process, io, disk.cost_ns(io, began_ns), f"fsync of {io.file}", event, done)
+        self._block_process(process, io, disk.start_io(io, began_ns), f"fsync of {io.file}", event, done)
         return event
 
     def _block_process(
@@ -115,7 +117,7 @@ class HostStorage:
         io: pmxcfs.DiskIo,
         cost_ns: int | None,
         reason: str,
-        cause: int,
+        cause: EventId,
         done: Callable[[], None] | None = None,
     ) -> None:
         """Block a process until the disk responds. A `cost_ns` of None means indefinitely."""
@@ -131,7 +133,7 @@ class HostStorage:
         if self._waiting.pop(resume, None) is not None:
             resume()
 
-    def _get_slowness_cause(self, default: int) -> int:
+    def _get_slowness_cause(self, default: EventId) -> EventId:
         """Return the ID of the event that made the disk slow, or `default` if the disk is healthy."""
         device, now_ns = self.disk.device, self._processes.now_ns
         is_slow = device.is_unresponsive(now_ns) or device.is_saturated(now_ns) or device.slowness > 1
@@ -159,17 +161,18 @@ class HostStorage:
             self._processes.record(ev.NO_CAUSE, ev.DiskWrittenBack(tuple(files)))
         self._schedule_flusher()
 
-    def stall(self, duration_ns: int, cause: int) -> None:
+    def stall(self, duration_ns: int, cause: EventId) -> None:
         """Make the disk unresponsive for `duration_ns`."""
         now_ns = self._processes.now_ns
         self.disk.device.hang(now_ns, now_ns + duration_ns)
         self._fault_event = self._processes.record(cause, ev.DiskChanged(self.disk.profile.name, duration_ns))
 
-    def set_profile(self, profile: DiskProfile, cause: int) -> None:
+    def set_profile(self, profile: DiskProfile, cause: EventId) -> None:
+        """Give the disk the latencies of another device type, and record the change. The data is kept."""
         self.disk.device.profile = profile
         self._processes.record(cause, ev.DiskChanged(profile.name, 0))
 
-    def add_load(self, kind: str, duration_ns: int, cause: int) -> None:
+    def add_load(self, kind: str, duration_ns: int, cause: EventId) -> None:
         """Keep the disk busy for `duration_ns` with other I/O. `kind` is `backup` or `vm-io`."""
         device, until_ns = self.disk.device, self._processes.now_ns + duration_ns
         if kind == "backup":
@@ -178,8 +181,15 @@ class HostStorage:
             device.guests_until_ns = until_ns
         self._fault_event = self._processes.record(cause, ev.DiskLoadStarted(kind, duration_ns))
 
-    def inject_fault(self, fault: str, factor: int, cause: int) -> None:
-        """Inject a persistent fault: `full`, `io_error`, `lies`, `stuck`, or `slow` (by `factor`)."""
+    def inject_fault(self, fault: str, factor: int, cause: EventId) -> None:
+        """Inject a disk fault that lasts until `repair` is called.
+
+        Args:
+            fault: `full` (ENOSPC), `io_error` (EIO), `lies` (syncs are acknowledged but not performed), `stuck`
+                (requests never complete), or `slow`.
+            factor: How many times longer requests take. Only `slow` uses it.
+            cause: The ID of the event that caused this call.
+        """
         disk = self.disk
         match fault:
             case "full" | "io_error" | "lies":
@@ -190,11 +200,11 @@ class HostStorage:
                 disk.device.slowness = factor
         self._fault_event = self._processes.record(cause, ev.DiskFaulted(fault))
 
-    def get_write_error_cause(self, default: int) -> int:
+    def get_write_error_cause(self, default: EventId) -> EventId:
         """Return the ID of the event that made writes fail, or `default` if writes succeed."""
         return self._fault_event if self.disk.full or self.disk.io_error else default
 
-    def repair(self, cause: int) -> None:
+    def repair(self, cause: EventId) -> None:
         """Clear all disk faults, and complete the requests that were waiting."""
         disk = self.disk
         disk.full = disk.io_error = disk.lies = False
@@ -202,12 +212,16 @@ class HostStorage:
         self._processes.record(cause, ev.DiskRepaired())
         self._fault_event = -1
         for resume, io in self._waiting.items():
-            cost_ns = disk.cost_ns(io, self._processes.now_ns)
+            cost_ns = disk.start_io(io, self._processes.now_ns)
             assert cost_ns is not None
             self._processes.scheduler.after(cost_ns, self._complete_wait, resume)
 
     def power_off(self, rng: Random | None) -> None:
-        """Drop pending I/O and revert the disk to its durable content. See `Disk.crash` for `rng`."""
+        """Drop pending I/O, and replace `disk` with a disk that holds only the content that was durable.
+
+        If `rng` is given, each unsynced write is randomly kept, lost, or partly written. Otherwise, all of them are
+        lost.
+        """
         self._waiting.clear()
         self._flusher_ns = None
         self.disk = self.disk.crash(rng)

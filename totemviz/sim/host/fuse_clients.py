@@ -15,12 +15,13 @@ from totemviz.sim.host import pve_commands
 from totemviz.sim.host.processes import HostProcesses
 from totemviz.sim.host.threads import PMXCFS
 from totemviz.trace import events as ev
+from totemviz.trace.events import EventId
 from totemviz.units import US
 
 SYSCALL_GAP_NS = 10 * US
 """The CPU time between the return of one system call and the next call."""
 
-CompletionCallback = Callable[[int, int], None]
+CompletionCallback = Callable[[int, EventId], None]
 """Called with a program's result and the ID of its last event."""
 
 
@@ -37,7 +38,11 @@ class _RunningProgram(msgspec.Struct, eq=False):
 
 
 class FuseClients:
-    """Runner for all programs in the cluster that access /etc/pve."""
+    """The runner for all simulated commands in the cluster that access /etc/pve through FUSE.
+
+    A command is a generator from `pve_commands`. The runner passes each of its system calls to the node's pmxcfs, and
+    resumes the command with the result. Add each host to `hosts` before you run a command on it.
+    """
 
     def __init__(self) -> None:
         self.hosts: dict[int, HostProcesses] = {}
@@ -48,78 +53,98 @@ class FuseClients:
         self._in_call: dict[int, _RunningProgram] = {}
         self._running: dict[int, _RunningProgram] = {}
 
-    def write(self, node: int, path: str, content: bytes, cause: int, *, replace: bool = False) -> None:
-        """Start writing a file on a node. With `replace`, write a temporary file and rename it."""
-        path, read_file = self._resolve_path(node, path), self.hosts[node].read_file
+    def write(self, nodeid: int, path: str, content: bytes, cause: EventId, *, replace: bool = False) -> None:
+        """Start writing a file in a node's /etc/pve. The result is recorded later, as a `WriteFinished` event.
+
+        `path` can be absolute or relative to /etc/pve. With `replace`, a temporary file is written and then renamed.
+        """
+        path, read_file = self._resolve_path(nodeid, path), self.hosts[nodeid].read_file
         if replace:
             program = pve_commands.replace_file(read_file, path, f"{path}.tmp.{self._writes + 1}", content)
         else:
-            program = pve_commands.shell_write(read_file, path, content)
-        self.run(node, path, program, cause, size=len(content))
+            program = pve_commands.overwrite_file(read_file, path, content)
+        self.run(nodeid, path, program, cause, size=len(content))
 
-    def run_syscall(self, node: int, operation: str, path: str, to: str, cause: int) -> None:
-        """Start a single `mkdir`, `rename`, or `delete` call. `to` is the target of a rename."""
-        path = self._resolve_path(node, path)
-        call = pve_commands.SystemCall(operation, path, self._resolve_path(node, to) if to else "")
-        self.run(node, path, pve_commands.run_single_call(call), cause)
+    def run_syscall(self, nodeid: int, operation: str, path: str, to: str, cause: EventId) -> None:
+        """Start a single system call on a node's /etc/pve. The result is recorded later, as a `WriteFinished` event.
+
+        Args:
+            nodeid: The ID of the node.
+            operation: `mkdir`, `rename`, or `delete`.
+            path: The file or directory, either absolute or relative to /etc/pve.
+            to: The new path for a rename, and otherwise "".
+            cause: The ID of the event that caused this call.
+        """
+        path = self._resolve_path(nodeid, path)
+        call = pve_commands.SystemCall(operation, path, self._resolve_path(nodeid, to) if to else "")
+        self.run(nodeid, path, pve_commands.run_single_call(call), cause)
 
     def run(
         self,
-        node: int,
+        nodeid: int,
         path: str,
         program: pve_commands.ClientProgram,
-        cause: int,
+        cause: EventId,
         *,
         size: int = 0,
         on_done: CompletionCallback | None = None,
-        service: bool = False,
+        by_daemon: bool = False,
     ) -> None:
-        """Start a program on a node.
+        """Start a command that accesses /etc/pve on a node, and return without waiting for it.
 
-        `path` and `size` (in bytes) only describe the write in the timeline. `service` marks a write by a daemon rather
-        than by the user. Such writes get negative IDs. `on_done` isn't called if the host loses power first.
+        Args:
+            nodeid: The ID of the node.
+            path: The file that the timeline shows as the target of the write. It doesn't affect the command.
+            program: The command, as a generator from `pve_commands`.
+            cause: The ID of the event that caused this call.
+            size: The number of bytes that the timeline shows for the write.
+            on_done: Called with the command's result (a negative errno on failure) and the ID of its last event. It
+                isn't called if the host loses power first.
+            by_daemon: Whether a daemon makes the write, rather than the user. Such writes get negative IDs.
         """
-        if service:
+        if by_daemon:
             self._service_writes -= 1
         else:
             self._writes += 1
-        write_id = self._service_writes if service else self._writes
-        event = self.hosts[node].record(cause, ev.WriteStarted(write_id, path, size))
-        self._running[write_id] = client = _RunningProgram(write_id, node, program, self.hosts[node].now_ns, on_done)
+        write_id = self._service_writes if by_daemon else self._writes
+        event = self.hosts[nodeid].record(cause, ev.WriteStarted(write_id, path, size))
+        self._running[write_id] = client = _RunningProgram(
+            write_id, nodeid, program, self.hosts[nodeid].now_ns, on_done
+        )
         self._resume(client, event)
 
-    def _resolve_path(self, node: int, path: str) -> str:
+    def _resolve_path(self, nodeid: int, path: str) -> str:
         """Return a path relative to /etc/pve, with the node's symbolic links resolved."""
         path = path.removeprefix("/etc/pve").strip("/")
-        pmxcfs = self.hosts[node].pmxcfs
+        pmxcfs = self.hosts[nodeid].pmxcfs
         return path if pmxcfs is None else pmxcfs.resolve_path(path)
 
-    def handle_reply(self, node: int, reply: FuseReply, event: int) -> None:
-        """Resume the program that is waiting for this FUSE reply."""
+    def handle_reply(self, nodeid: int, reply: FuseReply, event: EventId) -> None:
+        """Resume the command that is waiting for a reply from the node's pmxcfs. `event` recorded the reply."""
         client = self._in_call.pop(reply.call_id, None)
         if client is not None:
             client.result = reply.result
             if reply.result < 0:
                 self._resume(client, event)
             else:
-                self.hosts[node].scheduler.after(SYSCALL_GAP_NS, self._resume, client, event)
+                self.hosts[nodeid].scheduler.after(SYSCALL_GAP_NS, self._resume, client, event)
 
-    def handle_pmxcfs_exit(self, node: int, event: int) -> None:
+    def handle_pmxcfs_exit(self, nodeid: int, event: EventId) -> None:
         """Fail a node's pending calls with ECONNABORTED (Linux `fs/fuse/dev.c: fuse_abort_conn`)."""
         for call_id, client in list(self._in_call.items()):
-            if client.node == node:
+            if client.node == nodeid:
                 del self._in_call[call_id]
                 client.result = -Errno.ECONNABORTED
                 self._resume(client, event)
 
-    def power_off(self, node: int, cause: int) -> None:
+    def power_off(self, nodeid: int, cause: EventId) -> None:
         """Terminate all programs on a node that has lost power."""
-        self._in_call = {call_id: client for call_id, client in self._in_call.items() if client.node != node}
-        for client in [client for client in self._running.values() if client.node == node]:
+        self._in_call = {call_id: client for call_id, client in self._in_call.items() if client.node != nodeid}
+        for client in [client for client in self._running.values() if client.node == nodeid]:
             client.on_done = None
             self._finish(client, None, cause)
 
-    def _resume(self, client: _RunningProgram, cause: int) -> None:
+    def _resume(self, client: _RunningProgram, cause: EventId) -> None:
         """Run a program until it makes a system call, sleeps, or exits."""
         host = self.hosts[client.node]
         while not client.is_finished:
@@ -141,7 +166,7 @@ class FuseClients:
             self._write_cluster_log(client, host, step, cause)
 
     def _start_syscall(
-        self, client: _RunningProgram, host: HostProcesses, call: pve_commands.SystemCall, cause: int
+        self, client: _RunningProgram, host: HostProcesses, call: pve_commands.SystemCall, cause: EventId
     ) -> int | None:
         """Start a system call. If it fails because pmxcfs isn't running, return its event ID."""
         self._call_ids += 1
@@ -154,13 +179,13 @@ class FuseClients:
         return None
 
     def _write_cluster_log(
-        self, client: _RunningProgram, host: HostProcesses, step: pve_commands.ClusterLogWrite, cause: int
+        self, client: _RunningProgram, host: HostProcesses, step: pve_commands.ClusterLogWrite, cause: EventId
     ) -> None:
         if host.pmxcfs is not None:
             outputs = host.pmxcfs.add_log(host.now_ns, "root@pam", step.tag, abs(client.write), step.message)
             host.execute_effects(PMXCFS, outputs, cause)
 
-    def _finish(self, client: _RunningProgram, result: int | None, cause: int) -> None:
+    def _finish(self, client: _RunningProgram, result: int | None, cause: EventId) -> None:
         host = self.hosts[client.node]
         client.is_finished = True
         del self._running[client.write]

@@ -20,6 +20,7 @@ from totemviz.sim.host.processes import HostProcesses
 from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, PMXCFS, PVE_HA_CRM, PVE_HA_LRM, WATCHDOG_MUX, ThreadTask
 from totemviz.sim.host.watchdog import WatchdogDevice
 from totemviz.trace import events as ev
+from totemviz.trace.events import EventId
 from totemviz.units import SECOND
 
 START_DELAY_S: Mapping[str, int] = {WATCHDOG_MUX: 2, PVE_HA_CRM: 2, PVE_HA_LRM: 3}
@@ -38,8 +39,8 @@ class HaDaemons:
         processes: HostProcesses,
         clients: FuseClients,
         guests: GuestManager,
-        quorum_event: Callable[[], int],
-        reset: Callable[[int], None],
+        quorum_event: Callable[[], EventId],
+        reset: Callable[[EventId], None],
     ) -> None:
         self.processes = processes
         self.watchdog = WatchdogDevice(processes, reset)
@@ -52,7 +53,7 @@ class HaDaemons:
 
     # Starting and stopping
 
-    def start_all(self, cause: int, rng: Random | None = None) -> None:
+    def start_all(self, cause: EventId, rng: Random | None = None) -> None:
         """Schedule the start of all HA daemons, in systemd's order.
 
         With `rng`, the first round of each daemon has a random length. This spreads the lock renewals of the nodes over
@@ -62,8 +63,14 @@ class HaDaemons:
             first_round_s = 1 + rng.randrange(10) if rng is not None else 0
             self.processes.scheduler.after(START_DELAY_S[name] * SECOND, self.start, name, cause, first_round_s)
 
-    def start(self, name: str, cause: int, first_round_s: int = 0) -> None:
-        """Start one daemon, unless it is already running or the host is off."""
+    def start(self, name: str, cause: EventId, first_round_s: int = 0) -> None:
+        """Start one HA daemon, unless it is already running or the host is off.
+
+        Args:
+            name: `pve-ha-crm`, `pve-ha-lrm`, or `watchdog-mux`.
+            cause: The ID of the event that caused this call.
+            first_round_s: The maximum duration of the first round of its main loop, or 0 for the normal duration.
+        """
         if name in self._daemons or not self.processes.powered:
             return
         process = self._daemons[name] = HaProcess(self.processes, self.record_state_change, name, cause)
@@ -79,10 +86,14 @@ class HaDaemons:
             process.manager = (ClusterResourceManager if name == PVE_HA_CRM else LocalResourceManager)(process)
             self._start_task(process, process.manager.run())
 
-    def stop(self, name: str, cause: int, job: str = "", on_exit: ExitCallback = lambda _: None) -> None:
-        """Send SIGTERM to a daemon, as `systemctl stop` does, and call `on_exit` when it exits.
+    def stop(self, name: str, cause: EventId, job: str = "", on_exit: ExitCallback = lambda _: None) -> None:
+        """Send SIGTERM to an HA daemon, as `systemctl stop` does.
 
-        `job` is the pending systemd job: `reboot`, `shutdown`, or "" for none.
+        Args:
+            name: `pve-ha-crm` or `pve-ha-lrm`. `watchdog-mux` keeps running, because its clients depend on it.
+            cause: The ID of the event that caused this call.
+            job: `reboot` or `shutdown` if the whole node is going down, and otherwise "".
+            on_exit: Called with an event ID when the daemon exits, or immediately if it isn't running.
         """
         process = self._daemons.get(name)
         if process is None:
@@ -92,13 +103,16 @@ class HaDaemons:
         if process.manager is not None:  # watchdog-mux keeps running, because its clients depend on it.
             self._start_task(process, process.manager.terminate(job))
 
-    def kill(self, name: str, event: int) -> None:
-        """Terminate a daemon immediately, which closes its connections."""
+    def kill(self, name: str, event: EventId) -> None:
+        """Terminate the HA daemon `name`, such as `pve-ha-lrm`, immediately. Do nothing if it isn't running.
+
+        If the daemon has an open watchdog connection, the host is reset soon afterward. `event` recorded the kill.
+        """
         if (process := self._daemons.get(name)) is not None:
             process.last_event = event
             self._handle_exit(process)
 
-    def power_off(self, cause: int) -> None:
+    def power_off(self, cause: EventId) -> None:
         """Discard all HA processes and stop the guests, because the host has lost power."""
         for process in (*self._daemons.values(), *self._workers.values()):
             process.alive = False
@@ -131,7 +145,7 @@ class HaDaemons:
         process.tasks.append(task)
         self._resume_task(task, None)
 
-    def _resume_task(self, task: HaTask, answer: Any, event: int = ev.NO_CAUSE) -> None:
+    def _resume_task(self, task: HaTask, answer: Any, event: EventId = ev.NO_CAUSE) -> None:
         """Resume a task with `answer` once its process can run. `event` is the event that delivered it."""
         process = task.process
 
@@ -286,8 +300,8 @@ class HaDaemons:
 
         Args:
             process: The process that made the change.
-            subject: The kind of thing that changed, such as `daemon` for the process itself or `client` for a client
-                of watchdog-mux.
+            subject: The kind of thing that changed: `daemon` (the process itself), `node`, `service`, or `client` (a
+                client of watchdog-mux).
             name: The name of the thing that changed. For a client, this is its process ID.
             old: The previous state.
             new: The new state.
@@ -301,7 +315,7 @@ class HaDaemons:
             body = ev.HaStateChanged(subject.replace("daemon", "crm"), name, str(old), str(new))
             process.last_event = record(process.last_event, body)
 
-    def _record_client_change(self, mux: HaProcess, pid: int, new: str) -> int:
+    def _record_client_change(self, mux: HaProcess, pid: int, new: str) -> EventId:
         """Record that a watchdog client is late, has expired, or has disconnected (`watchdog-mux.c: main`)."""
         client = next((process for process in self._daemons.values() if process.pid == pid), None)
         silent_s = 0 if client is None else mux.now_s - client.fed_at_s
@@ -315,7 +329,7 @@ class HaDaemons:
             )
         return self.watchdog.reset_cause
 
-    def _find_silence_cause(self, client: HaProcess) -> int:
+    def _find_silence_cause(self, client: HaProcess) -> EventId:
         """Return the ID of the event that best explains why a client didn't feed the watchdog.
 
         This is a clock change if the client did feed it recently, or else a blocked process, or else the client's last
@@ -334,7 +348,7 @@ class HaDaemons:
             else client.last_event
         )
 
-    def _find_lrm_change_cause(self, process: HaProcess) -> int:
+    def _find_lrm_change_cause(self, process: HaProcess) -> EventId:
         """Return the cause of an LRM state change: quorum loss, a clock change, or the LRM's last event."""
         if not self.files.has_quorum and self._quorum_event() >= 0:
             return self._quorum_event()

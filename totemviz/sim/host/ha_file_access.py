@@ -17,6 +17,7 @@ from totemviz.sim.host.ha_process import HaTask
 from totemviz.sim.host.processes import HostProcesses
 from totemviz.sim.host.threads import PMXCFS, ThreadTask
 from totemviz.trace import events as ev
+from totemviz.trace.events import EventId
 
 MASTER_LOCK = "priv/lock/ha_manager_lock"
 
@@ -35,7 +36,7 @@ class HaFileAccess:
         processes: HostProcesses,
         clients: FuseClients,
         guests: GuestManager,
-        resume: Callable[[HaTask, Any, int], None],
+        resume: Callable[[HaTask, Any, EventId], None],
     ) -> None:
         self.sends_futile_requests = False
         """Whether to simulate requests for the manager lock that can't succeed. See `_is_futile`."""
@@ -46,12 +47,18 @@ class HaFileAccess:
 
     @property
     def has_quorum(self) -> bool:
+        """Whether pmxcfs is running on this host and is quorate."""
         return self._processes.pmxcfs is not None and self._processes.pmxcfs.quorate
 
     def handle_call(self, task: HaTask, call: syscalls.Syscall) -> Any:
-        """Return the result of a call, or `PENDING` if the task must wait."""
+        """Execute a file, quorum, or cluster status call that an HA daemon's `task` has yielded.
+
+        Returns:
+            The result that the call's class describes, a `SyscallError` to throw into the task, or `PENDING` if the
+            task must wait. After `PENDING`, the result is passed to the `resume` callback.
+        """
         match call:
-            case syscalls.CheckQuorum():
+            case syscalls.CheckQuorumCall():
                 return self._when_responsive(task, lambda: self.has_quorum)
             case syscalls.ReadFileCall():
                 return self._when_responsive(task, partial(self._read_file, call.path))
@@ -65,12 +72,13 @@ class HaFileAccess:
         return self._when_responsive(task, self._get_cluster_status)
 
     def power_off(self) -> None:
+        """Forget the calls that are waiting for pmxcfs, because the host has lost power."""
         self._pending_lookups = []
 
     def handle_pmxcfs_exit(self) -> None:
         """Resume the tasks that were waiting for pmxcfs, so that their calls fail."""
-        for go_on in self._pending_lookups[:]:
-            go_on()
+        for retry in self._pending_lookups[:]:
+            retry()
 
     def _when_responsive(self, task: HaTask, operation: Callable[[], Any]) -> Any:
         """Run `operation` now, or return `PENDING` and run it once pmxcfs is no longer blocked.
@@ -157,7 +165,7 @@ class HaFileAccess:
         """Run a program on /etc/pve, and block the task until the program ends."""
         process = task.process
 
-        def finish(result: int, event: int) -> None:
+        def finish(result: int, event: EventId) -> None:
             if path == f"{LOCK_DIRECTORY}/ha_agent_{process.name}_lock":
                 self.lock_refused = -result in (Errno.EACCES, Errno.EEXIST)
                 self.lock_renewed_event = event if result >= 0 else self.lock_renewed_event
@@ -166,7 +174,7 @@ class HaFileAccess:
         def begin() -> object:
             process.in_call = True
             node = self._processes.info.nodeid
-            self._clients.run(node, path, program, process.last_event, size=size, on_done=finish, service=True)
+            self._clients.run(node, path, program, process.last_event, size=size, on_done=finish, by_daemon=True)
             return PENDING
 
         return self._when_responsive(task, begin)

@@ -8,13 +8,14 @@ from typing import TYPE_CHECKING, Any, Literal, TypeAlias
 from totemviz.ha import syscalls
 from totemviz.sim.host.processes import HostProcesses
 from totemviz.totem.effects import Log, LogLevel
+from totemviz.trace.events import EventId
 
 if TYPE_CHECKING:
     from totemviz.ha.daemon_base import HaDaemon
 
 _LOG_LEVELS = {"err": LogLevel.ERROR, "warning": LogLevel.WARNING, "notice": LogLevel.NOTICE, "info": LogLevel.INFO}
 
-ExitCallback: TypeAlias = Callable[[int], None]
+ExitCallback: TypeAlias = Callable[[EventId], None]
 """Called with the ID of the event at which a process exited."""
 
 StateChangeCallback: TypeAlias = Callable[["HaProcess", str, str, str, str], None]
@@ -22,12 +23,15 @@ StateChangeCallback: TypeAlias = Callable[["HaProcess", str, str, str, str], Non
 
 
 class HaProcess:
-    """An HA daemon or one of its workers. Implements the `syscalls.Host` protocol.
+    """The simulated process of an HA daemon or one of its workers. It implements the `syscalls.HaHost` protocol.
 
     Attributes:
         last_event: The ID of the event that caused the process's current activity.
         in_call: Whether the process is waiting for an operation on /etc/pve.
         is_watched: Whether the process has an open connection to watchdog-mux.
+        daemon: The name of the daemon, such as `pve-ha-lrm`.
+        name: The name of the node.
+        parent: The process that forked this worker, or None for a daemon.
     """
 
     def __init__(
@@ -35,7 +39,7 @@ class HaProcess:
         processes: HostProcesses,
         on_state_change: StateChangeCallback,
         name: str,
-        cause: int,
+        cause: EventId,
         parent: HaProcess | None = None,
     ) -> None:
         self.daemon, self.last_event, self.parent = name, cause, parent
@@ -58,15 +62,21 @@ class HaProcess:
 
     @property
     def now_s(self) -> int:
+        """The host's wall-clock time, in whole seconds since the Unix epoch."""
         return self._processes.wall_s
 
     def log(self, level: Literal["err", "warning", "notice", "info", ""], text: str) -> None:
+        """Record a syslog message as an event. A message with an empty level is dropped."""
         if level:
             self._processes.record(self.last_event, Log(_LOG_LEVELS[level], self.daemon, text))
 
     def report_state_change(
         self, kind: Literal["daemon", "node", "service", "client"], name: str, old: str, new: str
     ) -> None:
+        """Record that the daemon, or a node, service, or watchdog client, went from the state `old` to `new`.
+
+        `name` is the node name, service ID, or client PID. It is empty for the daemon itself.
+        """
         self._on_state_change(self, kind, name, old, new)
 
     def notify(self, subject: str) -> None:
@@ -78,6 +88,7 @@ class HaTask:
 
     Attributes:
         alarm_id: The number of the latest sleep, which is used to ignore stale wake-ups.
+        until_s: The wall-clock time until which the task sleeps, as a Unix time, or 0.
     """
 
     def __init__(self, process: HaProcess, program: syscalls.HaCoroutine[Any]) -> None:

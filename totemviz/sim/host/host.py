@@ -43,12 +43,13 @@ from totemviz.sim.host.wallclock import WallClock
 from totemviz.sim.net.knet import KnetEnvironment, KnetLinkMonitor
 from totemviz.sim.storage.disk import Disk
 from totemviz.sim.storage.initial_database import CONFIG_DB
-from totemviz.sim.token_stall_causes import StallCauses
+from totemviz.sim.token_stall_causes import TokenStallCauses
 from totemviz.totem import effects as totem
 from totemviz.totem.config import SOCKET_BUFFER_PACKETS
 from totemviz.totem.state_machine import TotemStateMachine
 from totemviz.totem.wire import ORF_TOKEN, TYPE_NAMES
 from totemviz.trace import events as ev
+from totemviz.trace.events import EventId
 from totemviz.units import MS, SECOND
 
 BOOT_NS = 60 * SECOND
@@ -68,6 +69,8 @@ class HostSettings(NamedTuple):
     """The scenario settings that apply to every host.
 
     Attributes:
+        model: Whether corosync and pmxcfs share a thread, and how often SQLite syncs.
+        pmxcfs_quirks: The known pmxcfs bugs that are reproduced.
         pmxcfs_delay_ns: The time after the start of the run before which pmxcfs doesn't start.
         boot_ns: The duration of a reboot. If it is 0, a fenced host stays off, and a planned reboot takes `BOOT_NS`.
     """
@@ -87,7 +90,7 @@ class HostEnvironment(KnetEnvironment, Protocol):
     epoch_s: int
     has_ha: bool
     guests: GuestManager
-    stall_causes: StallCauses
+    stall_causes: TokenStallCauses
     knet: KnetLinkMonitor | None
     qnetd: QnetdServer | None
 
@@ -95,21 +98,43 @@ class HostEnvironment(KnetEnvironment, Protocol):
     def now_ns(self) -> int:
         """The current virtual time."""
 
-    def send(self, source: int, target: int, data: bytes, cause: int) -> None:
-        """Record and send a packet from `source` to `target`, or to all nodes if `target` is 0."""
+    def send(self, source: int, target: int, data: bytes, cause: EventId) -> None:
+        """Record and send the Totem packet `data` between two node IDs. A `target` of 0 selects all nodes."""
 
-    def record_packet_drop(self, source: int, target: int, sent: int, data: bytes, reason: str, cause: int) -> None:
-        """Record that the packet that was sent by the event `sent` was dropped."""
+    def record_packet_drop(
+        self, source: int, target: int, sent: EventId, data: bytes, reason: str, cause: EventId
+    ) -> None:
+        """Record that a Totem packet was dropped.
 
-    def record_timeouts(self, hosts: Sequence[Host], cause: int) -> None:
-        """Record the timeouts that are now in effect on the given hosts."""
+        Args:
+            source: The ID of the sending node.
+            target: The ID of the node that didn't get the packet.
+            sent: The ID of the event that sent the packet.
+            data: The encoded packet.
+            reason: The explanation for the user, such as "link is cut".
+            cause: The ID of the event that caused the drop, or -1 for random loss.
+        """
 
-    def update_reachability(self, cause: int) -> None:
+    def record_timeouts(self, hosts: Sequence[Host], cause: EventId) -> None:
+        """Record `TimeoutsChanged` events with the Totem timeouts that are now in effect on `hosts`."""
+
+    def update_reachability(self, cause: EventId) -> None:
         """Recheck the knet links after a link has changed, or corosync has exited, paused, or continued."""
 
 
 class Host:
-    """One simulated cluster node."""
+    """One simulated cluster node, with its disk, corosync, pmxcfs, and HA daemons.
+
+    A new host is powered on, but runs no daemons until you call `boot` or one of the `start_*` methods.
+
+    Attributes:
+        processes: The threads and timers of the daemons.
+        storage: The component that performs disk I/O and injects disk faults.
+        ring: The Totem state machine, or None if corosync isn't running.
+        host_conf: The host's /etc/corosync/corosync.conf.
+        ha: The HA daemons.
+        qdevice: The corosync-qdevice daemon, or None if the cluster has no QDevice.
+    """
 
     def __init__(self, world: HostEnvironment, info: ev.NodeInfo, settings: HostSettings, disk: Disk) -> None:
         self.world = world
@@ -121,7 +146,7 @@ class Host:
         self.ring: TotemStateMachine | None = None
         self._killed_event = self._gather_event = -1
         self._is_boot_stalled = False
-        self._exit_callbacks: dict[str, Callable[[int], None]] = {}
+        self._exit_callbacks: dict[str, Callable[[EventId], None]] = {}
         self.host_conf = HostConf(world.conf_text)
         self.recorded_totem_config = world.conf.totem
         """The Totem settings that were last recorded in the timeline for this node."""
@@ -159,10 +184,12 @@ class Host:
 
     @property
     def daemon(self) -> CorosyncDaemon | None:
+        """The corosync daemon, or None if it isn't running."""
         return self.processes.daemon
 
     @property
     def pmxcfs(self) -> Pmxcfs | None:
+        """The pmxcfs daemon, or None if it isn't running."""
         return self.processes.pmxcfs
 
     @property
@@ -172,7 +199,7 @@ class Host:
 
     # Starting and stopping
 
-    def start_corosync(self, cause: int, *, links_up: bool = False) -> None:
+    def start_corosync(self, cause: EventId, *, links_up: bool = False) -> None:
         """Start corosync with the stored ring sequence number, unless it is running or the host is off.
 
         With `links_up`, the knet links are up immediately, as they are at the start of a run.
@@ -215,7 +242,7 @@ class Host:
             conf = apply_if_valid(change, conf)
         return conf
 
-    def _record_start_failure(self, error: ConfError | KeyError, cause: int) -> None:
+    def _record_start_failure(self, error: ConfError | KeyError, cause: EventId) -> None:
         """Record the log lines and exit of a corosync that can't load its configuration (`main.c: main`)."""
         reason = str(error) if isinstance(error, ConfError) else f"{HOST_PATH}: no node {self.nodeid} in the nodelist"
         event = self.record(cause, ev.ProcessStarted(COROSYNC, self.processes.next_pid()))
@@ -227,8 +254,12 @@ class Host:
     def _get_wall_time_ms(self, now_ns: int) -> int:
         return self.processes.clock.read_ns(now_ns) // MS
 
-    def reload_conf(self, event: int, *, by_pmxcfs: bool = False) -> None:
-        """Run `corosync-cfgtool -R`, and record an event if it fails."""
+    def reload_conf(self, event: EventId, *, by_pmxcfs: bool = False) -> None:
+        """Run `corosync-cfgtool -R`, which makes all nodes reload corosync.conf, and record an event if it fails.
+
+        `event` is the cause of the reload. If `by_pmxcfs` is true, pmxcfs ran the command, and is notified if corosync
+        isn't running.
+        """
 
         def handle_result(error: corosync.CpgError) -> None:
             if error is not corosync.CpgError.OK:
@@ -238,14 +269,14 @@ class Host:
 
         self.processes.call_corosync(event, lambda daemon: daemon.reload_config(self.world.now_ns), handle_result)
 
-    def set_clock(self, ahead_ns: int, cause: int) -> None:
+    def set_clock(self, ahead_ns: int, cause: EventId) -> None:
         """Set the wall clock's offset from true time. The offset survives a reboot, and timers ignore it."""
         event = self.record(cause, ev.ClockSet(ahead_ns))
         self.processes.clock.set(ahead_ns, self.world.now_ns, event)
         if self.pmxcfs is not None:
             self.processes.run_on_worker_thread(PMXCFS, partial(self._notify_clock_change, event))
 
-    def _notify_clock_change(self, event: int) -> None:
+    def _notify_clock_change(self, event: EventId) -> None:
         if self.pmxcfs is not None:
             self.execute_effects(PMXCFS, self.pmxcfs.handle_clock_change(self.world.now_ns), event)
 
@@ -256,7 +287,8 @@ class Host:
         except FileNotFoundError:
             return 0
 
-    def start_pmxcfs(self, cause: int) -> None:
+    def start_pmxcfs(self, cause: EventId) -> None:
+        """Start pmxcfs with the host's config.db, unless it is already running or the host is off."""
         if self.pmxcfs is not None or not self.processes.powered:
             return
         self.processes.pmxcfs_pid = pid = self.processes.next_pid()
@@ -278,7 +310,7 @@ class Host:
         if self.daemon is not None and self.daemon.connections_allowed:
             self.local_ipc.connect_pmxcfs(event)
 
-    def boot(self, cause: int) -> None:
+    def boot(self, cause: EventId) -> None:
         """Power on the host if necessary, and start any daemons that aren't running.
 
         A host that is off boots only when its system disk responds. systemd starts pmxcfs before corosync
@@ -299,7 +331,7 @@ class Host:
         if self.world.has_ha:
             self.world.scheduler.after(COROSYNC_DELAY_NS, self.ha.start_all, cause)
 
-    def _wait_for_system_disk(self, cause: int) -> None:
+    def _wait_for_system_disk(self, cause: EventId) -> None:
         """Keep trying to boot until the disk responds or the host loses power."""
 
         def retry() -> None:
@@ -315,8 +347,8 @@ class Host:
             self.record(cause, ev.BootStalled())
             retry()
 
-    def start_service(self, process: str, cause: int) -> None:
-        """Start a daemon, as `systemctl start` does."""
+    def start_service(self, process: str, cause: EventId) -> None:
+        """Start the daemon named `process`, such as `corosync`, unless it is running or the host is off."""
         if process == COROSYNC:
             self.start_corosync(cause)
         elif process == PMXCFS:
@@ -324,8 +356,11 @@ class Host:
         else:
             self.ha.start(process, cause)
 
-    def stop_service(self, process: str, cause: int, on_exit: Callable[[int], None]) -> None:
-        """Send SIGTERM to a daemon, and call `on_exit` with the event ID when the daemon has exited."""
+    def stop_service(self, process: str, cause: EventId, on_exit: Callable[[EventId], None]) -> None:
+        """Send SIGTERM to the daemon named `process`, such as `corosync` or `pve-ha-lrm`.
+
+        `on_exit` is called with an event ID when the daemon has exited, or immediately if it isn't running.
+        """
         if process in HA_DAEMONS:
             self.ha.stop(process, cause, on_exit=on_exit)
         elif not self.processes.is_alive(process):
@@ -337,26 +372,32 @@ class Host:
             elif self.daemon is not None:
                 self.execute_effects(COROSYNC, self.daemon.shutdown(self.world.now_ns), cause)
 
-    def stop_cluster_services(self, cause: int, on_exit: Callable[[int], None] = lambda _: None) -> None:
-        """Stop pmxcfs and then corosync cleanly, so that the node sends a leave message."""
+    def stop_cluster_services(self, cause: EventId, on_exit: Callable[[EventId], None] = lambda _: None) -> None:
+        """Stop pmxcfs and then corosync cleanly, so that the node sends a leave message.
+
+        `on_exit` is called with an event ID when both daemons have exited.
+        """
         self.stop_service(PMXCFS, cause, lambda event: self.stop_service(COROSYNC, event, on_exit))
 
-    def shut_down(self, job: str, cause: int) -> None:
-        """Shut down cleanly, starting with the HA daemons. `job` is `reboot` or `shutdown`."""
+    def shut_down(self, job: str, cause: EventId) -> None:
+        """Stop all daemons cleanly, starting with HA, and then power off the host.
 
-        def power_off(event: int) -> None:
+        `job` is `shutdown` to stay off, or `reboot` to boot again after the scenario's boot time.
+        """
+
+        def power_off(event: EventId) -> None:
             self.disk.sync_all()
             self.power_cut(event)
             if job == "reboot":
                 self.world.scheduler.after(self.settings.boot_ns or BOOT_NS, self.boot, event)
 
-        def stop_crm(event: int) -> None:
+        def stop_crm(event: EventId) -> None:
             self.ha.stop(PVE_HA_CRM, event, job, partial(self.stop_cluster_services, on_exit=power_off))
 
         self.ha.stop(PVE_HA_LRM, cause, job, stop_crm)
 
-    def kill(self, process: str, cause: int) -> None:
-        """Send SIGKILL to a process, and discard its pending input.
+    def kill(self, process: str, cause: EventId) -> None:
+        """Send SIGKILL to the daemon named `process`, such as `corosync`, and discard its pending input.
 
         A process that is waiting for the disk dies only when the disk responds or the host loses power.
         """
@@ -370,13 +411,16 @@ class Host:
         else:
             self._handle_exit(process, event)
 
-    def power_cut(self, cause: int, rng: Random | None = None) -> None:
-        """Cut the power, which kills all processes and loses unsynced data. `rng` enables torn writes."""
+    def power_cut(self, cause: EventId, rng: Random | None = None) -> None:
+        """Cut the power, which kills all processes and loses unsynced data.
+
+        If `rng` is given, each unsynced write is instead randomly kept, lost, or partly written.
+        """
         if self.processes.powered or self._is_boot_stalled:
             self.record(cause, ev.NodePoweredOff())
         self._halt(cause, rng)
 
-    def _halt(self, cause: int, rng: Random | None = None) -> None:
+    def _halt(self, cause: EventId, rng: Random | None = None) -> None:
         self.processes.powered = self._is_boot_stalled = False
         self._exit_callbacks.clear()
         self.ha.power_off(cause)
@@ -386,7 +430,7 @@ class Host:
         self.processes.power_off()
         self.storage.power_off(rng)
 
-    def _reset(self, event: int) -> None:
+    def _reset(self, event: EventId) -> None:
         """Reset the host for the watchdog. The page cache is lost, but no writes are torn."""
         self._halt(event)
         if boot_ns := self.settings.boot_ns:
@@ -398,7 +442,7 @@ class Host:
         nodes = tuple(ClusterNode(node.nodeid, node.name) for node in conf.nodes)
         return ClusterInfo(conf.cluster_name, conf.config_version, nodes)
 
-    def _handle_exit(self, process: str, event: int) -> None:
+    def _handle_exit(self, process: str, event: EventId) -> None:
         self.processes.discard_daemon(process)
         if process == COROSYNC:
             self.ring = None
@@ -420,8 +464,8 @@ class Host:
 
     # Incoming packets
 
-    def receive_packet(self, source: int, sent: int, data: bytes) -> None:
-        """Deliver a packet to corosync, or queue it if corosync is blocked.
+    def receive_packet(self, source: int, sent: EventId, data: bytes) -> None:
+        """Deliver a Totem packet from the node with the ID `source` to corosync, or queue it if corosync is blocked.
 
         `sent` is the ID of the event that sent the packet. The packet is dropped if corosync isn't running, has no
         knet link to the sender, or has a full socket buffer.
@@ -451,7 +495,7 @@ class Host:
             event = self.record(cause, body)
             self.world.stall_causes.note_packet_blocked(data, event)
 
-        def record_dropped(cause: int) -> None:
+        def record_dropped(cause: EventId) -> None:
             self.world.record_packet_drop(source, self.nodeid, sent, data, "flushed after a pause", cause)
 
         def run_late() -> None:
@@ -465,7 +509,7 @@ class Host:
 
         thread.post(ThreadTask(COROSYNC, run_late, record_queued, record_dropped))
 
-    def _drop_if_link_down(self, source: int, sent: int, data: bytes) -> bool:
+    def _drop_if_link_down(self, source: int, sent: EventId, data: bytes) -> bool:
         """Drop a packet if this node has no knet link to `source` that is up, and return whether it was dropped."""
         link = self.world.network.links.get((self.nodeid, source))
         if link is None or link.knet_down_event < 0:
@@ -473,7 +517,7 @@ class Host:
         self.world.record_packet_drop(source, self.nodeid, sent, data, ev.KNET_LINK_DOWN_REASON, link.knet_down_event)
         return True
 
-    def _read_packet(self, source: int, sent: int, data: bytes) -> None:
+    def _read_packet(self, source: int, sent: EventId, data: bytes) -> None:
         """Pass a packet from the socket to corosync."""
         if self.daemon is not None:
             event = self.record(sent, ev.DatagramReceived(source, sent, TYPE_NAMES[data[3]]))
@@ -486,37 +530,37 @@ class Host:
 
     # Effect handlers and listeners
 
-    def _send(self, process: str, effect: totem.SendPacket, cause: int) -> None:
+    def _send(self, process: str, effect: totem.SendPacket, cause: EventId) -> None:
         if effect.datagram[3] == ORF_TOKEN:
             self.world.stall_causes.note_token_released(self.nodeid)
         self.world.send(self.nodeid, effect.target, effect.datagram, cause)
 
-    def _on_state_entered(self, body: totem.StateEntered, event: int) -> None:
+    def _on_state_entered(self, body: totem.StateEntered, event: EventId) -> None:
         if body.state == "GATHER":
             self._gather_event = event
 
-    def _record_membership(self, process: str, body: totem.MembershipInstalled, cause: int) -> int:
+    def _record_membership(self, process: str, body: totem.MembershipInstalled, cause: EventId) -> EventId:
         """Record a new membership, with the end of the old one as its cause instead of the last token."""
         return self.record(self._gather_event if self._gather_event >= 0 else cause, body)
 
-    def _record_lock_expiry(self, process: str, body: LockExpired, cause: int) -> int:
+    def _record_lock_expiry(self, process: str, body: LockExpired, cause: EventId) -> EventId:
         """Record a lock's expiry. If the lock only appears to be old, the cause is the clock change."""
         age_error_s = self.processes.clock.get_age_error_s(body.age_s, self.world.now_ns)
         return self.record(self.processes.clock.event if body.age_s - age_error_s <= LOCK_TIMEOUT_S else cause, body)
 
-    def _record_mode_change(self, process: str, body: DfsmModeChanged, cause: int) -> int:
+    def _record_mode_change(self, process: str, body: DfsmModeChanged, cause: EventId) -> EventId:
         """Record a DFSM mode change. If the disk rejects writes, that is the cause of the error mode."""
         if body.mode != DfsmMode.ERROR.name:
             return self.record(cause, body)
         self.processes.pmxcfs_error_event = event = self.record(self.storage.get_write_error_cause(cause), body)
         return event
 
-    def _on_quorum_changed(self, body: corosync.QuorumChanged, event: int) -> None:
+    def _on_quorum_changed(self, body: corosync.QuorumChanged, event: EventId) -> None:
         self.local_ipc.notify_quorum_change(body, event)
         if self.qdevice is not None:
             self.qdevice.notify_quorum_change(event)
 
-    def _on_config_reloaded(self, body: corosync.ConfigReloaded, event: int) -> None:
+    def _on_config_reloaded(self, body: corosync.ConfigReloaded, event: EventId) -> None:
         if not body.problem:
             self.world.record_timeouts([self], event)
             self.world.update_reachability(event)

@@ -22,6 +22,7 @@ from totemviz.sim.host.processes import IPC_NS, HostProcesses
 from totemviz.sim.host.threads import COROSYNC, PMXCFS, EffectHandlers, ObservationListeners, ThreadTask
 from totemviz.totem.effects import Log, LogLevel
 from totemviz.totem.multicast_cache import shared_by_receivers
+from totemviz.trace.events import EventId
 
 ClientEvent: TypeAlias = corosync.CpgConfchg | corosync.CpgDelivered
 CpgResponse: TypeAlias = tuple[corosync.CpgError, list[Any]]
@@ -79,7 +80,7 @@ class _CpgConnection:
 
     # Library calls
 
-    def join(self, group: str, cause: int) -> None:
+    def join(self, group: str, cause: EventId) -> None:
         """Call `cpg_join`, preceded by `cpg_initialize` if needed. `group` has one character per byte."""
         pid = self._processes.pmxcfs_pid
 
@@ -91,10 +92,10 @@ class _CpgConnection:
         else:
             self._post_later(COROSYNC, partial(self._connect, request, cause))
 
-    def leave(self, cause: int) -> None:
+    def leave(self, cause: EventId) -> None:
         self._send(lambda daemon: daemon.cpg_leave(self._processes.now_ns, self._client), cause)
 
-    def mcast(self, payload: bytes, cause: int) -> None:
+    def mcast(self, payload: bytes, cause: EventId) -> None:
         """Call `cpg_mcast_joined`. The result OK means only that the message is in shared memory."""
         daemon = self._processes.daemon
         if self._is_open and daemon is not None and daemon.flow.blocks_senders:
@@ -104,7 +105,7 @@ class _CpgConnection:
         ):
             self._reply_immediately(corosync.CpgError.OK, cause)
 
-    def close(self, cause: int, *, died: bool) -> None:
+    def close(self, cause: EventId, *, died: bool) -> None:
         """Close the connection, either with `cpg_finalize` or because pmxcfs `died`.
 
         Corosync still processes the requests that precede a finalize, but not those of a dead client.
@@ -119,12 +120,12 @@ class _CpgConnection:
 
     # Replies
 
-    def _reply_immediately(self, error: corosync.CpgError, cause: int) -> None:
+    def _reply_immediately(self, error: corosync.CpgError, cause: EventId) -> None:
         """Return a result from the library in the calling thread, without involving corosync."""
         answer = partial(self._run_unless_closed, partial(self._deliver_reply, error, cause))
         self._processes.scheduler.after(0, self._processes.run_on_worker_thread, PMXCFS, answer)
 
-    def _deliver_reply(self, error: corosync.CpgError, cause: int) -> None:
+    def _deliver_reply(self, error: corosync.CpgError, cause: EventId) -> None:
         processes = self._processes
         if processes.pmxcfs is not None:
             outputs = processes.pmxcfs.cpg_result(processes.now_ns, self._client, error)
@@ -132,7 +133,7 @@ class _CpgConnection:
 
     # Requests
 
-    def _connect(self, request: CpgRequest, cause: int) -> None:
+    def _connect(self, request: CpgRequest, cause: EventId) -> None:
         error, daemon = corosync.CpgError.LIBRARY, self._processes.daemon
         if daemon is not None:
             error, outputs = daemon.connect(self._processes.now_ns, self._client)
@@ -143,7 +144,7 @@ class _CpgConnection:
         else:
             self._post_later(PMXCFS, partial(self._deliver_reply, error, cause))
 
-    def _disconnect(self, cause: int) -> None:
+    def _disconnect(self, cause: EventId) -> None:
         daemon = self._processes.daemon
         if daemon is None:
             return
@@ -153,7 +154,7 @@ class _CpgConnection:
         _, outputs = daemon.cpg_disconnect(self._processes.now_ns, self._client)
         self._processes.execute_effects(COROSYNC, outputs, cause)
 
-    def _send(self, request: CpgRequest, cause: int, *, expects_reply: bool = True) -> bool:
+    def _send(self, request: CpgRequest, cause: EventId, *, expects_reply: bool = True) -> bool:
         """Queue a request and wake corosync. If there is no connection, fail the call and return False."""
         if not self._is_open:
             no_daemon = self._processes.daemon is None
@@ -197,7 +198,7 @@ class _CpgConnection:
         """The number of unread events, excluding the event that pmxcfs is about to read."""
         return len(self._events) - self._reading if self._events else 0
 
-    def deliver(self, body: ClientEvent, event: int) -> None:
+    def deliver(self, body: ClientEvent, event: EventId) -> None:
         if self._is_open:
             self._events.append((body, event))
             self._unread_bytes += get_event_size(body)
@@ -224,7 +225,11 @@ class _CpgConnection:
 
 
 class LocalIpc:
-    """Executor of the effects that pass between corosync and pmxcfs on one host."""
+    """The IPC connections between corosync and pmxcfs on one host.
+
+    It passes the CPG calls of pmxcfs to corosync, and passes CPG events and quorum changes back. The host must register
+    `effect_handlers` and `listeners` with `processes`.
+    """
 
     def __init__(self, processes: HostProcesses) -> None:
         self._processes = processes
@@ -243,10 +248,13 @@ class LocalIpc:
         }
 
     def count_unread(self, process: str) -> int:
-        """Return the number of CPG events that wait for a process, excluding those it is about to read."""
+        """Return the number of CPG events that are queued for the process with this name. Only `pmxcfs` has any.
+
+        An event that the process is about to read isn't counted.
+        """
         return sum(connection.unread_count for connection in self._connections) if process == PMXCFS else 0
 
-    def _handle_cpg_call(self, process: str, request: pmxcfs.CpgCall, cause: int) -> None:
+    def _handle_cpg_call(self, process: str, request: pmxcfs.CpgCall, cause: EventId) -> None:
         connection = self._connections[request.client]
         if request.call == "join":
             connection.join(request.group + "\0", cause)
@@ -265,7 +273,7 @@ class LocalIpc:
 
     # Notifications from corosync
 
-    def _record_delivery(self, process: str, body: corosync.CpgDelivered, cause: int) -> int:
+    def _record_delivery(self, process: str, body: corosync.CpgDelivered, cause: EventId) -> EventId:
         """Record a delivery and pass it to pmxcfs.
 
         In each sync, every node sends its 128 KiB cluster log, which is mostly zeros. In a large cluster, these zeros
@@ -279,23 +287,23 @@ class LocalIpc:
         self._deliver_event(body, event)
         return event
 
-    def _deliver_event(self, body: ClientEvent, event: int) -> None:
+    def _deliver_event(self, body: ClientEvent, event: EventId) -> None:
         self._connections[body.client].deliver(body, event)
 
-    def _resume_requests(self, _: object, event: int) -> None:
+    def _resume_requests(self, _: object, event: EventId) -> None:
         for connection in self._connections:
             connection.resume_requests()
 
-    def notify_quorum_change(self, body: corosync.QuorumChanged, event: int) -> None:
-        """Notify pmxcfs that the node has gained or lost quorum."""
+    def notify_quorum_change(self, body: corosync.QuorumChanged, event: EventId) -> None:
+        """Notify pmxcfs that the node has gained or lost quorum. `event` recorded the change."""
         self.quorum_event = event
         self._processes.post_pmxcfs(event, lambda pmxcfs: pmxcfs.set_quorum(self._processes.now_ns, body.quorate))
 
-    def _on_sync_completed(self, body: corosync.SyncCompleted, event: int) -> None:
+    def _on_sync_completed(self, body: corosync.SyncCompleted, event: EventId) -> None:
         self._resume_requests(body, event)
         self.connect_pmxcfs(event)
 
-    def connect_pmxcfs(self, cause: int) -> None:
+    def connect_pmxcfs(self, cause: EventId) -> None:
         """Notify pmxcfs that corosync accepts connections, and send it the current quorum state."""
         daemon = self._processes.daemon
         votes = daemon is None or daemon.conf.has_quorum
@@ -308,12 +316,12 @@ class LocalIpc:
 
     # Process exits
 
-    def handle_pmxcfs_exit(self, cause: int) -> None:
+    def handle_pmxcfs_exit(self, cause: EventId) -> None:
         """Close the connections of a pmxcfs that has exited, as the kernel does."""
         for client in range(len(self._connections)):
             self._replace_connection(client).close(cause, died=True)
 
-    def handle_corosync_exit(self, cause: int) -> None:
+    def handle_corosync_exit(self, cause: EventId) -> None:
         """Drop all connections, and notify pmxcfs that corosync is gone."""
         for client in range(len(self._connections)):
             self._replace_connection(client)

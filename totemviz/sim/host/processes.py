@@ -26,17 +26,18 @@ from totemviz.sim.host.threads import (
     QUIET_TIMERS,
     EffectHandlers,
     HostModel,
-    KernelWait,
     ObservationListeners,
     SimulatedThread,
     ThreadTask,
     TimerTable,
+    UninterruptibleSleep,
 )
 from totemviz.sim.host.wallclock import WallClock
 from totemviz.sim.scheduler import Scheduler
-from totemviz.sim.token_stall_causes import StallCauses
+from totemviz.sim.token_stall_causes import TokenStallCauses
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
+from totemviz.trace.events import EventId
 
 ResultCallback: TypeAlias = Callable[[CpgError], object]
 """Called with the result of a request to corosync."""
@@ -49,13 +50,25 @@ _FOLLOW_UP_EFFECTS = frozenset({totem.SendPacket, totem.SetTimer, pmxcfs.CpgCall
 
 
 class DaemonAbortError(Exception):
-    """Raised by an effect handler to abort a daemon. The effects in `args` replace the remaining ones."""
+    """A fatal error of a simulated daemon, such as a failed write of the ring ID file.
+
+    An effect handler raises it with the daemon's last effects as arguments, usually log messages and an exit. They are
+    executed instead of the effects that were still pending.
+    """
 
 
 class HostProcesses:
-    """The processes and threads of one host.
+    """The processes, threads, and timers of one host, and the executor of the effects that its daemons return.
 
-    `record(cause, body)` records an event of this host and returns the event ID.
+    Methods identify a process by its name, such as `corosync`, `pmxcfs`, or `pve-ha-lrm`.
+
+    Attributes:
+        record: Records an event of this host, given its cause and body, and returns the event ID.
+        daemon: The corosync daemon, or None if it isn't running.
+        pmxcfs: The pmxcfs daemon, or None if it isn't running.
+        threads: The thread of each process, by process name.
+        effect_handlers: The function that executes each type of effect.
+        listeners: The function to call after an observation of each type has been recorded.
     """
 
     def __init__(
@@ -63,8 +76,8 @@ class HostProcesses:
         info: ev.NodeInfo,
         model: HostModel,
         scheduler: Scheduler,
-        record: Callable[[int, ev.Body], int],
-        stall_causes: StallCauses,
+        record: Callable[[EventId, ev.Body], EventId],
+        stall_causes: TokenStallCauses,
         clock: WallClock,
     ) -> None:
         self.info = info
@@ -74,7 +87,7 @@ class HostProcesses:
         self.stall_causes = stall_causes
         self.count_unread: Callable[[str], int] = lambda _: 0
         """Function that returns the number of unread IPC events of a process."""
-        self.on_corosync_continued: Callable[[int], None] = lambda _: None
+        self.on_corosync_continued: Callable[[EventId], None] = lambda _: None
         """Function that is called with an event ID when a pause of corosync ends, before corosync reads its input."""
         self.powered = True
         self.daemon: CorosyncDaemon | None = None
@@ -103,6 +116,7 @@ class HostProcesses:
 
     @property
     def now_ns(self) -> int:
+        """The current virtual time."""
         return self.scheduler.now_ns
 
     @property
@@ -119,7 +133,11 @@ class HostProcesses:
         return self.get_state_machine(process) is not None if process in (COROSYNC, PMXCFS) else process in self.threads
 
     def read_file(self, path: str) -> bytes | None:
-        """Return the content of a file in this node's /etc/pve, or None if it is missing or unmounted."""
+        """Return the content of the file at `path`, relative to this node's /etc/pve.
+
+        Returns:
+            The content, which is empty for a directory, or None if the file is missing or pmxcfs isn't running.
+        """
         entry = None if self.pmxcfs is None else self.pmxcfs.memdb.lookup(path)
         return None if entry is None else entry.data
 
@@ -128,10 +146,11 @@ class HostProcesses:
         return ClientProcess(self.read_file, pid or self.next_pid(), self.info.name, self.wall_s, self.now_ns)
 
     def add(self, process: str) -> None:
-        """Create the thread for an HA daemon that has started."""
+        """Create the thread for an HA daemon that has started. `process` is its name, such as `pve-ha-lrm`."""
         self.threads[process] = SimulatedThread((process,))
 
     def remove(self, process: str) -> None:
+        """Remove the thread of the HA daemon named `process`, if there is one."""
         self.threads.pop(process, None)
 
     def post(self, task: ThreadTask) -> None:
@@ -141,7 +160,7 @@ class HostProcesses:
             thread.post(task)
 
     def run_on_worker_thread(self, process: str, run: Callable[[], None]) -> None:
-        """Call `run` outside a process's main loop, as pmxcfs does for a FUSE request.
+        """Call `run` outside the main loop of the process named `process`, as pmxcfs does for a FUSE request.
 
         The call is deferred only if the process is stopped, or if the host model has a single loop and that loop is
         blocked.
@@ -153,7 +172,7 @@ class HostProcesses:
             run()
 
     def discard_daemon(self, process: str) -> None:
-        """Remove corosync or pmxcfs, along with its timers, queued input, and remaining effects."""
+        """Remove `process` (`corosync` or `pmxcfs`), along with its timers, queued input, and pending effects."""
         if process == COROSYNC:
             self.daemon = None
         else:
@@ -165,7 +184,7 @@ class HostProcesses:
         thread.pending_effects = deque(item for item in thread.pending_effects if item[0] != process)
 
     def release_thread(self, process: str) -> None:
-        """Unblock the thread of a process that has exited, if no other live process uses it."""
+        """Unblock the thread of the exited daemon named `process`, unless it is paused or still in use."""
         thread = self.threads[process]
         if thread.blocked and not thread.paused and not any(self.is_alive(name) for name in thread.processes):
             thread.blocked, thread.wait = False, None
@@ -202,8 +221,11 @@ class HostProcesses:
             cause = self.record(cause, ev.TimerExpired(process, timer, now_ns - deadline_ns))
         self.execute_effects(process, outputs, cause)
 
-    def post_pmxcfs(self, cause: int, handle: Callable[[Pmxcfs], Iterable[Any]]) -> None:
-        """Schedule `handle` on the main loop of pmxcfs. The call is dropped if pmxcfs exits first."""
+    def post_pmxcfs(self, cause: EventId, handle: Callable[[Pmxcfs], Iterable[Any]]) -> None:
+        """Schedule `handle(pmxcfs)` on the main loop of pmxcfs, and then execute the effects that it returns.
+
+        The call is dropped if pmxcfs isn't running, or exits first.
+        """
         pmxcfs = self.pmxcfs
 
         def run() -> None:
@@ -213,11 +235,18 @@ class HostProcesses:
         self.scheduler.after(IPC_NS, self.post, ThreadTask(PMXCFS, run))
 
     def call_corosync(
-        self, cause: int, request: Callable[[CorosyncDaemon], tuple[CpgError, Iterable[Any]]], on_result: ResultCallback
+        self,
+        cause: EventId,
+        request: Callable[[CorosyncDaemon], tuple[CpgError, Iterable[Any]]],
+        on_result: ResultCallback,
     ) -> None:
-        """Run a client request on corosync's main loop, and pass the result to `on_result`.
+        """Schedule a client request on corosync's main loop.
 
-        The result is `CpgError.LIBRARY` if corosync isn't running.
+        Args:
+            cause: The ID of the event that caused this call.
+            request: Called with the daemon. It returns the result and the effects to execute.
+            on_result: Called with the result, which is `CpgError.LIBRARY` if corosync isn't running. It isn't called if
+                the host is off.
         """
 
         def run() -> None:
@@ -228,8 +257,8 @@ class HostProcesses:
 
         self.scheduler.after(IPC_NS, self.post, ThreadTask(COROSYNC, run))
 
-    def submit_syscall(self, call_id: int, cause: int, call: SystemCall) -> None:
-        """Pass a system call on /etc/pve to pmxcfs."""
+    def submit_syscall(self, call_id: int, cause: EventId, call: SystemCall) -> None:
+        """Pass a system call on /etc/pve to pmxcfs, which answers with a `FuseReply` that has the same `call_id`."""
 
         def run() -> None:
             if self.pmxcfs is not None:
@@ -239,16 +268,29 @@ class HostProcesses:
 
     # Effects
 
-    def execute_effects(self, process: str, outputs: Iterable[Any], cause: int) -> None:
-        """Execute a state machine's effects in order. `cause` is the ID of the event that it handled."""
+    def execute_effects(self, process: str, outputs: Iterable[Any], cause: EventId) -> None:
+        """Execute the effects that a daemon returned, in order, and record its observations as events.
+
+        If an effect blocks the daemon's thread, the remaining effects run when the thread resumes.
+
+        Args:
+            process: The name of the daemon, `corosync` or `pmxcfs`.
+            outputs: The effects and observations.
+            cause: The ID of the event that the daemon handled.
+        """
         self.continue_effects(process, outputs, cause, cause)
 
-    def continue_effects(self, process: str, outputs: Iterable[Any], cause: int, last_event: int) -> None:
-        """Execute a list of effects, or the rest of an interrupted list.
+    def continue_effects(self, process: str, outputs: Iterable[Any], cause: EventId, last_event: EventId) -> None:
+        """Execute a daemon's effects, or the rest of a list of effects that was interrupted.
 
-        `last_event` is the ID of the list's latest observation so far. If an effect blocks the thread, the remaining
-        effects are saved. If the thread was already blocked, the effects come from a worker thread and all run
-        immediately.
+        If an effect blocks the thread, the remaining effects are saved. If the thread was already blocked, the effects
+        come from a worker thread and all run immediately.
+
+        Args:
+            process: The name of the daemon, `corosync` or `pmxcfs`.
+            outputs: The effects and observations that remain.
+            cause: The ID of the event that the daemon handled.
+            last_event: The ID of the latest observation that was recorded from the list, or `cause` if there is none.
         """
         handlers, listeners, record = self.effect_handlers, self.listeners, self.record
         thread = self.threads[process]
@@ -276,13 +318,13 @@ class HostProcesses:
         except DaemonAbortError as end:
             self.execute_effects(process, end.args, cause)
 
-    def _set_timer(self, process: str, effect: totem.SetTimer, cause: int) -> None:
+    def _set_timer(self, process: str, effect: totem.SetTimer, cause: EventId) -> None:
         self.timers.set(process, effect.timer, self.scheduler.now_ns + effect.delay_ns, cause)
 
-    def _cancel_timer(self, process: str, effect: totem.CancelTimer, cause: int) -> None:
+    def _cancel_timer(self, process: str, effect: totem.CancelTimer, cause: EventId) -> None:
         self.timers.cancel(process, effect.timer)
 
-    def _flush_socket(self, process: str, effect: totem.FlushSocket, cause: int) -> None:
+    def _flush_socket(self, process: str, effect: totem.FlushSocket, cause: EventId) -> None:
         """Discard the packets that were queued while corosync wasn't running."""
         thread = self.threads[COROSYNC]
         for task in thread.inbox:
@@ -298,18 +340,26 @@ class HostProcesses:
         cost_ns: int | None,
         reason: str,
         disk: str,
-        cause: int,
+        cause: EventId,
         done: Callable[[], None] | None = None,
     ) -> Callable[[], None]:
-        """Block a process on disk I/O, and return the function that ends the wait.
+        """Block a process on disk I/O until the caller ends the wait.
 
-        `cost_ns` is the expected duration, or None if it is unknown. The returned function calls `done` if the process
-        is still alive, delivers pending signals, and resumes the thread. It has no effect when called again or after a
-        power loss.
+        Args:
+            process: The name of the process.
+            cost_ns: The expected duration, or None if it is unknown. A wait of less than 1 ms records no event.
+            reason: What the process waits for, such as "fsync of config.db".
+            disk: `works` if the disk is healthy, or `fails` if it is unresponsive or overloaded.
+            cause: The ID of the event that caused this call.
+            done: Called when the wait ends, if the process is still alive.
+
+        Returns:
+            The function that ends the wait. It calls `done`, delivers pending signals, and resumes the thread. It has
+            no effect when called again or after a power loss.
         """
         thread = self.threads[process]
         thread.blocked = True
-        thread.wait = wait = KernelWait(process)
+        thread.wait = wait = UninterruptibleSleep(process)
         thread.blocked_since_ns = self.now_ns
         thread.blocked_event = -1
         if cost_ns is None or cost_ns >= NOTICEABLE_BLOCK_NS:
@@ -332,19 +382,23 @@ class HostProcesses:
         return end_wait
 
     def defer_signal(self, process: str, signal: Callable[[], None]) -> bool:
-        """If a process is in uninterruptible sleep, queue `signal` until it wakes up and return True."""
+        """Postpone a signal if the process named `process` is in uninterruptible sleep, waiting for the disk.
+
+        Returns:
+            True if `signal` will be called when the process wakes up, or False if the caller must deliver it now.
+        """
         thread = self.threads.get(process)
         if thread is None or thread.wait is None or thread.wait.process != process:
             return False
         thread.wait.pending.append(signal)
         return True
 
-    def pause(self, process: str, duration_ns: int, cause: int) -> None:
+    def pause(self, process: str, duration_ns: int, cause: EventId) -> None:
         """Send SIGSTOP to a process now, and SIGCONT after `duration_ns`."""
         if self.is_alive(process):
             self._stop(self.threads[process], duration_ns, cause, "stopped (SIGSTOP)")
 
-    def freeze(self, duration_ns: int, cause: int) -> None:
+    def freeze(self, duration_ns: int, cause: EventId) -> None:
         """Stop all threads of the host for `duration_ns`, as when a VM is paused."""
         for thread in dict.fromkeys(self.threads.values()):
             if any(map(self.is_alive, thread.processes)):
@@ -352,7 +406,7 @@ class HostProcesses:
                 self._stop(thread, duration_ns, cause, "the whole host is paused", is_recorded=is_recorded)
 
     def _stop(
-        self, thread: SimulatedThread, duration_ns: int, cause: int, reason: str, *, is_recorded: bool = True
+        self, thread: SimulatedThread, duration_ns: int, cause: EventId, reason: str, *, is_recorded: bool = True
     ) -> None:
         if thread.paused:
             return

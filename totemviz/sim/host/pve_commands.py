@@ -32,7 +32,16 @@ _PENDING_SECTION = "\n[PENDING]\n"
 
 
 class SystemCall(NamedTuple):
-    """A system call on /etc/pve. `offset` is in bytes, except for `mtime`, where it is a Unix time."""
+    """A system call on /etc/pve that a simulated command makes.
+
+    Attributes:
+        operation: `create`, `write`, `mkdir`, `rename`, `delete`, or `mtime`.
+        path: The file or directory, relative to /etc/pve.
+        to: The new path for `rename`.
+        data: The bytes to write.
+        offset: The position in bytes for `write`, or the new Unix time for `mtime`.
+        truncate: Whether `write` truncates the file.
+    """
 
     operation: str
     path: str
@@ -49,7 +58,10 @@ class Sleep(NamedTuple):
 
 
 class ClusterLogWrite(NamedTuple):
-    """A step that sends a line to the cluster log over the IPC socket, without waiting."""
+    """A step of a command that sends `message` to the cluster log, without waiting for a reply.
+
+    `tag` is the name of the program that logs the message, such as `pvedaemon`.
+    """
 
     tag: str
     message: str
@@ -69,11 +81,18 @@ class GuestRef(NamedTuple):
 
     @property
     def path(self) -> str:
+        """The path of the guest's configuration file, relative to /etc/pve."""
         return f"nodes/{self.node_name}/{DIRECTORY_BY_GUEST_TYPE[self.kind]}/{self.vmid}.conf"
 
 
 class ClientProcess(NamedTuple):
-    """The process that runs a command, with the values that appear in temporary files and task IDs."""
+    """The process that runs a command, with the values that appear in temporary files and task IDs.
+
+    Attributes:
+        read_file: Returns the content of a file in the node's /etc/pve, or None if it is missing.
+        start_s: The time at which the process started, as a Unix time.
+        uptime_ns: The virtual time at which the process started.
+    """
 
     read_file: ReadFile
     pid: int
@@ -83,7 +102,7 @@ class ClientProcess(NamedTuple):
     user: str = "root@pam"
 
     def make_upid(self, kind: str, vmid: int) -> str:
-        """Return the unique ID of a task (`PVE/Tools.pm: upid_encode`)."""
+        """Return the unique ID of a task of type `kind`, such as `qmcreate` (`PVE/Tools.pm: upid_encode`)."""
         jiffies = self.uptime_ns // 10_000_000
         return f"UPID:{self.node_name}:{self.pid:08X}:{jiffies:08X}:{self.start_s:08X}:{kind}:{vmid}:{self.user}:"
 
@@ -92,12 +111,19 @@ class ClientProcess(NamedTuple):
 
 
 def run_single_call(call: SystemCall) -> ClientProgram:
-    """Make one system call on /etc/pve, as `mkdir`, `mv`, `rm`, and `touch` do."""
+    """Return a command that makes one system call on /etc/pve, as `mkdir`, `mv`, `rm`, and `touch` do.
+
+    The command's result is that of the call, which is a negative errno on failure.
+    """
     return (yield call)
 
 
-def shell_write(read_file: ReadFile, path: str, content: bytes) -> ClientProgram:
-    """Create or truncate a file and then write it, as `echo ... > path` does."""
+def overwrite_file(read_file: ReadFile, path: str, content: bytes) -> ClientProgram:
+    """Create or truncate a file and then write it, as `echo ... > path` does.
+
+    `path` is relative to /etc/pve, and `read_file` is used to check whether it exists. The generator yields each system
+    call, and returns the last result, which is a negative errno on failure.
+    """
     exists = read_file(path) is not None
     result = yield SystemCall("write", path, truncate=True) if exists else SystemCall("create", path)
     if result >= 0:
@@ -106,8 +132,12 @@ def shell_write(read_file: ReadFile, path: str, content: bytes) -> ClientProgram
 
 
 def replace_file(read_file: ReadFile, path: str, temporary: str, content: bytes) -> ClientProgram:
-    """Write the file `temporary` and rename it to `path`, so that readers never see partial content."""
-    result = yield from shell_write(read_file, temporary, content)
+    """Write the file `temporary` and rename it to `path`, so that readers never see partial content.
+
+    Both paths are relative to /etc/pve, and `read_file` is used to check whether `temporary` exists. The generator
+    yields each system call, and returns the last result, which is a negative errno on failure.
+    """
+    result = yield from overwrite_file(read_file, temporary, content)
     return result if result < 0 else (yield SystemCall("rename", temporary, to=path))
 
 
@@ -125,7 +155,8 @@ def _write(path: str, content: bytes, result: int = 0) -> ClientProgram:
 def file_set_contents(process: ClientProcess, path: str, content: bytes) -> ClientProgram:
     """Write `path.tmp.PID` and rename it to `path` (`PVE/File.pm: file_set_contents`).
 
-    The temporary file is deleted on failure.
+    `path` is relative to /etc/pve. The generator yields each system call. On failure, it deletes the temporary file and
+    returns a negative errno.
     """
     temporary = f"{path}.tmp.{process.pid}"
     for _ in range(_OPEN_TRIES):
@@ -144,10 +175,13 @@ def file_set_contents(process: ClientProcess, path: str, content: bytes) -> Clie
 
 
 def acquire_lock(read_file: ReadFile, name: str) -> ClientProgram:
-    """Acquire a cluster-wide lock, or return `-ETIMEDOUT` after `LOCK_TIMEOUT_S`.
+    """Acquire the cluster-wide lock `name`, which is a directory in /etc/pve/priv/lock.
 
-    The lock is a directory that its holder creates and later removes. While waiting, the command asks about once per
-    second whether the lock has expired, by setting its mtime to 0. That call fails with EACCES.
+    The generator yields system calls and sleeps, and uses `read_file` to check whether the lock exists. While it waits,
+    it asks about once per second whether the lock has expired, by setting its mtime to 0. That call fails with EACCES.
+
+    Returns:
+        0 on success, `-ETIMEDOUT` if the lock is still held after 10 seconds, or another negative errno.
     """
     path = f"{LOCK_DIRECTORY}/{name}"
     if read_file(LOCK_DIRECTORY) is None:
@@ -169,8 +203,14 @@ def acquire_lock(read_file: ReadFile, name: str) -> ClientProgram:
         slept_ns += sleep_ns
 
 
-def cfs_lock(read_file: ReadFile, name: str, protected: ClientProgram) -> ClientProgram:
-    """Run the program `protected` while holding a cluster-wide lock (`PVE/Cluster.pm: $cfs_lock`)."""
+def run_with_lock(read_file: ReadFile, name: str, protected: ClientProgram) -> ClientProgram:
+    """Run the command `protected` while holding the cluster-wide lock `name` (`PVE/Cluster.pm: $cfs_lock`).
+
+    `read_file` is used to check whether the lock exists.
+
+    Returns:
+        The result of `protected`, or a negative errno if the lock couldn't be acquired.
+    """
     result = yield from acquire_lock(read_file, name)
     if result >= 0:
         result = yield from protected
@@ -179,12 +219,16 @@ def cfs_lock(read_file: ReadFile, name: str, protected: ClientProgram) -> Client
 
 
 def edit_ha_file(process: ClientProcess, path: str, transform: Callable[[bytes], bytes]) -> ClientProgram:
-    """Apply `transform` to an HA configuration file under the HA domain lock, as `ha-manager` does."""
+    """Apply `transform` to an HA configuration file under the HA domain lock, as `ha-manager` does.
+
+    `transform` receives the old content of `path`, which is empty if the file is missing, and returns the new content.
+    The generator yields each system call, and returns a negative errno on failure.
+    """
 
     def edit() -> ClientProgram:
         return (yield from file_set_contents(process, path, transform(process.read_file(path) or b"")))
 
-    return (yield from cfs_lock(process.read_file, "domain-ha", edit()))
+    return (yield from run_with_lock(process.read_file, "domain-ha", edit()))
 
 
 def create_guest(
@@ -192,8 +236,14 @@ def create_guest(
 ) -> ClientProgram:
     """Create a guest as `qm create` does: reserve the VMID, create the disks, and write the config.
 
-    Creating the disks takes `duration_ns`, and holds a cluster-wide lock if `storage` names a shared storage. The
-    configuration file is deleted if a later step fails.
+    The generator yields each step. If a step fails, it deletes the configuration file and returns a negative errno.
+
+    Args:
+        process: The process that runs the command.
+        guest: The guest to create.
+        config: The content of the guest's configuration file.
+        storage: The name of a shared storage to lock while the disks are created, or "" for no lock.
+        duration_ns: The time that it takes to create the disks.
     """
     result = yield from file_set_contents(process, guest.path, b"lock: create\n")
     if result < 0:
@@ -201,7 +251,7 @@ def create_guest(
     task = process.make_upid("qmcreate" if guest.kind == "qemu" else "vzcreate", guest.vmid)
     yield ClusterLogWrite("pvedaemon", f"starting task {task}")
     disks, lock = _wait(duration_ns), f"storage-{storage}"
-    result = yield from (cfs_lock(process.read_file, lock, disks) if storage else disks)
+    result = yield from (run_with_lock(process.read_file, lock, disks) if storage else disks)
     error_text = format_lock_error(lock, result)
     if result >= 0:
         result = yield from file_set_contents(process, guest.path, config)
@@ -217,6 +267,9 @@ def migrate_guest(process: ClientProcess, guest: GuestRef, target_name: str, dur
 
     The configuration is written once with the lock, and again with the disk sizes (`QemuMigrate.pm: phase1`). The
     rename transfers ownership. The target node then runs `unlock_guest`.
+
+    `target_name` is the name of the target node, and `duration_ns` is the time that the copy takes. The generator
+    yields each step, and returns a negative errno on failure.
     """
     config = process.read_file(guest.path)
     if config is None:
@@ -236,7 +289,11 @@ def migrate_guest(process: ClientProcess, guest: GuestRef, target_name: str, dur
 
 
 def unlock_guest(process: ClientProcess, guest: GuestRef) -> ClientProgram:
-    """Remove the lock from a guest's configuration, as `qm unlock` does."""
+    """Remove the lock from a guest's configuration, as `qm unlock` does.
+
+    The generator yields each system call, and returns a negative errno on failure, such as `-ENOENT` if the guest has
+    no configuration on that node.
+    """
     config = process.read_file(guest.path)
     if config is None:
         return -Errno.ENOENT
@@ -252,12 +309,22 @@ def set_config_option(config: bytes, option: str, value: str) -> bytes:
 
 
 def format_write_error(pid: int, path: str, result: int) -> str:
-    """Return the error message of `file_set_contents` for a failed open, its most common failure."""
+    """Return the Proxmox VE error message for a file in /etc/pve that couldn't be opened for writing.
+
+    Args:
+        pid: The ID of the writing process, which is part of the temporary file's name.
+        path: The file, relative to /etc/pve.
+        result: The negative errno.
+    """
     return f"unable to open file '/etc/pve/{path}.tmp.{pid}' - {_format_errno(result)}"
 
 
 def format_lock_error(lock: str, result: int) -> str:
-    """Return the Proxmox VE error message for a cluster-wide lock that couldn't be acquired."""
+    """Return the Proxmox VE error message for a cluster-wide lock that couldn't be acquired.
+
+    `lock` is the name of the lock, and `result` is the negative errno. Any error other than a timeout is reported as
+    "no quorum!".
+    """
     timeout = result == -Errno.ETIMEDOUT
     return f"cfs-lock '{lock}' error: {'got lock request timeout' if timeout else 'no quorum!'}"
 

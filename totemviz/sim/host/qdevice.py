@@ -26,7 +26,7 @@ from totemviz.sim.host.threads import COROSYNC, ObservationListeners
 from totemviz.sim.net.links import QNETD_ID, Link, Network
 from totemviz.sim.scheduler import Scheduler
 from totemviz.totem.effects import Log, LogLevel, RingId
-from totemviz.trace.events import Body, ProcessStarted, QdeviceVoted, QnetdConnectionsChanged
+from totemviz.trace.events import Body, EventId, ProcessStarted, QdeviceVoted, QnetdConnectionsChanged
 from totemviz.units import MS, SECOND
 
 QDEVICE_NAME, QDEVICE_PROCESS = "Qdevice", "corosync-qdevice"
@@ -42,7 +42,11 @@ def get_heartbeat_interval_ns(conf: CorosyncConf) -> int:
 
 
 class QnetdConnection:
-    """A node's TCP connection to QNetd. Messages arrive in order once both directions work."""
+    """A node's TCP connection to QNetd. Messages arrive in order once both directions work.
+
+    Attributes:
+        heard_ns: The virtual time at which QNetd last received a message on this connection.
+    """
 
     def __init__(self, node: QdeviceDaemon, server: QnetdServer) -> None:
         self.node, self._server = node, server
@@ -52,7 +56,10 @@ class QnetdConnection:
         self.heard_ns = 0
 
     def send(self, handler: Callable[..., None], *args: Any, retry_ns: int = RESEND_NS) -> None:
-        """Send a message, which calls `handler(connection, *args)` on arrival."""
+        """Send a message, which calls `handler(connection, *args)` on arrival.
+
+        If the network path is down, the message is retried after `retry_ns`, and the delay doubles with each attempt.
+        """
         self._unsent.append((handler, args))
         if len(self._unsent) == 1:
             self._transmit(retry_ns)
@@ -75,7 +82,7 @@ class QnetdConnection:
         return links[nodeid, QNETD_ID], links[QNETD_ID, nodeid]
 
     @property
-    def changed_by(self) -> int:
+    def changed_by(self) -> EventId:
         """The ID of the event that last changed the network path or the power of the QNetd host."""
         return max(*(link.changed_by for link in self._links), self._server.powered_by)
 
@@ -93,8 +100,8 @@ class QnetdServer:
         network: Network,
         scheduler: Scheduler,
         streams: Callable[[str], Random],
-        record: Callable[[int, Body], int],
-        cause: int,
+        record: Callable[[EventId, Body], EventId],
+        cause: EventId,
     ) -> None:
         self.conf, self.network, self.scheduler, self.streams = conf, network, scheduler, streams
         self._record = record
@@ -102,7 +109,7 @@ class QnetdServer:
         self.reset_count = 0
         self.set_power(True, cause)
 
-    def set_power(self, powered: bool, cause: int) -> None:
+    def set_power(self, powered: bool, cause: EventId) -> None:
         """Power the host off or on. Either change drops all connections without notifying the nodes."""
         self.powered, self.powered_by = powered, cause
         self.reset_count += not powered
@@ -113,13 +120,13 @@ class QnetdServer:
         )
         self._record_clients(cause)
 
-    def _record_clients(self, cause: int) -> None:
+    def _record_clients(self, cause: EventId) -> None:
         """Record which nodes are currently connected."""
         self._cause = self._record(cause, QnetdConnectionsChanged(tuple(sorted(self._connections)), self.powered))
 
     # Messages from nodes
 
-    def connect(self, connection: QnetdConnection, cause: int) -> None:
+    def connect(self, connection: QnetdConnection, cause: EventId) -> None:
         """Accept a node's connection, or reject it if the node's old connection hasn't timed out yet."""
         nodeid = connection.node.nodeid
         if nodeid in self._connections:
@@ -131,8 +138,8 @@ class QnetdServer:
         self.scheduler.after(self._dead_peer_timeout_ns, self._check_dead_peer, connection)
         connection.send(connection.node.handle_connected, cause)
 
-    def receive(self, connection: QnetdConnection, message: Callable[[Qnetd], None], cause: int) -> None:
-        """Pass a node's message to qnetd, unless the connection has been replaced or closed."""
+    def receive(self, connection: QnetdConnection, message: Callable[[Qnetd], None], cause: EventId) -> None:
+        """Handle a node's message by calling `message(qnetd)`, unless the connection has been replaced or closed."""
         if self._connections.get(connection.node.nodeid) is connection:
             connection.heard_ns = self.scheduler.now_ns
             self._cause = cause
@@ -142,7 +149,7 @@ class QnetdServer:
         """Reply to a node's heartbeat."""
         self.receive(connection, lambda _: connection.send(connection.node.handle_heartbeat_reply), self._cause)
 
-    def disconnect(self, connection: QnetdConnection, cause: int) -> None:
+    def disconnect(self, connection: QnetdConnection, cause: EventId) -> None:
         """Remove a connection that was closed or has timed out."""
         if self._connections.get(connection.node.nodeid) is connection:
             del self._connections[connection.node.nodeid]
@@ -203,7 +210,7 @@ class QdeviceDaemon:
         """The number of times that the node has lost power or been reset."""
         return self._processes.reset_count
 
-    def start(self, cause: int) -> None:
+    def start(self, cause: EventId) -> None:
         """Start the daemon if corosync is running with a valid QDevice configuration."""
         daemon = self._processes.daemon
         if daemon is not None and not daemon.conf.qdevice_fixes:
@@ -211,7 +218,7 @@ class QdeviceDaemon:
             self._register(self._processes.record(cause, started))
             self._poll_regularly()
 
-    def stop(self, cause: int) -> None:
+    def stop(self, cause: EventId) -> None:
         """Stop the daemon. QNetd is notified unless the node has lost power."""
         if self._connection is not None and self._processes.powered:
             self._send(QnetdServer.disconnect, cause)
@@ -233,19 +240,19 @@ class QdeviceDaemon:
     # Communication with votequorum
 
     def _call_votequorum(
-        self, cause: int, request: Callable[[Votequorum], CpgError], on_result: ResultCallback
+        self, cause: EventId, request: Callable[[Votequorum], CpgError], on_result: ResultCallback
     ) -> None:
         processes = self._processes
         processes.call_corosync(cause, lambda daemon: daemon.call_votequorum(processes.now_ns, request), on_result)
 
-    def _register(self, cause: int) -> None:
+    def _register(self, cause: EventId) -> None:
         def retry_on_error(error: CpgError) -> None:
             if error is not CpgError.OK:
                 self._schedule(RETRY_NS, self._register, cause)
 
         self._call_votequorum(cause, lambda votequorum: votequorum.device.register(QDEVICE_NAME), retry_on_error)
 
-    def _on_new_membership(self, ring: corosync.QdeviceVoteRequested, event: int) -> None:
+    def _on_new_membership(self, ring: corosync.QdeviceVoteRequested, event: EventId) -> None:
         """Ask QNetd to vote on a new membership. A node that isn't connected loses the vote."""
         self._ring = ring
         if self._connection is None:
@@ -255,12 +262,15 @@ class QdeviceDaemon:
         elif self._vote:
             self._set_vote(False, event)
 
-    def notify_quorum_change(self, event: int) -> None:
-        """Notify QNetd that the node's quorum state has changed."""
+    def notify_quorum_change(self, event: EventId) -> None:
+        """Notify QNetd that the node has gained or lost quorum, so that it decides again.
+
+        `event` recorded the change.
+        """
         if self._is_connected:
             self._send_message(lambda qnetd: qnetd.decide(self.nodeid), event)
 
-    def _set_vote(self, vote: bool | None, cause: int) -> None:
+    def _set_vote(self, vote: bool | None, cause: EventId) -> None:
         """Store the vote and report it to votequorum. None suspends polling until there is a decision."""
         self._vote, self._voted_by = vote, cause
         if vote is not None:
@@ -291,13 +301,13 @@ class QdeviceDaemon:
         if self._connection is not None:
             self._connection.send(partial(handler, self._server), *args)
 
-    def _send_message(self, message: Callable[[Qnetd], None], cause: int) -> None:
+    def _send_message(self, message: Callable[[Qnetd], None], cause: EventId) -> None:
         self._send(QnetdServer.receive, message, cause)
 
     def _is_current(self, connection: QnetdConnection) -> bool:
         return self._connection is connection and not connection.is_closed
 
-    def _connect(self, cause: int) -> None:
+    def _connect(self, cause: EventId) -> None:
         connection = self._connection = QnetdConnection(self, self._server)
         connection.send(self._server.connect, cause, retry_ns=CONNECT_NS)
         self._schedule(self._heartbeat_ns, self._handle_connect_timeout, connection)
@@ -306,14 +316,14 @@ class QdeviceDaemon:
         if not self._is_connected:
             self._drop_connection(connection, connection.changed_by, 0, "Connect timeout")
 
-    def handle_connected(self, connection: QnetdConnection, cause: int) -> None:
+    def handle_connected(self, connection: QnetdConnection, cause: EventId) -> None:
         """Start the heartbeat and report the membership, now that QNetd has accepted the connection."""
         if self._is_current(connection):
             self._is_connected = self._is_answered = True
             self._schedule(self._heartbeat_ns, self._send_heartbeat, connection)
             self._send_membership(cause)
 
-    def _send_membership(self, cause: int) -> None:
+    def _send_membership(self, cause: EventId) -> None:
         daemon, ring = self._processes.daemon, self._ring
         if daemon is not None and ring is not None:
             self._set_vote(None, cause)
@@ -338,8 +348,12 @@ class QdeviceDaemon:
         """Note that QNetd has answered the last heartbeat."""
         self._is_answered = True
 
-    def handle_vote(self, connection: QnetdConnection, ring_id: RingId, vote: bool | None, cause: int) -> None:
-        """Apply and acknowledge a vote from QNetd. A vote for an old membership is only acknowledged."""
+    def handle_vote(self, connection: QnetdConnection, ring_id: RingId, vote: bool | None, cause: EventId) -> None:
+        """Apply and acknowledge a vote from QNetd for the membership `ring_id`.
+
+        `vote` is True if the vote is granted, False if it is withheld, or None if QNetd hasn't decided yet. A vote for
+        an old membership is only acknowledged.
+        """
         if not self._is_current(connection) or self._ring is None:
             return
         if ring_id == self._ring.ring_id:
@@ -349,12 +363,15 @@ class QdeviceDaemon:
             self._set_vote(vote, cause)
         self._send_message(lambda qnetd: qnetd.handle_acknowledgment(self.nodeid), cause)
 
-    def handle_disconnect(self, connection: QnetdConnection, cause: int, log_message: str = "") -> None:
-        """Drop a connection that failed or was rejected, and reconnect after a random delay."""
+    def handle_disconnect(self, connection: QnetdConnection, cause: EventId, log_message: str = "") -> None:
+        """Drop a connection that failed or was rejected, and reconnect after a random delay.
+
+        The node loses the QDevice's vote. If `log_message` isn't empty, it is logged as an error.
+        """
         stream = self._server.streams(f"qdevice/{self.nodeid}/{self._processes.now_ns}")
         self._drop_connection(connection, cause, stream.randrange(self._poll_ns * 9 // 10), log_message)
 
-    def _drop_connection(self, connection: QnetdConnection, cause: int, pause_ns: int, log_message: str) -> None:
+    def _drop_connection(self, connection: QnetdConnection, cause: EventId, pause_ns: int, log_message: str) -> None:
         """Close the connection, log any message, withdraw the vote, and reconnect after `pause_ns`."""
         if not self._is_current(connection):
             return

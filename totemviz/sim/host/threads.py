@@ -19,6 +19,7 @@ import msgspec
 from totemviz.corosync.flow_control import RECHECK_TIMER
 from totemviz.corosync.stall_monitors import GATHER_MONITOR_TIMER, SCHEDULER_MONITOR_TIMER
 from totemviz.totem.effects import TotemTimer
+from totemviz.trace.events import EventId
 
 COROSYNC, PMXCFS = "corosync", "pmxcfs"
 PVE_HA_CRM, PVE_HA_LRM, WATCHDOG_MUX = "pve-ha-crm", "pve-ha-lrm", "watchdog-mux"
@@ -28,10 +29,10 @@ HA_DAEMONS = (WATCHDOG_MUX, PVE_HA_CRM, PVE_HA_LRM)
 HOST = "host"
 """The process name that selects all processes on a host."""
 
-EffectHandlers: TypeAlias = dict[type, Callable[[str, Any, int], int | None]]
+EffectHandlers: TypeAlias = dict[type, Callable[[str, Any, EventId], EventId | None]]
 """Handlers by effect type. Each takes (process, effect, cause) and returns an event ID or None."""
 
-ObservationListeners: TypeAlias = dict[type, Callable[[Any, int], None]]
+ObservationListeners: TypeAlias = dict[type, Callable[[Any, EventId], None]]
 """Callbacks by observation type. Each takes the observation and the ID of its event."""
 
 NOTICEABLE_BLOCK_NS = 1_000_000
@@ -39,13 +40,18 @@ NOTICEABLE_BLOCK_NS = 1_000_000
 
 
 class HostModel(StrEnum):
-    """The choice of which processes share a thread, and of how often SQLite syncs."""
+    """The choice of which processes share a thread, and of how often SQLite syncs.
+
+    With `MEASURED`, corosync and pmxcfs run independently, as on a real node. With `ARTICLE`, they share one thread and
+    every commit syncs, so a slow disk also blocks the token.
+    """
 
     ARTICLE = "article"
     MEASURED = "measured"
 
     @property
     def threads(self) -> tuple[tuple[str, ...], ...]:
+        """The names of the processes that run on each thread, with one tuple for each thread."""
         return ((COROSYNC, PMXCFS),) if self is HostModel.ARTICLE else ((COROSYNC,), (PMXCFS,))
 
     @property
@@ -58,6 +64,8 @@ class ThreadTask(msgspec.Struct, eq=False):
     """One input to a process, with the function that handles it.
 
     Attributes:
+        process: The name of the process, such as `corosync`.
+        run: Handles the input when the thread gets to it.
         on_queued: For a packet, called if the packet must wait for a blocked thread.
         on_dropped: For a packet, called with the cause if the packet is discarded unread.
     """
@@ -65,11 +73,17 @@ class ThreadTask(msgspec.Struct, eq=False):
     process: str
     run: Callable[[], None]
     on_queued: Callable[[], None] | None = None
-    on_dropped: Callable[[int], None] | None = None
+    on_dropped: Callable[[EventId], None] | None = None
 
 
-class KernelWait(msgspec.Struct, eq=False):
-    """An uninterruptible sleep of a process, with the signals to deliver when it ends."""
+class UninterruptibleSleep(msgspec.Struct, eq=False):
+    """An uninterruptible sleep of a process that is waiting for the disk.
+
+    Attributes:
+        process: The name of the process.
+        pending: The functions that deliver the signals that arrived in the meantime. They are called when the sleep
+            ends.
+    """
 
     process: str
     pending: list[Callable[[], None]] = []
@@ -85,13 +99,15 @@ class SimulatedThread:
         blocked_event: The ID of the event that recorded the blocking, or -1.
         due_timers: The (process, timer) pairs that expired while the thread was blocked.
         pending_effects: The interrupted effect lists, as (process, effects, cause, last event).
+        processes: The names of the processes that run on this thread.
+        inbox: The tasks that arrived while the thread was blocked.
     """
 
     def __init__(self, processes: tuple[str, ...]) -> None:
         self.processes = processes
         self.blocked = False
         self.paused = False
-        self.wait: KernelWait | None = None
+        self.wait: UninterruptibleSleep | None = None
         self.blocked_event = -1
         self.blocked_since_ns = 0
         self.inbox: deque[ThreadTask] = deque()
@@ -113,6 +129,9 @@ class TimerTable:
 
     Restarting a timer only moves its deadline, and the existing scheduler entry rechecks the deadline when it fires.
     This keeps the scheduler's heap small, because each token visit restarts three timers.
+
+    `schedule_at(time_ns, action, *args)` must schedule a call in virtual time. `due(process, timer)` is called when a
+    timer reaches its deadline.
     """
 
     def __init__(self, schedule_at: Callable[..., None], due: Callable[[str, str], None]) -> None:
@@ -122,8 +141,11 @@ class TimerTable:
         """The (deadline, cause) of each running timer."""
         self._on_heap: dict[tuple[str, str], int] = {}
 
-    def set(self, process: str, timer: str, deadline_ns: int, cause: int) -> None:
-        """Start or restart a timer. `cause` becomes the cause of its expiry event."""
+    def set(self, process: str, timer: str, deadline_ns: int, cause: EventId) -> None:
+        """Start or restart a process's named timer, to expire at the virtual time `deadline_ns`.
+
+        `cause` becomes the cause of the timer's expiry event.
+        """
         key = (process, timer)
         self._running[key] = deadline_ns, cause
         waiting = self._on_heap.get(key)
@@ -132,14 +154,21 @@ class TimerTable:
             self._schedule_at(deadline_ns, self._check_deadline, key, deadline_ns)
 
     def cancel(self, process: str, timer: str) -> None:
+        """Stop a process's named timer, if it is running."""
         self._running.pop((process, timer), None)
 
     def cancel_all(self, process: str) -> None:
+        """Stop all timers of the process with this name."""
         for key in [key for key in self._running if key[0] == process]:
             del self._running[key]
 
     def pop_if_due(self, process: str, timer: str, now_ns: int) -> tuple[int, int] | None:
-        """Stop a due timer and return its (deadline, cause), or None if it was restarted or canceled."""
+        """Remove a process's named timer if its deadline has been reached at the virtual time `now_ns`.
+
+        Returns:
+            The deadline in nanoseconds and the ID of the event that set the timer, or None if the timer isn't running
+            or isn't due yet.
+        """
         running = self._running.get((process, timer))
         if running is None or running[0] > now_ns:
             return None
@@ -147,6 +176,7 @@ class TimerTable:
         return running
 
     def get_deadline_ns(self, process: str, timer: str) -> int | None:
+        """Return the virtual time at which a process's named timer expires, or None if it isn't running."""
         running = self._running.get((process, timer))
         return None if running is None else running[0]
 

@@ -6,6 +6,7 @@ wall clock is set. Log timestamps, pmxcfs, the HA manager, and watchdog-mux all 
 
 from __future__ import annotations
 
+from totemviz.trace.events import EventId
 from totemviz.units import SECOND
 
 
@@ -24,13 +25,24 @@ class WallClock:
         self._set_ns = 0
         self._epoch_ns = epoch_s * SECOND
 
-    def set(self, ahead_ns: int, now_ns: int, event: int) -> None:
-        """Step the clock to a new offset from true time, at the virtual time `now_ns`."""
+    def set(self, ahead_ns: int, now_ns: int, event: EventId) -> None:
+        """Step the clock so that it is `ahead_ns` ahead of true time, or behind if that is negative.
+
+        `now_ns` is the current virtual time, and `event` recorded the change.
+        """
         self.step_ns = ahead_ns - self.ahead_ns
         self.ahead_ns, self._set_ns, self.event = ahead_ns, now_ns, event
 
     def get_age_error_s(self, age_s: int, now_ns: int) -> int:
-        """Return how many seconds of the apparent age `age_s` are due to the last clock step."""
+        """Return by how many seconds the last clock step distorts the age of a timestamp.
+
+        Args:
+            age_s: The age of the timestamp according to this clock.
+            now_ns: The current virtual time.
+
+        Returns:
+            The size of the step, which is negative for a step backward, or 0 if the timestamp is newer than the step.
+        """
         was_set_meanwhile = self.event >= 0 and age_s > (now_ns - self._set_ns) // SECOND
         return self.step_ns // SECOND if was_set_meanwhile else 0
 

@@ -10,6 +10,7 @@ from totemviz.sim.host.processes import HostProcesses
 from totemviz.sim.host.threads import COROSYNC, WATCHDOG_MUX, ThreadTask
 from totemviz.totem.effects import Log, LogLevel
 from totemviz.trace import events as ev
+from totemviz.trace.events import EventId
 from totemviz.units import SECOND
 
 TIMEOUT_NS = DEVICE_TIMEOUT_S * SECOND
@@ -24,7 +25,7 @@ class WatchdogDevice:
         reset_cause: The ID of the event to record as the cause of a reset, or -1.
     """
 
-    def __init__(self, processes: HostProcesses, reset: Callable[[int], None]) -> None:
+    def __init__(self, processes: HostProcesses, reset: Callable[[EventId], None]) -> None:
         self.is_working = True
         self.reset_cause = ev.NO_CAUSE
         self._processes = processes
@@ -37,7 +38,7 @@ class WatchdogDevice:
             self._processes.scheduler.after(TIMEOUT_NS, self._check_timeout)
         self._pinged_ns = self._processes.now_ns
 
-    def handle_unexpected_close(self, cause: int) -> None:
+    def handle_unexpected_close(self, cause: EventId) -> None:
         """Keep the watchdog armed after watchdog-mux exits without writing the magic character.
 
         The kernel pings the device one last time (`drivers/watchdog/watchdog_dev.c: watchdog_release`). `cause` is
@@ -48,6 +49,7 @@ class WatchdogDevice:
         self._log("watchdog: watchdog0: watchdog did not stop!", self.reset_cause)
 
     def power_off(self) -> None:
+        """Disarm the watchdog, because the host has lost power."""
         self._pinged_ns, self.reset_cause = -1, ev.NO_CAUSE
 
     def _check_timeout(self) -> None:
@@ -67,11 +69,11 @@ class WatchdogDevice:
         else:
             self._expire(cause)
 
-    def _expire(self, cause: int) -> None:
+    def _expire(self, cause: EventId) -> None:
         if self.is_working:
             event = self._processes.record(cause, ev.NodeFenced())
             self._log("softdog: Initiating system reboot", event)
             self._reset(event)
 
-    def _log(self, text: str, cause: int) -> None:
+    def _log(self, text: str, cause: EventId) -> None:
         self._processes.record(cause, Log(LogLevel.CRITICAL, KERNEL, text))

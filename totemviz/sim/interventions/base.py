@@ -12,10 +12,11 @@ from totemviz.corosync.conf import CorosyncConf
 from totemviz.narration.templates import render_template
 from totemviz.sim.scenario_limits import find_limit_violation
 from totemviz.state.cluster import ClusterState
+from totemviz.trace.events import EventId
 from totemviz.units import Duration
 
 if TYPE_CHECKING:
-    from totemviz.sim.interventions.simulation_api import InterventionTarget
+    from totemviz.sim.interventions.simulation_api import SimulationApi
 
 _DESCRIPTIONS = tomllib.loads(Path(__file__).with_name("descriptions.toml").read_text(encoding="utf-8"))
 
@@ -24,7 +25,7 @@ FieldError: TypeAlias = tuple[str, str] | None
 
 
 def find_node_error(nodeid: int | str, conf: CorosyncConf) -> str:
-    """Return an error message if the cluster has no node with this ID, otherwise ""."""
+    """Return an error message if `conf` has no node with this ID, or "" if the node exists."""
     known = [str(node.nodeid) for node in conf.nodes]
     return "" if str(nodeid) in known else f"there is no node {nodeid}; the cluster has {', '.join(known)}"
 
@@ -59,7 +60,7 @@ class Intervention(
     with_previous: bool = False
 
     def without_position(self) -> Self:
-        """Return a copy that keeps its time but not its exact position, for use in another run."""
+        """Return a copy for use in another run, which keeps the time `at` but resets `after_event` and `after_step`."""
         return msgspec.structs.replace(self, after_event=-1, after_step=-1)
 
     @property
@@ -67,20 +68,29 @@ class Intervention(
         """A description of the intervention for the user."""
         return render_template(_DESCRIPTIONS[str(self.__struct_config__.tag)], self, ClusterState())
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         """Apply the intervention. `event` is the ID of its `Intervened` event, the cause of its effects."""
         raise NotImplementedError
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
-        """Return an error that is specific to this type of intervention, or None. Called by `validate`."""
+        """Check the fields that are specific to this type of intervention against the cluster's configuration.
+
+        Subclasses override this method, and `validate` calls it.
+
+        Returns:
+            The name of the invalid field and an error message, or None if the fields are valid.
+        """
         return None
 
-    def explain_no_effect(self, world: InterventionTarget) -> str:
-        """Return why the intervention would have no effect right now, or "" if it would have one."""
+    def explain_no_effect(self, world: SimulationApi) -> str:
+        """Return a message about why the intervention would have no effect right now, or "" if it would have one."""
         return ""
 
     def get_resulting_conf(self, conf: CorosyncConf) -> CorosyncConf:
-        """Return the configuration against which later interventions are validated."""
+        """Return `conf` as it is after this intervention, so that later interventions can be validated against it.
+
+        Most interventions return `conf` unchanged. The others raise `ConfError` if the result is invalid.
+        """
         return conf
 
     def validate(self, conf: CorosyncConf) -> FieldError:

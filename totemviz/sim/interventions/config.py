@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING, Literal
 
 from totemviz.corosync.conf import ConfError, CorosyncConf
 from totemviz.pmxcfs.corosync_conf import COROSYNC_CONF, HOST_PATH
-from totemviz.sim.conf_edits import EDITABLE_KEY_PATTERN, edit_conf_text, with_totem_key
+from totemviz.sim.conf_edits import EDITABLE_KEY_PATTERN, copy_with_totem_key, edit_conf_text
 from totemviz.sim.host import pve_commands
 from totemviz.sim.interventions.base import FieldError, Intervention
 from totemviz.totem.config import TOTEM_KEYS
-from totemviz.trace.events import CorosyncRepliedToTool
+from totemviz.trace.events import CorosyncRepliedToTool, EventId
 
 if TYPE_CHECKING:
-    from totemviz.sim.interventions.simulation_api import InterventionTarget
+    from totemviz.sim.interventions.simulation_api import SimulationApi
 
 RELOADABLE_KEYS = tuple(key for key in TOTEM_KEYS if key not in ("heartbeat_failures_allowed", "max_network_delay"))
 """The `totem` keys that take effect on a reload (`totemconfig.c: totem_volatile_config_read`).
@@ -52,10 +52,10 @@ class SetTimeout(Intervention, frozen=True, kw_only=True, tag="set_timeout"):
         return None
 
     def get_resulting_conf(self, conf: CorosyncConf) -> CorosyncConf:
-        return with_totem_key(conf, self.bare_key, self.value)
+        return copy_with_totem_key(conf, self.bare_key, self.value)
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
-        world.override_conf(partial(with_totem_key, key=self.bare_key, value=self.value), event)
+    def apply(self, world: SimulationApi, event: EventId) -> None:
+        world.override_conf(partial(copy_with_totem_key, key=self.bare_key, value=self.value), event)
 
 
 class EditConf(Intervention, frozen=True, kw_only=True, tag="edit_conf"):
@@ -79,12 +79,14 @@ class EditConf(Intervention, frozen=True, kw_only=True, tag="edit_conf"):
             return "value", f"{self.value!r} isn't valid on a single line of corosync.conf"
         return None
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         host, clients, is_local = world.hosts[self.node], world.clients, self.file == HOST_PATH
         cluster_content = None if host.pmxcfs is None else host.pmxcfs.memdb.read(COROSYNC_CONF)
         text = ((host.host_conf.content if is_local else cluster_content) or b"").decode(errors="replace")
         try:
-            content = edit_conf_text(text, key=self.key, value=self.value, bump=self.increment_version).encode()
+            content = edit_conf_text(
+                text, key=self.key, value=self.value, increment_version=self.increment_version
+            ).encode()
         except ConfError as error:
             host.record(event, CorosyncRepliedToTool(f"edit {self.file}", str(error)))
             return
@@ -101,7 +103,7 @@ class ReloadConf(Intervention, frozen=True, kw_only=True, tag="reload_conf"):
 
     node: int
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].reload_conf(event)
 
 
@@ -119,11 +121,11 @@ class SetQdevicePower(Intervention, frozen=True, kw_only=True, tag="qdevice_powe
             return "action", f"the cluster's corosync.conf has no QDevice; {hint}"
         return None
 
-    def explain_no_effect(self, world: InterventionTarget) -> str:
+    def explain_no_effect(self, world: SimulationApi) -> str:
         is_unchanged = world.qnetd is not None and world.qnetd.powered == (self.power == "on")
         return f"the QNetd host is already {self.power}" if is_unchanged else ""
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         if world.qnetd is not None:
             world.qnetd.set_power(self.power == "on", event)
 
@@ -139,7 +141,7 @@ class SetExpectedVotes(Intervention, frozen=True, kw_only=True, tag="expected_vo
             return "votes", f"can't set the expected votes to {self.votes}; use 1 to {MAX_EXPECTED_VOTES}"
         return None
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         host = world.hosts[self.node]
         host.processes.call_corosync(
             event,

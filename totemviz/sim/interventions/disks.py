@@ -7,10 +7,11 @@ from typing import TYPE_CHECKING, Literal
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.sim.interventions.base import FieldError, Intervention
 from totemviz.sim.storage.disk_profiles import find_profile_error, get_profile
+from totemviz.trace.events import EventId
 from totemviz.units import SECOND, Duration
 
 if TYPE_CHECKING:
-    from totemviz.sim.interventions.simulation_api import InterventionTarget
+    from totemviz.sim.interventions.simulation_api import SimulationApi
 
 
 class StallDisk(Intervention, frozen=True, kw_only=True, tag="stall_disk"):
@@ -19,7 +20,7 @@ class StallDisk(Intervention, frozen=True, kw_only=True, tag="stall_disk"):
     node: int
     duration: Duration
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].storage.stall(int(self.duration), event)
 
 
@@ -32,7 +33,7 @@ class SetDiskProfile(Intervention, frozen=True, kw_only=True, tag="set_disk"):
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         return ("profile", unknown) if (unknown := find_profile_error(self.profile)) else None
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].storage.set_profile(get_profile(self.profile), event)
 
 
@@ -46,7 +47,7 @@ class AddDiskLoad(Intervention, frozen=True, kw_only=True, tag="disk_load"):
     duration: Duration = Duration(60 * SECOND)
     kind: Literal["backup", "vm-io"] = "backup"
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].storage.add_load(self.kind, int(self.duration), event)
 
 
@@ -61,7 +62,7 @@ class InjectDiskFault(Intervention, frozen=True, kw_only=True, tag="disk_fault")
     fault: Literal["full", "io_error", "stuck", "slow", "lies"]
     factor: int = 10
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].storage.inject_fault(self.fault, self.factor, event)
 
 
@@ -70,5 +71,5 @@ class RepairDisk(Intervention, frozen=True, kw_only=True, tag="repair_disk"):
 
     node: int
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].storage.repair(event)

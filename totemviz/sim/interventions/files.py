@@ -5,10 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from totemviz.sim.interventions.base import Intervention
+from totemviz.trace.events import EventId
 from totemviz.units import Duration
 
 if TYPE_CHECKING:
-    from totemviz.sim.interventions.simulation_api import InterventionTarget
+    from totemviz.sim.interventions.simulation_api import SimulationApi
 
 
 class WriteFile(Intervention, frozen=True, kw_only=True, tag="write"):
@@ -25,10 +26,10 @@ class WriteFile(Intervention, frozen=True, kw_only=True, tag="write"):
     count: int = 1
     interval: Duration = Duration(1_000_000_000)
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         world.scheduler.after(0, self._write, world, event, 1)
 
-    def _write(self, world: InterventionTarget, event: int, number: int) -> None:
+    def _write(self, world: SimulationApi, event: EventId, number: int) -> None:
         path, content = (text.replace("{n}", str(number)) for text in (self.path, self.content))
         world.clients.write(self.node, path, content.encode(), event, replace=self.replace)
         if number < self.count:
@@ -41,7 +42,7 @@ class MakeDirectory(Intervention, frozen=True, kw_only=True, tag="mkdir"):
     node: int
     path: str
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         world.clients.run_syscall(self.node, "mkdir", self.path, "", event)
 
 
@@ -55,7 +56,7 @@ class RenameFile(Intervention, frozen=True, kw_only=True, tag="rename"):
     path: str
     to: str
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         world.clients.run_syscall(self.node, "rename", self.path, self.to, event)
 
 
@@ -65,5 +66,5 @@ class DeleteFile(Intervention, frozen=True, kw_only=True, tag="delete"):
     node: int
     path: str
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         world.clients.run_syscall(self.node, "delete", self.path, "", event)

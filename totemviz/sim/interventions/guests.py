@@ -8,10 +8,11 @@ from totemviz.corosync.conf import CorosyncConf
 from totemviz.sim.host import pve_commands
 from totemviz.sim.interventions.base import FieldError, Intervention
 from totemviz.sim.interventions.ha import RunHaManager
+from totemviz.trace.events import EventId
 from totemviz.units import MS, Duration
 
 if TYPE_CHECKING:
-    from totemviz.sim.interventions.simulation_api import InterventionTarget
+    from totemviz.sim.interventions.simulation_api import SimulationApi
 
 VMID_MIN, VMID_MAX = 100, 999_999_999
 
@@ -19,7 +20,7 @@ _DISK_CREATION_TIME = Duration(200 * MS)
 
 
 class GuestIntervention(Intervention, frozen=True, kw_only=True):
-    """The command runs on `node`, and `vmid` selects the guest."""
+    """This command runs on `node`, and applies to the guest with the ID `vmid`."""
 
     node: int
     vmid: int = 100
@@ -29,8 +30,11 @@ class GuestIntervention(Intervention, frozen=True, kw_only=True):
             return "vmid", f"{self.vmid} isn't a valid VMID; use {VMID_MIN} to {VMID_MAX}"
         return None
 
-    def resolve_guest(self, world: InterventionTarget) -> pve_commands.GuestRef:
-        """Return a reference to the guest on this node. An unknown guest is assumed to be a VM."""
+    def resolve_guest(self, world: SimulationApi) -> pve_commands.GuestRef:
+        """Return the VMID, type, and node name of the guest, as seen on `node`.
+
+        An unknown guest is assumed to be a VM.
+        """
         host = world.hosts[self.node]
         entry = None if host.pmxcfs is None else host.pmxcfs.memdb.guests.guests.get(self.vmid)
         return pve_commands.GuestRef(self.vmid, "qemu" if entry is None else entry.type, host.info.name)
@@ -48,7 +52,7 @@ class CreateGuest(GuestIntervention, frozen=True, kw_only=True, tag="create_gues
     storage: str = ""
     duration: Duration = _DISK_CREATION_TIME
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         clients, config = world.clients, self.config.encode()
         process = clients.hosts[self.node].make_client_process()
         guest = pve_commands.GuestRef(self.vmid, self.kind, world.hosts[self.node].info.name)
@@ -67,10 +71,10 @@ class MigrateGuest(GuestIntervention, frozen=True, kw_only=True, tag="migrate_gu
             return "target", "the guest is already on that node; choose a different target"
         return super().validate_fields(conf)
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         name, target_name = world.guests.get_service_id(self.resolve_guest(world)), world.hosts[self.target].info.name
         # Proxmox VE passes the request for an HA-managed guest to the HA manager.
         if world.guests.is_ha_managed(name, self.node):
             RunHaManager(node=self.node, command=f"crm-command migrate {name} {target_name}").apply(world, event)
         else:
-            world.guests.migrate(name, self.node, target_name, event, copy_ns=int(self.duration), service=False)
+            world.guests.migrate(name, self.node, target_name, event, copy_ns=int(self.duration), by_daemon=False)

@@ -11,10 +11,11 @@ from totemviz.ha import formats
 from totemviz.sim.host import pve_commands
 from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, PMXCFS
 from totemviz.sim.interventions.base import FieldError, Intervention
+from totemviz.trace.events import EventId
 from totemviz.units import MS, Duration
 
 if TYPE_CHECKING:
-    from totemviz.sim.interventions.simulation_api import InterventionTarget
+    from totemviz.sim.interventions.simulation_api import SimulationApi
 
 _SID = r"(?P<sid>(?:(?:vm|ct):)?\d+)"
 _STATES = "started|stopped|disabled|ignored"
@@ -52,7 +53,7 @@ class RunHaManager(Intervention, frozen=True, kw_only=True, tag="ha_manager"):
         command = " ".join(self.command.split())
         return next((match for pattern in _COMMAND_PATTERNS if (match := re.fullmatch(pattern, command))), None)
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         assert self._command_match is not None
         arguments = self._command_match.groupdict()
         path, transform = formats.CRM_COMMANDS_PATH, _make_line_appender(arguments.get("queued") or "")
@@ -93,7 +94,7 @@ class CrashGuest(Intervention, frozen=True, kw_only=True, tag="crash_guest"):
     vmid: int = 0
     can_start: Literal["anywhere", "elsewhere", "nowhere"] = "anywhere"
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         for guest in world.guests.list_running(self.node, self.vmid):
             world.guests.mark_stopped(guest, self.node, "crashed", event)
             if self.can_start != "anywhere":
@@ -105,7 +106,7 @@ class RepairGuest(Intervention, frozen=True, kw_only=True, tag="repair_guest"):
 
     vmid: int = 0
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         broken = world.guests.broken
         world.guests.broken = {entry for entry in broken if self.vmid and not entry[0].endswith(f":{self.vmid}")}
 
@@ -122,10 +123,10 @@ class ShutDownNode(Intervention, frozen=True, kw_only=True, tag="shutdown"):
     reboot: bool = False
     policy: Literal["", "freeze", "failover", "migrate", "conditional"] = ""
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         host, clients = world.hosts[self.node], world.clients
 
-        def shut_down(_result: int, cause: int) -> None:
+        def shut_down(_result: int, cause: EventId) -> None:
             host.shut_down("reboot" if self.reboot else "shutdown", cause)
 
         if not self.policy:
@@ -147,10 +148,10 @@ class RestartService(Intervention, frozen=True, kw_only=True, tag="restart_servi
     process: str = PMXCFS
     downtime: Duration = Duration(500 * MS)
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         host = world.hosts[self.node]
 
-        def start(cause: int) -> None:
+        def start(cause: EventId) -> None:
             world.scheduler.after(int(self.downtime), host.start_service, self.process, cause)
 
         host.stop_service(self.process, event, start)
@@ -162,7 +163,7 @@ class BreakWatchdog(Intervention, frozen=True, kw_only=True, tag="break_watchdog
     zero_means_all_nodes = True
     node: int = 0
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         for host in world.hosts.values():
             if self.node in (0, host.nodeid):
                 host.ha.watchdog.is_working = False

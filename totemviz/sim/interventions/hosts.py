@@ -5,17 +5,18 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from totemviz.corosync.conf import ConfError, CorosyncConf
-from totemviz.sim.conf_edits import with_node
+from totemviz.sim.conf_edits import copy_with_node
 from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, HOST, PMXCFS
 from totemviz.sim.interventions.base import FieldError, Intervention
 from totemviz.sim.scenario_limits import MAX_NODES
+from totemviz.trace.events import EventId
 from totemviz.units import Duration, SignedDuration
 
 if TYPE_CHECKING:
-    from totemviz.sim.interventions.simulation_api import InterventionTarget
+    from totemviz.sim.interventions.simulation_api import SimulationApi
 
 
-def _explain_not_running(world: InterventionTarget, nodeid: int, *processes: str) -> str:
+def _explain_not_running(world: SimulationApi, nodeid: int, *processes: str) -> str:
     """Return an error message if none of the processes is running on the node, otherwise ""."""
     if any(world.hosts[nodeid].processes.is_alive(process) for process in processes):
         return ""
@@ -32,10 +33,10 @@ class KillProcess(Intervention, frozen=True, kw_only=True, tag="kill"):
     node: int
     process: str = ""
 
-    def explain_no_effect(self, world: InterventionTarget) -> str:
+    def explain_no_effect(self, world: SimulationApi) -> str:
         return _explain_not_running(world, self.node, *((self.process,) if self.process else (COROSYNC, PMXCFS)))
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         for process in (self.process,) if self.process else (COROSYNC, PMXCFS):
             world.hosts[self.node].kill(process, event)
 
@@ -50,7 +51,7 @@ class CutPower(Intervention, frozen=True, kw_only=True, tag="power_loss"):
     node: int
     torn_writes: bool = False
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].power_cut(
             event, world.make_rng(f"power/{self.node}/{event}") if self.torn_writes else None
         )
@@ -64,14 +65,14 @@ class StartNode(Intervention, frozen=True, kw_only=True, tag="restart"):
 
     node: int
 
-    def explain_no_effect(self, world: InterventionTarget) -> str:
+    def explain_no_effect(self, world: SimulationApi) -> str:
         processes = world.hosts[self.node].processes
         if not all(map(processes.is_alive, (COROSYNC, PMXCFS))):
             return ""
         is_stuck = any(processes.threads[name].blocked for name in (COROSYNC, PMXCFS))
         return f"node {self.node} is already running" + ("; kill the blocked daemon first" if is_stuck else "")
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].boot(event)
 
 
@@ -92,9 +93,9 @@ class AddNode(Intervention, frozen=True, kw_only=True, tag="add_node"):
         return None
 
     def get_resulting_conf(self, conf: CorosyncConf) -> CorosyncConf:
-        return with_node(conf, max(node.nodeid for node in conf.nodes) + 1)
+        return copy_with_node(conf, max(node.nodeid for node in conf.nodes) + 1)
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         world.add_node(event)
 
 
@@ -108,7 +109,7 @@ class SkewClock(Intervention, frozen=True, kw_only=True, tag="skew_clock"):
     node: int
     offset: SignedDuration = SignedDuration(0)
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].set_clock(int(self.offset), event)
 
 
@@ -117,10 +118,10 @@ class StopClusterServices(Intervention, frozen=True, kw_only=True, tag="stop_ser
 
     node: int
 
-    def explain_no_effect(self, world: InterventionTarget) -> str:
+    def explain_no_effect(self, world: SimulationApi) -> str:
         return _explain_not_running(world, self.node, COROSYNC, PMXCFS)
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].stop_cluster_services(event)
 
 
@@ -136,7 +137,7 @@ class PauseProcess(Intervention, frozen=True, kw_only=True, tag="pause"):
     duration: Duration
     process: str = COROSYNC
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         processes = world.hosts[self.node].processes
         if self.process == HOST:
             processes.freeze(int(self.duration), event)

@@ -12,18 +12,25 @@ from totemviz.sim.interventions.base import FieldError, Intervention
 from totemviz.sim.net.links import QNETD_ID, DropRule
 from totemviz.totem.wire import MCAST, ORF_TOKEN
 from totemviz.trace import events as ev
+from totemviz.trace.events import EventId
 from totemviz.units import SECOND, US, Duration
 
 if TYPE_CHECKING:
-    from totemviz.sim.interventions.simulation_api import InterventionTarget
+    from totemviz.sim.interventions.simulation_api import SimulationApi
 
 
 def change_links(
-    world: InterventionTarget, event: int, is_selected: Callable[[int, int], bool], **state: object
+    world: SimulationApi, event: EventId, is_selected: Callable[[int, int], bool], **state: object
 ) -> None:
-    """Set the `Link` fields in `state` on each link for which `is_selected(source, target)` is true.
+    """Change the state of selected network links, record each change, and let knet react.
 
-    A link that already has these values is skipped, so that it keeps its original cause.
+    A link that already has the new values is skipped, so that it keeps its original cause.
+
+    Args:
+        world: The simulation to change.
+        event: The ID of the event that caused the change.
+        is_selected: Called with the source and target node IDs of each link. It returns whether to change that link.
+        **state: The new values of `Link` fields, such as `cut=True`.
     """
     for (source, target), link in world.network.links.items():
         if is_selected(source, target) and any(getattr(link, field) != value for field, value in state.items()):
@@ -35,14 +42,15 @@ def change_links(
 
 
 class LinkIntervention(Intervention, frozen=True, kw_only=True):
-    """`source` and `target` select the links to change. 0 selects all nodes."""
+    """This intervention changes the network links from node `source` to node `target`. 0 selects all nodes."""
 
     zero_means_all_nodes = True
     source: int = 0
     target: int = 0
 
     @property
-    def links(self) -> str:
+    def links_text(self) -> str:
+        """A phrase that describes the selected links to the user, such as "every link from node 2"."""
         if self.source and self.target:
             return f"the link from node {self.source} to node {self.target}"
         if self.source:
@@ -50,11 +58,12 @@ class LinkIntervention(Intervention, frozen=True, kw_only=True):
         return f"every link to node {self.target}" if self.target else "all links"
 
     @property
-    def datagrams(self) -> str:
-        return f"the packets on {self.links}" if self.source or self.target else "all packets"
+    def packets_text(self) -> str:
+        """A phrase that describes the affected packets to the user, such as "the packets on every link from node 2"."""
+        return f"the packets on {self.links_text}" if self.source or self.target else "all packets"
 
     def selects(self, source: int, target: int) -> bool:
-        """Return whether this intervention applies to the link from `source` to `target`."""
+        """Return whether this intervention applies to the link from the node ID `source` to the node ID `target`."""
         return self.source in (0, source) and self.target in (0, target)
 
 
@@ -64,7 +73,7 @@ class CutLinks(Intervention, frozen=True, kw_only=True, tag="partition"):
     zero_means_qdevice = True
     nodes: tuple[int, ...]
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         change_links(world, event, lambda source, target: (source in self.nodes) != (target in self.nodes), cut=True)
 
 
@@ -75,49 +84,52 @@ class CutLinkOneWay(Intervention, frozen=True, kw_only=True, tag="partition_one_
     source: int
     target: int
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         change_links(world, event, lambda *link: link == (self.source, self.target), cut=True)
 
 
 class RestoreLinks(LinkIntervention, frozen=True, kw_only=True, tag="heal"):
-    """Restore the links that were cut."""
+    """Restore the selected network links if they were cut. Packet loss and delays remain."""
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         change_links(world, event, lambda *link: self.selects(*link) and world.network.links[link].cut, cut=False)
         if world.knet is not None and not (self.source or self.target):
             world.knet.repair_switches(event)
 
 
 class SetPacketLoss(LinkIntervention, frozen=True, kw_only=True, tag="loss"):
-    """Drop `percent` percent of the packets from now on."""
+    """Drop `percent` percent of the packets on the selected links, at random, from now on."""
 
     percent: float
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         change_links(world, event, self.selects, loss_percent=self.percent)
 
 
 class SetPacketDuplication(LinkIntervention, frozen=True, kw_only=True, tag="duplicate"):
-    """Deliver `percent` percent of the packets twice from now on."""
+    """Deliver `percent` percent of the packets on the selected links twice, at random, from now on."""
 
     percent: float
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         change_links(world, event, self.selects, duplicate_percent=self.percent)
 
 
 class SetLinkDelay(LinkIntervention, frozen=True, kw_only=True, tag="delay"):
-    """Delay each packet by `delay` plus a random time of up to `jitter`, which can reorder packets."""
+    """Delay each packet on the selected links by `delay` plus a random time of up to `jitter`.
+
+    Jitter can reorder packets.
+    """
 
     delay: Duration
     jitter: Duration = Duration(0)
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         change_links(world, event, self.selects, delay_ns=int(self.delay), jitter_ns=int(self.jitter))
 
 
 def _cut_temporarily(
-    world: InterventionTarget, event: int, duration_ns: int, is_selected: Callable[[int, int], bool]
+    world: SimulationApi, event: EventId, duration_ns: int, is_selected: Callable[[int, int], bool]
 ) -> None:
     """Cut the selected links for `duration_ns`. Links that were already cut stay cut afterward."""
     affected = {pair for pair, link in world.network.links.items() if is_selected(*pair) and not link.cut}
@@ -135,7 +147,7 @@ class FailSwitch(Intervention, frozen=True, kw_only=True, tag="fail_switch"):
 
     duration: Duration
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         knet = world.knet if len(world.conf.links) > 1 else None
         _cut_temporarily(world, event, int(self.duration), lambda *pair: QNETD_ID in pair or knet is None)
         if knet is not None:
@@ -157,7 +169,7 @@ class FlapLink(Intervention, frozen=True, kw_only=True, tag="flap_link"):
             return "downtime", f"{self.downtime} must be greater than 0 and less than the interval of {self.interval}"
         return None
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         end_ns = world.now_ns + int(self.duration)
 
         def flap() -> None:
@@ -169,7 +181,7 @@ class FlapLink(Intervention, frozen=True, kw_only=True, tag="flap_link"):
 
 
 class PacketIntervention(Intervention, frozen=True, kw_only=True):
-    """`target` selects the destination of the packet, which must be in flight. 0 selects all nodes.
+    """This intervention applies to one packet that is in flight to node `target`. 0 selects all nodes.
 
     The packet is the last one of its `kind`, such as `mcast` or `orf_token`, or the one that was sent by the event with
     the ID `sent_event`. Copies that have already arrived aren't affected.
@@ -181,7 +193,8 @@ class PacketIntervention(Intervention, frozen=True, kw_only=True):
     kind: str = ""
 
     @property
-    def datagram(self) -> str:
+    def packet_text(self) -> str:
+        """A phrase that describes the selected packet and its destination to the user."""
         label = PACKET_LABELS[self.kind] if self.kind else f"the packet of event {self.sent_event}"
         return f"{label} to node {self.target}" if self.target else label
 
@@ -192,9 +205,9 @@ class PacketIntervention(Intervention, frozen=True, kw_only=True):
 
 
 class DropPacket(PacketIntervention, frozen=True, kw_only=True, tag="drop_packet"):
-    """Drop a packet."""
+    """Drop the packet in flight that `kind` or `sent_event` selects."""
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):
             world.scheduler.cancel(packet)
             source, target, sent, data = packet.args
@@ -202,11 +215,11 @@ class DropPacket(PacketIntervention, frozen=True, kw_only=True, tag="drop_packet
 
 
 class DelayPacket(PacketIntervention, frozen=True, kw_only=True, tag="delay_packet"):
-    """Delay a packet by `duration`. Later packets can overtake it."""
+    """Delay the packet in flight that `kind` or `sent_event` selects by `duration`. Later packets can overtake it."""
 
     duration: Duration
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):
             world.scheduler.cancel(packet)
             world.scheduler.at(packet.time_ns + int(self.duration), packet.action, *packet.args)
@@ -214,19 +227,19 @@ class DelayPacket(PacketIntervention, frozen=True, kw_only=True, tag="delay_pack
 
 
 class DuplicatePacket(PacketIntervention, frozen=True, kw_only=True, tag="duplicate_packet"):
-    """Deliver a packet twice, with the second copy arriving `duration` after the first."""
+    """Deliver the selected packet in flight twice, with the second copy arriving `duration` after the first."""
 
     duration: Duration = Duration(50 * US)
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):
             world.scheduler.at(packet.time_ns + int(self.duration), packet.action, *packet.args)
 
 
 class ReorderPacket(PacketIntervention, frozen=True, kw_only=True, tag="reorder_packet"):
-    """Hold a packet until the next packet on the same link has overtaken it."""
+    """Hold the selected packet in flight until the next packet on the same link has overtaken it."""
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):
             world.scheduler.cancel(packet)
             world.network.held.setdefault(packet.args[:2], []).append(packet.args)
@@ -238,7 +251,7 @@ class DropToken(Intervention, frozen=True, kw_only=True, tag="drop_token"):
 
     count: int = 1
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         world.network.drops[ORF_TOKEN] = DropRule(self.count, 0, event)
 
 
@@ -248,5 +261,5 @@ class DropMessage(Intervention, frozen=True, kw_only=True, tag="drop_message"):
     zero_means_all_nodes = True
     target: int = 0
 
-    def apply(self, world: InterventionTarget, event: int) -> None:
+    def apply(self, world: SimulationApi, event: EventId) -> None:
         world.network.drops[MCAST] = DropRule(1, self.target, event)

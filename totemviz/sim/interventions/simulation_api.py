@@ -8,21 +8,32 @@ from typing import Protocol
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.sim.host.host import Host, HostEnvironment
 from totemviz.sim.scheduler import ScheduledAction
+from totemviz.trace.events import EventId
 
 
-class InterventionTarget(HostEnvironment, Protocol):
+class SimulationApi(HostEnvironment, Protocol):
     """The parts of the simulated world that an intervention can change. `World` implements this protocol."""
 
     hosts: dict[int, Host]
 
-    def add_node(self, cause: int) -> None:
-        """Add a node to the configuration and the network, and boot it."""
+    def add_node(self, cause: EventId) -> None:
+        """Add a node with the next node ID to the configuration and the network, and boot it with an empty /etc/pve."""
 
-    def start_ha(self, cause: int) -> None:
+    def start_ha(self, cause: EventId) -> None:
         """Start the HA daemons on all nodes, unless they are already enabled."""
 
-    def override_conf(self, change: Callable[[CorosyncConf], CorosyncConf], cause: int) -> None:
-        """Apply a configuration change to every corosync, including those that start later."""
+    def override_conf(self, change: Callable[[CorosyncConf], CorosyncConf], cause: EventId) -> None:
+        """Apply a configuration change to every corosync, including those that start later.
 
-    def find_packets_in_flight(self, sent: int, target: int, kind: str) -> list[ScheduledAction]:
-        """Return the pending deliveries of one packet to other nodes, in the order they were scheduled."""
+        `change` receives a configuration and returns the changed one. If it raises `ConfError`, that configuration
+        stays unchanged.
+        """
+
+    def find_packets_in_flight(self, sent: EventId, target: int, kind: str) -> list[ScheduledAction]:
+        """Return the pending deliveries of one packet to other nodes, in the order they were scheduled.
+
+        Args:
+            sent: The ID of the event that sent the packet, or 0 for the latest packet of `kind`.
+            target: The ID of the receiving node, or 0 for all nodes.
+            kind: The name of the packet type, such as `orf_token`. It is used only if `sent` is 0.
+        """

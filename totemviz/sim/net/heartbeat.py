@@ -18,6 +18,7 @@ from typing import NamedTuple
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.sim.net.links import Link
 from totemviz.sim.scheduler import Scheduler
+from totemviz.trace.events import EventId
 from totemviz.units import MS, SECOND
 
 TIMER_RESOLUTION_NS = 200 * MS
@@ -31,7 +32,13 @@ MAX_BACKOFF = 10
 
 
 class PingTimers(NamedTuple):
-    """The ping settings of one link. `interval_ns` is rounded up to a multiple of `TIMER_RESOLUTION_NS`."""
+    """The knet ping settings of one link.
+
+    Attributes:
+        interval_ns: The time between two pings, rounded up to a multiple of `TIMER_RESOLUTION_NS`.
+        timeout_ns: The time without a pong after which the link goes down.
+        pong_count: The number of pongs that must precede the pong that brings the link up.
+    """
 
     interval_ns: int
     timeout_ns: int
@@ -39,7 +46,10 @@ class PingTimers(NamedTuple):
 
 
 def compute_ping_timers(conf: CorosyncConf, link: int) -> PingTimers:
-    """Return the ping settings of a link, which follow the token timeout unless they are set (`totemconfig.c`)."""
+    """Return the knet ping settings for the link with the number `link` (`totemconfig.c`).
+
+    Unless corosync.conf sets the interval and the timeout, they are derived from the token timeout.
+    """
     section = conf.interface_section(link)
     pong_count = section.get_int("knet_pong_count") or DEFAULT_PONG_COUNT
     timeout_ms = section.get_int("knet_ping_timeout") or conf.totem.token_ms // pong_count
@@ -48,7 +58,7 @@ def compute_ping_timers(conf: CorosyncConf, link: int) -> PingTimers:
     return PingTimers(ticks * TIMER_RESOLUTION_NS, timeout_ms * MS, pong_count)
 
 
-class DaemonStatus(Enum):
+class CorosyncStatus(Enum):
     """The status of corosync on a host, which decides what happens to a ping."""
 
     RUNNING = auto()
@@ -61,10 +71,12 @@ class DaemonStatus(Enum):
     """The ping is lost."""
 
 
-class Route(NamedTuple):
-    """The way from a node to another host and back, over one knet link.
+class PingRoute(NamedTuple):
+    """The network path of a ping from a node to another host and back, over one knet link.
 
     Attributes:
+        outbound: The direction that carries the pings.
+        inbound: The direction that carries the pongs.
         get_own_status: Returns the status of the corosync that sends the pings.
         get_peer_status: Returns the status of the corosync that answers them.
         has_switch_failed: Returns whether the switch that carries this knet link has failed.
@@ -73,17 +85,19 @@ class Route(NamedTuple):
 
     outbound: Link
     inbound: Link
-    get_own_status: Callable[[], DaemonStatus]
-    get_peer_status: Callable[[], DaemonStatus]
+    get_own_status: Callable[[], CorosyncStatus]
+    get_peer_status: Callable[[], CorosyncStatus]
     has_switch_failed: Callable[[], bool]
     make_rng: Callable[[], Random]
 
     @property
     def is_cut(self) -> bool:
+        """Whether either direction is cut, or the switch has failed."""
         return self.outbound.cut or self.inbound.cut or self.has_switch_failed()
 
     @property
     def is_lossy(self) -> bool:
+        """Whether either direction loses packets at random."""
         return bool(self.outbound.loss_percent or self.inbound.loss_percent)
 
     @property
@@ -97,8 +111,8 @@ class Route(NamedTuple):
         return timers.interval_ns + self.round_trip_ns + jitter_ns >= timers.timeout_ns
 
 
-class Heartbeat:
-    """The state of one knet link, as one of its two ends sees it.
+class LinkHeartbeat:
+    """The pings and pongs with which one node decides whether one of its knet links to another host is up.
 
     Attributes:
         is_up: Whether knet considers the link to be connected.
@@ -107,9 +121,9 @@ class Heartbeat:
     def __init__(
         self,
         scheduler: Scheduler,
-        route: Route,
+        route: PingRoute,
         timers: PingTimers,
-        on_change: Callable[[int], None],
+        on_change: Callable[[EventId], None],
         *,
         first_ping_ns: int,
         is_up: bool,
@@ -118,7 +132,7 @@ class Heartbeat:
 
         Args:
             scheduler: The scheduler of the simulation.
-            route: The way that the pings take.
+            route: The path that the pings take.
             timers: The ping settings.
             on_change: Called when the link goes up or down, with the ID of the event that caused the change.
             first_ping_ns: The time of the first ping.
@@ -141,8 +155,15 @@ class Heartbeat:
         self._cause = -1
         self._rng: Random | None = None
 
-    def update(self, timers: PingTimers, cause: int) -> None:
-        """React to a possible change of the route, the two daemons, or the settings by the event ID `cause`."""
+    def update(self, timers: PingTimers, cause: EventId) -> None:
+        """Start or resume pinging if a change of the route, of either corosync, or of the settings requires it.
+
+        Call this after anything that might affect the link. It does nothing if the conditions are unchanged.
+
+        Args:
+            timers: The ping settings that are now in effect.
+            cause: The ID of the event to which a resulting change of the link's state is attributed.
+        """
         route, now_ns = self.route, self._scheduler.now_ns
         own, peer = route.get_own_status(), route.get_peer_status()
         conditions = (timers, own, peer, route.is_cut, route.is_lossy, route.is_too_slow(timers))
@@ -152,14 +173,14 @@ class Heartbeat:
         if self._next_check_ns is None:
             self._skip_idle_pings()
         self._timers = timers
-        if peer is not DaemonStatus.PAUSED:
+        if peer is not CorosyncStatus.PAUSED:
             waiting_pings, self._waiting_pings = self._waiting_pings, []
-            for sent_ns in waiting_pings if peer is DaemonStatus.RUNNING else ():
+            for sent_ns in waiting_pings if peer is CorosyncStatus.RUNNING else ():
                 self._transmit(route.inbound, self._receive_pong, sent_ns)
         if self._next_check_ns is None:
             if not self._is_steady():
                 self._schedule_check(now_ns + (self._next_ping_ns - now_ns) % TIMER_RESOLUTION_NS)
-        elif self._next_check_ns < now_ns and own is DaemonStatus.RUNNING:
+        elif self._next_check_ns < now_ns and own is CorosyncStatus.RUNNING:
             # After a pause, the overdue check runs before corosync reads the packets that have arrived.
             self._next_check_ns = now_ns
             self._check()
@@ -172,10 +193,10 @@ class Heartbeat:
         """Return whether no ping can change the state of the link under the current conditions."""
         route, peer = self.route, self.route.get_peer_status()
         if not self.is_up:
-            is_unreachable = route.is_cut or peer in (DaemonStatus.EXITED, DaemonStatus.POWERED_OFF)
+            is_unreachable = route.is_cut or peer in (CorosyncStatus.EXITED, CorosyncStatus.POWERED_OFF)
             return is_unreachable and self._last_pong_ns is None
         can_fail = route.is_cut or route.is_lossy or route.is_too_slow(self._timers) or self._was_rejected
-        return peer is route.get_own_status() is DaemonStatus.RUNNING and not can_fail
+        return peer is route.get_own_status() is CorosyncStatus.RUNNING and not can_fail
 
     def _skip_idle_pings(self) -> None:
         """Account for the pings that weren't simulated while the heartbeat was idle."""
@@ -192,7 +213,7 @@ class Heartbeat:
     def _check(self) -> None:
         """Send a ping if one is due, and take the link down if the last pong is too old (`_handle_check_each`)."""
         now_ns = self._scheduler.now_ns
-        if now_ns != self._next_check_ns or self.route.get_own_status() is not DaemonStatus.RUNNING:
+        if now_ns != self._next_check_ns or self.route.get_own_status() is not CorosyncStatus.RUNNING:
             return
         if now_ns >= self._next_ping_ns:
             self._next_ping_ns = now_ns + self._timers.interval_ns
@@ -222,11 +243,11 @@ class Heartbeat:
     def _receive_ping(self, sent_ns: int) -> None:
         """Let the peer handle a ping."""
         match self.route.get_peer_status():
-            case DaemonStatus.RUNNING:
+            case CorosyncStatus.RUNNING:
                 self._transmit(self.route.inbound, self._receive_pong, sent_ns)
-            case DaemonStatus.PAUSED:
+            case CorosyncStatus.PAUSED:
                 self._waiting_pings.append(sent_ns)
-            case DaemonStatus.EXITED:
+            case CorosyncStatus.EXITED:
                 self._transmit(self.route.inbound, self._receive_rejection, sent_ns)
 
     def _receive_rejection(self, _sent_ns: int) -> None:
@@ -235,7 +256,7 @@ class Heartbeat:
 
     def _receive_pong(self, sent_ns: int) -> None:
         """Handle a pong. A pong that took longer than the timeout keeps a link up, but doesn't bring it up."""
-        if self._next_check_ns is None or self.route.get_own_status() is not DaemonStatus.RUNNING:
+        if self._next_check_ns is None or self.route.get_own_status() is not CorosyncStatus.RUNNING:
             return
         self._last_pong_ns = now_ns = self._scheduler.now_ns
         if now_ns - sent_ns > self._timers.timeout_ns:

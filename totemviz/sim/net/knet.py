@@ -19,16 +19,16 @@ from totemviz.sim.host.fuse_clients import FuseClients
 from totemviz.sim.host.threads import COROSYNC
 from totemviz.sim.net.heartbeat import (
     TIMER_RESOLUTION_NS,
-    DaemonStatus,
-    Heartbeat,
+    CorosyncStatus,
+    LinkHeartbeat,
+    PingRoute,
     PingTimers,
-    Route,
     compute_ping_timers,
 )
 from totemviz.sim.net.links import Network
 from totemviz.sim.scheduler import Scheduler
 from totemviz.totem.effects import Log, LogLevel
-from totemviz.trace.events import UNKNOWN, Body, HostLinkChanged
+from totemviz.trace.events import UNKNOWN, Body, EventId, HostLinkChanged
 
 
 class KnetEnvironment(Protocol):
@@ -42,8 +42,11 @@ class KnetEnvironment(Protocol):
     def make_rng(self, name: str) -> Random:
         """Return a new random generator that is seeded from the scenario's seed and `name`."""
 
-    def record(self, node: int, cause: int, body: Body) -> int:
-        """Append an event at the current time, and return its ID."""
+    def record(self, node: int, cause: EventId, body: Body) -> EventId:
+        """Append an event to the timeline at the current time, and return its ID.
+
+        `node` is the ID of the node on which the event occurs, or 0 for none. `cause` is -1 if the event has no cause.
+        """
 
 
 class KnetLinkMonitor:
@@ -54,13 +57,16 @@ class KnetLinkMonitor:
         self._links = world.conf.links
         self._first_ping_ns: dict[int, int] = {}
         """The time of the first ping of each node on which corosync has ever started."""
-        self._heartbeats: dict[int, dict[int, dict[int, Heartbeat]]] = {}
+        self._heartbeats: dict[int, dict[int, dict[int, LinkHeartbeat]]] = {}
         """The heartbeats of each running corosync, by node ID, host ID, and link number."""
         self._failed_switches: dict[int, int] = {}
         """The numbers of the links whose switch has failed, by the ID of the failure event."""
 
-    def start_node(self, node: int, cause: int, *, links_up: bool) -> None:
-        """Create the links of a corosync that has just started. `links_up` skips the wait for the first pongs."""
+    def start_node(self, node: int, cause: EventId, *, links_up: bool) -> None:
+        """Create the knet links of the corosync that has just started on the node with the ID `node`.
+
+        With `links_up`, the links are up immediately. Otherwise, they come up after the first pongs.
+        """
         timers = self._compute_timers(node)
         delay_ns = TIMER_RESOLUTION_NS
         if links_up:
@@ -76,7 +82,7 @@ class KnetLinkMonitor:
         if not links_up:
             self.check_links(cause)
 
-    def check_links(self, cause: int) -> None:
+    def check_links(self, cause: EventId) -> None:
         """Update all heartbeats after a change of the network, of the configuration, or of a corosync's status."""
         for node, hosts in [*self._heartbeats.items()]:
             if self._world.clients.hosts[node].daemon is None:
@@ -89,27 +95,30 @@ class KnetLinkMonitor:
                 for link, heartbeat in heartbeats.items():
                     heartbeat.update(timers[link], cause)
 
-    def fail_switch(self, link: int, event: int) -> None:
-        """Fail the switch that carries the link with the number `link`."""
+    def fail_switch(self, link: int, event: EventId) -> None:
+        """Make the switch fail that carries the knet link with the number `link` between all nodes.
+
+        `event` is the cause of the failure. Pass it to `repair_switches` to end this failure.
+        """
         self._failed_switches[event] = link
         self._handle_switch_change(event)
 
-    def repair_switches(self, cause: int, *failures: int) -> None:
+    def repair_switches(self, cause: EventId, *failures: EventId) -> None:
         """Repair the switches that failed at the event IDs `failures`, or all switches if none are given."""
         for event in failures or [*self._failed_switches]:
             self._failed_switches.pop(event, None)
         self._handle_switch_change(cause)
 
-    def _handle_switch_change(self, cause: int) -> None:
+    def _handle_switch_change(self, cause: EventId) -> None:
         for node, hosts in self._heartbeats.items():
             for host in hosts:
                 self._select_link(node, host)
         self.check_links(cause)
 
-    def _add_host(self, node: int, host: int, timers: dict[int, PingTimers], cause: int, *, links_up: bool) -> None:
+    def _add_host(self, node: int, host: int, timers: dict[int, PingTimers], cause: EventId, *, links_up: bool) -> None:
         """Create the heartbeats from `node` to `host`."""
         heartbeats = self._heartbeats[node][host] = {
-            link: Heartbeat(
+            link: LinkHeartbeat(
                 self._world.scheduler,
                 self._make_route(node, host, link),
                 timers[link],
@@ -126,9 +135,9 @@ class KnetLinkMonitor:
                 event = self._world.record(node, cause, HostLinkChanged(host, link, "down", UNKNOWN))
             self._update_active_link(node, host, self._links[0], event)
 
-    def _make_route(self, node: int, host: int, link: int) -> Route:
+    def _make_route(self, node: int, host: int, link: int) -> PingRoute:
         links = self._world.network.links
-        return Route(
+        return PingRoute(
             links[node, host],
             links[host, node],
             partial(self._get_status, node),
@@ -142,13 +151,13 @@ class KnetLinkMonitor:
         conf = self._world.conf if daemon is None else daemon.conf
         return {link: compute_ping_timers(conf, link) for link in self._links}
 
-    def _get_status(self, node: int) -> DaemonStatus:
+    def _get_status(self, node: int) -> CorosyncStatus:
         processes = self._world.clients.hosts[node]
         if processes.daemon is None:
-            return DaemonStatus.EXITED if processes.powered else DaemonStatus.POWERED_OFF
-        return DaemonStatus.PAUSED if processes.threads[COROSYNC].paused else DaemonStatus.RUNNING
+            return CorosyncStatus.EXITED if processes.powered else CorosyncStatus.POWERED_OFF
+        return CorosyncStatus.PAUSED if processes.threads[COROSYNC].paused else CorosyncStatus.RUNNING
 
-    def _record_change(self, node: int, host: int, link: int, cause: int) -> None:
+    def _record_change(self, node: int, host: int, link: int, cause: EventId) -> None:
         """Record that a link went up or down (`links.c: _link_updown`)."""
         record, heartbeat = self._world.record, self._heartbeats[node][host][link]
         if heartbeat.is_up:
@@ -164,7 +173,7 @@ class KnetLinkMonitor:
             record(node, event, Log(LogLevel.INFO, "KNET", line))
         self._update_active_link(node, host, link, event)
 
-    def _update_active_link(self, node: int, host: int, changed_link: int, cause: int) -> None:
+    def _update_active_link(self, node: int, host: int, changed_link: int, cause: EventId) -> None:
         """Select and log the link that carries the traffic to a host (`host.c: _host_dstcache_update_sync`)."""
         world, best = self._world, self._select_link(node, host)
         world.network.links[node, host].knet_down_event = cause if best is None else -1
@@ -178,7 +187,7 @@ class KnetLinkMonitor:
             world.record(node, cause, Log(LogLevel.WARNING, "KNET", f"host: host: {host} has no active links"))
 
     def _select_link(self, node: int, host: int) -> int | None:
-        """Route the traffic to a host over the best link that is up, and return its number, or None if none is up."""
+        """Route traffic to a host over the best link that is up, and return its number, or None if none is up."""
         up_links = [link for link, heartbeat in self._heartbeats[node][host].items() if heartbeat.is_up]
         best = self._world.conf.best_link(up_links) if up_links else None
         failures = (event for event, link in self._failed_switches.items() if link == best)

@@ -13,7 +13,7 @@ from random import Random
 
 import msgspec
 
-from totemviz.trace.events import KNET_LINK_DOWN_REASON, RANDOM_LOSS_REASON
+from totemviz.trace.events import KNET_LINK_DOWN_REASON, RANDOM_LOSS_REASON, EventId
 from totemviz.units import US, Duration
 
 LOOPBACK_NS = 5 * US
@@ -22,7 +22,7 @@ QNETD_ID = 0
 
 
 class NetworkSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """The initial `delay`, random `jitter`, and `loss_percent` of every link.
+    """The network's initial settings: the `delay`, random `jitter`, and `loss_percent` of every link.
 
     The default delay was measured on three real nodes, whose token rotation took 0.16 ms. If `link_monitoring` is
     false, knet sends no pings and never marks a link as down. Use this to study Totem on its own.
@@ -35,9 +35,11 @@ class NetworkSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_
 
 
 class Link(msgspec.Struct):
-    """The state of the link from one node to another.
+    """The state of the network link from one node to another, in one direction.
 
     Attributes:
+        jitter_ns: The upper limit of a random delay that is added to `delay_ns`.
+        cut: Whether the link drops all packets.
         changed_by: The ID of the event that last changed the link, or -1.
     """
 
@@ -54,7 +56,13 @@ class Link(msgspec.Struct):
 
 
 class DropRule(msgspec.Struct):
-    """A rule that drops the next `count` packets of one type to `target`, or to all nodes if it is 0."""
+    """A rule that drops the next packets of one Totem packet type.
+
+    Attributes:
+        count: The number of packets that remain to be dropped.
+        target: The ID of the node whose copies are dropped, or 0 for all nodes.
+        cause: The ID of the event that created the rule.
+    """
 
     count: int
     target: int
@@ -62,7 +70,11 @@ class DropRule(msgspec.Struct):
 
 
 class Network:
-    """The links between all nodes, and between each node and the QNetd host."""
+    """The simulated network, which delays, drops, or duplicates packets according to the state of each link.
+
+    Attributes:
+        links: The links by (source ID, target ID), between all nodes, and between each node and the QNetd host (ID 0).
+    """
 
     def __init__(
         self,
@@ -105,8 +117,15 @@ class Network:
             self._streams[pair] = self._named_stream(f"network/{pair[0]}→{pair[1]}")
         self._nodeids = (*self._nodeids, nodeid)
 
-    def send(self, source: int, target: int, datagram: bytes, sent: int) -> None:
-        """Send a packet to `target`, or to all nodes if it is 0. `sent` is the ID of the send event."""
+    def send(self, source: int, target: int, datagram: bytes, sent: EventId) -> None:
+        """Send an encoded Totem packet, and schedule the arrival of each copy or report it as dropped.
+
+        Args:
+            source: The ID of the sending node.
+            target: The ID of the receiving node, or 0 for all nodes, including the sender.
+            datagram: The packet.
+            sent: The ID of the event that recorded the sending.
+        """
         if target in (0, source):
             self._schedule(LOOPBACK_NS, self._on_arrival, source, source, sent, datagram)
         if target == source:
@@ -120,7 +139,7 @@ class Network:
             if nodeid != source:
                 self._send_copy(source, nodeid, datagram, sent, drop)
 
-    def _send_copy(self, source: int, target: int, datagram: bytes, sent: int, drop: DropRule | None) -> None:
+    def _send_copy(self, source: int, target: int, datagram: bytes, sent: EventId, drop: DropRule | None) -> None:
         link, copy = self.links[source, target], (source, target, sent, datagram)
         if drop is not None and drop.target in (0, target):
             self._on_drop(*copy, "dropped by hand", drop.cause)

@@ -18,7 +18,9 @@ from totemviz.sim.storage.journal import (
 
 
 class BlockDevice:
-    """The request queue of a disk. `rng` only determines how long file creation waits for a backup.
+    """The request queue of a simulated disk, which determines how long each request takes.
+
+    `rng` only determines how long the creation of a file waits for a backup.
 
     Attributes:
         stuck: Whether the device has stopped responding until it is repaired.
@@ -37,7 +39,7 @@ class BlockDevice:
         self._rng = rng
 
     def hang(self, now_ns: int, until_ns: int | None = None) -> None:
-        """Make the device unresponsive until `until_ns`, or until it is repaired if that is None."""
+        """Make the device unresponsive from `now_ns` until `until_ns`, or until it is repaired if that is None."""
         if not self.is_unresponsive(now_ns):
             self.silent_since_ns = now_ns
         if until_ns is None:

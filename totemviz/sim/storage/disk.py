@@ -3,7 +3,7 @@
 An operation passes through three states:
 
 1. Issued: A process has made the call, and sees its own write immediately. `Disk.drain_io` returns the issued
-   operations, and `Disk.cost_ns` returns how long each one blocks.
+   operations, and `Disk.start_io` returns how long each one blocks.
 2. Completed: The simulator has called `Disk.complete`. A write is now in the page cache, so it survives
    `Disk.handle_process_exit`, but not `Disk.crash`.
 3. Durable: A later sync of the same file has completed. The write survives a power loss.
@@ -33,9 +33,12 @@ PAGE_WRITE_NS = 3_000
 
 
 class Disk:
-    """The disk of one host, optionally preloaded with `files`. `rng` determines the sync latencies.
+    """The simulated disk of one host, which tracks how long I/O takes and which writes would survive a power loss.
 
     The fault attributes can be set at any time. Faults that cause delays belong to `device`.
+
+    `files` is the initial content by file name, and `rng` determines the sync latencies. If `device` or `journal` is
+    omitted, a new one is created.
 
     Attributes:
         full: Whether writes that need new space fail with ENOSPC. Overwriting still works.
@@ -67,6 +70,7 @@ class Disk:
 
     @property
     def profile(self) -> DiskProfile:
+        """The performance characteristics of the device."""
         return self.device.profile
 
     # Interface for processes
@@ -115,7 +119,7 @@ class Disk:
         return [operation.io for operation in operations]
 
     def export(self, name: str) -> bytes:
-        """Return a database as one self-contained file, with its WAL checkpointed into it.
+        """Return the SQLite database `name` as one self-contained file, with its write-ahead log merged into it.
 
         The result reflects the page cache, so it excludes operations that haven't completed. Raises `FileNotFoundError`
         if the database doesn't exist.
@@ -141,7 +145,7 @@ class Disk:
         drained, self._undrained = self._undrained, []
         return drained
 
-    def cost_ns(self, io: DiskIo, now_ns: int) -> int | None:
+    def start_io(self, io: DiskIo, now_ns: int) -> int | None:
         """Start `io` at `now_ns`, and return how long it blocks its process, or None if the disk is stuck.
 
         A sync joins the device queue and consumes random numbers. Other operations run at memory speed, unless they
@@ -161,7 +165,9 @@ class Disk:
         return max(1, -(-io.length // _PAGE_BYTES)) * PAGE_WRITE_NS
 
     def complete(self, io: DiskIo, now_ns: int = 0) -> None:
-        """Complete an operation. A write enters the page cache, and a sync makes earlier writes durable.
+        """Complete an issued operation. A write enters the page cache, and a sync makes earlier writes durable.
+
+        `now_ns` is the current virtual time, which determines when the kernel writes the data back.
 
         Raises:
             ValueError: The operation isn't the oldest issued operation of its file.
@@ -197,7 +203,7 @@ class Disk:
         return (expired_ns // FLUSHER_INTERVAL_NS + 1) * FLUSHER_INTERVAL_NS
 
     def write_back(self, now_ns: int) -> list[str]:
-        """Make the files that have been dirty for too long durable, and return their names, oldest first.
+        """Make the files that have been dirty for over 30 seconds at `now_ns` durable, and return their names.
 
         Nothing is written while the device is unresponsive or has I/O errors.
         """

@@ -112,7 +112,7 @@ def get_profile(name: str) -> DiskProfile:
 
 
 def find_profile_error(name: str) -> str:
-    """Return an error message if `get_profile` rejects this name, otherwise ""."""
+    """Return an error message if `name` is neither a disk profile nor a valid fsync rate, or "" if it is valid."""
     try:
         get_profile(name)
     except ValueError as error:

@@ -14,7 +14,7 @@ from random import Random
 import apsw
 
 from totemviz.corosync.conf import CorosyncConf, dump
-from totemviz.ha.formats import RESOURCES_PATH, guest_config_path
+from totemviz.ha.formats import RESOURCES_PATH, get_guest_config_path
 from totemviz.pmxcfs.database import Database, DatabaseError
 from totemviz.pmxcfs.memdb import Memdb
 from totemviz.sim.host.pve_commands import DEFAULT_GUEST_CONFIG
@@ -31,7 +31,7 @@ DATACENTER_CFG = b"keyboard: en-us\n"
 
 
 def create_initial_database(
-    conf: CorosyncConf, epoch_s: int, guests: dict[str, str], *, protects: bool = True
+    conf: CorosyncConf, epoch_s: int, guests: dict[str, str], *, ha_managed: bool = True
 ) -> bytes:
     """Return the content of a config.db for a small, established cluster.
 
@@ -39,7 +39,7 @@ def create_initial_database(
         conf: The cluster's corosync configuration.
         epoch_s: The modification time of all files, as a Unix time.
         guests: The name of each guest's node, by service ID, such as `vm:100`.
-        protects: Whether to add the guests as HA resources.
+        ha_managed: Whether to add the guests as HA resources.
     """
     directories = ["nodes", "priv", "priv/lock", "ha", "virtual-guest"]
     for name in dict.fromkeys(node.name for node in conf.nodes):  # Nodes with the same name share one directory.
@@ -51,8 +51,8 @@ def create_initial_database(
         "datacenter.cfg": DATACENTER_CFG,
         "user.cfg": b"user:root@pam:1:0:::root@example.com:::\n",
     }
-    files |= {guest_config_path(sid, node): DEFAULT_GUEST_CONFIG for sid, node in guests.items()}
-    if guests and protects:
+    files |= {get_guest_config_path(sid, node): DEFAULT_GUEST_CONFIG for sid, node in guests.items()}
+    if guests and ha_managed:
         files[RESOURCES_PATH] = "".join(f"{sid.replace(':', ': ')}\n\tstate started\n\n" for sid in guests).encode()
     disk = Disk(DISK_PROFILES["nvme"], Random(0))
     database = Database(lambda: disk.connect(CONFIG_DB), disk.drain_io)
@@ -77,7 +77,7 @@ def make_scratch_disk(content: bytes, wal: bytes) -> Disk:
 
 
 def load_memdb(content: bytes, wal: bytes) -> Memdb:
-    """Load a config.db and its write-ahead log as pmxcfs would, and return the tree.
+    """Load the bytes of a config.db and of its write-ahead log, which can be empty, and return the /etc/pve tree.
 
     Databases with views, triggers, or generated columns are rejected, because reading them might never end.
 
@@ -102,7 +102,7 @@ def load_memdb(content: bytes, wal: bytes) -> Memdb:
         disk.close()
 
 
-def pack_database(content: bytes, wal: bytes) -> str:
+def compress_database(content: bytes, wal: bytes) -> str:
     """Return a config.db and its write-ahead log as compressed base64 text, for use in a scenario.
 
     Raises `DatabaseError` or `DuplicateVmidError` if pmxcfs couldn't load the database.
@@ -115,8 +115,8 @@ def pack_database(content: bytes, wal: bytes) -> str:
         disk.close()
 
 
-def unpack_database(text: str) -> bytes:
-    """Return the config.db that `pack_database` encoded.
+def decompress_database(text: str) -> bytes:
+    """Return the config.db that `compress_database` encoded.
 
     Raises `DatabaseError` or `DuplicateVmidError` if the data is damaged, too large, or unusable by pmxcfs.
     """

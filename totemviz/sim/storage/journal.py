@@ -57,7 +57,9 @@ created since the disk hung.
 
 
 class FileSystemJournal:
-    """The journal of one file system. `rng` determines the phase of its periodic commits.
+    """The journal of one file system, which decides whether a buffered write blocks while the disk hangs.
+
+    `rng` determines the phase of the journal's periodic commits.
 
     Attributes:
         commit_ns: The commit interval, or None if no other process writes to the disk.
@@ -74,9 +76,13 @@ class FileSystemJournal:
         self._synced_ns = now_ns
 
     def must_wait(self, *, creates: bool, silent_since_ns: int, now_ns: int) -> bool:
-        """Return whether a change at `now_ns` blocks on a disk that has hung since `silent_since_ns`.
+        """Return whether a change to a file blocks, because the journal is waiting for a disk that hangs.
 
-        If `creates` is true, this also records the creation of a file.
+        Args:
+            creates: Whether the change creates, truncates, or deletes a file. Such a change is remembered, because it
+                makes the next one block.
+            silent_since_ns: The virtual time at which the disk stopped responding.
+            now_ns: The virtual time of the change.
         """
         if creates:
             created_since_hang = self._created_ns >= silent_since_ns

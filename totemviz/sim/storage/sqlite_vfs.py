@@ -38,7 +38,10 @@ class DiskOperation(msgspec.Struct, frozen=True, gc=False):
     data: bytes = b""
 
     def apply(self, files: FileContents) -> None:
-        """Apply this operation to `files`. Gaps are filled with zeros, and a sync changes nothing."""
+        """Apply this operation in place to `files`, which maps file names to contents.
+
+        Gaps are filled with zeros, and a sync changes nothing.
+        """
         io = self.io
         if io.op == "sync":
             return
@@ -55,7 +58,7 @@ class DiskOperation(msgspec.Struct, frozen=True, gc=False):
 
 
 class DiskVfs(apsw.VFS):
-    """A registered SQLite VFS that is backed by `files`.
+    """An in-memory SQLite VFS that stores its data in `files`, by file name. Creating it registers it with SQLite.
 
     `issue` is called before each operation. It returns 0 to accept the operation, or an errno to fail it.
     """
@@ -85,7 +88,10 @@ class DiskVfs(apsw.VFS):
         return connection
 
     def abandon(self) -> None:
-        """Stop reporting operations, close all connections without a checkpoint, and unregister."""
+        """Shut down the VFS as if its process had died, so that SQLite can no longer affect the disk.
+
+        All connections are closed without a checkpoint, and the VFS is unregistered.
+        """
         self._issue = lambda _: 0
         for connection in self._connections:
             with suppress(apsw.ConnectionClosedError):  # The connection might already be closed.
@@ -94,7 +100,19 @@ class DiskVfs(apsw.VFS):
         self.unregister()
 
     def perform(self, op: str, file: str, offset: int = 0, length: int = 0, data: bytes = b"") -> None:
-        """Issue an operation and apply it. Raise `apsw.IOError` or `apsw.FullError` if the disk rejects it."""
+        """Report an I/O operation to the disk, and apply it to `files` if the disk accepts it.
+
+        Args:
+            op: `write`, `truncate`, `sync`, or `delete`.
+            file: The name of the file.
+            offset: The position of a write, or the new size for a truncate, in bytes.
+            length: The number of bytes to write.
+            data: The bytes to write.
+
+        Raises:
+            apsw.IOError: The disk has I/O errors.
+            apsw.FullError: The disk is full.
+        """
         operation = DiskOperation(DiskIo(op, file, offset, length), data)
         if error_number := self._issue(operation):
             raise apsw.exception_for(_SQLITE_ERROR[error_number])

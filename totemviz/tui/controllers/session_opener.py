@@ -96,7 +96,7 @@ class SessionOpener:
             from totemviz.diagnosis.lint.report import lint_conf  # noqa: PLC0415 - slow to import
 
             if not choice.value:
-                self.workspace.open(restore_session(make_default_scenario(conf, protects=False), conf))
+                self.workspace.open(restore_session(make_default_scenario(conf, ha_managed=False), conf))
             self.workspace.show_notice(
                 next((advice.text for advice in lint_conf(conf) if advice.severity != "note"), "")
             )
