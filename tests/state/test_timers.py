@@ -58,7 +58,7 @@ def make_faulty_world(model: HostModel) -> World:
 @pytest.mark.parametrize(
     ("world", "names", "least"),
     [
-        pytest.param(make_busy_world, ALL_TIMERS, 15, id="busy"),
+        pytest.param(make_busy_world, ALL_TIMERS, 20, id="busy"),
         pytest.param(lambda: make_faulty_world(HostModel.MEASURED), EXACT_TIMERS, 4, id="troubled, measured"),
         pytest.param(lambda: make_faulty_world(HostModel.ARTICLE), EXACT_TIMERS, 4, id="troubled, article"),
     ],
@@ -67,7 +67,7 @@ def test_derived_deadlines_match_daemons(world, names, least):
     world = world()
     cursor, seen, rng, now_ns = Cursor(world.timeline), Counter(), Random(1), 0
     while now_ns < UNTIL_NS:
-        now_ns += rng.randrange(1_000_000, 40_000_000)
+        now_ns += rng.randrange(1_000_000, 28_000_000)
         world.run_until(now_ns)
         cursor.move_to(len(world.timeline) - 1)
         for nodeid, host in world.hosts.items():

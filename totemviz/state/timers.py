@@ -130,7 +130,11 @@ def _find_gather_timer_starts(node: NodeSnapshot, state: ClusterState, timeline:
 
 
 def _find_token_timer_starts(node: NodeSnapshot, state: ClusterState, timeline: Timeline) -> tuple[int, int]:
-    """Return the start times of the token retransmit timer and the hold timer, with -1 for stopped."""
+    """Return the start times of the token retransmit timer and the hold timer, with -1 for stopped.
+
+    As in real corosync, a message from another node doesn't stop the retransmit timer. Timelines don't record whether
+    that quirk (`only_token_ends_resending`) was turned off.
+    """
     released = False
     for event in _iter_events_backward(node, state, timeline):
         body = event.body
@@ -143,8 +147,6 @@ def _find_token_timer_starts(node: NodeSnapshot, state: ClusterState, timeline: 
             # running too (a corosync quirk).
             released = body.reason != HOLD_CANCELED
         if isinstance(body, totem.TokenReceived | totem.StateEntered):
-            return -1, -1
-        if isinstance(body, ev.DatagramReceived) and body.kind == "mcast" and body.source != node.info.nodeid:
             return -1, -1
     return -1, -1
 
