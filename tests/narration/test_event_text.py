@@ -12,6 +12,7 @@ from totemviz.debugger.cursor import Cursor
 from totemviz.narration.event_text import describe_event
 from totemviz.narration.formatting import format_duration
 from totemviz.narration.headline import render_headline
+from totemviz.pmxcfs.effects import PmxcfsExited
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.state.cluster import ClusterState
 from totemviz.totem import effects as totem
@@ -48,6 +49,16 @@ def make_sample_body(kind: type) -> object:
         else:
             values[field.name] = 1
     return kind(**values)
+
+
+@pytest.mark.parametrize(
+    ("signal", "expected"),
+    [("", "pmxcfs on B leaves its groups and exits"), ("SIGSEGV", "pmxcfs on B crashes (SIGSEGV)")],
+)
+def test_pmxcfs_exit_is_described(signal, expected):
+    cursor = Cursor(domino().timeline)
+    cursor.move_to(50)
+    assert describe_event(Event(1, 0, B, 0, PmxcfsExited(signal)), cursor.state) == expected
 
 
 @pytest.mark.parametrize("kind", sorted(BODY_BY_KIND))
@@ -90,13 +101,13 @@ def test_headline_describes_missing_message():
     state.apply(story.timeline[story.last])
     assert render_headline(state) == (
         "B receives the token and sees that it is missing a message. "
-        "The token's seq is 41, but B has the messages only up to 38."
+        "The token's seq is 41, but B only has messages up to 38."
     )
     story.add(B, totem.RetransmitChecked((), (), ((39, 2),), 17))
     state.apply(story.timeline[story.last])
     assert render_headline(state) == (
         "B is missing message 39 but doesn't request it yet. "
-        "It might only be late, so B waits for 5 token visits. This is visit 2."
+        "The message might just be late, so B waits for 5 token visits. This is visit 2."
     )
     assert (
         describe_event(story.timeline[story.last], state)
@@ -149,7 +160,7 @@ def test_gather_headline_names_silent_nodes_and_time_left():
     story.state(B, "GATHER", 2, "The token was lost in the OPERATIONAL state.", (1, 2, 3))
     state.apply(story.timeline[story.last])
     state.nodes[C].blocked_since_ns = -1
-    assert render_headline(state).startswith("Gather: B has had no token for 3.65 s, so it starts a new membership.")
+    assert render_headline(state).startswith("Gather: B hasn't seen the token for 3.65 s and starts a new membership.")
     assert render_headline(state, state.time_ns + 380 * MS) == (
         "Gather: B waits for A and C to answer its join messages. "
         "When the consensus timeout expires in 4 s, B will exclude A and C."

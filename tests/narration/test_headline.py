@@ -65,7 +65,7 @@ def test_cleanly_closed_watchdog_shows_no_countdown() -> None:
     [
         (
             "remove vm:130",
-            {60: "C has no HA-managed guests anymore, but it keeps its", 150: "or move the configuration"},
+            {60: "C no longer has HA-managed guests, but it keeps its", 150: "or move the configuration"},
         ),
         ("set vm:130 --state stopped", {150: "", 200: ""}),
         ("crm-command disarm-ha ignore", {150: "HA isn't managing the guest, so start C"}),
@@ -112,7 +112,7 @@ def test_why_tab_explains_the_event_in_the_headline() -> None:
     story.rotate()
     cursor = Cursor(story.timeline)
     cursor.move_to(len(story.timeline) - 1)
-    assert "A backup keeps the disk on C busy for another 59 s. No cluster service" in render_headline(cursor.state)
+    assert "A backup will keep the disk on C busy for another 59 s. No cluster service" in render_headline(cursor.state)
     assert find_focus_event(story.timeline, cursor.state) == loaded
 
 

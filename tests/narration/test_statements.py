@@ -383,7 +383,7 @@ def test_loss_of_qdevice_is_explained() -> None:
     assert read_only[-1] == nodes.NodesWithoutQuorum((1,), is_vote_pending=True), (
         "a node that is about to get the QDevice vote needs no other node"
     )
-    assert "HA is waiting for the vote of the QDevice." in waiting
+    assert "HA is waiting for the QDevice's vote." in waiting
     session.intervene(do.CutPower(node=1))
     for power, expected in (("off", "start A and B."), ("on", "start A or B.")):
         session.intervene(do.SetQdevicePower(power=power))

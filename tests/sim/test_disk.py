@@ -184,7 +184,7 @@ def test_crash_closes_the_old_disk_and_its_connections():
     assert count_registered_vfs() == registered  # The new VFS replaced the old one.
     with pytest.raises(apsw.ConnectionClosedError):
         commit(connection, 3)
-    with pytest.raises(ValueError, match="gone"):
+    with pytest.raises(ValueError, match="has crashed"):
         disk.connect(DB)
     assert read_inodes(survivor) == [1]
     assert survivor.drain_io() == []
@@ -241,7 +241,7 @@ def test_process_exit_discards_incomplete_writes():
     commit(connection, 3)
     disk.handle_process_exit()
     assert disk.drain_io() == []
-    with pytest.raises(ValueError, match="not the next"):
+    with pytest.raises(ValueError, match="out of order"):
         disk.complete(records[1])
     # This file belongs to another process, which is still running.
     assert disk.read_file("ringid_1") == b"\1" * 8
@@ -276,11 +276,11 @@ def test_plain_file_is_durable_only_after_sync():
 def test_operations_of_a_file_complete_in_order():
     disk = make_disk()
     truncate, write = disk.write_file("f", b"1")
-    with pytest.raises(ValueError, match="not the next"):
+    with pytest.raises(ValueError, match="out of order"):
         disk.complete(write)
     disk.complete(truncate)
     disk.complete(write)
-    with pytest.raises(ValueError, match="not the next"):
+    with pytest.raises(ValueError, match="out of order"):
         disk.complete(write)
     disk.close()
 

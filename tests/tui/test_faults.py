@@ -72,7 +72,7 @@ def test_default_parameters_of_every_fault_are_valid() -> None:
         ("any", "action=write path='a", "quotation mark"),
         ("any", "action=explode", "totemviz run --actions"),
         ("any", "action=migrate_guest target=Z", "There is no node “Z”"),
-        ("Partition", "A B C", "Leave out at least one node"),
+        ("Partition", "A B C", "Remove at least one node"),
         ("Stall", "", "Example: 90s"),
     ],
 )

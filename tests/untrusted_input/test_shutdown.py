@@ -16,6 +16,7 @@ from tests.untrusted_input import editing_app
 from tests.untrusted_input.pty_process import LEAVE_ALTERNATE_SCREEN, PtyProcess, PtyShell
 from totemviz.session.autosave import list_autosaves
 from totemviz.session.serialize import load_scenario_from_share_string
+from totemviz.tui.terminal.shutdown import AUTOSAVE_INTERVAL_S
 from totemviz.tui.workspace import BOOTING_NOTICE
 
 
@@ -46,6 +47,7 @@ def count_saved_changes():
 
 
 def test_periodic_autosave_survives_sigkill(tmp_path):
+    assert AUTOSAVE_INTERVAL_S <= 5, "a crash must lose at most five seconds of work"
     with start_editing_app("autosave", tmp_path) as terminal:
         terminal.wait_for(count_saved_changes)
         first_count = count_saved_changes()

@@ -190,7 +190,7 @@ def _write_files(world: World, options: HeadlessOptions, event_range: range) -> 
     if options.out is not None:
         private_data = describe_private_data(embed_conf(world.scenario, world.conf_at_start))
         if private_data:
-            warn(f"Warning: {options.out} contains {private_data}. Be careful who you share it with.")
+            warn(f"Warning: {options.out} contains {private_data}. Share it only with people you trust.")
         world.timeline.save(Path(options.out), private=bool(private_data))
     if options.logs is not None:
         write_logs(world.timeline, Path(options.logs), world.epoch_s)

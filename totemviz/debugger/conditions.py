@@ -157,7 +157,7 @@ TOKEN_ATTRIBUTES = {
         lambda state, context: context.now_ns - state.visit.started_ns if state.visit is not None else None,
     ),
     "how": Attribute("how", "What the token is doing.", lambda state, context: state.token.status),
-    "node": Attribute(NODEID, "The node that the token is at.", lambda state, context: state.token.node),
+    "node": Attribute(NODEID, "The node that has the token.", lambda state, context: state.token.node),
     "lost": Attribute(BOOLEAN, "Whether the token is lost.", lambda state, context: state.token.status == "lost"),
 }
 

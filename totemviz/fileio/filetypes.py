@@ -75,11 +75,15 @@ class FileType(Enum):
         rb"%PDF-|\{\\rtf|\xd0\xcf\x11\xe0|PK\x03\x04.{26}(?:\[Cont|mimetype)",
         "Save it as plain text.",
     )
-    CORE_DUMP = "a core dump", rb"\x7fELF.{12}(?:\x04\0|\0\x04)", "Pass the log of the node instead."
+    CORE_DUMP = "a core dump", rb"\x7fELF.{12}(?:\x04\0|\0\x04)", "Pass the node's log instead."
     EXECUTABLE = "a program", rb"\x7fELF|MZ\x90", "Pass its log instead."
     VM_BACKUP = "a VM backup", rb"VMA\0", "To restore it, run: qmrestore FILE VMID"
     CONTAINER_BACKUP = "a container backup", rb".{,4000}\./etc/vzdump/", "To restore it, run: pct restore VMID FILE"
-    DISK_IMAGE = "a disk image", rb"QFI\xfb|KDMV|vhdxfile|.{510}\x55\xaa", "Pass the logs that are on it instead."
+    DISK_IMAGE = (
+        "a disk image",
+        rb"QFI\xfb|KDMV|vhdxfile|.{510}\x55\xaa",
+        "Extract the logs from the image.",
+    )
     ARCHIVE = "an archive", rb"PK\x03\x04|.{257}ustar", "Extract it first."
     COMPRESSED = (
         "a compressed file",

@@ -247,7 +247,7 @@ def _describe_lock_expired(body: pmxcfs.LockExpired, node: str, state: ClusterSt
     lock = f"{format_host(state, owner[1])}'s HA lock" if owner else f"the lock {body.path}"
     if body.age_s == ev.UNKNOWN:
         return f"{lock} has expired, so {node} can take it"
-    return f"{lock} expires, because it is {body.age_s} s old by the clock of {node}, the node with the lowest ID"
+    return f"{lock} expires, because it is {body.age_s} s old by the clock on {node}, the node with the lowest ID"
 
 
 _TEXTS_FROM_TOML = {

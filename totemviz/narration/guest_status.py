@@ -46,7 +46,7 @@ class GuestWait(NamedTuple):
         """A sentence that says when the guest will run again, or an empty string if that can't be predicted."""
         # Round up to 10 s so that the text doesn't change constantly.
         within_s = 10 * max(1, -(-self.left_ns // (10 * SECOND)))
-        return "" if self.left_ns < 0 else f"Recovery will take at most {within_s} s more{self.condition}."
+        return "" if self.left_ns < 0 else f"Recovery will take at most another {within_s} s{self.condition}."
 
 
 def classify_guest(guest: GuestSnapshot) -> str:
@@ -90,7 +90,7 @@ def explain_guest_wait(state: ClusterState, guest: GuestSnapshot, now_ns: int) -
     if not staying_quorate:
         is_vote_pending = any(is_awaiting_qdevice_vote(state, nodeid) for nodeid in state.nodes)
         return GuestWait(
-            "HA is waiting for the vote of the QDevice." if is_vote_pending else "HA can't start guests without quorum."
+            "HA is waiting for the QDevice's vote." if is_vote_pending else "HA can't start guests without quorum."
         )
     if guest.state == "freeze":
         return GuestWait(f"The guest is frozen until the HA manager on {name} is active again.")
@@ -176,12 +176,12 @@ def _estimate_lock_wait(
         max(guest.down_since_ns, master.crm_since_ns) if master is not None else max(lock_free_ns, now_ns)
     )
     fence_ns = now_ns if guest.state == "fence" else offline_since_ns + FENCE_DELAY_NS
-    steps = [f"the HA lock of {name} is 2 minutes old"] if lock_free_ns > now_ns else []
+    steps = [f"{name}'s HA lock is 2 minutes old"] if lock_free_ns > now_ns else []
     if fence_ns > max(lock_free_ns, now_ns):
         steps.append(f"{name} has been offline for a minute")
     reason = (
         f"The HA master waits until {' and '.join(steps)}."
         if steps
-        else f"The HA master is about to take the lock of {name}."
+        else f"The HA master is about to take {name}'s lock."
     )
     return GuestWait(reason, max(max(lock_free_ns, fence_ns) - now_ns + FAILOVER_ROUNDS_NS, 0), condition)

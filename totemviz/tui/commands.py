@@ -147,7 +147,12 @@ COMMANDS = (
         Command("packets", "Drop or delay a packet", "change_packet", description="Choose a packet in flight"),
         Command("whatif", "What if", "what_if", description="Run again without the fault that caused this event"),
         Command("branches", "Branches", "branches", description="Switch between the variants of this run"),
-        Command("model", "Switch the host model", "switch_host_model", description="Measured, or as articles describe"),
+        Command(
+            "model",
+            "Switch the host model",
+            "switch_host_model",
+            description="Measured model or article model",
+        ),
     ),
     Command("links", "Links", "links", description="Packet loss, delay, and link status", group=Group.LOOK),
     *_group(
@@ -183,12 +188,15 @@ COMMANDS = (
             for name, track in TRACKS.items()
         ),
         Command("lessons", "All lessons", "app.choose_lesson", description="Choose a lesson and see your progress"),
-        Command("demos", "Watch a demo", "app.choose_demo", description="See an outage unfold"),
+        Command("demos", "Watch a demo", "app.choose_demo", description="Watch an outage unfold"),
         Command(
-            "recordings", "Replay a real cluster", "app.choose_recording", description="Six recordings of real daemons"
+            "recordings",
+            "Replay a real cluster",
+            "app.choose_recording",
+            description="Six recordings of real daemons",
         ),
         Command("disks", "Compare disks", "app.compare_disks", description="Is a USB stick good enough?"),
-        Command("challenges", "Challenges", "app.choose_challenge", description="Find a cause from the logs"),
+        Command("challenges", "Challenges", "app.choose_challenge", description="Diagnose an outage from its logs"),
         Command("open", "Open my own files", "app.open_files", description="Logs, captures, or corosync.conf"),
         Command("sandbox", "Sandbox", "app.open_sandbox", description="Write files and inject faults"),
         Command("resume", "Resume a session", "app.resume", description="Continue an autosaved simulation"),

@@ -133,7 +133,7 @@ def _convert_value(field: str, word: str, nodes: list[NodeSnapshot]) -> object:
         names = re.findall(r"[^\s,]+", re.sub(r"\b(nodes?|and)\s", "", word))
         side = tuple(dict.fromkeys(find_node(name, nodes) for name in names))
         if len(side) == len(nodes):
-            raise FaultInputError("No node would be on the other side. Leave out at least one node.")
+            raise FaultInputError("A partition needs nodes on both sides. Remove at least one node from the list.")
         return side
     # The HA manager accepts only real node names.
     if field == "command" and (match := _HA_COMMAND_WITH_NODE.fullmatch(word)):

@@ -32,7 +32,7 @@ class Settings(msgspec.Struct, frozen=True):
 
     Attributes:
         theme: The name of the color theme.
-        speed: The playback speed, in virtual seconds per real second.
+        speed: The playback speed, in simulated seconds per real second.
         tour: Whether to begin with the start screen instead of the sandbox.
         page: The URL of the web version, which share links point to, or "".
         keys: Custom keys, by command ID.
@@ -49,7 +49,7 @@ class Settings(msgspec.Struct, frozen=True):
 
 SETTING_DESCRIPTIONS = {
     "theme": "The color theme.",
-    "speed": "The playback speed, in virtual seconds per real second.",
+    "speed": "The playback speed, in simulated seconds per real second.",
     "tour": "Whether to begin with the start screen instead of the sandbox.",
     "page": "The URL of the web version. If it is set, a shared run is a link.",
 }

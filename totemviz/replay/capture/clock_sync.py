@@ -181,7 +181,7 @@ def synchronize_clocks(captures: Sequence[Capture]) -> Iterator[InputWarning]:
             if abs(ahead_ns) > MAX_NORMAL_OFFSET_NS:
                 difference = f"{abs(ahead_ns) / SECOND:.1f} s {'ahead of' if ahead_ns > 0 else 'behind'}"
                 message = (
-                    f"The clock of the first capture is {difference} the second{until}, so its times were adjusted."
+                    f"The clock in the first capture is {difference} the second{until}, so its times were adjusted."
                 )
                 yield InputWarning(f"{file.capture.file}, {reference.capture.file}", message, is_damage=False)
 

@@ -37,10 +37,10 @@ _LEGACY_CRYPTO_HEADERS = (b"\xfe\xfe\0\0", b"\xff\xff\0\0")
 _ENCRYPTED_ERROR = (
     "The traffic is encrypted. Copy /etc/corosync/authkey from a cluster node, and pass it with --authkey."
 )
-_WRONG_KEY_ERROR = "The key doesn't decrypt any packet. Copy /etc/corosync/authkey from a node of this cluster."
+_WRONG_KEY_ERROR = "The key doesn't decrypt any packet. Copy /etc/corosync/authkey from a node in this cluster."
 _LEGACY_ERROR = (
     "This appears to be traffic from corosync 1 or 2 (Proxmox VE 5 or earlier). totemviz can only decode corosync 3."
-    " Use the logs of the nodes instead."
+    " Use the nodes' logs instead."
 )
 _ONLY_PINGS_ERROR = (
     "The capture contains only knet pings. Capture for longer, or on a node and link that carry cluster traffic."

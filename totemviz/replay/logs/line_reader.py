@@ -64,7 +64,7 @@ def read_numbered_lines(source: InputSource, warnings: list[InputWarning]) -> It
         except DecompressionError:
             source.record_decompression_error()
     if garbled:
-        message = f"Line {garbled[0]} contains an impossibly long number. Lines like that one were skipped."
+        message = f"Line {garbled[0]} contains an impossibly long number. All such lines were skipped."
         source.warnings.append(InputWarning(source.name, message))
     warnings += source.warnings
 

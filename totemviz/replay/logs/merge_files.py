@@ -97,7 +97,7 @@ def read_logs(files: Sequence[Path | InputSource]) -> MergedLogs:
     if (count := len({entry.node for entry in entries})) > MAX_LOGGED_NODES:
         raise LogError(
             f"{names}: The logs have messages from {count} nodes, and the limit is {MAX_LOGGED_NODES}. "
-            "Pass only the logs of one cluster."
+            "Pass logs from only one cluster."
         )
     time_zones = align_time_zones(entries, file_stats)
     _fill_dates(entries, file_stats)
@@ -120,7 +120,7 @@ def explain_missing_entries(file_stats: Sequence[ParseStats]) -> str:
         return f"The input is empty. {_COLLECTION_HINT}"
     samples = [sample for stats in file_stats for sample in stats.samples]
     if samples:
-        return f'None of its messages is recognized. The first one is "{samples[0][:60]}". {_COLLECTION_HINT}'
+        return f'None of the log messages were recognized. The first message is "{samples[0][:60]}". {_COLLECTION_HINT}'
     return f"No messages from corosync or pmxcfs were found. {_COLLECTION_HINT}"
 
 

@@ -127,7 +127,7 @@ BOOT_TEMPLATES = (BOOT_MARKER, *catalog.KERNEL_STARTS)
 """The templates that show that the host has booted."""
 LAST_LINE_BEFORE_BOOT = "(the last line before a boot)"
 """The template of the last line before a boot, from any program. Only its time matters."""
-TOKEN_DELAYED = "(the token did not come on from here)"
+TOKEN_DELAYED = "(the token wasn't passed on from this node)"
 """The template of a late token in a capture.
 
 Its values are the kind of silence, the possible holders, the duration in milliseconds, and the milliseconds until the
@@ -139,7 +139,7 @@ FILE_WRITTEN = "(a file was written)"
 """The template of a write in a capture. Its value is the absolute path. These entries belong to no host's log."""
 CAPTURE_GAP = "(a part of the capture is missing)"
 """The template of a gap in a capture. Its value is the length of the gap in milliseconds."""
-UNKNOWN_ERROR = "(an error that is in no table)"
+UNKNOWN_ERROR = "(an unrecognized error)"
 """The template of a line that isn't in the catalog but looks like an error."""
 
 

@@ -85,7 +85,7 @@ class Disk:
             ValueError: The disk is closed.
         """
         if self._closed:
-            raise ValueError("this disk is gone: a crash returns a new one")
+            raise ValueError("this disk has crashed; use the disk that the crash returned")
         return self._vfs.connect(name)
 
     def read_file(self, name: str) -> bytes:
@@ -132,7 +132,7 @@ class Disk:
         connection.execute("PRAGMA locking_mode=EXCLUSIVE").fetchall()
         busy, frames, checkpointed = connection.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchall()[0]
         if busy or frames != checkpointed:
-            raise RuntimeError("SQLite did not fold the WAL into the database")
+            raise RuntimeError("SQLite didn't checkpoint the WAL into the database")
         connection.close()
         exported = scratch.read_file(name)
         scratch.close()
@@ -186,7 +186,7 @@ class Disk:
         """Remove and return the oldest issued operation of a file, which must be `io`."""
         index = next((index for index, issued in enumerate(self._issued) if issued.io.file == io.file), None)
         if index is None or self._issued[index].io != io:
-            raise ValueError(f"not the next operation of its file: {io}")
+            raise ValueError(f"this operation is out of order for its file: {io}")
         operation = self._issued[index]
         del self._issued[index]
         return operation

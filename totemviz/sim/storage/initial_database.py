@@ -90,11 +90,11 @@ def load_memdb(content: bytes, wal: bytes) -> Memdb:
         connection = disk.connect(CONFIG_DB)
         for kind, name, sql in connection.execute("SELECT type, name, sql FROM sqlite_master"):
             if kind in ("view", "trigger") or re.search(r"\bAS\s*\(", str(sql), re.IGNORECASE):
-                raise DatabaseError(f"it has a {kind} {str(name)[:40]!r} that computes, where pmxcfs has a plain table")
+                raise DatabaseError(f"its {kind} {str(name)[:40]!r} contains SQL code, which pmxcfs never uses")
         connection.close()
         entries, fresh = Database(lambda: disk.connect(CONFIG_DB), disk.drain_io).open(0)
         if fresh:
-            raise DatabaseError("no tree in it")
+            raise DatabaseError("it has no tree table")
         return Memdb(entries)
     except (apsw.Error, UnicodeDecodeError) as error:
         raise DatabaseError(f"init database failed: {error}") from None

@@ -77,7 +77,7 @@ class DiskVfs(apsw.VFS):
     def connect(self, name: str) -> apsw.Connection:
         """Open or create the database `name`. Raise `apsw.BusyError` if it is already open."""
         if name in self.databases:
-            raise apsw.BusyError(f"{name} is open already: a virtual disk has no locks between connections")
+            raise apsw.BusyError(f"{name} is already open, and a simulated disk doesn't support locking")
         _seed_sqlite()
         connection = apsw.Connection(name, vfs=self.name)
         # Without exclusive locking, WAL needs shared memory, and SQLite silently keeps journal_mode=delete.

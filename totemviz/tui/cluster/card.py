@@ -20,11 +20,11 @@ from totemviz.tui.cluster.scene import NO_LABEL, Label, NodeScene, Receipt, Scen
 from totemviz.tui.color_palette import HUES, TINT, Blend, Paint, Tone
 
 _NOTES = {
-    Row.WATCHDOG_NOTE: ("resets the node if it runs out", "a reset timer"),
+    Row.WATCHDOG_NOTE: ("resets the node if it expires", "a reset timer"),
     Row.LOCK_NOTE: ("proves that the node is alive", "proof of life"),
     Row.COROSYNC_NOTE: ("orders messages, tracks members",),
 }
-_PMXCFS_ROLE = create_label("role", Tone.FAINT, "file system of /etc/pve", "/etc/pve", "")
+_PMXCFS_ROLE = create_label("role", Tone.FAINT, "file system for /etc/pve", "/etc/pve", "")
 _COROSYNC_ROLE = create_label("role", Tone.FAINT, "cluster messaging", "messaging", "")
 _MEMDB_ROLE = create_label("role", Tone.FAINT, "a copy of all files in RAM", "files in RAM", "")
 

@@ -260,7 +260,7 @@ def _label_verdict(state: ClusterState, write: WriteProgress) -> Label:
     if write.finished_ns < 0 or change is None:
         return create_label("write_running", Tone.DIM, "in progress")
     if not change.applied:
-        return create_label("write_lost", Tone.PROBLEM, "✕ No node has the write anymore.", "✕ lost")
+        return create_label("write_lost", Tone.PROBLEM, "✕ The write is lost on every node.", "✕ lost")
     if not change.durable:
         return create_label("write_in_memory", Tone.DATA, "Not safe yet: it is only in RAM.", "only in RAM")
     nodeids = tuple(sorted(change.durable))

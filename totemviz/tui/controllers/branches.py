@@ -20,7 +20,7 @@ from totemviz.tui.screens.dialogs import MenuChoice, MenuDialog, MenuItem, TextD
 from totemviz.tui.workspace import Workspace
 
 HOST_MODEL_DESCRIPTIONS = {
-    HostModel.ARTICLE: "Each node runs a single loop, so a slow disk also stops the token.",
+    HostModel.ARTICLE: "In this model, each node runs a single event loop, so a slow disk also stops the token.",
     HostModel.MEASURED: "As on a real node, the processes are separate, so the token doesn't wait for a disk.",
 }
 HOST_MODEL_REMARK = (
@@ -68,7 +68,7 @@ class BranchController:
         event = find_focus_event(session.timeline, workspace.state, workspace.picked_event_id)
         chain = build_causal_chain(CausalGraph(session.timeline), event)
         if chain.root_kind != "done":
-            workspace.show_notice("No fault or write caused this event, so there is nothing to leave out.")
+            workspace.show_notice("No fault or write caused this event, so there is no cause to remove.")
             return
         original = session.branch
         notice = f"This is the same run without “{describe_intervention(chain.first, workspace.state)}”."

@@ -168,7 +168,7 @@ class InterventionController:
         For `ha-manager status`, which changes nothing, this returns the output of the command.
         """
         if isinstance(intervention, SetExpectedVotes) and self._is_blocked_by_qdevice(intervention):
-            return "The command would silently have no effect, because corosync also expects the vote of the QDevice."
+            return "The command would silently have no effect, because corosync also expects the QDevice's vote."
         if (
             isinstance(intervention, RunHaManager)
             and intervention.command.removeprefix("ha-manager").strip() == "status"

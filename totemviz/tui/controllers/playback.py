@@ -96,7 +96,7 @@ class PlaybackController:
         if candidates := [time_ns for time_ns in times_ns if (time_ns - now_ns) * direction > 0]:
             self.seek_to_time(min(candidates) if direction > 0 else max(candidates))
         else:
-            self.workspace.show_notice(f"No problem is known {'after' if direction > 0 else 'before'} this point.")
+            self.workspace.show_notice(f"No problems were found {'after' if direction > 0 else 'before'} this point.")
 
     def _seek_by(self, delta_ns: int) -> None:
         """Move forward by `delta_ns` of virtual time, or backward if it is negative."""

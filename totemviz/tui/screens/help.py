@@ -20,17 +20,17 @@ from totemviz.tui.screens.dialogs import Dialog
 
 MOUSE_ACTIONS = (
     ("Click", "Select a node, or go to an event."),
-    ("Right-click", "Open the faults of a node. A double click does the same."),
+    ("Right-click", "Open a node's fault menu. You can also double-click."),
     ("Drag", "Move through time with the bar at the bottom. To select text, hold Shift."),
-    ("Hover", "Point at a term in the Cluster view to see what it means."),
+    ("Hover", "Hover over a term in the Cluster view to see what it means."),
 )
 SYMBOLS = (
     ("◆", "The token, in amber. Only the node that has the token can send messages."),
     ("Blue", "Data, such as a write or a message."),
-    ("Red", "Something is wrong. A red arrow means “waits for,” so the arrows lead to the cause."),
+    ("Red", "A problem. A red arrow means “waits for,” so the arrows lead to the cause."),
     ("Violet", "A membership change. On the time bar, it is marked with ╂."),
     ("Green", "Success. A finished step is marked with ✓."),
-    ("▲", "Something that you did."),
+    ("▲", "An action that you took."),
     ("✖", "A failure, such as a lost packet or a node that is offline."),
     ("?", "A value that the recording doesn't contain."),
 )

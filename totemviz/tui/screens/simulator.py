@@ -254,8 +254,8 @@ class SimulatorScreen(Screen[None]):
 
     def _can_inspect(self) -> bool:
         if not self.workspace.state.nodes:
-            return self._allow("There is no cluster at this point yet.")
-        return self._allow("That would give away the cause. Read the logs instead." if self.hides_cause else "")
+            return self._allow("The cluster doesn't exist yet at this point.")
+        return self._allow("This command would give away the cause. Read the logs instead." if self.hides_cause else "")
 
     def _can_move(self, direction: int = 1) -> bool:
         return self.workspace.lesson is None or self._allow(self.lessons.get_freeze_reason(direction))
@@ -434,7 +434,7 @@ class SimulatorScreen(Screen[None]):
         self.action_show(Page.WHY)
 
     def action_show_report(self) -> None:
-        if self._allow("" if self.workspace.session.format_report else "Only logs and captures have a diagnosis."):
+        if self._allow("" if self.workspace.session.format_report else "Only logs and captures can be diagnosed."):
             self.workspace.show_report()
 
     def action_links(self) -> None:
@@ -533,5 +533,5 @@ class SimulatorScreen(Screen[None]):
             self.lessons.show_hint()
 
     def action_toggle_free_play(self) -> None:
-        if self._allow("" if self.workspace.lesson else "You aren't in a lesson, so you can already do anything."):
+        if self._allow("" if self.workspace.lesson else "You aren't in a lesson, so all commands are available."):
             self.lessons.toggle_free_play()

@@ -21,7 +21,7 @@ class LogPanel(EventListPanel):
     """The log messages of the selected node, or of all nodes if none is selected."""
 
     help_text = (
-        "The log of the selected node, or of all nodes. The bottom rows explain the current line, and name the "
+        "The log from the selected node, or from all nodes. The bottom rows explain the current line, and name the "
         "function that logged it."
     )
 

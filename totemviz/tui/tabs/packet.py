@@ -92,12 +92,12 @@ def find_related_packet(timeline: Timeline, position: int) -> Event | None:
 class PacketPanel(TextPanel):
     """A table of the offset, bytes, name, and value of each field in the current packet."""
 
-    help_text = "The fields and bytes of the packet that led to the current event."
+    help_text = "The fields and bytes of the packet that caused the current event."
 
     def draw_content(self, context: RenderContext, width: int) -> Drawing:
         event = find_related_packet(context.timeline, context.position)
         if event is None or not isinstance(event.body, ev.DatagramSent):
-            return Drawing([[(" No packet led to this event.", DIM)]])
+            return Drawing([[(" This event wasn't caused by a packet.", DIM)]])
         body = event.body
         route = f"{format_node(context.state, body.source)} → {format_node(context.state, body.target)}"
         size = f", {len(body.data)} bytes" + ("" if event.id == context.position else f" (event {event.id})")

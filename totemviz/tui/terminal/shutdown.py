@@ -126,5 +126,5 @@ async def run_with_shutdown_guard(app: App[Any], workspace: Workspace) -> ExitRe
         f"Your session couldn't be saved. {autosaver.error}. To restore it from this string, run `totemviz run STRING`."
     )
     private = describe_private_data(session)
-    privacy_note = f"\nThe string contains {private}. Be careful who you share it with." if private else ""
+    privacy_note = f"\nThe string contains {private}. Share it only with people you trust." if private else ""
     return ExitResult(code, encode_share_string(session), warning + privacy_note)
