@@ -19,10 +19,12 @@ MAX_LISTED_NAMES = 16
 
 
 def suggest_names(names: Iterable[str], unknown_name: str = "") -> str:
-    """Return a hint such as "use one of a, b" for an error about an unknown name.
+    """Return a hint, such as "use one of a, b", for an error message about an unknown name.
 
-    If there are more than `MAX_LISTED_NAMES` valid names, the hint lists only those that resemble `unknown_name`, or
-    all of them if none does.
+    Args:
+        names: The valid names.
+        unknown_name: The name that the user gave. If there are more than `MAX_LISTED_NAMES` valid names, the hint lists
+            only those that resemble it, or all of them if none does.
     """
     candidates = [*names]
     if len(candidates) > MAX_LISTED_NAMES:

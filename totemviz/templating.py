@@ -50,7 +50,12 @@ class TemplateEngine:
     load_include: Callable[[str], str] | None = None
 
     def render(self, source: str, variables: Mapping[str, object] | None = None) -> str:
-        """Render the template `source` with the given variables."""
+        """Render the Jinja2 template text `source`, which must come from totemviz's own files, with variables by name.
+
+        Raises:
+            jinja2.UndefinedError: The template uses a variable that isn't given.
+            jinja2.TemplateSyntaxError: The template is malformed.
+        """
         if _is_plain_text(source):
             return self._prepare(source)
         return self.compile(source).template.render(variables or {})
@@ -60,7 +65,11 @@ class TemplateEngine:
         return frozenset() if _is_plain_text(source) else self.compile(source).variables
 
     def find_arguments(self, source: str, function: str) -> list[str]:
-        """Return the first argument of each call to `function` in the template `source`, in source order."""
+        """Return the first argument of each call to the function named `function` in the template text `source`.
+
+        For example, `{{ runbook("disarm-ha") }}` gives `["disarm-ha"]` for `runbook`. Included templates are searched
+        too, and the arguments must be constants.
+        """
         from jinja2 import nodes  # noqa: PLC0415
 
         calls = (call for tree in self._parse_with_includes(source) for call in tree.find_all(nodes.Call))

@@ -81,7 +81,10 @@ def _load_conf_words() -> frozenset[str]:
 
 
 class Anonymizer:
-    """Replaces private words with pseudonyms such as `node-a`. The same word always gets the same pseudonym."""
+    """A filter that replaces private words in text with pseudonyms such as `node-a`.
+
+    The same word always gets the same pseudonym. Register known names with `add_names`, and then call `mask`.
+    """
 
     def __init__(self) -> None:
         self._pseudonyms: dict[str, str] = {}
@@ -91,7 +94,12 @@ class Anonymizer:
         self._masked_texts: dict[str, str] = {}
 
     def add_names(self, kind: str, names: Iterable[str]) -> None:
-        """Mask these names even if they are ordinary words. `kind`, such as `node`, starts their pseudonyms."""
+        """Register private names, so that `mask` replaces them even if they are ordinary words.
+
+        Args:
+            kind: What the names stand for, such as `node` or `storage`. Their pseudonyms start with it, as in `node-a`.
+            names: The names. Empty and numeric ones are ignored.
+        """
         for name in sorted({name for name in names if name.strip("-") and not name.isdecimal()}):
             if kind == "node":
                 self._mask_host(name, kind)
@@ -99,14 +107,17 @@ class Anonymizer:
                 self._assign(name, kind)
 
     def add_node_ids(self, node_ids: Iterable[str]) -> None:
-        """Give numeric pseudonyms to those node IDs that were derived from an IP address."""
+        """Register decimal node IDs, so that `mask` replaces those that corosync derived from an IP address.
+
+        Such an ID reveals the address, so it gets another number. Ordinary small IDs are kept.
+        """
         for node in sorted({node for node in node_ids if re.fullmatch("[0-9]{8,10}", node)}):
             if int(node) >= _MIN_ADDRESS_ID and node not in self._pseudonyms:
                 self._counts["id"] += 1
                 self._pseudonyms[node] = str(100_000 + self._counts["id"])
 
     def allow(self, words: Iterable[str]) -> None:
-        """Keep these words, which the caller knows to be harmless."""
+        """Register words that the caller knows to be harmless, so that `mask` leaves them unchanged."""
         self._allowed.update(words)
 
     def mask(self, text: str) -> str:
@@ -118,7 +129,13 @@ class Anonymizer:
         return self._masked_texts[text]
 
     def mask_message(self, text: str, template: str, values: Sequence[str]) -> str:
-        """Return a log message with the fixed words of its template intact, and with its fields masked."""
+        """Return a log message in which only the variable parts are masked.
+
+        Args:
+            text: The message. If it doesn't consist of the template and the values, all of it is passed to `mask`.
+            template: The catalog template that it matches, with `{}` for each variable part.
+            values: The text that matched each `{}`.
+        """
         first, *parts = template.split("{}")
         fields = list(zip(values, parts, strict=False))
         if len(values) != len(parts) or text != first + "".join(value + part for value, part in fields):

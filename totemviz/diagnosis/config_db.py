@@ -41,7 +41,7 @@ class DatabaseInspection(NamedTuple):
 
     @property
     def files(self) -> list[tuple[str, TreeEntry]]:
-        """The path and entry of each file, without directories."""
+        """The (path relative to /etc/pve, entry) of each file that could be read. Directories are left out."""
         return [(path, entry) for path, entry in self.tree.walk() if not entry.is_directory]
 
 
@@ -178,10 +178,13 @@ def _iter_advice_sections(inspection: DatabaseInspection, name: str) -> Iterator
 def build_database_report(
     inspection: DatabaseInspection, name: str, *, has_wal: bool, anonymizer: Anonymizer | None = None
 ) -> Report:
-    """Build the report for an inspected database.
+    """Build the report that says whether a config.db is intact, what it contains, and how to restore it.
 
-    `name` is the database's file name, and `has_wal` says whether its write-ahead log was available. If there is an
-    `anonymizer`, it masks all text that comes from the database.
+    Args:
+        inspection: The result of `inspect_database`.
+        name: The file name of the database, as the report shows it.
+        has_wal: Whether its write-ahead log was available. If not, the report warns that changes might be missing.
+        anonymizer: If given, it masks all text that comes from the database.
     """
     nodes, root = inspection.tree.lookup("nodes"), inspection.tree.root
     node_names = inspection.tree.children(nodes.inode) if nodes is not None else ()

@@ -34,7 +34,7 @@ _COLUMN_COUNT = 8
 
 
 def is_wal_complete(wal: bytes) -> bool:
-    """Return whether a write-ahead log is empty, or has a valid header and ends after a whole frame."""
+    """Return whether the contents of an SQLite write-ahead log are empty, or have a header and only whole frames."""
     if len(wal) < _WAL_HEADER.size:
         return not wal
     magic, page_size, _ = _WAL_HEADER.unpack_from(wal)
@@ -42,7 +42,15 @@ def is_wal_complete(wal: bytes) -> bool:
 
 
 def salvage_entries(content: bytes, wal: bytes) -> dict[int, TreeEntry]:
-    """Return every complete row by inode. If a row appears twice, the newer version wins."""
+    """Recover the files and directories in a damaged config.db by reading its pages directly, without SQLite.
+
+    Args:
+        content: The contents of the database file.
+        wal: The contents of its write-ahead log, or empty if there is none.
+
+    Returns:
+        The newest intact version of each entry, by inode. The root directory is always included.
+    """
     pages, entries = _split_pages(content, wal), {ROOT_INODE: new_root()}
     for number in _find_free_pages(pages):  # Free pages can still contain deleted files.
         pages.pop(number, None)
@@ -139,10 +147,16 @@ def _decode_record(inode: int, record: bytes) -> TreeEntry:
 
 
 def build_reachable_tree(entries: dict[int, TreeEntry]) -> tuple[Memdb, int]:
-    """Build a tree in which every entry has a unique path, and return it with the number of orphaned files.
+    """Build a valid file tree from recovered entries, some of which might have lost their parent directory.
 
-    An entry that can't be reached from the root goes to `lost+found/#INODE`, where INODE is that of its parent, as with
-    fsck. If two entries have the same name, the one with content keeps it, and the other gets `~INODE` appended.
+    As with fsck, an entry that can't be reached from the root goes to `lost+found/#INODE`, where INODE is that of its
+    parent. If two entries have the same name, the one with content keeps it, and the other gets `~INODE` appended.
+
+    Args:
+        entries: The files and directories by inode, including the root.
+
+    Returns:
+        A tuple of (tree, number of files in lost+found).
     """
     children: defaultdict[int, list[TreeEntry]] = defaultdict(list)
     for entry in entries.values():

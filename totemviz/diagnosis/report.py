@@ -34,6 +34,8 @@ class ReportSection(msgspec.Struct, frozen=True):
     """A titled section of a report.
 
     Attributes:
+        title: The heading, or "" for none.
+        items: The entries, which are wrapped to the width of the output.
         table: Preformatted lines, which are never wrapped.
         key: The JSON key for the section's items, or "" to leave them out of the JSON output.
         is_evidence: Whether `table` quotes the input.
@@ -75,14 +77,20 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
         return [item.text for section in self.sections if section.key == key for item in section.items]
 
     def iter_sections(self, *, short: bool = False) -> Iterator[ReportSection]:
-        """Iterate over the sections that aren't empty, warnings first. With `short`, prefer the abridged report."""
+        """Iterate over the sections that aren't empty, starting with an untitled section for any warnings.
+
+        If `short` is true and the report has `short_sections`, those are used instead of `sections`.
+        """
         warnings = ReportSection("", tuple(ReportItem(f"Warning: {text}") for text in self.warnings))
         sections = (warnings, *((short and self.short_sections) or self.sections))
         return (section for section in sections if section.items or section.table)
 
 
 def make_bullet_section(title: str, texts: Iterable[str], key: str = "") -> ReportSection:
-    """Create a section with one bullet for each text. `key` is the section's JSON key."""
+    """Create a report section with one bullet for each text.
+
+    `key` is the key under which `--json` lists the texts, or "" to leave them out of the JSON output.
+    """
     return ReportSection(title, tuple(ReportItem(text, "-") for text in texts), key=key)
 
 
@@ -96,12 +104,12 @@ class ReportLineType(StrEnum):
 
 
 def render_text(report: Report, width: int = DEFAULT_WIDTH) -> Iterator[str]:
-    """Yield the lines of a report as plain text. Quoted lines and tables aren't wrapped."""
+    """Yield the lines of a report as plain text, wrapped to `width` columns except for quoted lines and tables."""
     return (line for _, line in render_typed_lines(report, width))
 
 
 def render_typed_lines(report: Report, width: int = DEFAULT_WIDTH) -> Iterator[tuple[ReportLineType, str]]:
-    """Yield the lines of a report as plain text, each paired with its `ReportLineType`."""
+    """Yield (role, text) for each line of a report, wrapped to `width` columns, so that the caller can style it."""
     yield from ((ReportLineType.HEADLINE, line) for line in _wrap_text(report.headline, width))
     for section in report.iter_sections():
         yield from ((ReportLineType.TITLE, line) for line in (["", section.title] if section.title else [""]))
@@ -171,14 +179,22 @@ def _render_code_block(lines: Iterable[str], indent: str) -> Iterator[str]:
 
 
 def render_json(report: Report) -> dict[str, Any]:
-    """Return a report as a JSON-compatible dict. Each command's help describes the fields."""
+    """Return a report as a JSON-compatible dict.
+
+    The dict has `headline`, `warnings`, the report's `json_fields`, and a list of texts for each section that has a
+    `key`.
+    """
     texts = {section.key: report.get_texts(section.key) for section in report.sections if section.key}
     return {"headline": report.headline, "warnings": report.warnings, **report.json_fields, **texts}
 
 
 def make_json_finding(kind: str, nodes: Iterable[str], at: str, text: str) -> dict[str, Any]:
-    """Build one entry of the `findings` list in `--json` output.
+    """Build one entry of the `findings` list in `--json` output, as a dict with the names of the arguments as keys.
 
-    `at` is an ISO 8601 time, a location such as `line 12`, or "". Empty node names are dropped.
+    Args:
+        kind: The stable identifier of the finding, such as `token_lost`.
+        nodes: The names or IDs of the affected nodes. Empty strings are dropped.
+        at: An ISO 8601 time, a location such as `line 12`, or "".
+        text: The description of the finding.
     """
     return {"kind": kind, "nodes": [node for node in nodes if node], "at": at, "text": text}

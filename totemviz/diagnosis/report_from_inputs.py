@@ -33,7 +33,12 @@ MIN_POST_WORDS = 8
 
 
 def build_conf_report(source: InputSource, anonymizer: Anonymizer | None = None) -> Report:
-    """Return the lint report for a corosync.conf. Raise `UserError` if the source is something else."""
+    """Read a corosync.conf and return its lint report. If `anonymizer` is given, it masks names and addresses.
+
+    Raises:
+        UserError: The source isn't a corosync.conf, or can't be parsed at all.
+        OSError: The source can't be read.
+    """
     from totemviz.diagnosis.lint.report import build_lint_report  # noqa: PLC0415 - imports the simulator, which most inputs don't need
 
     report = build_lint_report(*parse_leniently(*_mask_conf(_read_conf_text(source), source.name, anonymizer)))
@@ -79,7 +84,10 @@ class DiagnosisInputs:
 
     @property
     def primary_type(self) -> FileType:
-        """The file type that determines what is shown. The other inputs add detail."""
+        """The type of the most important input, which determines the kind of report. The other inputs add detail.
+
+        It is the first type in `SUPPORTED_TYPES` that has a source, and there must be at least one.
+        """
         return next(kind for kind in SUPPORTED_TYPES if self.sources[kind])
 
     @property
@@ -179,7 +187,7 @@ class DiagnosisInputs:
         return statuses
 
     def anonymize_diagnosis(self, anonymizer: Anonymizer) -> Diagnosis:
-        """Return a copy of the diagnosis in which all private names are replaced."""
+        """Return a copy of `diagnosis` in which `anonymizer` has replaced all private names with pseudonyms."""
         register_private_names(anonymizer, self.diagnosis)
         masked, errors = anonymize_diagnosis(self.diagnosis, anonymizer), list[str]()
         masked.history.conf = self._parse_confs(errors, anonymizer)
@@ -193,7 +201,7 @@ class DiagnosisInputs:
 
     @property
     def prose(self) -> str:
-        """The text that surrounds the logs and configuration in a post."""
+        """The ordinary text around the logs and configuration in a forum post, or "" if there is none."""
         return "\n".join(map(_read_text, self.sources[FileType.TEXT]))
 
     @cached_property

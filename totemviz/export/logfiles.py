@@ -44,12 +44,12 @@ class LogLine(msgspec.Struct, frozen=True, gc=False):
     """One log line of one daemon.
 
     Attributes:
-        time_ns: The time in the run.
+        time_ns: The time since the start of the run.
         node: The name of the node.
         process: The name of the daemon.
         pid: The process ID, or 0 if it is unknown.
         log: The level, subsystem, and text.
-        ahead_ns: How far the node's wall clock was ahead at that time.
+        ahead_ns: How far the node's wall clock was ahead of the true time.
     """
 
     time_ns: int
@@ -100,10 +100,18 @@ def format_log_line(line: LogLine, epoch_s: int) -> str:
 
 
 def write_logs(timeline: Timeline, directory: Path, epoch_s: int, since_ns: int = 0) -> list[Path]:
-    """Write one log file for each node and daemon that logged anything, and return the paths.
+    """Write one log file, named `DAEMON-NODE.log`, for each node and daemon that logged anything.
 
-    The directory is created if necessary. Lines before `since_ns` are omitted. Control characters are escaped, as
-    syslog does.
+    Control characters are escaped, as syslog does, and debug lines are omitted.
+
+    Args:
+        timeline: The run.
+        directory: The directory for the files, which is created if necessary.
+        epoch_s: The Unix time at the start of the run, on which the timestamps are based.
+        since_ns: The time in the run before which lines are omitted.
+
+    Returns:
+        The paths of the files, sorted by name.
 
     Raises:
         OSError: A file can't be written.

@@ -51,9 +51,15 @@ def write_capture(path: Path, packets: Iterable[bytes]) -> None:
 def encode_packet_block(
     time_ns: int, source: str, target: str, ports: tuple[int, int], data: bytes, comment: str
 ) -> bytes:
-    """Encode a UDP datagram as an IPv4 or IPv6 packet in a pcapng block.
+    """Encode a UDP datagram as an IPv4 or IPv6 packet in a pcapng block, for `write_capture`.
 
-    `time_ns` is Unix time, `source` and `target` are IP addresses, and `ports` is (source port, target port).
+    Args:
+        time_ns: The Unix time of the packet.
+        source: The IP address of the sender.
+        target: The IP address of the receiver.
+        ports: The source port and the target port.
+        data: The UDP payload.
+        comment: The packet comment, which Wireshark shows. It is truncated to `MAX_COMMENT_LENGTH` characters.
     """
     addresses, size = _pack_address(source) + _pack_address(target), 8 + len(data)
     udp = struct.pack(">HHH", *ports, size)
@@ -101,7 +107,10 @@ def iter_packet_blocks(timeline: Timeline, event_ids: Container[int]) -> Iterato
 
 
 def describe_totem_message(message: bytes) -> str:
-    """Describe a totemsrp message: its type and fields, and one line for each layer of its payload."""
+    """Describe an encoded totemsrp message, with one line for its type and fields, and one for each payload layer.
+
+    If the message can't be decoded, the result is the error message.
+    """
     try:
         decoded = wire.decode(message)
     except wire.WireError as error:

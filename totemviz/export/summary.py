@@ -15,7 +15,14 @@ from totemviz.trace.timeline import NullTimeline, Timeline, encode_event
 
 
 class InstalledMembership(msgspec.Struct, frozen=True):
-    """A membership that a node installed. `ring_id` is formatted as corosync prints it."""
+    """A membership that one node installed, as listed in the summary of a run or capture.
+
+    Attributes:
+        time_ns: The time since the start of the run.
+        node: The ID of the node that installed it.
+        ring_id: The ring ID as corosync prints it, such as `1.6cc`.
+        members: The node IDs of the members.
+    """
 
     time_ns: int
     node: int
@@ -24,7 +31,18 @@ class InstalledMembership(msgspec.Struct, frozen=True):
 
 
 class RunSummary(msgspec.Struct, frozen=True):
-    """Statistics of one run. `digest` is the SHA-256 hash of the run's JSONL file."""
+    """The statistics of one run, which `--json` prints.
+
+    Attributes:
+        digest: The SHA-256 hash of the run's JSONL file in hexadecimal, or "" if it wasn't computed.
+        events: The number of events.
+        virtual_seconds: The simulated duration.
+        wall_seconds: The real time that the simulation took.
+        token_hops: How often a node sent the token.
+        memberships: The memberships that the nodes installed, in order.
+        deliveries: The number of messages that CPG delivered, summed over all nodes.
+        fsyncs: The number of fsync calls.
+    """
 
     digest: str
     events: int
@@ -56,7 +74,7 @@ class SummaryTimeline(NullTimeline):
         self._token_hops = self._deliveries = self._fsyncs = 0
 
     def append(self, time_ns: int, node: int, cause: int, body: Body, inferred: bool = False) -> int:
-        """Count an event and return its ID."""
+        """Count an event without storing it, and return its ID. The arguments are the fields of `Event`."""
         event_id = self._count
         self._count = event_id + 1
         if self._digest is not None:
@@ -73,7 +91,12 @@ class SummaryTimeline(NullTimeline):
         return event_id
 
     def summarize(self, virtual_ns: int, wall_seconds: float) -> RunSummary:
-        """Return the statistics of the events so far."""
+        """Return the statistics of the events so far.
+
+        Args:
+            virtual_ns: The simulated duration to report.
+            wall_seconds: The real time that the simulation took.
+        """
         return RunSummary(
             digest="" if self._digest is None else self._digest.hexdigest(),
             events=self._count,
@@ -87,7 +110,14 @@ class SummaryTimeline(NullTimeline):
 
 
 def summarize_run(timeline: Timeline, virtual_ns: int, wall_seconds: float, *, with_digest: bool = True) -> RunSummary:
-    """Compute the statistics of a finished run that lasted `virtual_ns` of virtual time."""
+    """Compute the statistics of a finished run.
+
+    Args:
+        timeline: The events of the run.
+        virtual_ns: The simulated duration to report.
+        wall_seconds: The real time that the simulation took.
+        with_digest: Whether to compute the hash of the run, which is slow. A `SummaryTimeline` uses its own setting.
+    """
     if isinstance(timeline, SummaryTimeline):
         return timeline.summarize(virtual_ns, wall_seconds)
     counted = SummaryTimeline(with_digest=with_digest)

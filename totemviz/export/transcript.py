@@ -91,7 +91,10 @@ def _group_by_token_visit(timeline: Timeline) -> Iterator[list[Event]]:
 
 
 def format_event_line(event: Event, name: str) -> str:
-    """Format an event as a transcript line. `name` is the node name, and `~` marks inferred events."""
+    """Format an event as a transcript line: the time in seconds, the node's `name`, the kind, and the fields.
+
+    A `~` before the kind marks an inferred event.
+    """
     seconds, nanoseconds = divmod(event.time_ns, 10**9)
     time = f"{seconds:4d}.{nanoseconds:09d}"
     mark = "~" if event.inferred else " "
@@ -112,7 +115,10 @@ def _format_details(event: Event) -> str:
 
 
 def format_datagram(data: bytes) -> str:
-    """Format the type and fields of the totemsrp message in a datagram on one line."""
+    """Format the type and fields of the totemsrp message in a datagram on one line.
+
+    If `data` isn't a valid message, the result is `undecodable:` followed by the reason.
+    """
     try:
         message = decode(data)
     except WireError as error:

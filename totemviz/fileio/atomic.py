@@ -83,7 +83,15 @@ def check_output_path(name: str | None, *, overwrite: bool) -> None:
 
 
 def check_directory_writable(directory: Path, name: str) -> None:
-    """Raise `OSError` about the file `name` unless `directory` is writable or can be created."""
+    """Check that files can be created in a directory. Nothing is created.
+
+    Args:
+        directory: The directory. If it doesn't exist, its nearest existing parent is checked.
+        name: The path to name in the error.
+
+    Raises:
+        OSError: The directory isn't writable, or a part of its path is a file.
+    """
     existing = next(path for path in (directory, *directory.absolute().parents) if path.exists())
     if not existing.is_dir() or not os.access(existing, os.W_OK):
         code = errno.EACCES if existing.is_dir() else errno.ENOTDIR

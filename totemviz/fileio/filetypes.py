@@ -112,7 +112,10 @@ class FileType(Enum):
         self.advice = f"To open it, run: totemviz {command_or_advice} FILE" if self.command else command_or_advice
 
     def format_mismatch(self, name: object) -> str:
-        """Return the error message for a file of this type that was passed where another was expected."""
+        """Return an error message that says that the file `name` has this type, and what to do with it instead.
+
+        Use it if a command was given a file of the wrong type. `name` is usually a string or a path.
+        """
         return f"{name}: This is {self.description}. {self.advice.replace('FILE', str(name))}"
 
     def matches(self, start: bytes) -> bool:
@@ -145,9 +148,14 @@ def detect_file_type(start: bytes) -> FileType:
 
 
 def check_conf_file_type(content: bytes, name: object) -> None:
-    """Raise `UserError` if a file that should be a corosync.conf is recognizably of another type.
+    """Check that a file that should be a corosync.conf isn't recognizably something else, such as a capture.
 
-    `name` identifies the file in the error message.
+    Args:
+        content: The first bytes of the file, or all of them.
+        name: The name or path of the file, for the error message.
+
+    Raises:
+        UserError: The file has another type. Unrecognized text passes.
     """
     file_type = detect_file_type(content)
     if file_type not in (FileType.CONF, FileType.TEXT) and not FileType.CONF.matches(content):

@@ -213,7 +213,7 @@ class InputSource:
 
     @property
     def first_block(self) -> bytes:
-        """The first buffered block of the content. Reading this property doesn't consume any input."""
+        """The start of the decompressed content, as much as one read returns. No input is consumed."""
         start = self.file.peek()
         if self._can_reopen:
             self.close()
@@ -246,9 +246,10 @@ class InputSource:
             self.warnings.append(warning)
 
     def iter_lines(self) -> Iterator[bytes]:
-        """Yield the lines of the content, splitting any line that is longer than 128 MiB.
+        """Yield the lines of the decompressed content with their line endings, splitting any that exceeds 128 MiB.
 
-        If compressed data ends prematurely, the last line is `b"cut"`.
+        If the compressed data is damaged, no error is raised. Instead, the last item is the marker `b"cut"`, which has
+        no line ending and therefore looks like a truncated line.
         """
         try:
             yield from iter(partial(self.file.readline, _MAX_LINE_BYTES), b"")
@@ -256,7 +257,10 @@ class InputSource:
             yield b"cut"
 
     def report_progress(self) -> None:
-        """Pass the number of newly read bytes to `progress`. Readers should call this periodically."""
+        """Call the `progress` callback with the number of bytes that were read from the file since the last call.
+
+        Code that reads the input should call this periodically. It does nothing for a pipe.
+        """
         if self._raw is not None and self.size:
             self.progress(self._raw.tell() - self.reported_bytes)
             self.reported_bytes = self._raw.tell()

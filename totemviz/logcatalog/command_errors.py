@@ -25,7 +25,12 @@ _ANY_ERROR = re.compile(
 
 
 def match_command_error(line: str) -> tuple[str, tuple[str, ...]] | None:
-    """Return (error name, regex groups) for the first known error in a line, or None."""
+    """Find a known error message, such as one from `pvecm`, anywhere in a line of text.
+
+    Returns:
+        A tuple of (key of the error in `command_errors.toml`, variable parts of the message), or None if the line
+        contains no known error.
+    """
     if _ANY_ERROR.search(line) is None:
         return None
     matches = ((name, re.search(pattern, line)) for name, pattern in COMMAND_ERROR_PATTERNS.items())

@@ -159,7 +159,10 @@ _ERROR_SUBSTRINGS = (
 
 
 def is_error_line(level: str, text: str) -> bool:
-    """Return whether a log line is an error, judged by its level or, if it has none, by its words."""
+    """Return whether a log message is an error, judging by its `level`, such as `err` or `notice`.
+
+    If the level is empty or unknown, words such as "failed" in `text` decide.
+    """
     if level in _KNOWN_LEVELS:
         return level in _ERROR_LEVELS
     text = text.lower()
@@ -171,9 +174,14 @@ def is_error_line(level: str, text: str) -> bool:
 
 @lru_cache(maxsize=4096)
 def match_line(process: str, text: str) -> LineMatch | None:
-    """Match a daemon's message against the catalog, and return None if it is unknown.
+    """Look up a log message in the catalog of known messages.
 
-    `text` must not include the timestamp, host, or tag.
+    Args:
+        process: The name of the program that wrote the message, such as `corosync` or `pve-ha-lrm`.
+        text: The message without its timestamp, host, and tag.
+
+    Returns:
+        The matching template and its variable parts, or None if the message is unknown.
     """
     for literal, template in _get_template_index(process).get_candidates(text):
         if literal in text and (match := _compile_template(template).fullmatch(text)) is not None:
@@ -207,10 +215,17 @@ def _adapt_to_process(process: str, template: LogTemplate, text: str) -> LogTemp
 
 @lru_cache(maxsize=512)
 def match_truncated_line(process: str, text: str, has_cut_marker: bool) -> LineMatch | None:
-    """Match a message whose end is missing, and return None if it is unknown or ambiguous.
+    """Look up a log message whose end is missing in the catalog of known messages.
 
-    If `has_cut_marker` is true, the line was visibly truncated (for example, with "...") and can end anywhere.
-    Otherwise, it must end in the literal text of the template.
+    Args:
+        process: The name of the program that wrote the message, such as `corosync`.
+        text: The start of the message, without its timestamp, host, and tag.
+        has_cut_marker: Whether the line was visibly truncated, for example with "...". If not, it must end in the fixed
+            text of a template.
+
+    Returns:
+        The matching template and its variable parts, with "" for the missing ones. The result is None if the message is
+        unknown or ambiguous.
     """
     matches = [
         LineMatch(template, values)

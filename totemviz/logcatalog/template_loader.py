@@ -59,9 +59,9 @@ class LogTemplate(str):
 
 
 class NamedTemplates(SimpleNamespace):
-    """The messages that rules refer to by name. Each attribute is a tuple of all known wordings.
+    """A namespace of the log messages that diagnosis rules refer to by name, such as `catalog.TOKEN_LOST`.
 
-    A test finds names that are undefined or unused.
+    Each attribute is a tuple with one `LogTemplate` for each known wording of the message.
     """
 
     if TYPE_CHECKING:
@@ -70,7 +70,11 @@ class NamedTemplates(SimpleNamespace):
 
 
 def load_catalog() -> tuple[dict[str, tuple[LogTemplate, ...]], NamedTemplates]:
-    """Load the catalog files, and return the templates by program and the named templates."""
+    """Load the catalog of known log messages from `messages/*.toml`.
+
+    Returns:
+        A tuple of (templates by the name of the program that prints them, namespace of the templates that have a name).
+    """
     by_program: dict[str, list[LogTemplate]] = defaultdict(list)
     by_name: dict[str, list[LogTemplate]] = defaultdict(list)
     for name in CATALOG_FILES:

@@ -57,8 +57,11 @@ class CaptureSummary(msgspec.Struct, frozen=True):
         frames: The number of UDP datagrams on the cluster's ports.
         decoded: The number of those datagrams that were decoded.
         messages: The number of totemsrp messages by type, counting every unicast copy.
+        memberships: The memberships that the nodes installed, in order.
         undecoded: The location and reason of the first decoding failures.
         cut: The number of datagrams that were truncated by the snapshot length.
+        duration_seconds: The time from the first to the last datagram.
+        warnings: Messages about damage, gaps, and clock problems.
     """
 
     frames: int
@@ -72,10 +75,15 @@ class CaptureSummary(msgspec.Struct, frozen=True):
 
 
 class Recording(msgspec.Struct, frozen=True):
-    """A capture that has been converted to a timeline.
+    """The packet captures of a cluster, converted to a timeline.
 
-    `notable_events` holds the first event and the events that the daemons would have logged. `warnings` lists
-    the damage, gaps, and clock problems.
+    Attributes:
+        timeline: All events.
+        summary: Statistics of the packets.
+        notable_events: The `RunStarted` event, followed by the events that the daemons would have logged.
+        warnings: The damage, gaps, and clock problems in the captures.
+        writes: The writes to /etc/pve, except those that Proxmox VE makes continuously.
+        pmxcfs_blocks: The periods in which a node's pmxcfs was blocked.
     """
 
     timeline: Timeline
@@ -110,11 +118,19 @@ def load_recording(
 
 
 class CaptureLoader:
-    """An incremental converter from captured datagrams to a timeline.
+    """An incremental converter from packet captures to a timeline, for large files and live captures.
+
+    Call `read_batch` until it returns False, and then call `finish`. For a live capture, call `add_datagram` and
+    `build_events` as datagrams arrive.
+
+    Args:
+        files: The capture files or pipes.
+        keys: The keys for decrypting knet traffic, or None if it isn't encrypted.
+        conf: The source of node names and timeouts, or None to use the defaults.
 
     Attributes:
         timeline: The events so far. It grows with each call to `build_events`.
-        complete_until_ns: The time in the run up to which the timeline is complete.
+        complete_until_ns: The time since the start of the timeline up to which no events are missing.
     """
 
     def __init__(
@@ -130,21 +146,35 @@ class CaptureLoader:
         self._unread_datagrams = self.iter_datagrams()
 
     def synchronize_clocks(self) -> None:
-        """Synchronize the clocks of captures from several nodes. This reads the files an extra time."""
+        """Correct the clock differences between captures from several nodes. Call this before reading any datagrams.
+
+        This reads the files an extra time.
+        """
         self._clock_warnings = [*synchronize_clocks(self._captures)]
 
     def iter_datagrams(self) -> Iterator[tuple[int, CapturedDatagram]]:
-        """Iterate over (capture point number, datagram) for all files, in time order."""
+        """Read all files, and iterate over their datagrams in time order.
+
+        Each item is (capture number, datagram), which are the arguments of `add_datagram`.
+        """
         return merge_captures(self._captures)
 
     def read_batch(self) -> bool:
-        """Read the next batch of datagrams, and return False if the input is exhausted."""
+        """Read and collect the next batch of datagrams, and return False if the input is exhausted.
+
+        Raises:
+            CaptureError: A file can't be read, or isn't a capture.
+        """
         for capture_point, datagram in (batch := [*islice(self._unread_datagrams, _BATCH_SIZE)]):
             self.add_datagram(capture_point, datagram)
         return len(batch) == _BATCH_SIZE
 
     def build_partial_recording(self) -> Recording:
-        """Build a recording from the datagrams that were read so far, without affecting this loader."""
+        """Build a recording from the datagrams that were read so far, without affecting this loader.
+
+        Raises:
+            CaptureError: There has been no cluster traffic so far.
+        """
         copy = CaptureLoader((), None, self._conf)
         copy._captures, copy._clock_warnings, copy._traffic = self._captures, self._clock_warnings, self._traffic.copy()
         return copy.finish()
@@ -168,7 +198,10 @@ class CaptureLoader:
         return last_heard_ns
 
     def add_datagram(self, capture_point: int, datagram: CapturedDatagram) -> None:
-        """Add the next datagram, which was seen at the given capture point."""
+        """Collect the next datagram in time order, for `build_events` to convert.
+
+        `capture_point` is the number of the datagram's capture, which `iter_datagrams` yields together with it.
+        """
         self._traffic.add_datagram(capture_point, datagram)
 
     def build_events(self, until_ns: int | None = None) -> None:

@@ -29,9 +29,18 @@ def infer_token_stages(
     *,
     held: bool = False,
 ) -> tuple[RetransmitChecked, MessagesMulticast, TokenPassed]:
-    """Infer stages 2 to 4 of a token visit from the incoming and outgoing tokens.
+    """Infer what a node did during a token visit by comparing the token that it received with the one that it sent.
 
-    `target` is the next node in the ring, and `resent` lists the sequence numbers that `node` retransmitted.
+    Args:
+        incoming: The token that the node received.
+        outgoing: The token that it forwarded.
+        node: The ID of the node.
+        target: The ID of the next node in the ring.
+        resent: The sequence numbers of the messages that the node retransmitted.
+        held: Whether the node held the token before it forwarded it, because the ring was idle.
+
+    Returns:
+        The event bodies for the retransmit check, the new multicasts, and the passing of the token.
     """
     already_requested = set(incoming.rtr)
     requested = tuple(seq for ring, seq in outgoing.rtr if (ring, seq) not in already_requested)
@@ -51,11 +60,11 @@ class CompactTokenRun(msgspec.Struct, gc=False):
     no retransmissions are requested.
 
     Attributes:
-        id: The ID of the first event.
-        node: The node that the token visits.
-        target: The next node in the ring.
-        times_ns: The time of each datagram.
-        sources: The sender of each datagram.
+        id: The ID of the first event in the timeline.
+        node: The ID of the node that the token visits.
+        target: The ID of the next node in the ring.
+        times_ns: The time of each datagram since the start of the timeline.
+        sources: The node ID of each datagram's sender.
         datagrams: The datagrams that the node sent or received, with one copy of each multicast.
     """
 
@@ -80,7 +89,7 @@ class CompactTokenRun(msgspec.Struct, gc=False):
         return 2 * len(self.sources) - self.sources.count(self.node) + 4 * visits
 
     def expand(self) -> Iterator[Event]:
-        """Yield the same events that processing each datagram individually would produce."""
+        """Yield the events that this run stands for, in order, with consecutive IDs that start at `id`."""
         node, event_id, cause = self.node, self.id, NO_CAUSE
         tokens = (wire.decode_token(data) for data in self.datagrams if data[3] == wire.ORF_TOKEN)
         steps: Iterator[Body] = iter(())

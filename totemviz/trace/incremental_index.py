@@ -12,13 +12,13 @@ MAX_EVENTS_PER_SYNC = 50_000
 
 
 class IncrementalIndex:
-    """An index that is updated incrementally as a timeline grows.
+    """The base class of indexes that process each event of a growing timeline once. Call `sync` to update one.
 
     Subclasses implement `_reset` and `_add_event`.
 
     Attributes:
-        kinds: The body types to process, or None for all.
-        routine: Whether the index needs the routine events of a healthy ring.
+        kinds: The types of the event bodies to process, or None for all.
+        routine: Whether the index needs the uneventful token visits of a recording. Skipping them is much faster.
     """
 
     kinds: ClassVar[Container[type] | None] = None

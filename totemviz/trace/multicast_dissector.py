@@ -25,7 +25,14 @@ SUBTYPES_BY_GROUP: dict[str, type[IntEnum]] = {
 
 
 class ProtocolLayer(NamedTuple):
-    """One decoded layer of a message: its nesting depth, name, size in bytes, and formatted fields."""
+    """One decoded layer of a multicast, such as the totempg packet or the pmxcfs message in it.
+
+    Attributes:
+        depth: The nesting level, which is 0 for the outermost layer.
+        name: A description of the layer.
+        size: Its size in bytes.
+        fields: Its header fields, formatted for display.
+    """
 
     depth: int
     name: str
@@ -34,7 +41,14 @@ class ProtocolLayer(NamedTuple):
 
 
 class FileChange(NamedTuple):
-    """A replicated operation on /etc/pve. The paths are relative, and only a rename has a `target`."""
+    """An operation on a file in /etc/pve, which pmxcfs sends to all nodes.
+
+    Attributes:
+        operation: The type of the operation, such as a write or a rename.
+        path: The path of the file, relative to /etc/pve.
+        target: The new path for a rename, and otherwise "".
+        size: The number of bytes of data in the operation.
+    """
 
     operation: pmxcfs.DcdbMessageType
     path: str
@@ -63,7 +77,10 @@ def dissect_multicast(message: wire.Mcast) -> Iterator[ProtocolLayer]:
 
 
 def iter_service_messages(message: wire.Mcast) -> Iterator[object]:
-    """Yield the decoded service messages that a multicast contains completely."""
+    """Yield the messages of corosync services in a multicast, decoded as structs such as `CpgMcast`.
+
+    Fragments of larger messages, and anything that can't be decoded, are skipped.
+    """
     try:
         packet = decode_packet(message.system_from, message.payload)
     except PacketError:
@@ -74,7 +91,10 @@ def iter_service_messages(message: wire.Mcast) -> Iterator[object]:
 
 
 def iter_file_changes(message: wire.Mcast) -> Iterator[FileChange]:
-    """Yield the changes to /etc/pve that a multicast contains completely."""
+    """Yield the operations on /etc/pve in a multicast.
+
+    Messages that are split across several multicasts, or are retransmitted during recovery, are skipped.
+    """
     for body in iter_service_messages(message) if message.encapsulated != wire.ENCAPSULATED else ():
         if isinstance(body, services.CpgMcast) and body.group.rstrip(b"\0") == pmxcfs.DCDB_GROUP.encode():
             with suppress(ValueError):  # The message is malformed, or its operation is unknown.
@@ -85,7 +105,7 @@ def iter_file_changes(message: wire.Mcast) -> Iterator[FileChange]:
 
 @lru_cache(1 << 10)
 def extract_file_change(datagram: bytes) -> FileChange | None:
-    """Return the first change to /etc/pve in a datagram, or None if it has none or can't be decoded."""
+    """Return the first operation on /etc/pve in an encoded totemsrp message, or None if it has none or is invalid."""
     try:
         message = wire.decode(datagram)
     except wire.WireError:
@@ -94,7 +114,10 @@ def extract_file_change(datagram: bytes) -> FileChange | None:
 
 
 def extract_file_path(datagram: bytes) -> str:
-    """Return the path, relative to /etc/pve, of the file that a datagram changes or creates by renaming, or ""."""
+    """Return the path, relative to /etc/pve, of the first file that an encoded totemsrp message changes.
+
+    For a rename, this is the new path. The result is "" if the message changes no file or is invalid.
+    """
     change = extract_file_change(datagram)
     return "" if change is None else change.target or change.path
 

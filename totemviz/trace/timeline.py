@@ -55,7 +55,15 @@ class Timeline(Sequence[Event]):
         self._events: list[Event] = []
 
     def append(self, time_ns: int, node: int, cause: int, body: Body, inferred: bool = False) -> int:
-        """Append an event and return its ID."""
+        """Append an event and return its ID, which is its index.
+
+        Args:
+            time_ns: The time since the start of the run. It must not be earlier than that of the last event.
+            node: The node ID, or `WORLD` for an event that belongs to no node.
+            cause: The ID of the earlier event that triggered this one, or `NO_CAUSE`.
+            body: What happened.
+            inferred: True if a recording implies the event but doesn't show it.
+        """
         events = self._events
         event_id = len(events)
         events.append(Event(event_id, time_ns, node, cause, body, inferred))
@@ -73,12 +81,12 @@ class Timeline(Sequence[Event]):
     def iter_range(self, first: int, end: int, *, routine: bool = True) -> Iterator[Event]:
         """Iterate over the events with IDs from `first` up to, but not including, `end`.
 
-        If `routine` is false, the routine events of a healthy ring might be skipped.
+        If `routine` is false, a subclass may save time by skipping the token visits in which nothing unusual happened.
         """
         return iter(self._events[first:end])  # Unlike `islice`, a slice doesn't walk through the earlier events.
 
     def has_event(self, event: Event) -> bool:
-        """Return whether this timeline contains the event at the position of its ID."""
+        """Return whether this very event object is in the timeline. An equal event from another run doesn't count."""
         return event.id < len(self._events) and self._events[event.id] is event
 
     def fork(self, length: int) -> Timeline:
@@ -92,7 +100,7 @@ class Timeline(Sequence[Event]):
         return bisect_right(self._events, time_ns, key=lambda event: event.time_ns) - 1
 
     def trace_direct_causes(self, event_id: int) -> list[Event]:
-        """Return an event followed by its direct causes, back to an event that has no cause."""
+        """Return the event with this ID, then its cause, then the cause of that, up to an event that has no cause."""
         chain = []
         while event_id >= 0:
             event = self[event_id]
@@ -186,13 +194,16 @@ class CompressedTimeline(Timeline):
         self._expanded_count = self._count = 0
 
     def append(self, time_ns: int, node: int, cause: int, body: Body, inferred: bool = False) -> int:
-        """Append an event and return its ID."""
+        """Append an event and return its ID. The arguments are the fields of `Event`, as for `Timeline.append`."""
         event_id = self._count
         self._store(Event(event_id, time_ns, node, cause, body, inferred), 1)
         return event_id
 
     def append_token_run(self, run: CompactTokenRun) -> int:
-        """Append all events of a token run, and return the ID of its last `TokenPassed` event."""
+        """Append a series of token visits in compact form, and return the ID of its last `TokenPassed` event.
+
+        This sets `run.id`. The timeline grows by `run.event_count` events.
+        """
         run.id = self._count
         self._store(run, run.event_count)
         return self._count - 2
@@ -234,7 +245,10 @@ class CompressedTimeline(Timeline):
         return msgspec.msgpack.decode(self._decompress(compressed), type=tuple[list[Event], list[CompactTokenRun]])
 
     def iter_range(self, first: int, end: int, *, routine: bool = True) -> Iterator[Event]:
-        """Iterate over a range of events. If `routine` is false, skip the token runs to save time."""
+        """Iterate over the events with IDs from `first` up to, but not including, `end`.
+
+        If `routine` is false, the uneventful token visits that are stored as a `CompactTokenRun` are skipped.
+        """
         for block in range(bisect_right(self._block_first_ids, first) - 1, bisect_left(self._block_first_ids, end)):
             if routine:
                 events = self._get_block_events(block)
@@ -292,17 +306,14 @@ class NullTimeline(Timeline):
         self._count = 0
 
     def append(self, time_ns: int, node: int, cause: int, body: Body, inferred: bool = False) -> int:
-        """Discard the event and return the ID that it would have had."""
+        """Discard an event and return the ID that it would have had. The arguments are ignored."""
         event_id = self._count
         self._count = event_id + 1
         return event_id
 
 
 def detect_recording_source(timeline: Timeline) -> str:
-    """Return whether a recorded timeline came from a `log` or a `capture`.
-
-    Only a capture reveals the transport.
-    """
+    """Return "log" if a recorded timeline was built from logs alone, or "capture" if it includes a packet capture."""
     if getattr(timeline[0].body, "transport", ""):
         return "capture"
     # The events that a log implies can precede its first line.

@@ -33,7 +33,10 @@ _HEX_RING_ID = re.compile(r"[0-9a-f]{1,3}\.[0-9a-f]{1,8}")
 
 
 def register_private_names(anonymizer: Anonymizer, diagnosis: Diagnosis) -> None:
-    """Tell the anonymizer what the names in a diagnosis stand for, so that their pseudonyms are descriptive."""
+    """Register the node, storage, and file names of a diagnosis with an anonymizer, before `anonymize_diagnosis`.
+
+    Their pseudonyms then show what they stand for, as in `node-a` or `storage-b`.
+    """
     history = diagnosis.history
     names = {host.name for host in history.hosts} | {output.host for output in history.outputs}
     ha_texts = {entry.text for entry in history.logs.entries if entry.process.startswith("pve-ha")}
@@ -49,7 +52,7 @@ def register_private_names(anonymizer: Anonymizer, diagnosis: Diagnosis) -> None
 
 
 def anonymize_diagnosis(diagnosis: Diagnosis, anonymizer: Anonymizer) -> Diagnosis:
-    """Return a masked copy of a diagnosis. Call `register_private_names` first.
+    """Return a copy of a diagnosis with pseudonyms for all private names. Call `register_private_names` first.
 
     The copy has no corosync.conf and no `conf_errors`. To get those, parse the result of `Anonymizer.mask_conf`.
     """

@@ -48,6 +48,7 @@ class Diagnosis(msgspec.Struct, dict=True):
     """The findings in a cluster's history, and the relations between them.
 
     Attributes:
+        history: The logs and command output that were analyzed.
         findings: All findings, in log order, followed by those about the current state.
         verdict: `NOTHING_BROKE`, `CANNOT_TELL`, `CAUSE_NOT_LOGGED`, or "" if the findings explain the incident.
         conf_errors: Descriptions of definite errors in the cluster's corosync.conf.
@@ -66,7 +67,7 @@ class Diagnosis(msgspec.Struct, dict=True):
 
     @property
     def events(self) -> list[Finding]:
-        """The findings that describe something that happened or is wrong now."""
+        """The findings that are failures, causes, or harmless events. Notes and other commentary are left out."""
         return self.filter_by_category(*EVENT_CATEGORIES)
 
     @property
@@ -83,7 +84,10 @@ class Diagnosis(msgspec.Struct, dict=True):
         )
 
     def resolve_names(self, nodes: Iterable[str]) -> frozenset[str]:
-        """Convert node IDs to host names where the names are known, and drop empty entries."""
+        """Return the host names of nodes that are given by ID or name. An ID whose name is unknown is kept as it is.
+
+        Empty strings are dropped.
+        """
         return frozenset(self.history.names.get(node, node) for node in nodes if node)
 
     @cached_property
@@ -116,9 +120,10 @@ class Diagnosis(msgspec.Struct, dict=True):
         return others[0] if others and (nodes <= covered or not all(other.nodes for other in others)) else None
 
     def find_origin(self, finding: Finding) -> Finding | None:
-        """Return the first finding from which this one results according to its type, or None.
+        """Return another finding that caused this one, or None if there is none.
 
-        If that finding is superseded, the superseding finding is returned instead.
+        The cause is the first finding that occurred early enough and whose kind is in the `FindingType.caused_by` of
+        this finding. If a more detailed finding supersedes that cause, the more detailed one is returned.
         """
         causes = (
             cause
@@ -146,7 +151,10 @@ class Diagnosis(msgspec.Struct, dict=True):
         return cause.began_ns <= effect.time_ns + (10 * SECOND if is_other_node else RECURRENCE_NS)
 
     def can_explain(self, causes: Sequence[Finding], effect: Finding) -> bool:
-        """Return whether any of the causes, which must all be of one kind, is a plausible reason for `effect`."""
+        """Return whether any finding in `causes` is a plausible reason for `effect`, given their times and nodes.
+
+        `causes` must not be empty, and all of its findings must have the same `kind`.
+        """
         cause_type, effect_type = FINDING_TYPES[causes[0].kind], FINDING_TYPES[effect.kind]
         is_listed = causes[0].kind in effect_type.caused_by
         if (cause_type.is_linked_by_name or effect_type.is_linked_by_name) and not is_listed:
@@ -164,7 +172,10 @@ class Diagnosis(msgspec.Struct, dict=True):
         return hosts <= observers or not any(node.isdecimal() for node in affected)
 
     def find_root_causes(self, finding: Finding) -> list[Finding]:
-        """Return the causes that were active at the time of a finding and don't result from each other."""
+        """Return the findings of the category `CAUSE` that can explain `finding`, or an empty list.
+
+        A cause that is itself the result of another one in the list is left out.
+        """
         causes = [
             cause
             for cause in self.filter_by_category(FindingCategory.CAUSE)
@@ -174,7 +185,7 @@ class Diagnosis(msgspec.Struct, dict=True):
 
 
 def is_same_incident(finding: Finding, other: Finding) -> bool:
-    """Return whether two findings are close enough to be one incident. True if a time is unknown."""
+    """Return whether two findings are at most 10 minutes apart (`SAME_INCIDENT_S`), or either has no time."""
     return (
         NO_TIME in (finding.time_ns, other.time_ns) or abs(finding.time_ns - other.time_ns) <= SAME_INCIDENT_S * SECOND
     )
@@ -278,7 +289,7 @@ class IncidentChain(NamedTuple):
 
 
 def build_incident_chain(diagnosis: Diagnosis) -> IncidentChain | None:
-    """Return the main failure with its causes and effects, or None if there is nothing serious."""
+    """Return the worst failure in a diagnosis with its causes and effects, or None if nothing serious happened."""
     events = [finding for finding in diagnosis.events if not finding.is_current]
     failures = [finding for finding in events if FINDING_TYPES[finding.kind].category is FindingCategory.FAILURE]
     causes = [finding for finding in events if FINDING_TYPES[finding.kind].category is FindingCategory.CAUSE]

@@ -33,7 +33,11 @@ CLUSTER_DAEMONS = frozenset(
 
 
 def find_evidence_gaps(history: LogHistory, findings: Sequence[Finding]) -> Iterator[Finding]:
-    """Yield a `not_proven` finding for each reason why the logs can't prove that nothing failed."""
+    """Yield a `not_proven` finding for each reason why the logs can't prove that nothing failed.
+
+    An example is an unexplained boot, or a log that ends with a warning. `findings` are the results of the rules, and
+    errors that they already explain aren't reported again.
+    """
     explained_ids = {id(entry) for finding in findings for entry in finding.evidence}
     is_healthy = any(
         FINDING_TYPES[finding.kind].category is FindingCategory.HEALTHY and finding.is_explained for finding in findings
@@ -126,7 +130,12 @@ def _ends_during_sync(host: HostLog) -> bool:
 
 
 def find_log_end_without_shutdown(history: LogHistory, host: HostLog) -> TimeBeforeEntry | None:
-    """Return the time of a node's last log line from any program, unless the log ends with a shutdown."""
+    """Return the time at which a node's log ends, if the node was still running then.
+
+    Returns:
+        The time of the last line from any program, relative to the host's last relevant entry. The result is None if
+        the log ends with a shutdown or has no timestamps, or if the last entry doesn't come from a log.
+    """
     last = host.entries[-1]
     if last.time_ns == NO_TIME or last.channel in (CAPTURE_CHANNEL, RECORD_CHANNEL):
         return None
@@ -139,7 +148,10 @@ def find_log_end_without_shutdown(history: LogHistory, host: HostLog) -> TimeBef
 
 
 def is_deliberate_excerpt(history: LogHistory, end: TimeBeforeEntry) -> bool:
-    """Return whether a log is an excerpt about some event, so that its end says nothing about the node."""
+    """Return whether the user probably cut a log after some event, so that its end doesn't indicate a crash.
+
+    `end` is the end of the log, as returned by `find_log_end_without_shutdown`.
+    """
     stats = history.logs.file_stats[end.entry.file]
     if stats.is_unfiltered and stats.others > MAX_EXCERPT_LINES:
         return False

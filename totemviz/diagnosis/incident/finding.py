@@ -72,7 +72,7 @@ class Finding(msgspec.Struct):
 
     @property
     def first_entry(self) -> LogEntry | None:
-        """The first line of evidence that has a timestamp. Otherwise, the first line, or None."""
+        """The first line of evidence that has a timestamp, or else the first line. None if there is no evidence."""
         return next((entry for entry in self.evidence if entry.time_ns != NO_TIME), next(iter(self.evidence), None))
 
     @property
@@ -102,10 +102,17 @@ def make_finding(
     is_resolved: bool = False,
     **extra_values: FindingValue | None,
 ) -> Finding:
-    """Create a finding, leaving out empty node names and values that are None or empty.
+    """Create a finding for a rule to yield. `run_rules` fills in its `kind` afterward.
 
-    `values` and `extra_values` are merged. The kind is filled in later from the rule. See `Finding` for the other
-    arguments.
+    Args:
+        nodes: The IDs or names of the affected nodes. Empty strings are dropped.
+        evidence: The log entries that support the finding.
+        case: The variant of the kind's text to use, or "" for the default.
+        values: The values that the text can refer to, by name. Those that are None or empty are dropped.
+        earlier_ms: How long before its first line the event began. It is negative if the line announces the event.
+        is_explained: Whether the finding's own lines show its cause.
+        is_resolved: Whether the problem is over and needs no action.
+        **extra_values: More values, which are merged into `values`.
     """
     all_values = {**(values or {}), **extra_values}
     known = {name: value for name, value in all_values.items() if value is not None and not _is_empty(value)}
@@ -120,7 +127,10 @@ Rule: TypeAlias = Callable[[LogHistory], Iterator[Finding]]
 
 
 class FindingType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The properties of one kind of finding that determine how it is correlated. Loaded from `kinds/`."""
+    """The properties of one kind of finding, such as its category, its severity, and the kinds that can cause it.
+
+    The instances are loaded from `kinds/*.toml` into `FINDING_TYPES`. Each field is documented where it is defined.
+    """
 
     category: FindingCategory
     description: str = ""
@@ -162,7 +172,17 @@ class FindingType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class FindingText(NamedTuple):
-    """The text templates for one kind of finding, or for one of its cases. The `templates` module describes each."""
+    """The Jinja2 templates for one kind of finding, or for one of its cases. A missing template is "".
+
+    Attributes:
+        template: What the log lines show.
+        summary: A shorter description for the first sentence of a report.
+        likely: What is probable but isn't proven.
+        advice: What the admin should do.
+        next_lines: What the next lines of the log would show if the finding mattered.
+        more_evidence: The log or file that would give more information.
+        source: The upstream code or documentation that the text is based on.
+    """
 
     template: str = ""
     summary: str = ""
@@ -192,12 +212,15 @@ _RULES: list[tuple[str, Rule]] = []
 
 
 def register_rule(kind: str) -> Callable[[Rule], Rule]:
-    """Return a decorator that registers a function as a rule for the given kind of finding.
+    """Return a decorator that registers a function as a rule, so that `run_rules` calls it.
 
-    A kind can have several rules.
+    A rule takes a `LogHistory` and yields findings.
+
+    Args:
+        kind: The kind of the findings that the rule yields, such as `disk_fault`. A kind can have several rules.
 
     Raises:
-        LookupError: The kind isn't defined in `kinds/`.
+        LookupError: The kind isn't defined in `kinds/*.toml`.
     """
     if kind not in FINDING_TYPES:
         raise LookupError(f"Unknown kind of finding: {kind}. Define it in kinds/.")

@@ -189,11 +189,11 @@ def _finding_to_json(diagnosis: Diagnosis, finding: Finding) -> dict[str, object
 
 
 def explain_single_message(diagnosis: Diagnosis) -> tuple[str, str]:
-    """Explain input that consists of only one kind of log message.
+    """Explain a log message that the user asked about by itself, without any other input.
 
     Returns:
-        The meaning of the message, and what to look for next. The meaning is "" if a serious finding already covers the
-        message. Both are "" if the input contains anything else.
+        A tuple of (meaning of the message, what to look for next in the log). The meaning is "" if a serious finding
+        already covers the message. Both are "" if the input contains anything but one kind of known message.
     """
     logs, events = diagnosis.history.logs, diagnosis.events
     has_more_input = diagnosis.history.outputs or any(

@@ -71,7 +71,11 @@ def spans_multiple_days(findings: Iterable[Finding]) -> bool:
 
 
 def merge_findings(diagnosis: Diagnosis, findings: Sequence[Finding]) -> Finding:
-    """Combine findings of one kind into a single finding with all their nodes and their common values."""
+    """Combine one or more findings of the same kind into a new finding that has all their nodes.
+
+    The result has the evidence and time of the first finding. It keeps only the values that all findings share, except
+    that collections are united. `diagnosis` provides the host names.
+    """
     first = findings[0]
     names = {name for finding in findings for name in diagnosis.resolve_names(finding.nodes)}
     shared = dict(first.values)
@@ -98,7 +102,10 @@ def _merge_values(value: FindingValue, other: FindingValue | None) -> FindingVal
 
 
 def describe_briefly(diagnosis: Diagnosis, findings: Sequence[Finding]) -> str:
-    """Return a short clause that describes findings of one kind and names all affected nodes."""
+    """Return one clause that describes a non-empty list of findings of the same kind, and names all their nodes.
+
+    The clause has no final period and isn't capitalized. See `finish_sentence`.
+    """
     finding = merge_findings(diagnosis, findings)
     text = get_texts(finding)
     return render_finding(
@@ -107,7 +114,10 @@ def describe_briefly(diagnosis: Diagnosis, findings: Sequence[Finding]) -> str:
 
 
 def finish_sentence(history: LogHistory, text: str) -> str:
-    """Capitalize text, unless it starts with a host or daemon name, and end it with a period."""
+    """Capitalize a text and end it with a period.
+
+    A daemon name or a host name at its start isn't capitalized. `history` provides the host names.
+    """
     first_word = text.split(" ", 1)[0].rstrip(",:").removesuffix("'s")
     names = (
         {host.name for host in history.hosts}

@@ -227,7 +227,7 @@ def format_nodes(history: LogHistory, nodes: Collection[str]) -> str:
 
 
 def format_time(entry: LogEntry, earlier_ms: float = 0.0) -> str:
-    """Format the time of day of a log entry, or of the instant `earlier_ms` before it, as "02:14:09".
+    """Format the time of day of a log entry, or of the instant `earlier_ms` before it, such as "02:14:09".
 
     Tenths of a second are added if `earlier_ms` is given and the log has fractional timestamps. Returns "[1234]" for a
     log that counts seconds since boot, and "?" for an entry without a time.

@@ -37,7 +37,15 @@ BY_ORDER = attrgetter("order")
 
 
 class EpisodeType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """How one kind of finding appears in a timeline. See `timeline_causes.toml` for the keys."""
+    """The settings for how one kind of finding appears in a timeline, loaded from `timeline_causes.toml`.
+
+    Attributes:
+        subject: The first line of the finding's card. `{node}` stands for the name of the node.
+        summary: The second line of the card, or "" if the finding gets no card.
+        lane: The component of the node in whose lane the card is marked, such as `disk`, or "".
+        affects_peers: Whether the finding can be the cause of an event on another node.
+        max_delay_s: The longest time by which the finding can follow its cause.
+    """
 
     subject: str = "{node}"
     summary: str = ""
@@ -55,7 +63,11 @@ EPISODE_TYPES = defaultdict(
 
 
 class EpisodeBuilder:
-    """The events of a cluster's logs, and the episodes that have been added to them."""
+    """A builder that adds the findings of a diagnosis to the events in its logs, and links causes to effects.
+
+    Each finding becomes an *episode*, which is a short chain of events in which each led to the next. Call
+    `add_episode` for each chain, and then call `link_causes`. The result is in `events`.
+    """
 
     def __init__(self, diagnosis: Diagnosis) -> None:
         self.diagnosis, self.history = diagnosis, diagnosis.history
@@ -71,7 +83,13 @@ class EpisodeBuilder:
         self._timeouts = [draft for draft in stated if _is_token_timeout(draft.body)]
 
     def add_episode(self, kind: str, steps: Iterable[DraftEvent | None]) -> None:
-        """Register events of which each led to the next. Steps that are None are left out."""
+        """Link a chain of events, so that each is the cause of the next, and record the chain for `link_causes`.
+
+        Args:
+            kind: The kind of the finding that the chain shows, which is a key of `FINDING_TYPES`.
+            steps: Events that are already in `events`, from cause to effect. None is skipped, and an event that already
+                has a cause keeps it.
+        """
         drafts = [step for step in steps if step is not None]
         for cause, effect in pairwise(drafts):
             if cause.order <= effect.order:
@@ -82,7 +100,10 @@ class EpisodeBuilder:
                 insort(self.by_kind[kind], draft, key=BY_ORDER)
 
     def link_causes(self) -> None:
-        """Give the first event of each episode its cause. Call this after all episodes have been added."""
+        """Set the cause of each chain's first event to an event in an earlier chain that explains it, if there is one.
+
+        Call this once, after the last call to `add_episode`.
+        """
         for kind, first in self._first_events:
             first.cause = first.cause or self._find_cause(kind, first)
 
@@ -112,13 +133,25 @@ class EpisodeBuilder:
         return tuple(sorted({*map(self.events.find_node_id, names)} - {ev.UNKNOWN}))
 
     def note_onset(self, draft: DraftEvent) -> DraftEvent:
-        """Register an event with which its nodes stopped taking part in the cluster, and return it."""
+        """Record that an event, such as a crash, made its nodes drop out of the cluster, and return the event.
+
+        `find_onset` can then find it.
+        """
         for node in _get_nodes(draft):
             insort(self.onsets[node], draft, key=BY_ORDER)
         return draft
 
     def find_onset(self, node: int, since_ns: int, until_ns: int) -> DraftEvent | None:
-        """Return the last event in a period with which a node dropped out, unless the node rejoined afterward."""
+        """Return the last event in a period that made a node drop out of the cluster, as recorded by `note_onset`.
+
+        Args:
+            node: The node ID.
+            since_ns: The start of the period, by the clock of the logs.
+            until_ns: The end of the period, inclusive.
+
+        Returns:
+            The event, or None if there is none or the node rejoined before the end of the period.
+        """
         onsets = select_drafts_between(self.onsets[node], since_ns, until_ns)
         if not onsets:
             return None
@@ -126,7 +159,13 @@ class EpisodeBuilder:
         return None if any(node in get_membership_body(draft).joined for draft in later) else onsets[-1]
 
     def add_silence(self, finding: Finding, nodes: tuple[int, ...], kind: ev.SilenceKind) -> DraftEvent:
-        """Add the moment at which some nodes fell silent, which is before the line that reports it."""
+        """Add and return a `NodeSilent` event at the estimated time at which some nodes stopped responding.
+
+        Args:
+            finding: The finding that reports the failure. The event comes before its first log line.
+            nodes: The IDs of the silent nodes.
+            kind: Why they were silent, as described in `NodeSilent`.
+        """
         logged_ns, position = self.events.locate(finding.first_entry)
         since_ns, until_ns = logged_ns - round(finding.earlier_ms * MS), ev.UNKNOWN
         if not finding.earlier_ms and (symptom := self._find_first_symptom(nodes, logged_ns)) is not None:
@@ -168,7 +207,10 @@ class EpisodeBuilder:
         return None
 
     def find_token_timeout(self, membership_ns: int) -> DraftEvent | None:
-        """Return the first token timeout, on any node, that led to the membership of the given time."""
+        """Return the first token timeout, on any node, that led to a new membership, or None if none was logged.
+
+        `membership_ns` is the time at which the membership formed, by the clock of the logs.
+        """
         earlier = select_drafts_between(self._memberships, membership_ns - 120 * SECOND, membership_ns - SECOND - 1)
         since_ns = earlier[-1].time_ns + 1 if earlier else membership_ns - 120 * SECOND
         return next(iter(select_drafts_between(self._timeouts, since_ns, membership_ns)), None)
@@ -176,7 +218,15 @@ class EpisodeBuilder:
     # Findings without events of their own
 
     def create_cards(self, finding: Finding, entry: LogEntry | None = None) -> list[DraftEvent]:
-        """Add a `ProblemReported` for each node of a finding, at `entry` or else at the finding's first line."""
+        """Add a `ProblemReported` event, which the timeline shows as a card, for each node of a finding.
+
+        Args:
+            finding: The finding.
+            entry: The log entry at which to place the events. The default is the finding's first line.
+
+        Returns:
+            The new events. The list is empty if `timeline_causes.toml` has no text for this kind of finding.
+        """
         card, finding_type = EPISODE_TYPES[finding.kind], FINDING_TYPES[finding.kind]
         if not card.summary:
             return []
@@ -187,7 +237,10 @@ class EpisodeBuilder:
         return [self.events.add(entry, node, body, inferred=entry is None) for node in nodes]
 
     def add_card(self, finding: Finding) -> None:
-        """Add a finding as an episode that consists only of its card, unless another finding supersedes it."""
+        """Show a finding in the timeline as one `ProblemReported` event for each of its nodes.
+
+        The events can be linked to causes and effects. Nothing is added if a more detailed finding supersedes this one.
+        """
         if self.diagnosis.find_superseding(finding) is None:
             for card in self.create_cards(finding):
                 self.add_episode(finding.kind, [card])
@@ -204,7 +257,7 @@ def _get_nodes(draft: DraftEvent) -> set[int]:
 
 
 def get_membership_body(draft: DraftEvent) -> MembershipInstalled:
-    """Return the body of a draft that is known to be a membership."""
+    """Return the body of an event that the caller knows to be a `MembershipInstalled`, with that static type."""
     assert isinstance(draft.body, MembershipInstalled)
     return draft.body
 

@@ -44,7 +44,11 @@ _INTERFACE_NAME = re.compile(
 
 
 def derive_timeline_events(diagnosis: Diagnosis) -> LogEvents:
-    """Return the events that the logs state and that the findings imply, with their causes."""
+    """Return the events for the timeline of a log, with causes linked to effects.
+
+    The result has the events that the log lines state, and those that the findings of the diagnosis imply. Pass it to
+    `build_log_timeline` or `merge_capture_with_logs`.
+    """
     episodes = EpisodeBuilder(diagnosis)
     for host in diagnosis.history.hosts:
         _add_watchdog_episodes(episodes, host)

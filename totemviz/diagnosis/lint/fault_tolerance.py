@@ -46,9 +46,14 @@ class _BudgetExceededError(Exception):
 
 
 class FailureTrial(msgspec.Struct, frozen=True):
-    """The result of isolating some nodes from the rest: which side had quorum.
+    """The result of a simulation in which some nodes were isolated from the rest: which side had quorum.
 
-    For the remaining nodes, it makes no difference whether the isolated nodes are still running.
+    Attributes:
+        isolated: The IDs of the isolated nodes, and `QDEVICE_ID` if the QDevice was offline. It is empty for the
+            baseline with all nodes online.
+        isolated_quorate: Whether the isolated nodes had quorum.
+        others_quorate: Whether the remaining nodes had quorum, which would be the same if the isolated nodes had
+            failed.
     """
 
     isolated: tuple[int, ...]

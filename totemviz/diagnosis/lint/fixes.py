@@ -21,7 +21,7 @@ class ConfEdit(msgspec.Struct, frozen=True):
     """An edit that sets, renames, or removes one key of a corosync.conf.
 
     Attributes:
-        key: The dotted path of the key, in the form that `ConfSection.changed` takes.
+        key: The dotted path of the key, such as `totem.token`, or `nodelist.node.2.name` for the third node.
         value: The new value, or "" to remove the key. An uppercase value is a placeholder for the admin to fill in.
         replaces: The name of a key in the same section that this key replaces, if any.
     """
@@ -32,7 +32,7 @@ class ConfEdit(msgspec.Struct, frozen=True):
 
 
 def flatten_edits(edits: Iterable[ConfEdit]) -> dict[str, str]:
-    """Return the new value of each key that the edits affect. A removed key has the value ""."""
+    """Return the new value of each key that the edits affect, by its dotted path. A removed key has the value ""."""
     values: dict[str, str] = {}
     for edit in edits:
         if edit.replaces:

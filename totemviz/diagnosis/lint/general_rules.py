@@ -60,14 +60,14 @@ _WARNING_TEXTS = tomllib.loads(Path(__file__).with_name("rules.toml").read_text(
 
 
 def make_warning(conf: CorosyncConf, name: str, line: int = 0, *edits: ConfEdit, **values: object) -> LintWarning:
-    """Create a warning from its text in `rules.toml`.
+    """Create a lint warning, with the text and severity that `rules.toml` defines for it.
 
     Args:
         conf: The file that is being checked.
-        name: The name of the TOML table, as `topic` or `topic.case`.
-        line: The line number, or 0 for none.
+        name: The name of the table in `rules.toml`, such as `two_node` or `two_node.many`.
+        line: The number of the line that the warning is about, or 0 for none.
         *edits: The suggested fix.
-        **values: The values that the text refers to.
+        **values: The variables of the text's Jinja2 template.
     """
     topic, _, case = name.partition(".")
     table = _WARNING_TEXTS[topic][case] if case else _WARNING_TEXTS[topic]
@@ -84,7 +84,7 @@ def is_proxmox(conf: CorosyncConf) -> bool:
 
 
 def check_general_rules(conf: CorosyncConf) -> Iterator[LintWarning]:
-    """Yield warnings about misspelled keys, followed by the warnings of `GENERAL_RULES` in order."""
+    """Yield warnings about misspelled keys, timeouts, redundant links, and encryption in a corosync.conf."""
     yield from _check_misspelled_keys(conf)
     yield from filter(None, (rule(conf) for rule in GENERAL_RULES))
 

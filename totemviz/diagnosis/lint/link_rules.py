@@ -23,8 +23,11 @@ class LinkSettings(msgspec.Struct, frozen=True):
     """The effective settings of one corosync link.
 
     Attributes:
+        link: The link number.
+        port: The port that the link uses.
+        priority: Its `knet_link_priority`. The link with the highest priority is preferred.
         is_active: Whether the link carries the cluster traffic while it is up.
-        addresses: The address of each node on this link.
+        addresses: The address of each node on this link, in the order of the nodelist.
         protocol: `UDP` or `SCTP`.
     """
 

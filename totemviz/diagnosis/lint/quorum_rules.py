@@ -18,6 +18,9 @@ class VoteSummary(msgspec.Struct, frozen=True):
     """The votes of a cluster when all nodes are online.
 
     Attributes:
+        total: The votes of all nodes and of the QDevice.
+        expected: The expected votes, from which the quorum is calculated.
+        quorum: The number of votes that a partition needs to be quorate.
         may_fail: The number of arbitrary nodes that can fail at the same time without loss of quorum.
         splits_in_half: Whether the cluster can split into two partitions with equal votes, so that neither has a
             majority.

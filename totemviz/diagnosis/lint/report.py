@@ -155,7 +155,11 @@ def _group_errors(errors: Sequence[ConfError]) -> Iterator[str]:
 
 
 def list_timeouts(conf: CorosyncConf) -> Iterator[tuple[str, int, str]]:
-    """Yield (name, milliseconds, formula) for each effective timeout, in corosync's order of calculation."""
+    """Yield each timeout that results from a corosync.conf, in the order in which corosync calculates them.
+
+    Yields:
+        A tuple of (name, milliseconds, calculation), such as `("consensus", 3600, "1.2 x 3000")`.
+    """
     totem, nodes = conf.totem, len(conf.nodes) + count_address_only_nodes(conf.tree)
     token = totem.token_ms
     explanation = f"{totem.token_base_ms} + ({nodes} - 2) x {totem.token_coefficient_ms}"

@@ -43,17 +43,27 @@ _COMMAND = re.compile(r"`(\S+)# ([^`]+)`")
 
 
 class Runbook(NamedTuple):
-    """A repair procedure. In `steps`, references to other runbooks are already expanded."""
+    """A repair procedure for admins, with a `title` and the text of its `steps`.
+
+    References to other runbooks are already expanded. Commands in the steps still have a prefix that says where to run
+    them, so use `number_steps` to get the text for readers.
+    """
 
     title: str
     steps: tuple[str, ...]
 
     def list_commands(self) -> list[tuple[str, str]]:
-        """Return (where to run it, command) for each command in the runbook, in order."""
+        """Return (location, shell command) for each command in the runbook, in order.
+
+        The location is `one` for any quorate node, `all` for each node in turn, or a placeholder such as `NODE`.
+        """
         return [(where, command) for step in self.steps for where, command in _COMMAND.findall(step)]
 
     def number_steps(self) -> list[tuple[str, str]]:
-        """Return (label, text) for each step, as readers see it. The label is a number, "Warning:", or "Note:"."""
+        """Return (label, text) for each step, as readers see it.
+
+        The label is a step number such as "1.", or else "Warning:" or "Note:".
+        """
         numbers = count(1)
         labeled = []
         for step in self.steps:
@@ -95,7 +105,7 @@ def render_runbook(name: str, **placeholders: str) -> str:
 
 
 def fill_placeholders(text: str, placeholders: Mapping[str, str]) -> str:
-    """Replace the uppercase placeholders in a text or command with the given values."""
+    """Replace each whole word in `text` that is a key of `placeholders`, such as `NODE`, with its value."""
     return (
         re.sub("|".join(rf"\b{word}\b" for word in placeholders), lambda word: placeholders[word[0]], text)
         if placeholders
@@ -104,7 +114,11 @@ def fill_placeholders(text: str, placeholders: Mapping[str, str]) -> str:
 
 
 def render_advice(source: str, variables: Mapping[str, object] | None = None) -> str:
-    """Render an advice template, in which `runbook("name")` gives the steps of a runbook.
+    """Render a Jinja2 template for advice, in which `runbook("name")` inserts a runbook as one paragraph.
+
+    Args:
+        source: The text of the template. It must come from totemviz's own files.
+        variables: The values that the template can use, by name.
 
     Raises:
         KeyError: The template refers to a runbook that doesn't exist.

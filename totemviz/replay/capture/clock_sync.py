@@ -150,8 +150,9 @@ class _CaptureIndex:
 def synchronize_clocks(captures: Sequence[Capture]) -> Iterator[InputWarning]:
     """Align the captures to the clock that most of them share, and yield a warning for each bad clock.
 
-    Nothing happens until the result is iterated. If any capture is a pipe, no clock is corrected, because a pipe can be
-    read only once.
+    This sets `clock_offsets` and `local_address` on the captures, so call it before you read their datagrams. Nothing
+    happens until the result is iterated. If any capture is a pipe, no clock is corrected, because a pipe can be read
+    only once.
     """
     if len({capture.capture_point for capture in captures}) < 2 or not all(
         InputSource.coerce(candidate.source).size for candidate in captures

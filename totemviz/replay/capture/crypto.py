@@ -30,6 +30,12 @@ def create_decryptor(key: bytes) -> Callable[[bytes], bytes]:
     """Return a function that decrypts successive datagrams as one AES-CBC stream.
 
     The browser build replaces this function with its own implementation.
+
+    Args:
+        key: The AES key, which is 16, 24, or 32 bytes long.
+
+    Returns:
+        A function that takes ciphertext in whole 16-byte blocks and returns the plaintext, including any padding.
     """
     from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes  # noqa: PLC0415 - only needed with a key
 
@@ -75,7 +81,11 @@ class _CipherSuite:
 
 
 class Keyring:
-    """The keys that decrypt a cluster's traffic. There are several if the key was changed."""
+    """The keys that decrypt a cluster's traffic. There are several if the key was changed.
+
+    Args:
+        keys: The contents of each authkey file. To read the files, use `load`.
+    """
 
     def __init__(self, keys: Sequence[bytes]) -> None:
         self._suites = [
@@ -102,9 +112,11 @@ class Keyring:
         return cls(keys)
 
     def decrypt(self, datagram: bytes) -> bytes | None:
-        """Verify a datagram and return its knet packet, or None if no key matches.
+        """Verify and decrypt the payload of a UDP datagram.
 
-        A knet packet that has no valid HMAC, but is readable without a key, is returned as the same object.
+        Returns:
+            The plaintext knet packet, or None if no key matches. If `datagram` has no valid HMAC but already is a
+            plaintext knet packet, `datagram` itself is returned.
         """
         for index, suite in enumerate(self._suites):
             if (packet := suite.verify_and_decrypt(datagram)) is not None:

@@ -19,9 +19,16 @@ DISSECTOR_PATH = Path(__file__).with_name("corosync3.lua")
 def iter_decrypted_packets(
     paths: Sequence[Path | str | InputSource], keys: Keyring | None, since_ns: int = 0, until_ns: int = 1 << 62
 ) -> Iterator[bytes]:
-    """Yield the decrypted datagrams of all files, in time order, as blocks for `write_capture`.
+    """Yield the decrypted datagrams of capture files, in time order, as pcapng blocks for `write_capture`.
 
-    `since_ns` and `until_ns` are inclusive Unix times. Datagrams that no key decrypts are unchanged.
+    Args:
+        paths: The capture files.
+        keys: The cluster's keys, or None to decrypt nothing. Datagrams that no key decrypts are left unchanged.
+        since_ns: The earliest Unix time to include.
+        until_ns: The latest Unix time to include.
+
+    Raises:
+        CaptureError: A file can't be read, or isn't a capture.
     """
     captures = [Capture(path) for path in paths]
     [*synchronize_clocks(captures)]

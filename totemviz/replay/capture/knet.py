@@ -63,9 +63,9 @@ class KnetPacket(msgspec.Struct, frozen=True, gc=False):
 
 
 def is_knet_packet(payload: bytes) -> bool:
-    """Return whether a UDP payload is an unencrypted knet packet.
+    """Return whether a UDP payload is an unencrypted knet packet, judging by its header.
 
-    Encrypted data passes this check about once in 2^32 packets.
+    About one in 2^32 encrypted packets passes this check by chance.
     """
     if len(payload) < _MIN_PACKET_SIZE or payload[0] != VERSION or payload[5]:
         return False
@@ -78,7 +78,7 @@ def is_knet_packet(payload: bytes) -> bool:
 
 
 def decode_knet_packet(payload: bytes) -> KnetPacket:
-    """Decode a payload for which `is_knet_packet` is true.
+    """Decode an unencrypted knet packet. Check the UDP payload with `is_knet_packet` first.
 
     Raises:
         KnetError: The fragment numbers are invalid, or the compressed data is corrupt.
@@ -95,18 +95,21 @@ def decode_knet_packet(payload: bytes) -> KnetPacket:
 
 
 def detect_signature_size(payload: bytes) -> int:
-    """Return the size of the HMAC after a signed but unencrypted ping or pong, or 0 for other packets.
+    """Return the size in bytes of the HMAC at the end of a signed but unencrypted knet ping or pong.
 
-    Such packets occur with `crypto_cipher: none`.
+    Such packets occur with `crypto_cipher: none`. The result is 0 for any other UDP payload.
     """
     ping = payload[:1] == bytes([VERSION]) and payload[1:2] in (b"\x81", b"\x82") and not payload[5]
     return len(payload) - _PING_SIZE if ping and len(payload) - _PING_SIZE in HASH_SIZES.values() else 0
 
 
 def decompress(data: bytes, model: int) -> bytes:
-    """Decompress a message, given the number of its `knet_compression_model` (0 for none).
+    """Decompress the data of a knet packet. The output is limited to `MAX_MESSAGE_SIZE` bytes.
 
-    The output is limited to `MAX_MESSAGE_SIZE`, because only corrupt data can be larger.
+    Args:
+        data: The complete compressed message, without the knet header.
+        model: The compression algorithm from the header: 0 (none), 1 (zlib), 2 (lz4), 3 (lz4hc), 4 (lzo2), 5 (lzma), 6
+            (bzip2), or 7 (zstd).
 
     Raises:
         KnetError: The model is unknown, or the data is corrupt.
@@ -143,9 +146,12 @@ class KnetReassembler:
         self._incomplete: dict[int, dict[int, bytes]] = {}
 
     def add(self, packet: KnetPacket) -> bytes | None:
-        """Add a packet, and return the decompressed message if it is now complete.
+        """Add a data packet, and return the decompressed message, or None if fragments are still missing.
 
         As in libknet, at most `MAX_INCOMPLETE_MESSAGES` messages wait for missing fragments.
+
+        Raises:
+            KnetError: The reassembled message can't be decompressed.
         """
         if packet.fragment_count == 1:
             return packet.data

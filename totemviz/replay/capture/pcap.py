@@ -40,9 +40,13 @@ class CaptureError(UserError):
 
 
 class CapturedDatagram(msgspec.Struct, frozen=True, gc=False):
-    """A complete UDP datagram from a capture.
+    """A complete UDP datagram from a capture, with its source and target IP addresses and ports.
 
-    `time_ns` is Unix time, and `frame` is the frame number in `file`, starting from 1.
+    Attributes:
+        time_ns: The Unix time at which it was captured, after any clock correction.
+        payload: The data after the UDP header.
+        file: The name of the capture file.
+        frame: The number of the frame in that file, starting from 1.
     """
 
     time_ns: int
@@ -56,7 +60,10 @@ class CapturedDatagram(msgspec.Struct, frozen=True, gc=False):
 
 
 class ClockOffset(NamedTuple):
-    """How far the clock of a capture is ahead of the reference clock, from a given frame onward."""
+    """The clock error of a capture: from frame number `frame` onward, its timestamps are `ahead_ns` too late.
+
+    The error is measured against the capture that serves as the reference clock, and can be negative.
+    """
 
     frame: int
     ahead_ns: int
@@ -64,6 +71,9 @@ class ClockOffset(NamedTuple):
 
 class Capture:
     """A capture file or pipe, which `iter_datagrams` reads once from start to end.
+
+    Args:
+        path: The pcap or pcapng file, which can be compressed.
 
     Attributes:
         clock_offsets: The corrections to apply to the timestamps.
@@ -165,7 +175,9 @@ class Capture:
 def merge_captures(captures: Sequence[Capture]) -> Iterator[tuple[int, CapturedDatagram]]:
     """Merge the datagrams of several captures lazily, in time order.
 
-    Each item is (capture point number, datagram). Capture points are numbered from 0.
+    Returns:
+        An iterator over (capture point, datagram). A capture point is a number, counting from 0, for the place where a
+        capture was made. Each file has its own, except that the rotated files of one `tcpdump` share a number.
     """
     point_numbers: dict[str, int] = {}
 

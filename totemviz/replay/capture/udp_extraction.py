@@ -46,6 +46,9 @@ class IpReassembler:
             key: The source address, target address, and identification from the IP header.
             fragment_field: The flags and fragment offset from the IP header.
             data: The payload of the fragment.
+
+        Returns:
+            The reassembled IP payload, starting with the UDP header, or None if fragments are still missing.
         """
         fragments = self._incomplete.setdefault(key, {})
         if not fragment_field & _FRAGMENT_OFFSET_MASK and 0 not in fragments:
@@ -73,7 +76,10 @@ Endpoints: TypeAlias = tuple[str, int, str, int]
 
 
 class FrameDecoder:
-    """A decoder that finds the UDP datagram in each frame, and caches the endpoints of known headers."""
+    """A decoder that finds the UDP datagram in each frame of a capture.
+
+    Use one decoder for each capture, because it keeps IPv4 fragments until their datagram is complete.
+    """
 
     def __init__(self) -> None:
         self.fragments = IpReassembler()

@@ -130,7 +130,10 @@ class EventBuilder:
         """The (Unix time, node, body) of the blocks of pmxcfs that have no event yet, in time order."""
 
     def update_identities(self, cluster: NodeIdentities) -> None:
-        """Update the routes and node observers from the current mapping of addresses to nodes."""
+        """Update which node owns each IP address, and which nodes made the captures. Call this before `process`.
+
+        A `NodeAdded` event is queued for each node that the timeline doesn't contain yet.
+        """
         self._routes = [
             [self._build_route(cluster, flow, ns) for ns in cluster.change_times_ns] for flow in cluster.flows
         ]
@@ -189,12 +192,14 @@ class EventBuilder:
         return FlowRoute(since_ns, source, target, flow.target_ip, *visibility)
 
     def process(self, traffic: TrafficCollector, until_ns: int | None) -> int:
-        """Convert the messages up to the Unix time `until_ns` (None for all), and discard them.
+        """Convert the collected messages to events, and append the events that are final to the timeline.
 
-        Duplicates are skipped.
+        Args:
+            traffic: The collected messages. They are consumed, so each message is converted only once.
+            until_ns: The Unix time of the last message to convert, or None to convert all messages and finish.
 
         Returns:
-            The time in the run up to which the timeline is complete.
+            The time, in nanoseconds since the start of the timeline, up to which no events are missing.
         """
         messages, index = traffic.messages, 0
         messages.sort()

@@ -64,7 +64,13 @@ class _HeartbeatState(msgspec.Struct):
 
 
 class LinkObserver:
-    """An observer that infers the state of one node's knet links from its packets."""
+    """An observer that infers the state of one node's knet links from its pings, pongs, and messages.
+
+    Args:
+        node: The ID of the observed node.
+        pending: The buffer that receives a `HostLinkChanged` event for each change.
+        token_ms: The cluster's token timeout, from which the ping timeout is derived.
+    """
 
     def __init__(self, node: int, pending: PendingEventBuffer, token_ms: int) -> None:
         self._node, self._pending = node, pending
@@ -76,19 +82,40 @@ class LinkObserver:
         self._previewed_until_ns = 0
 
     def preview_heartbeat(self, time_ns: int, host: int, link: int, *, is_ping: bool) -> None:
-        """Record an outgoing ping or an incoming pong that is in the capture but hasn't been handled yet."""
+        """Note a ping or pong in advance, before it is passed to `handle_ping` or `handle_pong`.
+
+        Looking ahead lets the observer distinguish a failed link from a single frame that the capture missed.
+
+        Args:
+            time_ns: The Unix time of the packet.
+            host: The node ID of the peer.
+            link: The knet link number.
+            is_ping: True for a ping to the peer, and False for a pong from the peer.
+        """
         times_ns = (self._ping_times_ns if is_ping else self._pong_times_ns)[host, link]
         if not times_ns or time_ns - times_ns[-1] > MS:  # Several captures can contain the same packet.
             times_ns.append(time_ns)
         self._previewed_until_ns = max(self._previewed_until_ns, time_ns)
 
     def handle_ping(self, time_ns: int, host: int, link: int) -> None:
-        """Record that the node sent a ping to `host`."""
+        """Record that the observed node sent a ping, and add an event for each link that has timed out by then.
+
+        Args:
+            time_ns: The Unix time of the ping.
+            host: The node ID of the peer.
+            link: The knet link number.
+        """
         self._expire_links(time_ns)
         self._links.setdefault((host, link), _HeartbeatState(time_ns)).ping_ns = time_ns
 
     def handle_pong(self, time_ns: int, host: int, link: int) -> None:
-        """Record that the node received a pong from `host`."""
+        """Record that the observed node received a pong, and add an event for any change of a link's state or latency.
+
+        Args:
+            time_ns: The Unix time of the pong.
+            host: The node ID of the peer.
+            link: The knet link number.
+        """
         self._expire_links(time_ns)
         state = self._links.setdefault((host, link), _HeartbeatState(time_ns))
         state.pong_ns = time_ns
@@ -100,13 +127,21 @@ class LinkObserver:
             self._report_change(time_ns, host, link, "up")
 
     def is_active_link(self, host: int, link: int) -> bool:
-        """Return whether `link` is `UNKNOWN` or was last reported as the active link to `host`."""
+        """Return whether the knet link number `link` is known to carry the traffic to the node with the ID `host`.
+
+        The result is also true if `link` is `UNKNOWN`, because there is then no change to report.
+        """
         return link == UNKNOWN or self._active_links.get(host) == link
 
     def handle_data(self, time_ns: int, host: int, link: int) -> None:
-        """Record that the node sent a message to `host` over `link`.
+        """Record that the observed node sent a message, which proves that the link is up and active.
 
-        This proves that the link is up and active, even if the capture started after the link came up.
+        Events are added if the link wasn't known to be up or active.
+
+        Args:
+            time_ns: The Unix time of the message.
+            host: The node ID of the peer.
+            link: The knet link number.
         """
         if self.is_active_link(host, link):
             return

@@ -26,10 +26,10 @@ class MessageTable:
 
     Attributes:
         times_ns: The Unix time of each message.
-        flows: The flow number.
         seqs: The knet sequence number, or 0 if there is none.
         repeats: Whether an identical datagram was seen just before.
         data: The bytes of the message.
+        flows: The index of each message's flow in `TrafficCollector.flows`.
     """
 
     def __init__(self) -> None:
@@ -38,7 +38,15 @@ class MessageTable:
         self._columns: tuple[MutableSequence[Any], ...] = self.times_ns, self.flows, self.seqs, self.repeats, self.data
 
     def append(self, time_ns: int, flow: int, seq: int, is_repeat: bool, data: bytes) -> None:
-        """Append one message."""
+        """Append one message, ping, or pong.
+
+        Args:
+            time_ns: The Unix time at which it was captured.
+            flow: The index of its flow in `TrafficCollector.flows`.
+            seq: Its knet sequence number, or 0 if it has none.
+            is_repeat: Whether an identical datagram was seen just before.
+            data: The decrypted totemsrp message, or the knet packet of a ping or pong.
+        """
         self.times_ns.append(time_ns)
         self.flows.append(flow)
         self.seqs.append(seq)
@@ -60,19 +68,18 @@ class MessageTable:
                 column.extend(values)
 
     def find_token_run(self, start: int, end: int, node: int, sources: Sequence[int], max_visit_ns: int) -> list[int]:
-        """Find the uneventful token visits at `node` that begin with the incoming token at `start`.
-
-        The run ends at the last token that the node forwarded before anything was requested, lost, or retransmitted.
+        """Find a series of token visits at one node in which nothing was lost, requested again, or retransmitted.
 
         Args:
-            start: The index of a token that arrives at the node.
+            start: The index of the message that begins the series, which must be a token that arrives at the node.
             end: The index at which to stop searching.
-            node: The capturing node.
-            sources: The sender of each flow, or `UNKNOWN`.
-            max_visit_ns: A visit that takes this long ends the run.
+            node: The ID of the node that made the capture.
+            sources: The node ID of each flow's sender, or `UNKNOWN`, by flow index.
+            max_visit_ns: A visit that takes at least this long ends the series.
 
         Returns:
-            The indexes of the messages in the run, with one copy of each multicast.
+            The indexes of the messages up to the last token that the node forwarded, with one copy of each multicast.
+            The list is empty if even the first visit doesn't qualify.
         """
         data, flows, times_ns = self.data, self.flows, self.times_ns
         seq, number, ring, _ = _TOKEN.unpack_from(data[start])

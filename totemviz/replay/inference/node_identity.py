@@ -31,13 +31,18 @@ class _AddressOwner(msgspec.Struct):
 
 
 class NodeIdentities:
-    """The mapping from IP addresses to node IDs, and the node at each capture point.
+    """The mapping from IP addresses to node IDs, and the node on which each capture was made.
+
+    Args:
+        traffic: The collected traffic. Its `facts.node_at` is set to use this mapping.
+        captures: The captures that the traffic comes from.
 
     Attributes:
         nodes: The sorted IDs of all known nodes.
-        change_times_ns: The times at which an address got a new owner, starting with 0.
-        capturing_nodes: The nodes that made each capture, by capture point number.
-        last_sent_ns: The time of each node's last packet, by node ID.
+        change_times_ns: The Unix times at which an address got a new owner, starting with 0.
+        capturing_nodes: The IDs of the nodes that made each capture, by capture number. A set is empty if the node is
+            unknown.
+        last_sent_ns: The Unix time of each node's last packet, by node ID.
     """
 
     def __init__(self, traffic: TrafficCollector, captures: Sequence[Capture]) -> None:
@@ -84,16 +89,16 @@ class NodeIdentities:
         self.nodes = sorted(sorted(self.nodes, key=lambda node: -message_counts[node])[:PROCESSOR_COUNT_MAX])
 
     def node_at(self, address: str, time_ns: int = 0) -> int:
-        """Return the ID of the node that had an address at `time_ns` (by default, its first owner).
+        """Return the ID of the node that had an IP address at the Unix time `time_ns` (by default, its first owner).
 
-        Returns `UNKNOWN` for multicast groups and for hosts outside the cluster.
+        The result is `UNKNOWN` for multicast groups and for hosts outside the cluster.
         """
         owners = reversed(self._owners.get(address, ()))
         node = next((owner.node for owner in owners if owner.since_ns <= time_ns), UNKNOWN)
         return node if node in self.nodes else UNKNOWN
 
     def get_nodes_at(self, time_ns: int) -> set[int]:
-        """Return the IDs of the nodes that had an address at `time_ns`."""
+        """Return the IDs of the nodes that are known to have had an IP address at the Unix time `time_ns`."""
         return {self.node_at(address, time_ns) for address in self._owners} - {UNKNOWN}
 
     def count_knet_hosts(self) -> int:

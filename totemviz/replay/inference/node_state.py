@@ -74,11 +74,17 @@ class _OpenVisit(msgspec.Struct):
 
 
 class NodeObserver:
-    """An observer that infers one node's events from its packets, which must be given in time order.
+    """An observer that infers one node's token visits and state changes from its packets, given in time order.
+
+    Args:
+        nodeid: The ID of the observed node.
+        pending: The buffer that receives the inferred events.
+        facts: What the whole capture reveals about each ring.
+        hold_ns: How long a node may hold the token of an idle ring.
 
     Attributes:
         is_captured: Whether the capture contains all packets of the node.
-        last_heard_ns: The time of the node's last packet in the capture.
+        last_heard_ns: The Unix time of the node's last packet in the capture.
     """
 
     def __init__(self, nodeid: int, pending: PendingEventBuffer, facts: RingFacts, hold_ns: int) -> None:
@@ -107,7 +113,7 @@ class NodeObserver:
         self._switch_ring(None)
 
     def handle_restart(self) -> None:
-        """Record that the node's next message comes from a new corosync process."""
+        """Forget the node's protocol state, because its next message comes from a new corosync process."""
         self._reset()
         self._appeared = False
 
@@ -120,27 +126,39 @@ class NodeObserver:
 
     @property
     def open_visit_since_ns(self) -> int | None:
-        """The arrival time of the token that the node still holds, or None if no visit is in progress."""
+        """The Unix time at which the node received the token that it still holds, or None if it has no token."""
         return None if self._visit is None else self._visit.start.time_ns
 
     def set_visibility(self, is_captured: bool, last_heard_ns: int) -> None:
-        """Set whether the capture has all packets of the node, and when the node was last heard."""
+        """Set how much of this node's traffic the capture shows.
+
+        Args:
+            is_captured: Whether the capture has all packets of the node. If not, no token visits are inferred.
+            last_heard_ns: The Unix time of the last packet that the node sent, or -1 if it sent none.
+        """
         self.is_captured, self.last_heard_ns = is_captured, last_heard_ns
         if not is_captured:
             self._visit = None
 
     def abandon_visit(self, before_ns: int) -> None:
-        """Stop waiting for the end of the current token visit if it began before `before_ns`."""
+        """Stop waiting for the node to forward the token if it received the token before the Unix time `before_ns`.
+
+        This keeps a live capture from waiting forever for a packet that was never captured.
+        """
         if self._visit is not None and self._visit.start.time_ns < before_ns:
             self._visit = None
 
     # Sent and received messages
 
     def handle_sent(self, message: wire.TotemMessage, event: PendingEvent, target: int) -> None:
-        """Process a message that the node sent. `event` is its `DatagramSent`.
+        """Add the events that follow from a message that the node sent.
 
-        Call this once for each message, and not for each unicast copy. If the message is a token, `target` is the ID of
-        the node that it was sent to.
+        Call this once for each message, and not for each unicast copy of a multicast.
+
+        Args:
+            message: The decoded message.
+            event: The message's `DatagramSent` event, next to which the new events are placed.
+            target: For a token, the ID of the node that it was sent to. It is ignored for other messages.
         """
         if not self._appeared:
             self._appeared = True
@@ -170,7 +188,7 @@ class NodeObserver:
         return not self._facts.continues_preexisting_ring(self.nodeid, message.ring_id.seq)
 
     def handle_received(self, message: wire.TotemMessage, event: PendingEvent) -> None:
-        """Process a message that reached the node. `event` is its `DatagramReceived`."""
+        """Add the events that follow from a message that the node received, next to its `DatagramReceived` `event`."""
         match message:
             case wire.Token():
                 self._handle_token_received(message, event)
@@ -277,12 +295,21 @@ class NodeObserver:
         return self._state == OPERATIONAL and self._ring == ring
 
     def is_expecting(self, token: wire.Token) -> bool:
-        """Return whether `token` would start the node's next ordinary visit."""
+        """Return whether the node would accept `token` as the start of its next visit.
+
+        That requires that the node is operational in the token's ring, holds no token, and hasn't seen this one before.
+        """
         is_ready = self._visit is None and self.is_operational_in(token.ring_id)
         return is_ready and self._token_in < token.token_seq >= self._token_out
 
     def handle_token_run(self, token_seq: int, time_ns: int, event: PendingEvent) -> None:
-        """Skip past a token run, given the token_seq and arrival time of its last incoming token."""
+        """Advance the node's state past a series of uneventful token visits, without adding any events.
+
+        Args:
+            token_seq: The `token_seq` of the last token that the node received in the series.
+            time_ns: The Unix time at which that token arrived.
+            event: The pending `CompactTokenRun` that stores the series, which can be the cause of later events.
+        """
         self._token_in, self._token_out, self._token_received_ns = token_seq, token_seq + 1, time_ns
         self._facts.last_token_received_ns, self._facts.last_token_passed, self._passed = time_ns, event, event
 
@@ -319,7 +346,11 @@ class NodeObserver:
         self._install_membership(reason, event)
 
     def handle_broadcast(self, message: wire.Join | wire.MergeDetect, event: PendingEvent) -> None:
-        """Process another node's broadcast, and assume that it arrived if this node wasn't captured."""
+        """Assume that this node received a message that another node sent to all nodes.
+
+        `event` is the message's `DatagramSent`. Nothing happens for a leave message, or if the capture has all packets
+        of this node, because the capture then shows what really arrived.
+        """
         if not self.is_captured and not (isinstance(message, wire.Join) and message.is_leave):
             self.handle_received(message, event)
 
@@ -379,7 +410,14 @@ class NodeObserver:
         return None, None
 
     def handle_isolation(self, ring: RingId, time_ns: int) -> None:
-        """Install a single-node ring at its estimated time, unless the node's packets have shown a change already."""
+        """Add the events for a ring that the node formed alone while it was isolated and sent no packets.
+
+        Nothing happens if the node's own packets show the change, or if the ring doesn't follow the node's current one.
+
+        Args:
+            ring: The ID of the single-node ring.
+            time_ns: The estimated Unix time at which the ring formed.
+        """
         is_previous_ring = self._ring is not None and self._ring.seq + RING_SEQ_STEP == ring.seq
         is_silent = time_ns - self._join_sent_ns > SECOND  # Otherwise, its packets will show the exact time.
         if self.is_captured and is_previous_ring and is_silent and not self._announced_leaves:

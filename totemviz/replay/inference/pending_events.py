@@ -33,7 +33,17 @@ _POSITIONS_PER_PACKET = 32  # Half come before the packet, and half after it.
 
 
 class PendingEvent:
-    """An event that isn't in the timeline yet. Pending events are sorted by time and then position."""
+    """An inferred or captured event that isn't in the timeline yet. Create one with `PendingEventBuffer.add`.
+
+    Attributes:
+        time_ns: The Unix time of the event.
+        position: A sort key that orders events with the same time.
+        node: The node ID, or `WORLD`.
+        body: What happened.
+        inferred: True if the capture implies the event but doesn't show it.
+        cause: The earlier event that triggered this one, or None.
+        event_id: The ID in the timeline, or `NO_CAUSE` until the event has been flushed.
+    """
 
     __slots__ = (
         "_count_after",
@@ -67,6 +77,10 @@ class PendingEvent:
 class PendingEventBuffer:
     """A buffer that sorts pending events and appends them to a timeline.
 
+    Args:
+        timeline: The timeline that `flush` appends to.
+        epoch_ns: The Unix time of time 0 in the timeline.
+
     Attributes:
         notable_events: The flushed events that the daemons would have logged.
         epoch_ns: The Unix time of time 0 in the timeline. Pending events use Unix time.
@@ -87,20 +101,36 @@ class PendingEventBuffer:
         cause: PendingEvent | None = None,
         inferred: bool = False,
     ) -> PendingEvent:
-        """Add an event, and reserve positions around it for the events that are inferred from it."""
+        """Buffer an event and return it, so that it can serve as a cause or as the anchor of other events.
+
+        Args:
+            time_ns: The Unix time of the event.
+            node: The node ID, or `WORLD`.
+            body: What happened.
+            cause: The event that triggered this one. It is ignored unless it comes earlier.
+            inferred: True if the capture implies the event but doesn't show it.
+        """
         self._position += _POSITIONS_PER_PACKET
         return self._store(PendingEvent(time_ns, self._position, node, body, inferred), cause)
 
     def add_before(
         self, anchor: PendingEvent, node: int, body: Body, cause: PendingEvent | None = None
     ) -> PendingEvent:
-        """Add an inferred event directly before `anchor`, after any that were already added there."""
+        """Buffer and return an inferred event that has the same time as `anchor` and comes directly before it.
+
+        `node` is a node ID, and `cause` is the event that triggered the new one. Several events before the same anchor
+        keep the order in which they were added.
+        """
         anchor._count_before += 1
         position = anchor.position - _POSITIONS_PER_PACKET // 2 + anchor._count_before
         return self._store(PendingEvent(anchor.time_ns, position, node, body, inferred=True), cause)
 
     def add_after(self, anchor: PendingEvent, node: int, body: Body, cause: PendingEvent | None = None) -> PendingEvent:
-        """Add an inferred event directly after `anchor`, after any that were already added there."""
+        """Buffer and return an inferred event that has the same time as `anchor` and comes directly after it.
+
+        `node` is a node ID, and `cause` is the event that triggered the new one. Several events after the same anchor
+        keep the order in which they were added.
+        """
         anchor._count_after += 1
         return self._store(
             PendingEvent(anchor.time_ns, anchor.position + anchor._count_after, node, body, inferred=True), cause
@@ -112,7 +142,7 @@ class PendingEventBuffer:
         return event
 
     def flush(self, until_ns: int | None = None) -> None:
-        """Append the pending events before `until_ns` (None for all) to the timeline, in order.
+        """Move the events before the Unix time `until_ns` (None for all) to the timeline, in order.
 
         Afterward, don't add events that are earlier than `until_ns`.
         """

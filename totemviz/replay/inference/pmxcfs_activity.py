@@ -35,7 +35,10 @@ _REPORTED_OPERATIONS = (DcdbMessageType.WRITE, DcdbMessageType.RENAME)
 
 
 class CapturedWrite(NamedTuple):
-    """A node wrote the file `path`, which is relative to /etc/pve, at the Unix time `time_ns`."""
+    """A write in a capture: the node with the ID `node` wrote the file `path` at the Unix time `time_ns`.
+
+    The path is relative to /etc/pve.
+    """
 
     time_ns: int
     node: int
@@ -46,6 +49,7 @@ class PmxcfsBlockedPeriod(msgspec.Struct):
     """A period in which a node passed the token but its pmxcfs sent nothing. The times are Unix times.
 
     Attributes:
+        node: The node ID.
         since_ns: The time of the node's last message.
         until_ns: The time of its next message, or else the last time at which the ring is known to have worked.
         has_resumed: Whether pmxcfs sent messages again.
@@ -68,11 +72,11 @@ class _Sender(msgspec.Struct):
 
 
 class PmxcfsObserver:
-    """An observer of the multicasts in a capture.
+    """An observer that finds file writes and blocked pmxcfs daemons in a capture. Pass the messages to `scan`.
 
     Attributes:
-        writes: The writes so far, except those that Proxmox VE makes continuously.
-        blocks: The blocks so far. The last ones can still grow.
+        writes: The writes to /etc/pve so far, except those that Proxmox VE makes continuously.
+        blocks: The periods so far in which a node's pmxcfs was blocked. The last ones can still grow.
     """
 
     def __init__(self) -> None:
@@ -84,7 +88,13 @@ class PmxcfsObserver:
         self._scanned_until_ns = 0
 
     def scan(self, messages: MessageTable) -> Iterator[PmxcfsBlockedPeriod]:
-        """Read the messages that weren't read before, and yield each block when it is detected and when it ends."""
+        """Read the messages that are newer than those of the last scan, and update `writes` and `blocks`.
+
+        Nothing happens until the result is iterated.
+
+        Yields:
+            Each period in which a pmxcfs was blocked, once when it is detected and again when it ends.
+        """
         previous = b""
         for time_ns, data in zip(messages.times_ns, messages.data, strict=True):
             # Most messages are tokens, and the copies of a multicast are usually consecutive.

@@ -17,13 +17,13 @@ class ObservedRing(msgspec.Struct):
     """The observations of one ring in a capture.
 
     Attributes:
-        first_ns: The time of the first message.
+        first_ns: The Unix time of the first message.
         committed: The members listed in the commit token, or empty if none was seen.
         entries: Each member's commit token entry, by node ID. An entry is filled in during the first rotation.
         addresses: The addresses that sent messages or received the token.
         size: The number of members, derived from token_seq, or 0 if it is unknown.
         has_token_on_wire: Whether a token or commit token was seen.
-        last_token_ns: The time at which each address last forwarded the token.
+        last_token_ns: The Unix time at which each IP address last forwarded the token.
         last_token_seqs: The last token_seq that was sent to each address.
     """
 
@@ -37,7 +37,11 @@ class ObservedRing(msgspec.Struct):
     last_token_seqs: dict[str, int] = msgspec.field(default_factory=dict)
 
     def record_token(self, address: str, token_seq: int) -> bool:
-        """Record a token sent to `address`, and return False if it is a retransmission or out of date."""
+        """Record that the token with the hop counter `token_seq` was sent to the IP address `address`.
+
+        Returns:
+            True if the token is new, and False if it is a retransmission or out of date.
+        """
         if (last := self.last_token_seqs.get(address)) is not None:
             hops = token_seq - last & 0xFFFFFFFF
             if hops == 0 or hops >= 1 << 31:
@@ -76,7 +80,17 @@ class RingFacts:
     def add_message(
         self, time_ns: int, message: wire.TotemMessage, source_ip: str, target_ip: str
     ) -> ObservedRing | None:
-        """Record the next message from any node, and return its ring (None for a join message)."""
+        """Record the next message in the capture.
+
+        Args:
+            time_ns: The Unix time of the message.
+            message: The decoded message, from any node.
+            source_ip: The address of its sender.
+            target_ip: The address that it was sent to.
+
+        Returns:
+            The updated observations of the message's ring, or None for a join message, which belongs to no ring.
+        """
         if isinstance(message, wire.Join):
             if message.proc == (message.system_from,):
                 self._alone_join_seq[message.system_from] = message.ring_seq
@@ -117,9 +131,10 @@ class RingFacts:
         return self.has_token_on_wire(ring_id) and not self._rings[ring_id].committed
 
     def continues_preexisting_ring(self, nodeid: int, seq: int) -> bool:
-        """Return whether a node's ring sequence number comes from a ring that formed before the capture began.
+        """Return whether a node's corosync has been running since before the capture began, judging by a ring number.
 
-        The node can also have formed rings of its own since then. A restart would have added one to the number.
+        `seq` is the ring sequence number in a message from the node with the ID `nodeid`. It qualifies if it belongs to
+        a ring that formed before the capture began, or follows from such a ring without a restart.
         """
         return any(
             ring_id.seq == seq
@@ -133,9 +148,11 @@ class RingFacts:
         )
 
     def iter_isolations(self) -> Iterator[tuple[RingId, int, int]]:
-        """Yield the single-node rings that directly followed an observed ring.
+        """Yield each ring that a node formed alone after it dropped out of a ring that the capture shows.
 
-        Each item is (ring ID, time of the node's last token, time at which a commit token named the ring).
+        Yields:
+            A tuple of (ID of the single-node ring, Unix time at which the node last forwarded the previous ring's
+            token, Unix time at which a commit token first mentioned the single-node ring).
         """
         for ring_id, named_ns in self._old_rings.items():
             if self.was_operational_alone(ring_id) and (
@@ -146,7 +163,7 @@ class RingFacts:
                 yield ring_id, max(own_ns or times.values(), default=named_ns), named_ns
 
     def get_members(self, ring_id: RingId) -> tuple[int, ...] | None:
-        """Return the members of a ring in ring order, or None if the capture doesn't show them."""
+        """Return the node IDs of a ring's members in ring order, or None if the capture doesn't show them."""
         ring = self._rings.get(ring_id)
         if ring is None or not ring.has_token_on_wire:
             return None
@@ -161,9 +178,10 @@ class RingFacts:
         return {node: entry.ring_id for node, entry in ring.entries.items()} if ring is not None else {}
 
     def find_ring(self, nodeid: int, seq: int) -> RingId | None:
-        """Return the node's ring with this sequence number, or None if it is unknown or ambiguous.
+        """Return the ID of the ring that has the sequence number `seq` and the member `nodeid`.
 
-        A join message contains the sequence number of a ring, but not its representative.
+        The result is None if there is no such ring, or more than one. This lookup is needed for join messages, which
+        contain only the sequence number of a ring.
         """
         matches = [
             ring_id for ring_id in self._rings if ring_id.seq == seq and nodeid in (self.get_members(ring_id) or ())
@@ -171,7 +189,10 @@ class RingFacts:
         return matches[0] if len(matches) == 1 else None
 
     def is_single_node_ring(self, ring_id: RingId, nodeid: int) -> bool:
-        """Return whether `nodeid` is the only member of a ring, because the token never left that node."""
+        """Return whether the node with the ID `nodeid` is the only member of a ring.
+
+        This is inferred if the node is the ring's representative, and a capture without gaps has no token of the ring.
+        """
         return ring_id.rep == nodeid and not self.has_gaps and not self.has_token_on_wire(ring_id)
 
     def was_operational_alone(self, ring_id: RingId) -> bool:

@@ -53,18 +53,19 @@ None for the packets that it receives.
 
 
 class FlowRoute(msgspec.Struct, frozen=True):
-    """What a message in one flow proves, from `since_ns` onward.
+    """The nodes that send and receive the packets between two IP addresses, and what the capture proves about them.
 
     Attributes:
-        source: The sending node, or `UNKNOWN` for a host outside the cluster.
-        target: The receiving node, or `UNKNOWN`.
-        shows_departure: Whether the message proves that the source sent it.
-        reached: The nodes that the message reached.
+        since_ns: The Unix time from which this applies. A flow gets a new route if an address changes its owner.
+        source: The ID of the sending node, or `UNKNOWN` for a host outside the cluster.
+        target: The ID of the receiving node, or `UNKNOWN`.
+        shows_departure: Whether a captured packet shows the moment at which the source sent it.
+        reached: The IDs of the nodes that count as having received a captured packet.
         inferred: Whether the arrival is only assumed, because the capturing node is unknown.
         link: The knet link number, or `UNKNOWN`.
         captured_at_source: Whether the source made the capture.
         captured_at_target: Whether the target made the capture.
-        viewpoints: The viewpoints whose silence the message ends.
+        viewpoints: The keys under which `TokenDelayDetector` notes that a node was heard.
     """
 
     since_ns: int
@@ -81,7 +82,7 @@ class FlowRoute(msgspec.Struct, frozen=True):
 
 
 def find_route_at(routes: Sequence[FlowRoute], time_ns: int) -> FlowRoute:
-    """Return the route that a flow had at `time_ns`. In most captures, each flow has only one."""
+    """Return the route that was in effect at the Unix time `time_ns`, from one flow's routes in time order."""
     return routes[0] if len(routes) == 1 else next(route for route in reversed(routes) if route.since_ns <= time_ns)
 
 
@@ -120,7 +121,10 @@ class _TokenWait(NamedTuple):
 
 
 class CaptureAnomaly(NamedTuple):
-    """A late token or a capture gap, with its start and end as Unix times."""
+    """A late token or a gap in a capture, which lasted from the Unix time `time_ns` to `until_ns`.
+
+    `body` is the event that describes it in the timeline.
+    """
 
     time_ns: int
     until_ns: int
@@ -128,7 +132,13 @@ class CaptureAnomaly(NamedTuple):
 
 
 class TokenDelayDetector:
-    """A detector that finds late tokens and capture gaps in the messages and pings of a capture."""
+    """A detector for late tokens and gaps in a capture. Call `scan`, and then `collect_anomalies`.
+
+    Args:
+        token_ms: The cluster's token timeout.
+        hold_ns: How long a node may hold the token of an idle ring.
+        retransmit_ms: The interval at which a node resends the token.
+    """
 
     def __init__(self, token_ms: int, hold_ns: int, retransmit_ms: int) -> None:
         self._token_ns, self._hold_ns = token_ms * MS, hold_ns
@@ -147,9 +157,11 @@ class TokenDelayDetector:
         self._own_rings: defaultdict[int, list[tuple[int, RingId]]] = defaultdict(list)
 
     def scan(self, messages: MessageTable, routes: Sequence[Sequence[FlowRoute]]) -> None:
-        """Process the messages that are newer than those of the previous scan.
+        """Read the messages that are newer than those of the last scan, for `collect_anomalies` to evaluate.
 
-        `routes` holds the routes of each flow, sorted by start time.
+        Args:
+            messages: The captured messages, pings, and pongs, in time order.
+            routes: For each flow index in `messages`, the routes of that flow in time order.
         """
         heard, asked, done_ns = self._heard, self._asked, self._now_ns
         for time_ns, flow, data in zip(messages.times_ns, messages.flows, messages.data, strict=True):
@@ -258,10 +270,13 @@ class TokenDelayDetector:
     def collect_anomalies(
         self, facts: RingFacts, nodes: Sequence[int], epoch_ns: int, until_ns: int
     ) -> list[CaptureAnomaly]:
-        """Return the anomalies that were found since the last call, in time order.
+        """Return the late tokens and capture gaps that were found since the last call, in time order.
 
-        Times in the event bodies are relative to `epoch_ns`. knet nodes ping each other constantly, so a period without
-        any packets that ends before `until_ns` is reported as a capture gap.
+        Args:
+            facts: What the capture reveals about each ring.
+            nodes: The IDs of all nodes, which are assumed to be the members of a ring whose members are unknown.
+            epoch_ns: The Unix time of time 0 in the timeline. Times in the event bodies are relative to it.
+            until_ns: A Unix time. A period without packets that ends at or after it is left for a later call.
         """
         anomalies: dict[object, CaptureAnomaly] = {}
         if self._last_knet_seqs:
@@ -331,7 +346,10 @@ class TokenDelayDetector:
         return any(wait.last.time_ns - self._token_ns < time_ns < wait.until_ns for time_ns in self._pings.values())
 
     def was_paused(self, node: int, since_ns: int, until_ns: int) -> bool:
-        """Return whether a node resumed from a pause between two times, as its late pongs show."""
+        """Return whether the node with the ID `node` resumed from a pause between two Unix times.
+
+        The evidence is that the node answered pings late.
+        """
         return any(since_ns < time_ns <= until_ns for time_ns in self._resume_times_ns[node])
 
     def _find_node_silence(self, node: int, wait: _TokenWait) -> _SilentPeriod | None:

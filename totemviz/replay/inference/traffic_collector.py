@@ -55,6 +55,8 @@ class PortStats(msgspec.Struct):
     """Statistics of the traffic to one UDP port.
 
     Attributes:
+        first_ns: The Unix time of the first datagram.
+        last_ns: The Unix time of the last datagram.
         messages: The number of totemsrp messages.
         frames: The number of datagrams.
         failed: The number of datagrams that couldn't be decoded.
@@ -78,21 +80,21 @@ class PortStats(msgspec.Struct):
 
 
 class Flow(msgspec.Struct):
-    """The traffic from one address to another on one port, as seen at one capture point.
+    """The UDP traffic from one IP address to one address and port, as seen in one capture.
 
-    A capture can contain every datagram several times. `tcpdump -i any` sees bridged traffic on both the bridge and its
-    port, and merged captures contain each datagram at both its sender and its receiver. knet numbers and salts its
-    packets, so identical knet packets are always capture artifacts. Without knet, repeats can be real: a node
-    retransmits a message (a thousand times, if another node never receives it), and the network can duplicate packets.
-    The flow therefore counts how many distinct datagrams were repeated.
+    The flow counts repeated datagrams, to distinguish real retransmissions from capture artifacts. For example,
+    `tcpdump -i any` records bridged traffic twice, on both the bridge and its port.
 
     Attributes:
+        number: The index of the flow in `TrafficCollector.flows`.
+        capture_point: The number of the capture, as assigned by `merge_captures`.
+        port: The statistics of the target port, which all flows to that port share.
         message_count: The number of messages, pings, and pongs.
-        heard_ns: The time of the last datagram.
-        repeated_packets: The recurring packets, by the header bytes that they have in common.
+        heard_ns: The Unix time of the last datagram.
+        repeated_packets: The recurring packet headers, by the bytes that identify them.
         distinct_count: The number of distinct datagrams.
         duplicated_count: The number of distinct datagrams that were seen more than once.
-        recent_payloads: The time at which each recent payload was seen.
+        recent_payloads: The Unix time at which each recent payload was seen.
         older_payloads: The previous generation of `recent_payloads`.
     """
 
@@ -117,7 +119,10 @@ class Flow(msgspec.Struct):
         return 2 * self.duplicated_count > self.distinct_count
 
     def check_duplicate(self, payload: bytes, time_ns: int) -> bool:
-        """Record a payload, and return whether the same payload was seen within the duplicate window."""
+        """Record a UDP payload that was seen at `time_ns`, and return whether it is a duplicate.
+
+        A payload is a duplicate if this flow carried the same bytes within the last `DUPLICATE_WINDOW_NS`.
+        """
         last_ns = self.recent_payloads.get(payload) or self.older_payloads.get(payload)
         if last_ns is not None and time_ns - abs(last_ns) <= DUPLICATE_WINDOW_NS:
             if last_ns > 0:  # The time is negated once the duplicate has been counted.
@@ -165,13 +170,22 @@ _FINGERPRINT_OFFSETS = {
 
 
 class TrafficCollector:
-    """The cluster traffic in a set of captures, collected from datagrams in time order.
+    """A collector that decrypts captured datagrams, and stores corosync's messages and statistics about them.
+
+    Pass the datagrams of all captures to `add_datagram` in time order. `EventBuilder` then converts the messages to
+    events.
+
+    Args:
+        keys: The keys for decrypting the traffic, or None if it isn't encrypted.
 
     Attributes:
         messages: The decrypted messages that haven't been converted to events yet.
+        flows: The traffic between each pair of addresses.
+        ports: The statistics of each target port, by port number.
+        facts: What the messages reveal about each ring.
         mentioned: The node IDs that appear in join messages and commit tokens.
-        type_counts: The number of messages of each totemsrp type.
-        last_token_ns: The time of the last token hop, not counting retransmissions.
+        type_counts: The number of totemsrp messages, by message type number.
+        last_token_ns: The Unix time at which the token was last passed on, not counting retransmissions.
     """
 
     def __init__(self, keys: Keyring | None = None) -> None:
@@ -188,11 +202,16 @@ class TrafficCollector:
         self._flows_by_key: dict[tuple[int, str, str, int], Flow] = {}
 
     def copy(self) -> TrafficCollector:
-        """Return an independent copy that shares only the keys."""
+        """Return a deep copy of the collected traffic. Only the decryption keys are shared with the copy."""
         return deepcopy(self, {id(self._keys): self._keys})
 
     def add_datagram(self, capture_point: int, datagram: CapturedDatagram) -> None:
-        """Add the next datagram, which was seen at the given capture point."""
+        """Decrypt and store the next datagram in time order. If it can't be decoded, it is only counted in `ports`.
+
+        Args:
+            capture_point: The number of the capture that contains the datagram, as assigned by `merge_captures`.
+            datagram: The datagram.
+        """
         time_ns, data = datagram.time_ns, datagram.payload
         key = capture_point, datagram.source_ip, datagram.target_ip, datagram.target_port
         flow = self._flows_by_key.get(key) or self._add_flow(key, time_ns)
@@ -329,10 +348,13 @@ class TrafficCollector:
         return {number: port for number, port in self.ports.items() if port.messages or port.link != UNKNOWN}
 
     def check_has_messages(self, captures: list[Capture]) -> None:
-        """Check that the captures contained at least one totemsrp message.
+        """Check that at least one totemsrp message was collected.
+
+        Args:
+            captures: The captures that were read, which are used only for the error message.
 
         Raises:
-            CaptureError: There was none. The message gives the likely reason and the fix.
+            CaptureError: There is no message. The error gives the likely reason, such as a missing key, and the fix.
         """
         if self.type_counts:
             return

@@ -31,8 +31,12 @@ def combine_evidence(
 ) -> LogHistory:
     """Build one history from logs, command output, and a corosync.conf.
 
-    `written_s` is the Unix time at which the input was saved, or 0 if it is unknown. A date without a year gets the
-    latest year that isn't after that time.
+    Args:
+        logs: The merged log files.
+        outputs: The parsed output of commands such as `pvecm status`.
+        conf: The cluster's corosync.conf, or None if it is unknown.
+        written_s: The Unix time at which the input was saved, or 0 if it is unknown. It determines the year of the
+            dates in a list of boots.
     """
     nodes = conf.nodes if conf is not None else ()
     boot_lists = [output for output in outputs if isinstance(output, BootList)]

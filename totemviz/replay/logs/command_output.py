@@ -64,9 +64,15 @@ def _to_decimal(number: str) -> str:
 def create_log_entry_for_output(
     host: str, text: str, time_ns: int = NO_TIME, stamp: str = "", template: str = ""
 ) -> LogEntry:
-    """Create a log entry for a line of command output.
+    """Wrap a line of command output in a log entry, so that it can be quoted as evidence like a log line.
 
-    With a `template`, the entry records a past event. Without one, it describes the current state.
+    Args:
+        host: The name of the host on which the command ran, or "" if it is unknown.
+        text: The line.
+        time_ns: The local time that the line refers to, in nanoseconds since 1970, or `NO_TIME`.
+        stamp: That time as it was written.
+        template: For a past event such as a boot, the template of the equivalent log message. The default, "", means
+            that the line describes the current state.
     """
     process, channel = (
         "kernel" if template in catalog.KERNEL_STARTS else "",
@@ -93,7 +99,11 @@ class CommandOutput:
         self.line_numbers: list[int] = []
 
     def feed(self, line: str) -> bool:
-        """Parse a line, and return False if it belongs to other text or to the next output of this kind."""
+        """Add the next line of the output, without surrounding whitespace, and return whether it was accepted.
+
+        A line is rejected, and changes nothing, if this command doesn't print it or if it starts another run of the
+        command.
+        """
         for name, pattern in _LINE_PATTERNS[type(self).__name__]:
             if (match := pattern.fullmatch(line)) is not None:
                 fields = {"line": line} | {group: text for group, text in match.groupdict().items() if text is not None}
@@ -110,11 +120,17 @@ class CommandOutput:
         return False
 
     def get_matches(self, group: str) -> list[dict[str, str]]:
-        """Return the captured groups of every line that has a value for the named regex `group`."""
+        """Return the fields of each output line that has the field `group`, as dicts from field name to text.
+
+        The fields are the named regex groups in `command_output.toml`, plus `line` for the whole line.
+        """
         return [fields for fields in self.matches if group in fields]
 
     def get_last_value(self, group: str) -> str:
-        """Return the last value captured by the named regex `group`, or "" if no line matched it."""
+        """Return the text of the field `group` in the last output line that has this field, or "" if no line does.
+
+        The fields are the named regex groups in `command_output.toml`.
+        """
         return next((fields[group] for fields in reversed(self.matches) if group in fields), "")
 
     @property
@@ -132,7 +148,11 @@ class CommandOutput:
         return int(datetime.fromisoformat(self.time).replace(tzinfo=UTC).timestamp()) if self.time else 0
 
     def to_entries(self, *keys: str) -> list[LogEntry]:
-        """Return the lines with these keys as log entries, or the first line if no key is present."""
+        """Return selected lines of the output as log entries, so that a finding can quote them.
+
+        `keys` are keys of `lines`, such as `Quorate`. Missing keys are skipped. If all are missing, the result has only
+        the first line of the output.
+        """
         time = self.time
         lines = [self.lines[key] for key in keys if key in self.lines] or list(self.lines.values())[:1]
         return [
@@ -190,16 +210,18 @@ class QuorumStatus(CommandOutput):
         return {fields["id"]: int(fields["votes"]) for fields in self.get_matches("votes")}
 
     def get_number(self, key: str) -> int:
-        """Return the number on the line with this key, or 0 if there is none."""
+        """Return the number on the output line with the label `key`, such as `Total votes`, or 0 if there is none."""
         match = re.search(r": *(\d{1,9})\b", self.lines.get(key, ""))
         return int(match[1]) if match is not None else 0
 
     @property
     def expected(self) -> int:
+        """The number of expected votes, or 0 if it is unknown."""
         return self.get_number("Expected votes")
 
     @property
     def total_votes(self) -> int:
+        """The number of votes in the current membership, or 0 if it is unknown."""
         return self.get_number("Total votes")
 
     @property
@@ -209,38 +231,43 @@ class QuorumStatus(CommandOutput):
 
     @property
     def flags(self) -> str:
-        """The `Flags` line, which contains `2Node` if either of two nodes is quorate by itself."""
+        """The text of the `Flags` line, such as `Flags: 2Node Quorate WaitForAll`, or "" if the line is missing."""
         return self.lines.get("Flags", "")
 
     @property
     def has_device(self) -> bool:
+        """Whether the output shows that the cluster has a QDevice."""
         return "Qdevice" in self.lines or "Qdevice" in self.flags or bool(self.get_matches("use"))
 
     @property
     def has_device_vote(self) -> bool:
+        """Whether the QDevice currently gives its vote to this membership."""
         if "0" in self.votes or not self.has_device:
             return self.votes.get("0", 0) > 0
         return self.total_votes > self.node_count > 0 or self.total_votes >= self.expected > 0
 
     @property
     def node_count(self) -> int:
-        """The number of nodes in the membership."""
+        """The number of nodes in the membership, or 0 if it is unknown."""
         return self.get_number("Nodes") or len(self.members)
 
     @property
     def quorate(self) -> bool | None:
-        """Whether the node is quorate, or None if unknown. Without a `CheckQuorumCall` line, the votes decide."""
+        """Whether the node is quorate, or None if that is unknown. Without a `Quorate` line, the votes decide."""
         if "Quorate" in self.lines:
             return "No" not in self.lines["Quorate"]
         return self.total_votes >= self.quorum_votes if self.total_votes and self.quorum_votes else None
 
 
 class PacemakerStatus(CommandOutput):
-    """The output of `crm_mon` or `pcs status`, which only shows that the cluster uses Pacemaker."""
+    """The output of `crm_mon` or `pcs status`. It is used only to recognize that the cluster runs Pacemaker."""
 
 
 class ClusterMembersFile(CommandOutput):
-    """The contents of `/etc/pve/.members`. Each match has `name`, `id`, and `online` ("1" or "0")."""
+    """The parsed contents of `/etc/pve/.members`.
+
+    `matches` has one dict for each node, with the keys `name`, `id`, and `online` ("1" or "0").
+    """
 
 
 class LinkStatus(CommandOutput):
@@ -305,6 +332,7 @@ class HaManagerStatus(CommandOutput):
 
     @property
     def master(self) -> str:
+        """The name of the node that is the HA master, or "" if none is listed."""
         return self.get_last_value("master")
 
     @property
@@ -336,11 +364,16 @@ class HaManagerStatus(CommandOutput):
         return sorted({node for node, state in self.services.values() if state == "fence"})
 
     def find_services(self, *states: str) -> list[str]:
-        """Return the IDs of the services that are in one of these states."""
+        """Return the IDs, such as `vm:100`, of the HA services that are in one of these states, such as `started`."""
         return [service for service, (_, state) in self.services.items() if state in states]
 
     def find_services_on(self, nodes: Iterable[str], *states: str) -> list[str]:
-        """Return the IDs of the services on these nodes that are in one of these states."""
+        """Return the IDs, such as `vm:100`, of the HA services on some nodes that are in certain states.
+
+        Args:
+            nodes: The node names.
+            *states: The service states to accept, such as `started` or `freeze`.
+        """
         node_names = {*nodes}
         return [service for service in self.find_services(*states) if self.services[service][0] in node_names]
 
@@ -350,6 +383,7 @@ class SystemdUnitStatus(CommandOutput):
 
     @property
     def name(self) -> str:
+        """The name of the unit without its suffix, such as `corosync`, or "" if it is unknown."""
         return self.get_last_value("name")
 
     @property
@@ -390,10 +424,10 @@ class BootList(CommandOutput):
         )
 
     def to_boot_entries(self, written_s: float) -> list[LogEntry]:
-        """Convert the boots, shutdowns, and crashes to log entries.
+        """Convert the listed boots, shutdowns, and crashes to the equivalent log entries, in no particular order.
 
-        The journal's times are accurate to the second, and those of `last` to the minute. `written_s` is the Unix time
-        at which the output was saved, and determines the year.
+        `written_s` is the Unix time at which the output was saved, or 0 if it is unknown. It determines the year of
+        dates that have none.
         """
         clock = TimestampParser(written_s)
 
@@ -448,15 +482,21 @@ class ClockStatus(CommandOutput):
 
 
 class PingOutput(CommandOutput):
-    """The output of `ping`, which only shows that a host replied."""
+    """The output of `ping`. It is used only as evidence that a host replied."""
 
 
 class InterfacesFile(CommandOutput):
-    """The contents of `/etc/network/interfaces`. The `ports` group of a match lists NICs."""
+    """The parsed contents of `/etc/network/interfaces`.
+
+    Each dict from `get_matches("ports")` has the NICs that an interface uses under `ports`, separated by spaces.
+    """
 
 
 class DirectorySizes(CommandOutput):
-    """The output of `du -sh`. Each match has a `size` and a `folder`."""
+    """The parsed output of `du -sh`.
+
+    `matches` has one dict for each directory, with its path under `folder` and its size, such as `12G`, under `size`.
+    """
 
 
 class CommandErrorOutput(CommandOutput):
@@ -481,9 +521,9 @@ class CommandErrorOutput(CommandOutput):
 
 
 class TypedRemovalCommand(CommandOutput):
-    """A command line that changed the cluster, regardless of its output.
+    """A command line after a shell prompt that deleted a node's directory: `rm -r /etc/pve/nodes/NODE`.
 
-    The `deleted` group of a match names a node whose directory was removed.
+    `get_last_value("deleted")` returns the name of that node.
     """
 
 

@@ -41,11 +41,14 @@ _QUORUM_STATES = dict.fromkeys((*catalog.QUORATE, *catalog.PMXCFS_HAS_QUORUM), T
 
 @dataclass(eq=False, slots=True)
 class DraftEvent:
-    """An event that has no ID yet.
+    """An event that was derived from logs and hasn't been added to a timeline yet.
 
     Attributes:
-        time_ns: The time by the clock of the logs.
-        position: The index of the log entry next to which the event belongs, if the times are equal.
+        time_ns: The time by the clock of the logs, in nanoseconds since 1970.
+        position: A sort key for events with equal times. It is the index of a log entry, plus or minus a fraction for
+            an event just after or before that entry.
+        node: The node ID, or `WORLD`.
+        body: What happened.
         inferred: True if no line states the event at this time.
         cause: The event that led to this one. It is ignored unless it comes earlier.
     """
@@ -64,7 +67,9 @@ class DraftEvent:
 
 
 class LogEvents:
-    """The draft events of a cluster's logs. An entry without a timestamp gets the time of the previous entry.
+    """The events that a cluster's log lines state, as drafts to which more events and causes can be added.
+
+    Creating an instance converts all entries of `history`. `build_log_timeline` then turns the drafts into a timeline.
 
     Attributes:
         history: The logs.
@@ -94,27 +99,47 @@ class LogEvents:
             self.drafts += [*drafts, DraftEvent(time_ns, position, node, line, cause=drafts[-1] if drafts else None)]
 
     def find_node_id(self, node: str) -> int:
-        """Return the ID of a node that is given by its ID or name, or `UNKNOWN`."""
+        """Return the numeric ID of a node, given its host name or its ID as text. An unknown name gives `UNKNOWN`."""
         return int(node) if node.isdecimal() else self.node_ids.get(self.history.names.get(node, node), ev.UNKNOWN)
 
     def find_stated(self, entries: Iterable[LogEntry], body_type: type[ev.Body]) -> list[DraftEvent]:
-        """Return the events of a type that some log entries state."""
+        """Return the events that were created from the given log entries and whose body is a `body_type`."""
         drafts = (draft for entry in entries for draft in self._by_entry.get(id(entry), ()))
         return [draft for draft in drafts if isinstance(draft.body, body_type)]
 
     def locate(self, entry: LogEntry | None) -> tuple[int, float]:
-        """Return the time and the position of an entry. Anything that isn't in the logs comes last."""
+        """Return the (time in nanoseconds, index) of a log entry, which is the sort key of its events.
+
+        An entry without a timestamp has the time of the previous entry. None, or an entry that isn't in the logs, is
+        placed after the last entry.
+        """
         if id(entry) in self._places or not self._places:
             return self._places.get(id(entry), (0, 0))
         return next(reversed(self._places.values()))[0], len(self._places)
 
     def add(self, entry: LogEntry | None, node: int, body: ev.Body, *, inferred: bool = False) -> DraftEvent:
-        """Add an event just before a log entry and the events that the entry states."""
+        """Add and return an event that comes just before a log entry, at the same time.
+
+        Args:
+            entry: The log entry, or None to add the event at the end of the logs.
+            node: The node ID, or `WORLD`.
+            body: What happened.
+            inferred: True if the entry only implies the event.
+        """
         time_ns, position = self.locate(entry)
         return self.add_at(time_ns, position - 0.5, node, body, inferred=inferred)
 
     def add_at(self, time_ns: int, position: float, node: int, body: ev.Body, *, inferred: bool = True) -> DraftEvent:
-        """Add an event at any time. See `DraftEvent` for the arguments."""
+        """Add and return an event at a time at which there might be no log entry.
+
+        Args:
+            time_ns: The time by the clock of the logs.
+            position: The sort key among events with the same time: an entry's index from `locate`, plus or minus a
+                fraction.
+            node: The node ID, or `WORLD`.
+            body: What happened.
+            inferred: True if no line states the event at this time.
+        """
         self.drafts.append(DraftEvent(time_ns, position, node, body, inferred))
         return self.drafts[-1]
 

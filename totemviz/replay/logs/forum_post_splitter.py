@@ -41,7 +41,12 @@ _HEREDOC_LINE = re.compile(r".*<<-? ?['\"]?\w+['\"]?.*|EOF|EOT|END")
 
 
 def split_mixed_text(text: str) -> dict[FileType, str]:
-    """Split a text into its parts by file type, or return an empty dict if it needs no splitting."""
+    """Split a text, such as a forum post, into its log lines, command output, corosync.conf, and prose.
+
+    Returns:
+        The text of each part that was found, under `FileType.LOG`, `STATUS`, `CONF`, or `TEXT`. In each part, the lines
+        of the other parts are blank, which preserves line numbers. The dict is empty if the text needs no splitting.
+    """
     is_small = len(text) <= _MAX_POST_LENGTH
     if not is_small and not any(marker in text for marker in _NON_LOG_MARKERS):
         return {}

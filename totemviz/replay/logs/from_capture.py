@@ -44,9 +44,10 @@ CAPTURE_ONLY_TEMPLATES = (TOKEN_DELAYED, PMXCFS_SILENT, FILE_WRITTEN)
 
 
 def convert_capture_to_logs(recording: Recording, history: LogHistory | None = None) -> MergedLogs:
-    """Convert a capture to log entries.
+    """Convert the events in a packet capture to the log entries that the daemons would have written.
 
-    If `history` is given, the entries use its clock and its node names. Otherwise, their times are in UTC.
+    This lets the diagnosis rules work on captures. If the `history` of real logs is given, the entries use its clock
+    and its node names. Otherwise, their times are in UTC.
     """
     first, started = recording.notable_events[0], recording.notable_events[0].body
     assert isinstance(started, RunStarted)
@@ -89,7 +90,11 @@ def convert_capture_to_logs(recording: Recording, history: LogHistory | None = N
 
 
 def add_capture_to_logs(logs: MergedLogs, recording: Recording, history: LogHistory) -> MergedLogs:
-    """Return logs together with the entries that only a capture can provide. `history` is that of the logs alone."""
+    """Return a copy of `logs` with added entries for what only a packet capture shows.
+
+    These are late tokens, a blocked pmxcfs, and file writes. `history` must have been built from `logs`, and is used to
+    align the capture's clock and node names with them.
+    """
     captured = convert_capture_to_logs(recording, history)
     added = [entry for entry in captured.entries if entry.template in CAPTURE_ONLY_TEMPLATES]
     entries = [*heapq.merge(logs.entries, added, key=lambda entry: entry.time_ns)]

@@ -51,5 +51,5 @@ class GuestOutage(msgspec.Struct):
 
     @property
     def duration_ns(self) -> int:
-        """The longest possible duration of the outage."""
+        """The longest possible duration of the outage. It is meaningful only if `until_ns` is known."""
         return self.until_ns - self.since_ns

@@ -60,7 +60,10 @@ class _DownTime(msgspec.Struct, frozen=True):
 
 
 def find_guest_outages(history: LogHistory) -> list[GuestOutage]:
-    """Return all guest outages, sorted by start time. The result is cached in the history."""
+    """Return the periods in which HA-managed guests were down, sorted by start time.
+
+    The result is cached in `history.outages`, so don't modify it.
+    """
     if history.outages is None:
         by_guest: dict[str, list[LogEntry]] = defaultdict(list)
         for host in history.hosts:
@@ -247,9 +250,17 @@ class _GuestOutageTracker:
 
 
 def find_node_down_time(history: LogHistory, name: str, after_ns: int, before_ns: int) -> _DownTime | None:
-    """Return when a node last went down between two times, or None if the logs don't show that it did.
+    """Estimate when a node last went down within a period, from its own log and those of the other nodes.
 
-    The estimate uses the node's own log and the logs of the other nodes.
+    Args:
+        history: The logs of all nodes.
+        name: The host name of the node.
+        after_ns: The start of the period, by the clock of the logs.
+        before_ns: The end of the period.
+
+    Returns:
+        The time (`time_ns`) and whether it is exact rather than a lower bound (`is_certain`), or None if the logs don't
+        show that the node went down.
     """
     host = history.find_host(name)
     missed_ns = find_last_contact_ns(history, name, after_ns, before_ns)
@@ -267,9 +278,16 @@ def find_node_down_time(history: LogHistory, name: str, after_ns: int, before_ns
 
 
 def find_last_contact_ns(history: LogHistory, name: str, after_ns: int, before_ns: int) -> int:
-    """Return when the other nodes last heard from a node before its last failure between two times.
+    """Return when the other nodes last heard from a node before they detected its last failure in a period.
 
-    Returns `NO_TIME` if they never lost contact with the node.
+    Args:
+        history: The logs of all nodes.
+        name: The host name or ID of the node.
+        after_ns: The start of the period, by the clock of the logs.
+        before_ns: The end of the period.
+
+    Returns:
+        The estimated time by the clock of the logs, or `NO_TIME` if no node lost contact with it in that period.
     """
     losses = list(_iter_contact_losses(history, name, after_ns, before_ns))
     # Each node has its own time of last contact.
@@ -284,7 +302,16 @@ def find_last_contact_ns(history: LogHistory, name: str, after_ns: int, before_n
 
 
 def measure_time_to_failure_ms(history: LogHistory, last: LogEntry, restart: LogEntry) -> float:
-    """Return how long after a node's last line the other nodes lost contact with it, or 0 if that is unknown."""
+    """Return how long a node kept running after its last log line, judging by when the other nodes lost it.
+
+    Args:
+        history: The logs of all nodes.
+        last: The node's last entry before it went down.
+        restart: The node's first entry after it started again.
+
+    Returns:
+        The time in milliseconds, or 0 if it is unknown.
+    """
     if NO_TIME in (last.time_ns, restart.time_ns):
         return 0.0
     # A node can be back before the other nodes have formed a membership without it.

@@ -33,12 +33,14 @@ _PROSE_WORD = re.compile(r"\b(?:I|the|a|my|our|if|that|when|why|no|not|is|was|ar
 
 
 def restore_headerless_lines(lines: Sequence[str]) -> dict[int, str]:
-    """Rewrite the daemon messages in prose, tables, and console output as proper log lines.
+    """Rewrite the log messages that are pasted without a header, or quoted in a sentence, as proper log lines.
 
-    Quotations from a log that is also in the text are skipped, and a title above a log is blanked.
+    Args:
+        lines: The lines of a text, such as a forum post.
 
     Returns:
-        The replacement text by line index. It has several lines if a sentence quotes several messages.
+        The replacement text for each line that needs one, by line index. The text has several lines if a sentence
+        quotes several messages, and is "" for a title above a log.
     """
     texts = [clean_line(line).strip() for line in lines]
     nonblank = [number for number, text in enumerate(texts) if text]

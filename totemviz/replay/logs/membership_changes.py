@@ -45,8 +45,15 @@ class RingChange(msgspec.Struct):
     """A membership change as one node logged it. Values that no line gives are None or empty.
 
     Attributes:
+        host: The name of the node that logged the change.
+        entries: The log lines about the change.
+        ring_id: The ID of the new ring as it was logged, such as `1.6cc`.
+        members: The node IDs of the members.
         size: The number of members, which is known even if the member list is truncated.
+        joined: The IDs of the nodes that joined.
+        left: The IDs of the nodes that left.
         unannounced: The nodes in `left` that didn't send a leave message.
+        quorate: Whether the new membership has quorum.
         completed: Whether service synchronization completed.
     """
 
@@ -90,9 +97,11 @@ class RingChange(msgspec.Struct):
 
 
 def group_ring_changes(host: str, entries: Iterable[LogEntry]) -> Iterator[RingChange]:
-    """Yield the membership changes in a host's entries.
+    """Group corosync's log lines about memberships, and yield one `RingChange` for each new membership.
 
-    The lines of one change appear in a fixed order and close together in time.
+    Args:
+        host: The name of the node that wrote the log.
+        entries: Its entries, in log order. Those about other subjects are ignored.
     """
     ring: RingChange | None = None
     last_position = 0

@@ -115,7 +115,10 @@ def _is_newest_first(entries: list[LogEntry]) -> bool:
 
 
 def explain_missing_entries(file_stats: Sequence[ParseStats]) -> str:
-    """Return the error message, with a fix, for logs that contain no relevant lines."""
+    """Return an error message that says why log files contain no usable lines, and how to export a proper log.
+
+    `file_stats` has the parse statistics of each file.
+    """
     if not any(stats.lines for stats in file_stats):
         return f"The input is empty. {_COLLECTION_HINT}"
     samples = [sample for stats in file_stats for sample in stats.samples]

@@ -89,12 +89,18 @@ class HostLog(msgspec.Struct, dict=True):
     _time_indexes: dict[tuple[str, ...], TimeIndexedList[LogEntry]] = msgspec.field(default_factory=dict)
 
     def iter_entries(self, *templates: str) -> Iterator[LogEntry]:
-        """Yield the entries that match these templates, grouped by template."""
+        """Yield this node's entries for the given message templates, such as `*catalog.TOKEN_LOST`.
+
+        The entries are grouped by template, and are in log order within each group.
+        """
         for template in templates:
             yield from self.entries_by_template.get(template, ())
 
     def select(self, *templates: str) -> TimeIndexedList[LogEntry]:
-        """Return the entries that match these templates, as a cached index for lookups by time."""
+        """Return this node's entries for the given message templates, such as `*catalog.TOKEN_LOST`.
+
+        The result supports lookups by time, and is empty if no template is given. It is cached, so don't modify it.
+        """
         if templates not in self._time_indexes:
             self._time_indexes[templates] = TimeIndexedList(self.iter_entries(*templates))
         return self._time_indexes[templates]
@@ -117,13 +123,22 @@ class HostLog(msgspec.Struct, dict=True):
         return frozenset(ids)
 
     def is_stopping(self, time_ns: int, before_s: float = 120.0, after_s: float = 10.0) -> bool:
-        """Return whether corosync or the node was being stopped intentionally around `time_ns`."""
+        """Return whether the log shows an intentional stop of corosync or the node near a time.
+
+        The period that is searched runs from `before_s` seconds before `time_ns` to `after_s` seconds after it. If
+        `time_ns` is `NO_TIME`, any stop counts.
+        """
         return self.stops.has_any_within(time_ns, before_s, after_s)
 
     def find_pmxcfs_start(self, since_ns: int, corosync_start: LogEntry) -> LogEntry | None:
-        """Return the first line of a pmxcfs process that began after `since_ns`, shortly before corosync started.
+        """Find out whether pmxcfs restarted together with corosync, which indicates that the whole node rebooted.
 
-        When a node boots, pmxcfs starts first. If only corosync restarts, pmxcfs keeps running, and the result is None.
+        Args:
+            since_ns: A time before the restart, by the clock of the logs. Processes that had logged by then are old.
+            corosync_start: The first entry of the new corosync process.
+
+        Returns:
+            The first entry of a new pmxcfs process near that entry, or None if only corosync restarted.
         """
         old_pids = {entry.pid for entry in self._pmxcfs_entries if entry.time_ns <= since_ns}
         recent = self._pmxcfs_entries.find_within(corosync_start.time_ns, _BOOT_SEQUENCE_S, _BOOT_SEQUENCE_S / 10)
@@ -135,7 +150,10 @@ class HostLog(msgspec.Struct, dict=True):
         return TimeIndexedList(entry for entry in self.entries if entry.process == PMXCFS and entry.pid)
 
     def is_starting(self, time_ns: int, before_s: float = 60.0) -> bool:
-        """Return whether corosync or the node started within `before_s` before `time_ns`."""
+        """Return whether corosync or the node started in the `before_s` seconds before `time_ns`, or 1 second after it.
+
+        If `time_ns` is `NO_TIME`, any start counts.
+        """
         return self.starts.has_any_within(time_ns, before_s, 1.0)
 
 
@@ -160,9 +178,11 @@ class UncleanReboot(NamedTuple):
 
 
 class NodeRejoin(NamedTuple):
-    """The entry in which another node lists a node's pmxcfs as a member again.
+    """The evidence that a node rejoined the cluster.
 
-    `has_restarted` is true if pmxcfs has a new process ID, which means that the node restarted.
+    Attributes:
+        entry: The log entry that lists the node's pmxcfs as a member again.
+        has_restarted: Whether pmxcfs has a new process ID, which means that the node restarted.
     """
 
     entry: LogEntry
@@ -170,7 +190,7 @@ class NodeRejoin(NamedTuple):
 
 
 class TimeBeforeEntry(NamedTuple):
-    """A point in time that is `ms` milliseconds before a log entry."""
+    """A point in time that is `ms` milliseconds before the log entry `entry`, or after it if `ms` is negative."""
 
     entry: LogEntry
     ms: float
@@ -204,7 +224,10 @@ class LogHistory(msgspec.Struct, dict=True):
     outages: list[GuestOutage] | None = None
 
     def iter_entries(self, *templates: str) -> Iterator[LogEntry]:
-        """Iterate over the entries that match these templates, grouped by node."""
+        """Iterate over all nodes' entries for the given message templates, such as `*catalog.TOKEN_LOST`.
+
+        The entries are grouped by node and then by template, so they aren't in time order.
+        """
         return (entry for host in self.hosts for entry in host.iter_entries(*templates))
 
     def get_outputs(self, output_type: type[OutputT]) -> list[OutputT]:
@@ -267,7 +290,15 @@ class LogHistory(msgspec.Struct, dict=True):
             last = entry if entry.template != BOOT_MARKER else None
 
     def find_rejoin(self, node: str, missed_ns: int) -> NodeRejoin | None:
-        """Return how a node, given by ID or name, rejoined after `missed_ns`, or None if no log shows it."""
+        """Find the log entry that shows that a node rejoined the cluster after it had dropped out.
+
+        Args:
+            node: The ID or host name of the node.
+            missed_ns: The time at which it dropped out, by the clock of the logs.
+
+        Returns:
+            The entry and whether the node had restarted, or None if no log lists the node both before and after.
+        """
         ids = {nodeid for nodeid, name in self.names.items() if node in (nodeid, name)} or {node}
         for host in self.hosts:
             pids: list[str] = []
@@ -281,11 +312,15 @@ class LogHistory(msgspec.Struct, dict=True):
         return None
 
     def is_captured(self, time_ns: int) -> bool:
-        """Return whether a packet capture covers a time."""
+        """Return whether the input includes a packet capture that covers `time_ns`, by the clock of the logs."""
         return self.logs.captured_ns is not None and self.logs.captured_ns[0] <= time_ns <= self.logs.captured_ns[1]
 
     def is_outcome_unknown(self, host: HostLog, warning: LogEntry) -> bool:
-        """Return whether a warning is the last line of a log, and no other input shows the seconds after it."""
+        """Return whether the input ends too soon to show whether a warning in a host's log led to a failure.
+
+        That is the case if `warning` is the last entry of `host`, and no other log or capture covers the following
+        seconds.
+        """
         later_ns = warning.time_ns + _WARNING_OUTCOME_NS
         return (
             warning.time_ns != NO_TIME
@@ -425,7 +460,7 @@ def _match_last_unnamed_id(
 
 
 def find_candidate_node_ids(host: HostLog) -> set[str]:
-    """Return the node IDs that a host might have.
+    """Return the node IDs that a host might have according to its own log. The set is empty if there is no clue.
 
     A node is a member of all its own memberships, and never logs itself as a peer. It lists itself as joined only in
     its first membership after a start, in which all members have joined.

@@ -18,7 +18,7 @@ _TOKEN_STEP_MS, _WARNING_JITTER_MS, _MIN_TOKEN_MS = 25, 1.5, 1000
 
 
 def assign_node_ids(history: LogHistory) -> dict[str, int]:
-    """Return a node ID for each host name and for each ID in the logs.
+    """Return the ID of every node that appears in the logs, by node name.
 
     The name of a node that is known only by its ID is `node ID`. If the logs don't prove the ID of a host, the host
     gets the most likely ID, so that one node doesn't appear twice, or else an unused ID. No finding depends on that
@@ -77,10 +77,10 @@ def _list_possible_ids(host: HostLog | None, unnamed: list[str]) -> list[str]:
 
 
 def infer_timeouts_ms(history: LogHistory, node_count: int) -> dict[str, int]:
-    """Return the timeouts by corosync.conf key.
+    """Return the cluster's effective Totem timeouts, by corosync.conf key, such as `token` and `consensus`.
 
-    What the logs state outranks the corosync.conf, which might have changed since. Without either, the result is the
-    default for the number of nodes. The timeouts that depend on the token timeout are always consistent with it.
+    Values in the logs take precedence over the corosync.conf, which might have changed since. Without either, the
+    result has the defaults for a cluster of `node_count` nodes.
     """
     config = history.conf.totem if history.conf is not None else TotemConfig.derive(node_count)
     logged = _find_logged_timeouts_ms(history)

@@ -75,6 +75,11 @@ class LogEntry(msgspec.Struct, gc=False):
         time_ns: The local wall-clock time since 1970, or `NO_TIME`.
         until_ns: The time of the last line in the series.
         node: The host name, or "" if it is unknown.
+        process: The name of the program, such as `corosync`.
+        pid: Its process ID, or 0 if it is unknown.
+        level: The log level, such as `notice`, or "" if the line has none.
+        tag: The corosync subsystem, the pmxcfs domain, or the name of another program.
+        text: The message without its header.
         template: The matching catalog template, or one of `BOOT_MARKER`, `LAST_LINE_BEFORE_BOOT`, `UNKNOWN_ERROR`,
             `TOKEN_DELAYED`, `PMXCFS_SILENT`, `FILE_WRITTEN`, and `CAPTURE_GAP`.
         values: The text that matched each `{}` in the template.
@@ -111,9 +116,12 @@ class LogEntry(msgspec.Struct, gc=False):
     """The UTC offset of the time that reports show, or None if the timestamp doesn't state one."""
 
     def shift(self, by_ns: int, *, is_reference_correct: bool) -> None:
-        """Move the entry by `by_ns` to align it with the reference clock.
+        """Add `by_ns` to the entry's times in place, to align it with other logs. An entry without a time is unchanged.
 
-        Unless `is_reference_correct` is true, the entry is still displayed with its original time.
+        Args:
+            by_ns: The correction, which can be negative.
+            is_reference_correct: Whether the clock that the entry is aligned with is known to be right. If not, the
+                entry is sorted by its new time, but reports still show its original time.
         """
         if self.time_ns != NO_TIME:
             self.time_ns += by_ns
@@ -147,6 +155,8 @@ class ParseStats(msgspec.Struct):
     """Statistics about all lines of one log file.
 
     Attributes:
+        path: The name of the file.
+        lines: The total number of lines.
         known: The number of lines that matched the catalog.
         unknown: The number of corosync and pmxcfs lines that didn't match.
         others: The number of irrelevant lines.
@@ -158,6 +168,7 @@ class ParseStats(msgspec.Struct):
         is_empty_journal: Whether the file contains the journal's `-- No entries --` marker.
         programs: The known programs that appear in the file.
         samples: The first few unknown lines.
+        warnings: The damage that was found while reading the file.
     """
 
     path: str
@@ -176,13 +187,21 @@ class ParseStats(msgspec.Struct):
     warnings: list[InputWarning] = msgspec.field(default_factory=list)
 
     def shift(self, by_ns: int) -> None:
-        """Move the times of the first and last line by `by_ns`."""
+        """Add `by_ns` to `first_ns` and `last_ns`, to correct for clock skew. Unknown times are unchanged."""
         self.first_ns += 0 if self.first_ns == NO_TIME else by_ns
         self.last_ns += 0 if self.last_ns == NO_TIME else by_ns
 
 
 class LogFileParser:
-    """A parser that converts one log file to entries, and collects statistics in `stats`."""
+    """A parser that converts one log file to entries. Call `parse` to read the file.
+
+    Args:
+        source: The log file.
+        number: The index of the file among the inputs, which is stored in `LogEntry.file`.
+
+    Attributes:
+        stats: The statistics of the file, which are complete once `parse` has finished.
+    """
 
     def __init__(self, source: InputSource, number: int) -> None:
         self.stats = ParseStats(source.name)

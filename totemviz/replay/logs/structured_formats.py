@@ -66,7 +66,11 @@ def _parse_column_names(line: str) -> list[str]:
 
 
 def read_csv(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLine | None]]:
-    """Yield (line number, split line or None) for each row of a CSV file that starts with a header."""
+    """Parse a CSV log, given as (line number, text) pairs of which the first is the header.
+
+    Yields:
+        A tuple of (line number, parsed log line) for each row. The parsed line is None if the row has no message.
+    """
     columns = _parse_column_names(next(lines)[1])
     yield from (
         (number, _convert_record(dict(zip(columns, _split_csv_line(line), strict=False))))
@@ -76,10 +80,11 @@ def read_csv(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLine | None]]:
 
 
 def read_journal_export(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLine | None]]:
-    """Yield (number of the entry's last line, parsed entry) for each entry in the export or verbose format.
+    """Parse the output of `journalctl -o export` or `-o verbose`, given as (line number, text) pairs.
 
-    Both formats have one field on each line. An export entry ends with an empty line, and a verbose entry starts with a
-    timestamp line. The parsed entry is None if the fields don't form a log line.
+    Yields:
+        A tuple of (number of the entry's last line, parsed log line) for each journal entry. The parsed line is None if
+        the entry has no message.
     """
     fields: dict[str, str] = {}
     number = 0
@@ -107,9 +112,11 @@ def read_journal_export(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLin
 
 
 def read_json(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLine | None]]:
-    """Yield (line number, split line) for each JSON log record, with None for anything invalid.
+    """Parse a JSON log, given as (line number, text) pairs. Records can span lines, and can be in an array.
 
-    An object can span several lines, and the objects can be in an array.
+    Yields:
+        A tuple of (number of the record's last line, parsed log line) for each record. The parsed line is None if the
+        record is invalid or has no message.
     """
     pending: list[str] = []
     for number, line in lines:

@@ -39,8 +39,11 @@ class SplitLogLine(NamedTuple):
     Attributes:
         stamp_format: The name of the timestamp format, for `TimestampParser.parse`.
         stamp: The timestamp as it was written.
+        node: The host name.
         process: The daemon, or `UNRELATED_PROCESS`.
+        level: The log level, such as `notice`.
         tag: The corosync subsystem, the pmxcfs domain, or the name of another program.
+        text: The message without its header.
         channel: How the line reached the log: `syslog`, `file`, or `stderr`. A daemon can log to several at once.
     """
 
@@ -166,7 +169,16 @@ def _split_after_timestamp(line: str) -> SplitLogLine:
 def build_split_log_line(
     stamp_format: str, stamp: str, node: str, program: str, pid: str, message: str
 ) -> SplitLogLine:
-    """Build a `SplitLogLine` from the separate fields of a structured log record."""
+    """Build a `SplitLogLine` from the fields of a structured log record. Missing fields are passed as "".
+
+    Args:
+        stamp_format: The name of the timestamp's format, such as `iso`, which is a group in `TIMESTAMP_PATTERN`.
+        stamp: The timestamp as text.
+        node: The host name.
+        program: The name of the program that wrote the record.
+        pid: Its process ID. Anything other than a number becomes 0.
+        message: The message, from which a leading tag such as `[TOTEM ]` is split off.
+    """
     return _split_message(stamp_format, stamp, node, program, int(pid) if pid.isdecimal() else 0, message)
 
 

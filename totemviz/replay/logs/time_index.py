@@ -20,9 +20,10 @@ T = TypeVar("T", bound=_Timed)
 
 
 class TimeIndexedList(list[T]):
-    """A list of log entries or membership changes, in log order, with fast lookups by time.
+    """A list of items that have a `time_ns`, such as log entries, with fast lookups by time.
 
-    Lookups ignore the items without a timestamp, unless a method says otherwise.
+    The list keeps the order of the iterable that it is created from, and must not be modified. Lookups ignore the items
+    whose time is `NO_TIME`, unless a method says otherwise.
     """
 
     def __init__(self, items: Iterable[T]) -> None:
@@ -32,14 +33,21 @@ class TimeIndexedList(list[T]):
         self._untimed = [item for item in self if item.time_ns == NO_TIME]
 
     def find_within(self, time_ns: int, before_s: float, after_s: float) -> Sequence[T]:
-        """Return the items from `before_s` before to `after_s` after `time_ns`, or none for `NO_TIME`."""
+        """Return the items from `before_s` seconds before `time_ns` to `after_s` seconds after it, in time order.
+
+        Both ends are inclusive. The result is empty if `time_ns` is `NO_TIME`.
+        """
         if time_ns == NO_TIME:
             return ()
         first = bisect_left(self._times_ns, time_ns - before_s * SECOND)
         return self._sorted[first : bisect_right(self._times_ns, time_ns + after_s * SECOND)]
 
     def find_possibly_within(self, time_ns: int, before_s: float, after_s: float) -> Sequence[T]:
-        """Return the items in a time window and all items without a time, or every item for `NO_TIME`."""
+        """Return the items that might lie from `before_s` seconds before `time_ns` to `after_s` seconds after it.
+
+        Unlike `find_within`, this includes the items without a timestamp. If `time_ns` is `NO_TIME`, it returns all
+        items.
+        """
         return self if time_ns == NO_TIME else [*self._untimed, *self.find_within(time_ns, before_s, after_s)]
 
     def has_any_within(self, time_ns: int, before_s: float, after_s: float) -> bool:

@@ -47,7 +47,15 @@ class TimeZoneSummary(NamedTuple):
 
 
 def align_time_zones(entries: Sequence[LogEntry], file_stats: Sequence[ParseStats]) -> TimeZoneSummary:
-    """Convert the times of entries and files in place. The entries of each file must be oldest first."""
+    """Convert the times in several log files, in place, to one time zone without daylight saving time jumps.
+
+    Args:
+        entries: The entries of all files. Those of each file must be oldest first.
+        file_stats: The statistics of each file, indexed by `LogEntry.file`. Their times are converted too.
+
+    Returns:
+        A summary of the conversions, for the report.
+    """
     timed = [entry for entry in entries if entry.time_ns != NO_TIME]
     mixed_offset_ns = _convert_stated_offsets([entry for entry in timed if entry.utc_offset_ns is not None], file_stats)
     local = [entry for entry in timed if entry.utc_offset_ns is None]
@@ -99,7 +107,10 @@ def _find_change_hours(day_ns: int, rules: dict[tuple[int, int], tuple[int, ...]
 
 
 def is_dst_end(before_ns: int, after_ns: int) -> bool:
-    """Return whether the time went back between two lines within an hour that the end of DST repeats."""
+    """Return whether the end of daylight saving time explains why a log's time jumps backward.
+
+    `before_ns` and `after_ns` are the local times of two consecutive lines, in nanoseconds since 1970.
+    """
     if before_ns - after_ns <= _MIN_BACKWARD_JUMP_NS or before_ns // _HOUR_NS != after_ns // _HOUR_NS:
         return False
     return after_ns % _DAY_NS // _HOUR_NS in _find_change_hours(after_ns, _REPEATED_HOURS)

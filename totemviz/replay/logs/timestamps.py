@@ -83,9 +83,11 @@ class TimestampParser:
         self._last_clock_ns = 0
 
     def parse(self, stamp_format: str, stamp: str) -> int:
-        """Return a timestamp as local nanoseconds since 1970, or `NO_TIME` if it is invalid.
+        """Convert a timestamp to local time in nanoseconds since 1970, or to `NO_TIME` if it is invalid.
 
-        `stamp_format` is the name of the group in `TIMESTAMP_PATTERN` that matched.
+        Args:
+            stamp_format: The name of the group in `TIMESTAMP_PATTERN` that matched, such as `iso` or `month`.
+            stamp: The text that matched, such as `Oct 14 08:53:18`.
         """
         if stamp != self._last[0]:
             self.offset_ns = None
@@ -187,13 +189,22 @@ def _to_time_of_day_ns(match: re.Match[str]) -> int:
 
 
 def format_iso_time(time_ns: int, utc_offset_ns: int | None) -> str:
-    """Format a local time in ISO 8601. The date and the UTC offset are included only if they are known."""
+    """Format a time from a log in ISO 8601.
+
+    Args:
+        time_ns: The local time in nanoseconds since 1970. A time in the first year comes from a log without dates, and
+            is formatted as only a time of day.
+        utc_offset_ns: The UTC offset to append, or None if it is unknown.
+    """
     zone = None if utc_offset_ns is None else timezone(timedelta(seconds=utc_offset_ns // SECOND))
     parsed = (_EPOCH + time_ns // 1000 * _MICROSECOND).replace(tzinfo=zone)
     return (parsed if time_ns > 366 * _DAY_NS else parsed.time()).isoformat()
 
 
 def detect_time_zone_hours(ahead_ns: int) -> float:
-    """Return a clock offset in hours if it looks like a time zone difference, or 0 otherwise."""
+    """Return the clock offset `ahead_ns` in hours if it looks like a time zone difference, and otherwise 0.
+
+    An offset looks like one if it is within 1.5 seconds of a multiple of 15 minutes.
+    """
     quarters = round(ahead_ns / (900 * SECOND))
     return quarters / 4 if abs(ahead_ns - quarters * 900 * SECOND) < 1.5 * SECOND else 0.0

@@ -226,10 +226,15 @@ def _match_captured_events(
 
 
 def estimate_log_offset_ns(capture_events: Iterable[ev.Event], epoch_ns: int, history: LogHistory) -> int:
-    """Return how far the logs' clock is ahead of the capture's, based on the memberships in both.
+    """Return how far the clock of the logs is ahead of that of a capture, based on the memberships in both.
 
     Captures use UTC, so the offset is the logs' time zone unless one of the clocks is wrong. Without a common
     membership, it is the time zone that the logs state, or else 0.
+
+    Args:
+        capture_events: The events of the capture. Only new memberships are used.
+        epoch_ns: The Unix time of time 0 in the capture's timeline.
+        history: The logs.
     """
     formed = {
         (event.node, event.body.ring_id): event.time_ns

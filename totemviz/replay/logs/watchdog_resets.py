@@ -21,7 +21,7 @@ _TOLERANCE_NS = 4 * SECOND
 
 
 class WatchdogReset(NamedTuple):
-    """One reset of a node.
+    """One reset of a node by its watchdog, as inferred from the node's log.
 
     Attributes:
         entries: The lines that show the reset: the expiry and the kernel's message, or the warning and the next boot.
@@ -38,7 +38,10 @@ class WatchdogReset(NamedTuple):
 
     @property
     def last_update_ms(self) -> float:
-        """How long before the first line the HA services last updated the watchdog, if it expired."""
+        """The time from the HA services' last update of the watchdog to the first log line in `entries`.
+
+        It is derived from the watchdog's fixed timeouts, and doesn't apply if an HA service died.
+        """
         template = self.entries[0].template
         if template in catalog.WATCHDOG_FIRES:
             return 1000.0 * CLIENT_TIMEOUT_S + EXPIRY_TO_RESET_NS / MS
@@ -46,7 +49,7 @@ class WatchdogReset(NamedTuple):
 
 
 def find_watchdog_resets(host: HostLog) -> list[WatchdogReset]:
-    """Return the resets of a node, in time order."""
+    """Return the watchdog resets that a node's log shows or implies, in time order."""
     groups: list[list[LogEntry]] = []
     for entry in sorted(host.iter_entries(*IMMINENT_RESET_TEMPLATES), key=lambda entry: (entry.time_ns, entry.line)):
         if not groups or entry.time_ns - groups[-1][0].time_ns > EXPIRY_TO_RESET_NS + 30 * SECOND:

@@ -291,7 +291,7 @@ def detect_guest_restart(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("guests_off")
 def detect_guest_downtime(history: LogHistory) -> Iterator[Finding]:
-    """Detect each period in which guests were down, and what they were waiting for."""
+    """Yield a finding for each period in which HA-managed guests were down, with its length and its cause."""
     groups: list[list[GuestOutage]] = []
     latest_group: dict[tuple[object, ...], list[GuestOutage]] = {}
     for outage in find_guest_outages(history):

@@ -59,7 +59,15 @@ def _make_reset_finding(host: HostLog, reset: WatchdogReset) -> Finding:
 
 
 def find_pmxcfs_block(host: HostLog, reset_ns: int) -> LogEntry | None:
-    """Return the entry in which a capture shows that pmxcfs blocked when the watchdog's countdown began, or None."""
+    """Find the evidence in a packet capture that a blocked pmxcfs caused a node's watchdog reset.
+
+    Args:
+        host: The log of the node, including the entries that were derived from the capture.
+        reset_ns: The time of the reset, by the clock of the logs.
+
+    Returns:
+        The `PMXCFS_SILENT` entry from about the time of the last watchdog update, or None if there is none.
+    """
     last_update_ns = reset_ns - EXPIRY_TO_RESET_NS - WATCHDOG_TIMEOUT_MS * MS
     blocks = host.select(PMXCFS_SILENT).find_within(last_update_ns, 2, 20) if reset_ns != NO_TIME else ()
     return next(iter(blocks), None)
@@ -106,7 +114,7 @@ def _classify_watchdog_expiry(host: HostLog, expired: LogEntry) -> str:
 
 
 def was_shutdown_planned(history: LogHistory, node: str, time_ns: int) -> bool:
-    """Return whether a node was shut down on purpose in the 10 minutes before the given time."""
+    """Return whether a node, given by ID or name, was shut down on purpose in the 10 minutes before `time_ns`."""
     host = history.find_host(node)
     if host is not None and host.is_stopping(time_ns, 600, 0):
         return True
@@ -117,7 +125,7 @@ def was_shutdown_planned(history: LogHistory, node: str, time_ns: int) -> bool:
 
 @register_rule("node_fenced")
 def detect_fenced_node(history: LogHistory) -> Iterator[Finding]:
-    """Detect that the HA master fenced a node, which means waiting until its watchdog must have reset it."""
+    """Detect that the HA master fenced a node, according to the logs or to `ha-manager status`."""
     by_node: dict[str, list[LogEntry]] = {}
     for entry in history.iter_entries(*catalog.HA_NODE_STATE, *catalog.HA_TOOK_OVER, *catalog.GUEST_RECOVERED):
         if entry.template not in catalog.HA_NODE_STATE or entry.values[2] == "fence":
@@ -186,7 +194,7 @@ def _detect_inactive_ha_service(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("ha_well")
 def detect_healthy_ha(history: LogHistory) -> Iterator[Finding]:
-    """Detect that HA is healthy, and report the master and the number of started guests."""
+    """Yield a finding if `ha-manager status` shows that HA is healthy, with the master and the number of guests."""
     for ha in history.get_outputs(HaManagerStatus):
         states = ha.lrm_states.values()
         if (
@@ -215,7 +223,7 @@ def detect_healthy_ha(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("ha_waits")
 def detect_ha_waiting(history: LogHistory) -> Iterator[Finding]:
-    """Detect nodes and guests that HA is waiting for or isn't managing at the moment."""
+    """Detect temporary or intended states in `ha-manager status`, such as maintenance mode or stopped guests."""
     for ha in history.get_outputs(HaManagerStatus):
         in_maintenance = [node for node, state in ha.lrm_states.items() if "maint" in state]
         restarting = [node for node, state in ha.lrm_states.items() if "restart" in state]

@@ -78,7 +78,10 @@ def detect_disk_fault(history: LogHistory) -> Iterator[Finding]:
 
 
 def find_disk_errors(host: HostLog) -> list[LogEntry]:
-    """Return the lines that point to a disk, in time order. A hung task counts only if it is a storage thread."""
+    """Return a node's log entries that indicate a failing, missing, or full disk, in time order.
+
+    A message about a hung task counts only if the task is one of the kernel's storage threads.
+    """
     errors = (entry for entry in host.iter_entries(*DISK_ERROR_MESSAGES) if not _NOT_A_DISK.search(entry.text))
     threads = (entry for entry in host.iter_entries(*catalog.HUNG_TASK) if _STORAGE_THREAD.match(entry.values[1]))
     return sorted([*errors, *threads], key=lambda entry: (entry.time_ns, entry.line))
@@ -109,7 +112,7 @@ def _classify_full_disk(history: LogHistory, node: str, entry: LogEntry) -> str:
 
 @register_rule("tasks_hung")
 def detect_hung_tasks(history: LogHistory) -> Iterator[Finding]:
-    """Detect processes that are blocked in the kernel. The message doesn't say what they are waiting for."""
+    """Detect the kernel's warnings about hung tasks, except for storage threads, which indicate a disk fault."""
     for host in history.hosts:
         lines = [entry for entry in host.iter_entries(*catalog.HUNG_TASK) if not _STORAGE_THREAD.match(entry.values[1])]
         if lines:
@@ -171,7 +174,10 @@ def _list_ancestors(directory: str) -> Iterable[str]:
 
 
 def extract_storage_names(lines: Iterable[LogEntry]) -> dict[str, None]:
-    """Return the storage names in messages about unresponsive storage, as the keys of an ordered dict."""
+    """Return the distinct storage names in log entries that match `catalog.STORAGE_NOT_RESPONDING`.
+
+    The names are the keys of the result, in the order in which they first appear.
+    """
     return dict.fromkeys(entry.values[entry.template.startswith("{}")].strip("\\") for entry in lines)
 
 

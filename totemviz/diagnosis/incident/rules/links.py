@@ -30,7 +30,15 @@ _MTU_ERROR = re.compile(r"reporting MTU: (\d+) bytes for host (\d+) link (\d+)")
 
 
 class LinkHistory:
-    """The times at which one node's links went down and came up, and at which its peers left."""
+    """An index of one node's knet link messages, for judging whether a link that went down indicates a fault.
+
+    Args:
+        history: The logs of all nodes.
+        host: The log of the node.
+
+    Attributes:
+        downs: The entries in which a link went down, by (peer's node ID, link number).
+    """
 
     def __init__(self, history: LogHistory, host: HostLog) -> None:
         self._host = host
@@ -53,7 +61,10 @@ class LinkHistory:
         )
 
     def is_clean_shutdown(self, peer: str, entry: LogEntry) -> bool:
-        """Return whether the peer or this node shut down cleanly around then, which also takes links down."""
+        """Return whether a clean shutdown of this node or of a peer explains a log entry about a link that is down.
+
+        `peer` is the ID of the node at the other end of the link.
+        """
         leaves = self._clean_leaves[peer].find_within(entry.time_ns, _MEMBERSHIP_WINDOW_S, _MEMBERSHIP_WINDOW_S)
         next_up = self._ups[peer].find_first_since(entry.time_ns + 1)
         has_left = any(next_up is None or next_up.time_ns > ring.time_ns for ring in leaves)
@@ -64,11 +75,17 @@ class LinkHistory:
         return has_left or stopped or self._host.is_stopping(entry.time_ns)
 
     def is_membership_lost(self, peer: str, entry: LogEntry) -> bool:
-        """Return whether the peer also dropped out of the membership at about the time of the entry."""
+        """Return whether the node with the ID `peer` dropped out of the membership at about the time of a log entry.
+
+        A clean leave doesn't count.
+        """
         return self._unclean_leaves[peer].has_any_within(entry.time_ns, 10, _MEMBERSHIP_WINDOW_S)
 
     def is_startup_noise(self, peer: str, entry: LogEntry) -> bool:
-        """Return whether the link to the peer just wasn't up yet. This is normal if it came up later."""
+        """Return whether a log entry about an unreachable peer only means that the link hadn't come up yet.
+
+        That is normal just after corosync starts. `peer` is the ID of the node at the other end of the link.
+        """
         if self._downs_by_peer[peer].has_any_within(entry.time_ns, 10, 1):
             return False
         if not self._host.is_starting(entry.time_ns) and not self._host.select(*STARTUP_MESSAGES).has_any_within(
@@ -80,7 +97,10 @@ class LinkHistory:
         return bool(self._ups[peer]) or ends_here
 
     def measure_brief_outage_ms(self, entry: LogEntry) -> float | None:
-        """Return how long the peer in a line about lost links was unreachable, or None if it didn't return soon."""
+        """Return how long a peer was unreachable after a `host: N has no active links` entry.
+
+        The result is None if no link came back within 8 seconds, or if the entry is another message.
+        """
         soon = self._ups[entry.values[0]].find_within(entry.time_ns, 0, _MAX_SURVIVABLE_OUTAGE_S)
         up = next((up for up in soon if (up.time_ns, up.line) > (entry.time_ns, entry.line)), None)
         return (
@@ -88,7 +108,11 @@ class LinkHistory:
         )
 
     def has_survived(self, entry: LogEntry) -> bool:
-        """Return whether a loss of all links to a peer was brief, and neither the membership nor a NIC failed."""
+        """Return whether the outage in a `host: N has no active links` entry was harmless.
+
+        It was harmless if a link came back within seconds, the membership didn't change, and no NIC of this node
+        failed.
+        """
         has_changed = self._host.rings.has_any_within(entry.time_ns, 2, 2 * _MAX_SURVIVABLE_OUTAGE_S)
         return self.measure_brief_outage_ms(entry) is not None and not has_changed and not self._has_nic_failed
 
@@ -115,9 +139,13 @@ def _select_affected_nodes(history: LogHistory, host: HostLog, peers: Iterable[s
 
 
 def find_link_losses(host: HostLog, links: LinkHistory) -> list[LogEntry]:
-    """Return the lines in which a node has no link to a peer, except when either of them starts or shuts down.
+    """Return the entries in which a node reports that it can't reach a peer on any link.
 
-    When corosync resumes after a pause, it reports all its links as down, although the network never failed.
+    Entries are left out if a start, a clean shutdown, or a pause of corosync explains them.
+
+    Args:
+        host: The log of the node.
+        links: The `LinkHistory` of the same node.
     """
     return [
         entry

@@ -25,7 +25,10 @@ MIN_FAILED_COMMITS = 2
 
 
 def find_clean_leavers(history: LogHistory, host: HostLog, ring: RingChange) -> frozenset[str]:
-    """Return the nodes that provably sent a leave message before this membership change."""
+    """Return the IDs of the nodes that provably shut down cleanly in the membership change `ring`.
+
+    `host` is the log that contains the change. A node that shuts down cleanly sends a leave message.
+    """
     if ring.ring_id is None or not ring.gone:
         # If the membership line is missing, the line about missing leave messages might be missing too.
         return frozenset()
@@ -72,7 +75,10 @@ def _was_stopped(history: LogHistory, node: str, ring: RingChange) -> bool:
 
 
 def find_unclean_leavers(history: LogHistory, host: HostLog, ring: RingChange) -> frozenset[str]:
-    """Return the nodes that dropped out in this membership change without sending a leave message."""
+    """Return the IDs of the nodes that dropped out without a leave message in the membership change `ring`.
+
+    `host` is the log that contains the change. Nodes for which the logs are inconclusive are left out.
+    """
     if ring.unannounced is None:
         # The input quotes only this membership change.
         is_excerpt = all(entry in ring.entries for entry in host.entries if entry.process == COROSYNC)
@@ -87,7 +93,14 @@ def find_unclean_leavers(history: LogHistory, host: HostLog, ring: RingChange) -
 
 
 def is_in_minority(history: LogHistory, host: HostLog, ring: RingChange, gone: frozenset[str]) -> bool:
-    """Return whether a node lost most of its peers at once, which means that it was isolated itself."""
+    """Return whether a node ended up on the smaller side of a membership change, so that it was isolated itself.
+
+    Args:
+        history: The logs of all nodes.
+        host: The log of the node.
+        ring: A membership change in that log.
+        gone: The IDs of the peers that the node lost in the change.
+    """
     if ring.size is None:
         return len(gone) > 1 and gone >= history.get_peer_ids(host)
     return len(gone) > ring.size
@@ -113,10 +126,14 @@ def _estimate_detection_delay_ms(history: LogHistory, host: HostLog, ring: RingC
 
 
 def did_node_keep_running(history: LogHistory, node: str, ring: RingChange) -> bool:
-    """Return whether any log shows that a node's corosync kept running after it left this membership.
+    """Return whether the logs show that a node's corosync kept running after the node dropped out of a membership.
 
-    The evidence is either the node's own log, or another log with a ring that contains the node and no member of this
-    ring.
+    If so, the node was isolated and didn't crash.
+
+    Args:
+        history: The logs of all nodes.
+        node: The ID of the node.
+        ring: The membership change, in another node's log, that removed the node.
     """
     if ring.time_ns == NO_TIME:
         return False
@@ -251,7 +268,7 @@ def _make_vanished_finding(history: LogHistory, host: HostLog, ring: RingChange,
 
 @register_rule("node_vanished")
 def detect_vanished_node(history: LogHistory) -> Iterator[Finding]:
-    """Detect a node that left without a leave message. One side can't tell a crash from isolation."""
+    """Detect a node that dropped out without a leave message, and isn't known to have kept running."""
     for host in history.hosts:
         for ring in host.rings:
             gone = find_unclean_leavers(history, host, ring)

@@ -20,12 +20,21 @@ SIMULTANEOUS_NS = 3 * SECOND
 
 
 def get_network_prefix(address: str) -> str:
-    """Return an IPv4 address without its last octet."""
+    """Return an IPv4 address without its last octet, such as `10.0.0` for `10.0.0.1`, or "" if there is no dot."""
     return address.rpartition(".")[0]
 
 
 def find_outlier_address(history: LogHistory, node: str, link_index: int) -> str:
-    """Return a node's address on a link if all other nodes share a different network, or else ""."""
+    """Return a node's address in corosync.conf if it is outside the /24 network that all other nodes share.
+
+    Args:
+        history: The input, which provides the corosync.conf.
+        node: The ID or name of the node.
+        link_index: The position of the link among the configured links, starting from 0.
+
+    Returns:
+        The address, or "" if it is in the same network or the comparison isn't possible.
+    """
     name = history.names.get(node, node)
     addresses = {
         other: node_addresses[link_index]
@@ -112,7 +121,10 @@ def detect_missing_bridge_port(history: LogHistory) -> Iterator[Finding]:
 
 
 def check_own_addresses(history: LogHistory, links: LinkStatus) -> list[Finding]:
-    """Return findings if corosync's own address is a loopback address or isn't assigned to any NIC."""
+    """Return findings if a node's corosync uses a loopback address, or an address that none of its NICs has.
+
+    `links` is the node's `corosync-cfgtool` output, which is compared with its `ip address` output in `history`.
+    """
     if loopbacks := [address for address in links.addresses if address.startswith("127.")]:
         return [make_finding([links.local_id or links.host], links.to_entries("own"), "loopback", address=loopbacks[0])]
     nics = next((output for output in history.get_outputs(NicStatus) if output.host == links.host), None)

@@ -52,14 +52,17 @@ def detect_bare_majority(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("fencing_scope")
 def report_fencing_scope(history: LogHistory) -> Iterator[Finding]:
-    """Report which nodes fence themselves, because it surprises admins that only some nodes rebooted."""
+    """Yield a note that explains which nodes fence themselves, if the watchdog reset a node that had no quorum."""
     if any(finding.case in ("isolated", "without_quorum") for finding in detect_watchdog_reset(history)):
         yield make_finding([], [])
 
 
 @register_rule("own_timeouts")
 def report_configured_timeouts(history: LogHistory) -> Iterator[Finding]:
-    """Report the timeouts and votes in the cluster's corosync.conf, and compare them with the incident."""
+    """Yield notes that relate the timeouts, votes, and links in corosync.conf to the incident.
+
+    Nothing is yielded if the input has no corosync.conf.
+    """
     lost = any(ring.gone for host in history.hosts for ring in host.rings) or any(history.get_outputs(QuorumStatus))
     if (conf := history.conf) is None or not (lost or any(history.iter_entries(*catalog.TOKEN_LOST))):
         return
@@ -105,7 +108,7 @@ def _compare_pauses_with_timeout(history: LogHistory, conf: CorosyncConf) -> Ite
 
 @register_rule("node_not_in_conf")
 def detect_node_missing_from_conf(history: LogHistory) -> Iterator[Finding]:
-    """Detect more expected votes than the nodelist and QDevice provide, so the file lacks a node."""
+    """Detect that `pvecm status` expects more votes than corosync.conf provides, so the file lacks a node."""
     if (conf := history.conf) is None:
         return
     listed = sum(node.votes for node in conf.nodes) + (conf.quorum.device or 0)

@@ -72,7 +72,10 @@ def _regains_quorum_after(host: HostLog, entry: LogEntry) -> bool:
 
 
 def find_unfinished_sync(host: HostLog) -> list[LogEntry]:
-    """Return the lines of a pmxcfs synchronization that the rest of the log doesn't show to be complete."""
+    """Return the entries in which pmxcfs began to synchronize its data, if the log never shows that it finished.
+
+    The list is empty if every synchronization completed, or was ended by a stop or a reboot.
+    """
     pending: dict[str, list[LogEntry]] = {}
     for entry in host.entries if host.select(*catalog.DATA_SYNCING, *catalog.SYNC_IN_PROGRESS) else ():
         if entry.template in catalog.DATA_SYNCING or entry.template in catalog.SYNC_IN_PROGRESS:
@@ -88,7 +91,11 @@ def find_unfinished_sync(host: HostLog) -> list[LogEntry]:
 
 
 def find_sync_blocked_by_retransmits(history: LogHistory, host: HostLog) -> list[LogEntry]:
-    """Return the lines that show that pmxcfs waited while corosync was retransmitting, or [] if there are none."""
+    """Return the evidence that pmxcfs on `host` was blocked while corosync on any node was retransmitting messages.
+
+    The list has the first entry in which pmxcfs waited, one retransmit entry, and the later waits. It is empty if there
+    is no such evidence.
+    """
     if not (retransmits := TimeIndexedList(history.iter_entries(*catalog.RETRANSMIT))):
         return []
     waits = find_unfinished_sync(host) or _find_stalled_sync(host)

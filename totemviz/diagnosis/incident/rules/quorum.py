@@ -265,7 +265,7 @@ def detect_healthy_quorum(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("votes_to_spare")
 def report_spare_votes(history: LogHistory) -> Iterator[Finding]:
-    """Report how many more votes the cluster can lose without losing quorum."""
+    """Yield notes on how many more votes the cluster can lose without losing quorum, according to `pvecm status`."""
     for output in history.get_outputs(QuorumStatus):
         spare = output.total_votes - (output.quorum_votes or output.expected // 2 + 1)
         if output.quorate and output.total_votes and output.expected > 1 and output.node_count != 1:

@@ -95,10 +95,11 @@ def detect_token_loss(history: LogHistory) -> Iterator[Finding]:
 
 
 def summarize_retransmits(host: HostLog, entry: LogEntry) -> dict[str, FindingValue]:
-    """Return finding values that describe the retransmissions in the minutes before an entry.
+    """Summarize the retransmit requests that a node logged in the 10 minutes before `entry`, as values for a finding.
 
-    The values are `message` and `times` if only one message was requested, or `retransmitted` for the number of
-    different messages. The dict is empty if there were none.
+    Returns:
+        `{"message": sequence number, "times": count}` if only one message was requested, `{"retransmitted": count}` if
+        several different messages were, or an empty dict if none was.
     """
     retransmits = host.select(*catalog.RETRANSMIT).find_within(entry.time_ns, RETRANSMIT_WINDOW_S, 0)
     numbers = {number for retransmit in retransmits for number in retransmit.values[0].split()}
@@ -140,9 +141,10 @@ def detect_scheduling_pause(history: LogHistory) -> Iterator[Finding]:
 
 
 def find_captured_pause(host: HostLog, report: LogEntry) -> LogEntry | None:
-    """Return the entry in which a capture shows the pause that a log line reports, or None.
+    """Return the entry, derived from a packet capture, for the pause that corosync reports in the log entry `report`.
 
-    The capture is more precise, because corosync counts from the last expiry of a timer, up to a second earlier.
+    `report` must match `catalog.NOT_SCHEDULED`. The result is None if no capture shows the pause. The capture is more
+    precise, because corosync counts from the last expiry of a timer, up to a second earlier.
     """
     delays = host.select(TOKEN_DELAYED).find_within(report.time_ns, parse_number(report.values[-2]) / 1000 + 1, 0)
     return next((entry for entry in reversed(delays) if entry.values[0] == STALLED), None)
@@ -150,7 +152,7 @@ def find_captured_pause(host: HostLog, report: LogEntry) -> LogEntry | None:
 
 @register_rule("process_not_scheduled")
 def detect_pause_in_capture(history: LogHistory) -> Iterator[Finding]:
-    """Detect in a capture that a node held the token and answered its queued packets late."""
+    """Detect in a packet capture that corosync was paused: a node held the token, and answered pings late."""
     for host in history.hosts:
         for entry in host.iter_entries(TOKEN_DELAYED):
             cause, _, lasted_ms, until_ms = entry.values
@@ -197,7 +199,11 @@ def _classify_pause(pause_ms: float, token_ms: float) -> str:
 
 
 def find_ring_failures(host: HostLog) -> list[LogEntry]:
-    """Return the first line of each event that ended a ring on this node without a clean leave."""
+    """Return a node's log entries that show a failed ring, in no particular order.
+
+    These are token timeouts, `FAILED TO RECEIVE` messages, and the first line of each new membership that a node's
+    failure caused or that has the same members as before.
+    """
     ends = [
         ring.entries[0] for ring in host.rings if ring.unannounced or (ring.ring_id and not ring.left | ring.joined)
     ]
@@ -228,7 +234,11 @@ def detect_harmless_retransmits(history: LogHistory) -> Iterator[Finding]:
 
 
 def find_stuck_retransmit(host: HostLog) -> list[LogEntry]:
-    """Return the first and last line of an endless series of requests for one message, or []."""
+    """Find a message whose retransmission was requested over 20 times in a row, for more than 5 seconds.
+
+    Returns:
+        The first `Retransmit List` entry of the series and the entry that exceeded both limits, or an empty list.
+    """
     requests: dict[str, tuple[LogEntry, int]] = {}
     last_ns = 0
     for entry in host.iter_entries(*catalog.RETRANSMIT):
