@@ -205,9 +205,10 @@ class CaptureLoader:
         self._traffic.add_datagram(capture_point, datagram)
 
     def build_events(self, until_ns: int | None = None) -> None:
-        """Convert the buffered messages to events, and discard the messages.
+        """Convert the messages that were collected so far to events, and append those to `timeline`.
 
-        `until_ns` is the Unix time of the last message to convert. None converts all messages.
+        `until_ns` is the Unix time of the last message to convert, or None to convert all. Converted messages are
+        discarded.
         """
         traffic = self._traffic
         cluster = NodeIdentities(traffic, self._captures)

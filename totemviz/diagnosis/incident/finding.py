@@ -77,12 +77,12 @@ class Finding(msgspec.Struct):
 
     @property
     def time_ns(self) -> int:
-        """The time of the first line of evidence, or `NO_TIME` if the log doesn't show it."""
+        """The time of the first line of evidence by the clock of the logs, or `NO_TIME` if the log doesn't show it."""
         return self.first_entry.time_ns if self.first_entry is not None else NO_TIME
 
     @property
     def began_ns(self) -> int:
-        """The time at which the event began, which is `earlier_ms` before `time_ns`."""
+        """The time at which the event began by the clock of the logs, which is `earlier_ms` before `time_ns`."""
         return self.time_ns - round(self.earlier_ms * MS)
 
     @property

@@ -188,7 +188,10 @@ class NodeObserver:
         return not self._facts.continues_preexisting_ring(self.nodeid, message.ring_id.seq)
 
     def handle_received(self, message: wire.TotemMessage, event: PendingEvent) -> None:
-        """Add the events that follow from a message that the node received, next to its `DatagramReceived` `event`."""
+        """Add the events that follow from a message that the node received.
+
+        `event` is the message's `DatagramReceived`, next to which the new events are placed.
+        """
         match message:
             case wire.Token():
                 self._handle_token_received(message, event)

@@ -137,15 +137,15 @@ class Flow(msgspec.Struct):
 
 
 class RecurringPacketHeader(msgspec.Struct):
-    """A packet header that recurs in a flow, and the node IDs that it reveals.
+    """A header that many packets from `source_ip` to `target_ip` share, and the node IDs that it reveals.
 
     Attributes:
-        since_ns: The time of the first occurrence.
-        sender: The node that sent the packet, or 0 if the header doesn't say.
-        target: The node that the packet is addressed to, or 0.
-        originator: The node that first sent a multicast, or 0.
+        since_ns: The Unix time of the first occurrence.
+        sender: The ID of the node that sent the packet, or 0 if the header doesn't say.
+        target: The ID of the node that the packet is addressed to, or 0.
+        originator: The ID of the node that first sent a multicast, or 0.
         ring: The ring that the packet belongs to, if it names one.
-        until_ns: The time of the last occurrence.
+        until_ns: The Unix time of the last occurrence.
         count: The number of occurrences.
     """
 

@@ -21,17 +21,17 @@ class OutageCause(StrEnum):
 class GuestOutage(msgspec.Struct):
     """A period in which a guest was down although it should have been running.
 
-    Unknown times are `NO_TIME`.
+    Times are by the clock of the logs, and are `NO_TIME` if they are unknown.
 
     Attributes:
         guest: The HA service ID, such as `vm:100`.
-        original_node: The node on which the guest was running.
+        original_node: The name of the node on which the guest was running.
         since_ns: The start of the outage.
         is_start_certain: False if `since_ns` is only the earliest possible start.
         cause: The reason for the outage.
         evidence: The log entries that show the outage.
-        node: The node that restarted the guest, or "" if none did.
-        until_ns: The end of the outage. It is unknown if only a missing log would show it.
+        node: The name of the node that restarted the guest, or "" if none did.
+        until_ns: The end of the outage, if the logs show it.
         fence_started_ns: When the HA master decided to fence the original node.
         recovered_ns: When the HA master confirmed the fencing and recovered the guest.
         new_master: Whether a new HA master had to take over first.

@@ -70,7 +70,7 @@ class RingChange(msgspec.Struct):
 
     @property
     def time_ns(self) -> int:
-        """The time of the first line."""
+        """The time of the first log line about the change, by the clock of the logs, or `NO_TIME`."""
         return self.entries[0].time_ns
 
     @property
@@ -87,12 +87,12 @@ class RingChange(msgspec.Struct):
 
     @property
     def gone(self) -> frozenset[str]:
-        """The nodes that left and didn't rejoin in the same change."""
+        """The IDs of the nodes that left and didn't rejoin in the same change."""
         return self.left - self.joined
 
     @property
     def returned(self) -> frozenset[str]:
-        """The nodes that left and rejoined in the same change, which means that they or this node hung."""
+        """The IDs of the nodes that left and rejoined in the same change, which happens if they or this node hung."""
         return self.left & self.joined
 
 

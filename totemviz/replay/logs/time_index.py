@@ -66,11 +66,11 @@ class TimeIndexedList(list[T]):
             yield self._sorted[index]
 
     def find_first_since(self, from_ns: float) -> T | None:
-        """Return the first item at or after `from_ns`, or None."""
+        """Return the earliest item whose `time_ns` is at least `from_ns`, or None if there is none."""
         return next(self.iter_since(from_ns), None)
 
     def find_last_before(self, before_ns: float) -> T | None:
-        """Return the last item before `before_ns`, or None."""
+        """Return the latest item whose `time_ns` is less than `before_ns`, or None if there is none."""
         index = bisect_left(self._times_ns, before_ns)
         return self._sorted[index - 1] if index else None
 

@@ -88,7 +88,10 @@ def detect_node_crash(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("power_lost")
 def detect_power_failure(history: LogHistory) -> Iterator[Finding]:
-    """Detect a shared power failure: all logs end at about the same time, without prior loss of quorum."""
+    """Detect a shared power failure: all logs end at about the same time, without prior loss of quorum.
+
+    The rule yields at most one finding, which names all nodes.
+    """
     ends = sorted(_find_unexplained_reboots(history, include_uncertain=True), key=lambda reboot: reboot[1].boot.time_ns)
     count = max(len(history.hosts), len(history.ids))
     for index, (_, first) in enumerate(ends):

@@ -69,7 +69,10 @@ QUORUM_AFTER_BOOT_NS = 60 * SECOND
 
 @register_rule("guest_recovered")
 def detect_guest_recovery(history: LogHistory) -> Iterator[Finding]:
-    """Detect that HA restarted the guests of a failed node on other nodes."""
+    """Detect that HA restarted the guests of a failed node on other nodes.
+
+    The rule yields one finding for each failed node, which lists its guests.
+    """
     recovered = [*history.iter_entries(*catalog.GUEST_RECOVERED)]
     for node in dict.fromkeys(entry.values[1] for entry in recovered):
         lines = [entry for entry in recovered if entry.values[1] == node]
@@ -81,7 +84,10 @@ def detect_guest_recovery(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("guest_failed")
 def detect_guest_failure(history: LogHistory) -> Iterator[Finding]:
-    """Detect guests that HA can't start, stop, migrate, or place without manual intervention."""
+    """Detect guests that HA can't start, stop, migrate, or place without manual intervention.
+
+    The rule yields one finding for each group of guests that failed in the same way.
+    """
     by_guest: dict[str, list[LogEntry]] = defaultdict(list)
     for entry in history.iter_entries(*_FAILURE_CASES, *catalog.GUEST_STATE):
         retried = entry.template in catalog.GUEST_NOT_STARTED and _find_later_start(history, entry.values[0], entry)
@@ -209,7 +215,10 @@ def _detect_stuck_guests(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("guest_killed")
 def detect_oom_killed_guest(history: LogHistory) -> Iterator[Finding]:
-    """Detect that the OOM killer ended a VM's process, which stops the guest without a task."""
+    """Detect that the OOM killer ended a VM's process, which stops the guest without a task.
+
+    The rule yields one finding for each VM that was killed.
+    """
     for host in history.hosts:
         for entry in host.iter_entries(*catalog.OUT_OF_MEMORY):
             if "(kvm)" in entry.text:
@@ -220,7 +229,10 @@ def detect_oom_killed_guest(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("guest_hangs")
 def detect_hung_guest(history: LogHistory) -> Iterator[Finding]:
-    """Detect a VM whose process doesn't respond. Errors from stopped VMs and guest agents are ignored."""
+    """Detect a VM whose process doesn't respond. Errors from stopped VMs and guest agents are ignored.
+
+    The rule yields one finding for each affected node, which lists its hung VMs.
+    """
     for host in history.hosts:
         lines = [
             entry
@@ -236,7 +248,10 @@ def detect_hung_guest(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("guest_moved_back")
 def detect_guest_moved_back(history: LogHistory) -> Iterator[Finding]:
-    """Detect that HA moved a guest back after a manual migration, or after its node returned."""
+    """Detect that HA moved a guest back after a manual migration, or after its node returned.
+
+    The rule yields one finding for each such migration, or for each node that returned.
+    """
     for host in history.hosts:
         commands: dict[str, LogEntry] = {}
         for entry in host.iter_entries(*catalog.CRM_COMMAND, *catalog.MIGRATES):
@@ -263,7 +278,10 @@ def detect_guest_moved_back(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("guest_started_again")
 def detect_guest_restart(history: LogHistory) -> Iterator[Finding]:
-    """Detect that HA restarted a single guest that had exited without HA stopping it."""
+    """Detect that HA restarted a single guest that had exited without HA stopping it.
+
+    The rule yields one finding for each restart.
+    """
     known = {(outage.guest, outage.until_ns // (60 * SECOND)) for outage in find_guest_outages(history)}
     for host in history.hosts:
         starts = host.select(*catalog.GUEST_STARTING)

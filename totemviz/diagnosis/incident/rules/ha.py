@@ -24,7 +24,10 @@ _UNRESPONSIVE_STATE = re.compile("dead|unable")
 
 @register_rule("fenced_by_watchdog")
 def detect_watchdog_reset(history: LogHistory) -> Iterator[Finding]:
-    """Detect that the watchdog reset a node, because its HA services stopped or couldn't renew their lock."""
+    """Detect that the watchdog reset a node, because its HA services stopped or couldn't renew their lock.
+
+    The rule yields one finding for each reset.
+    """
     for host in history.hosts:
         for reset in find_watchdog_resets(host):
             if reset.entries[0].template not in catalog.WATCHDOG_CLIENT_DIED:
@@ -75,7 +78,10 @@ def find_pmxcfs_block(host: HostLog, reset_ns: int) -> LogEntry | None:
 
 @register_rule("watchdog_warning")
 def detect_watchdog_warning(history: LogHistory) -> Iterator[Finding]:
-    """Detect that the watchdog was about to expire, where the log doesn't show that it did."""
+    """Detect a warning that the watchdog was about to expire, after which the log shows no reset.
+
+    The rule yields one finding for each node whose log shows this.
+    """
     for host in history.hosts:
         resets = TimeIndexedList(reset.entries[0] for reset in find_watchdog_resets(host))
         warnings = [
@@ -125,7 +131,10 @@ def was_shutdown_planned(history: LogHistory, node: str, time_ns: int) -> bool:
 
 @register_rule("node_fenced")
 def detect_fenced_node(history: LogHistory) -> Iterator[Finding]:
-    """Detect that the HA master fenced a node, according to the logs or to `ha-manager status`."""
+    """Detect that the HA master fenced a node, according to the logs or to `ha-manager status`.
+
+    The rule yields one finding for each fenced node in the logs, and one for each status output that shows fencing.
+    """
     by_node: dict[str, list[LogEntry]] = {}
     for entry in history.iter_entries(*catalog.HA_NODE_STATE, *catalog.HA_TOOK_OVER, *catalog.GUEST_RECOVERED):
         if entry.template not in catalog.HA_NODE_STATE or entry.values[2] == "fence":
@@ -163,7 +172,10 @@ def _has_ha_activity(history: LogHistory, ha: HaManagerStatus, node: str) -> boo
 
 @register_rule("ha_silent")
 def detect_unresponsive_ha(history: LogHistory) -> Iterator[Finding]:
-    """Detect nodes whose HA services don't report, or a cluster without an HA master."""
+    """Detect nodes whose HA services don't report, or a cluster without an HA master.
+
+    The rule yields at most one finding for each output of `ha-manager status`.
+    """
     states = (entry.values for entry in history.iter_entries(*catalog.HA_NODE_STATE))
     removed = {node for node, _, state in states if state == "gone"}
     for ha in history.get_outputs(HaManagerStatus):
@@ -223,7 +235,10 @@ def detect_healthy_ha(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("ha_waits")
 def detect_ha_waiting(history: LogHistory) -> Iterator[Finding]:
-    """Detect temporary or intended states in `ha-manager status`, such as maintenance mode or stopped guests."""
+    """Detect temporary or intended states in `ha-manager status`, such as maintenance mode or stopped guests.
+
+    The rule yields one finding for each such state, with the affected nodes and guests.
+    """
     for ha in history.get_outputs(HaManagerStatus):
         in_maintenance = [node for node, state in ha.lrm_states.items() if "maint" in state]
         restarting = [node for node, state in ha.lrm_states.items() if "restart" in state]

@@ -41,7 +41,10 @@ DAY_S = 86_400
 
 @register_rule("kernel_panic")
 def detect_kernel_panic(history: LogHistory) -> Iterator[Finding]:
-    """Detect a kernel panic, or a kernel oops shortly before the log ends."""
+    """Detect a kernel panic, or a kernel oops shortly before the log ends.
+
+    The rule yields one finding for each node whose log shows this.
+    """
     for host in history.hosts:
         last = {id(end.last) for end in history.find_unclean_reboots(host)} | {id(host.entries[-1])}
         oops = [
@@ -55,7 +58,10 @@ def detect_kernel_panic(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("disk_fault")
 def detect_disk_fault(history: LogHistory) -> Iterator[Finding]:
-    """Detect a disk that failed, disappeared, is full, or blocks the kernel's storage threads."""
+    """Detect a disk that failed, disappeared, is full, or blocks the kernel's storage threads.
+
+    The rule yields one finding for each node whose log shows this.
+    """
     for host in history.hosts:
         if not (lines := find_disk_errors(host)):
             continue
@@ -112,7 +118,10 @@ def _classify_full_disk(history: LogHistory, node: str, entry: LogEntry) -> str:
 
 @register_rule("tasks_hung")
 def detect_hung_tasks(history: LogHistory) -> Iterator[Finding]:
-    """Detect the kernel's warnings about hung tasks, except for storage threads, which indicate a disk fault."""
+    """Detect the kernel's warnings about hung tasks, except for storage threads, which indicate a disk fault.
+
+    The rule yields one finding for each node whose log shows this.
+    """
     for host in history.hosts:
         lines = [entry for entry in host.iter_entries(*catalog.HUNG_TASK) if not _STORAGE_THREAD.match(entry.values[1])]
         if lines:
@@ -123,7 +132,10 @@ def detect_hung_tasks(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("file_system_read_only")
 def detect_read_only_file_system(history: LogHistory) -> Iterator[Finding]:
-    """Detect that the kernel made a file system read-only, or that the journal can't be written for that reason."""
+    """Detect that the kernel made a file system read-only, or that the journal can't be written for that reason.
+
+    The rule yields one finding for each node whose log shows this.
+    """
     for host in history.hosts:
         remounts = [entry for entry in host.iter_entries(*catalog.MADE_READ_ONLY) if not _NOT_A_DISK.search(entry.text)]
         journal = [
@@ -183,7 +195,10 @@ def extract_storage_names(lines: Iterable[LogEntry]) -> dict[str, None]:
 
 @register_rule("storage_silent")
 def detect_unresponsive_storage(history: LogHistory) -> Iterator[Finding]:
-    """Detect network storage that is offline or whose mount doesn't respond."""
+    """Detect network storage that is offline or whose mount doesn't respond.
+
+    The rule yields one finding for each node whose log shows this.
+    """
     for host in history.hosts:
         if lines := sorted(host.iter_entries(*catalog.STORAGE_NOT_RESPONDING), key=lambda entry: entry.time_ns):
             yield make_finding([host.name], lines, storages=tuple(extract_storage_names(lines)))

@@ -158,7 +158,11 @@ def find_link_losses(host: HostLog, links: LinkHistory) -> list[LogEntry]:
 
 @register_rule("node_unreachable")
 def detect_unreachable_node(history: LogHistory) -> Iterator[Finding]:
-    """Detect that all links to a node are down."""
+    """Detect that all links to a node are down.
+
+    The rule yields one finding for each group of peers that a node lost at the same time, according to its log or its
+    `corosync-cfgtool` output.
+    """
     for host in history.hosts:
         links = LinkHistory(history, host)
         losses = [entry for entry in find_link_losses(host, links) if not links.has_survived(entry)]
@@ -235,7 +239,10 @@ def _find_single_link_failures(
 
 @register_rule("link_down")
 def detect_link_down(history: LogHistory) -> Iterator[Finding]:
-    """Detect that one link was down while another link carried the traffic."""
+    """Detect that one link was down while another link carried the traffic.
+
+    The rule yields one finding for each failed link in a node's log or `corosync-cfgtool` output.
+    """
     for host in history.hosts:
         for link, peers in _find_single_link_failures(history, host, repeated=False).items():
             downs = [entry for entries in peers.values() for entry in entries]
@@ -308,7 +315,10 @@ def _find_replacement_link(host: HostLog, down: LogEntry, peer: str) -> str:
 
 @register_rule("link_flapping")
 def detect_link_flapping(history: LogHistory) -> Iterator[Finding]:
-    """Detect a link that went down at least twice."""
+    """Detect a link that went down at least twice.
+
+    The rule yields one finding for each such link in each node's log.
+    """
     for host in history.hosts:
         for link, peers in _find_single_link_failures(history, host, repeated=True).items():
             downs = [entry for entries in peers.values() for entry in entries]
@@ -335,7 +345,10 @@ def detect_link_flapping(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("links_up")
 def detect_healthy_links(history: LogHistory) -> Iterator[Finding]:
-    """Detect that `corosync-cfgtool` shows all links of a node as connected."""
+    """Detect that `corosync-cfgtool` shows all links of a node as connected.
+
+    The rule yields one finding for each such output.
+    """
     for output in history.get_outputs(LinkStatus):
         links_to = output.group_by_node()
         if links_to and all(all(links.values()) for links in links_to.values()):
@@ -351,7 +364,10 @@ def detect_healthy_links(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("mtu_shrank")
 def detect_mtu_decrease(history: LogHistory) -> Iterator[Finding]:
-    """Detect that a link's MTU decreased, or is lower for some peers. Normal discovery only raises it."""
+    """Detect that a link's MTU decreased, or is lower for some peers. Normal discovery only raises it.
+
+    The rule yields one finding for each such log line, and for each such link in `corosync-cfgtool` output.
+    """
     for entry in history.iter_entries(*catalog.LINK_MTU):
         peer, link, before, now = entry.values
         if INITIAL_MTU < parse_number(now) < parse_number(before):
@@ -366,7 +382,10 @@ def detect_mtu_decrease(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("mtu_discovery_failed")
 def detect_mtu_discovery_failure(history: LogHistory) -> Iterator[Finding]:
-    """Detect that knet's path MTU discovery failed."""
+    """Detect that knet's path MTU discovery failed.
+
+    The rule yields one finding for each node whose log shows this.
+    """
     failed = {host.name: list(host.iter_entries(*catalog.MTU_DISCOVERY_FAILED)) for host in history.hosts}
     mtu_errors = {
         name: match for name, lines in failed.items() if lines and (match := _MTU_ERROR.search(lines[0].text))

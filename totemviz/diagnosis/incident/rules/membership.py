@@ -159,7 +159,10 @@ def did_node_keep_running(history: LogHistory, node: str, ring: RingChange) -> b
 
 @register_rule("node_left_in_order")
 def detect_clean_shutdown(history: LogHistory) -> Iterator[Finding]:
-    """Detect that a node, or its corosync, was shut down on purpose."""
+    """Detect that a node, or its corosync, was shut down on purpose.
+
+    The rule yields findings from the node's own log or, if that doesn't show the shutdown, from the logs of its peers.
+    """
     reported = {host.name for host in history.hosts if host.stops}
     for host in history.hosts:
         if any(entry.channel != RECORD_CHANNEL for entry in host.stops):
@@ -204,7 +207,10 @@ def _make_shutdown_finding(host: HostLog) -> Finding:
 
 @register_rule("configurations_deleted")
 def detect_deleted_guest_configs(history: LogHistory) -> Iterator[Finding]:
-    """Detect that a node's directory in /etc/pve was deleted, along with its guests' configurations."""
+    """Detect that a node's directory in /etc/pve was deleted, along with its guests' configurations.
+
+    The rule yields one finding for each such `rm` command in a pasted shell session.
+    """
     for typed in history.get_outputs(TypedRemovalCommand):
         yield make_finding([typed.get_last_value("deleted")], typed.to_entries("command"))
 
@@ -268,7 +274,10 @@ def _make_vanished_finding(history: LogHistory, host: HostLog, ring: RingChange,
 
 @register_rule("node_vanished")
 def detect_vanished_node(history: LogHistory) -> Iterator[Finding]:
-    """Detect a node that dropped out without a leave message, and isn't known to have kept running."""
+    """Detect a node that dropped out without a leave message, and isn't known to have kept running.
+
+    The rule yields one finding for each such membership change in each node's log.
+    """
     for host in history.hosts:
         for ring in host.rings:
             gone = find_unclean_leavers(history, host, ring)
@@ -300,7 +309,10 @@ def _detect_silent_node_in_capture(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("split")
 def detect_partition(history: LogHistory) -> Iterator[Finding]:
-    """Detect a partition in which both sides kept running. The smaller side is reported as affected."""
+    """Detect a partition in which both sides kept running. The smaller side is reported as affected.
+
+    The rule yields one finding for each such membership change in each node's log.
+    """
     for host in history.hosts:
         for ring in host.rings:
             gone = find_unclean_leavers(history, host, ring)
@@ -344,7 +356,10 @@ def _locate_fault(alone: Sequence[str]) -> dict[str, FindingValue]:
 
 @register_rule("quorum_twice")
 def detect_split_brain(history: LogHistory) -> Iterator[Finding]:
-    """Detect a split brain: the minority regained quorum on its own while the other nodes kept running."""
+    """Detect a split brain: the minority regained quorum on its own while the other nodes kept running.
+
+    The rule yields one finding for each occurrence in a node's log.
+    """
     for host in history.hosts:
         for entry in host.iter_entries(*catalog.QUORATE):
             ring, own_ring = host.rings.find_last_before(entry.time_ns), host.get_ring_change(entry)
@@ -399,7 +414,10 @@ def _detect_node_stuck_outside_ring(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("node_joined")
 def detect_node_join(history: LogHistory) -> Iterator[Finding]:
-    """Detect that nodes joined or rejoined. The smaller side is reported as the one that joined."""
+    """Detect that nodes joined or rejoined. The smaller side is reported as the one that joined.
+
+    The rule yields one finding for each such membership change in each node's log.
+    """
     for host in history.hosts:
         for ring in host.rings:
             new = ring.joined - ring.left
@@ -414,7 +432,10 @@ def detect_node_join(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("node_restarted")
 def detect_node_restart(history: LogHistory) -> Iterator[Finding]:
-    """Detect that a node, or its corosync, started again."""
+    """Detect that a node, or its corosync, started again.
+
+    The rule yields one finding for each occurrence in a node's log.
+    """
     for host in history.hosts:
         for lines in _group_by_start([entry for entry in host.starts if entry.channel != RECORD_CHANNEL]):
             booted = any(entry.process == "kernel" for entry in lines)

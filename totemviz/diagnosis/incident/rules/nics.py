@@ -64,7 +64,10 @@ def find_nic_failures(host: HostLog) -> list[LogEntry]:
 
 @register_rule("nic_down")
 def detect_nic_failure(history: LogHistory) -> Iterator[Finding]:
-    """Detect a NIC that lost its link or hung, according to the kernel log or `ip` output."""
+    """Detect a NIC that lost its link or hung, according to the kernel log or `ip` output.
+
+    The rule yields one finding for each node whose log shows this, and for each cluster address on a NIC that is down.
+    """
     failed = {host.name: lines for host in history.hosts if (lines := find_nic_failures(host))}
     first_ns = min((lines[0].time_ns for lines in failed.values()), default=0)
     simultaneous = [name for name, lines in failed.items() if lines[0].time_ns - first_ns <= SIMULTANEOUS_NS]
@@ -145,7 +148,11 @@ def _find_unassigned_addresses(nics: NicStatus, addresses: list[str]) -> Iterato
 
 @register_rule("own_address")
 def detect_wrong_local_address(history: LogHistory) -> Iterator[Finding]:
-    """Detect that corosync's own address doesn't belong to this host."""
+    """Detect that corosync's own address doesn't belong to this host.
+
+    The rule yields one finding for each such address in the output of `corosync-cfgtool`, `pvecm status`, or
+    corosync.conf.
+    """
     for links in history.get_outputs(LinkStatus):
         dead = [node for node, link_states in links.group_by_node().items() if not any(link_states.values())]
         yield from check_own_addresses(history, links) if dead else ()

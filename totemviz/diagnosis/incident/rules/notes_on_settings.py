@@ -24,7 +24,10 @@ LONG_TIMEOUTS_MS = 25_000
 
 @register_rule("many_rings")
 def detect_frequent_membership_changes(history: LogHistory) -> Iterator[Finding]:
-    """Detect a ring sequence number that shows an unusually high number of past membership changes."""
+    """Detect a ring sequence number that shows an unusually high number of past membership changes.
+
+    The rule yields at most one finding, which is a note about the whole cluster.
+    """
     seq = max((ring.seq for host in history.hosts for ring in host.rings), default=0)
     if seq > MANY_RINGS * SEQ_STEP:
         yield make_finding([], [], seq=seq, rings=f"{seq // SEQ_STEP:,}")
@@ -32,7 +35,10 @@ def detect_frequent_membership_changes(history: LogHistory) -> Iterator[Finding]
 
 @register_rule("long_timeouts")
 def detect_long_timeouts(history: LogHistory) -> Iterator[Finding]:
-    """Detect unusually long token and consensus timeouts in corosync's token loss message."""
+    """Detect unusually long token and consensus timeouts in corosync's token loss message.
+
+    The rule yields at most one finding, which is a note about the whole cluster.
+    """
     lost = history.iter_entries(*catalog.TOKEN_LOST)
     if (timeouts_ms := max((sum(map(parse_number, entry.values)) for entry in lost), default=0.0)) > LONG_TIMEOUTS_MS:
         yield make_finding([], [], timeouts=timeouts_ms)
@@ -40,7 +46,10 @@ def detect_long_timeouts(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("few_left")
 def detect_bare_majority(history: LogHistory) -> Iterator[Finding]:
-    """Detect that the nodes that remain after a shutdown are just enough for quorum."""
+    """Detect that the nodes that remain after a shutdown are just enough for quorum.
+
+    The rule yields at most one finding, which is a note about the whole cluster.
+    """
     latest, count = history.latest_ring, len(history.ids)
     size = latest.size if latest is not None else None
     is_planned = any(host.stops for host in history.hosts) or any(
@@ -108,7 +117,10 @@ def _compare_pauses_with_timeout(history: LogHistory, conf: CorosyncConf) -> Ite
 
 @register_rule("node_not_in_conf")
 def detect_node_missing_from_conf(history: LogHistory) -> Iterator[Finding]:
-    """Detect that `pvecm status` expects more votes than corosync.conf provides, so the file lacks a node."""
+    """Detect that `pvecm status` expects more votes than corosync.conf provides, so the file lacks a node.
+
+    The rule yields at most one finding, which is a note about the whole cluster.
+    """
     if (conf := history.conf) is None:
         return
     listed = sum(node.votes for node in conf.nodes) + (conf.quorum.device or 0)

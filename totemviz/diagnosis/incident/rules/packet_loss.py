@@ -53,7 +53,10 @@ def _find_common_node(outages: Sequence[_BriefOutage]) -> frozenset[str]:
 
 @register_rule("links_interrupted")
 def detect_brief_link_outages(history: LogHistory) -> Iterator[Finding]:
-    """Detect that nodes lost all links to each other so briefly that the membership didn't change."""
+    """Detect that nodes lost all links to each other so briefly that the membership didn't change.
+
+    The rule yields one finding for each series of outages that are at most 10 minutes apart.
+    """
     survived = [outage for outage in _find_brief_outages(history) if outage.has_survived]
     for outages in split_at_gaps(survived, RECURRING_OUTAGE_NS):
         ends, common = frozenset().union(*(outage.ends for outage in outages)), _find_common_node(outages)
@@ -68,7 +71,10 @@ def detect_brief_link_outages(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("packet_loss")
 def detect_packet_loss(history: LogHistory) -> Iterator[Finding]:
-    """Detect a period in which packets were lost repeatedly, unless a paused node explains the signs."""
+    """Detect a period in which packets were lost repeatedly, unless a paused node explains the signs.
+
+    The rule yields one finding for each period.
+    """
     delays = list(history.iter_entries(TOKEN_DELAYED))
     lost_tokens = [entry for entry in delays if entry.values[0] == "lost"]
     retransmits = [entry for entry in history.iter_entries(*catalog.RETRANSMIT) if entry.time_ns != NO_TIME]

@@ -31,7 +31,10 @@ PMXCFS_STARTUP_NS = 10 * SECOND
 
 @register_rule("sync_not_completed")
 def detect_incomplete_sync(history: LogHistory) -> Iterator[Finding]:
-    """Detect a membership whose service synchronization never completed, which blocks all messages."""
+    """Detect a membership whose service synchronization never completed, which blocks all messages.
+
+    The rule yields one finding for each occurrence in a node's log.
+    """
     for host in history.hosts:
         formed = [ring for ring in host.rings if ring.ring_id]
         complete_log = any(ring.completed for ring in formed)
@@ -51,7 +54,10 @@ def detect_incomplete_sync(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("pmxcfs_blocked")
 def detect_blocked_pmxcfs(history: LogHistory) -> Iterator[Finding]:
-    """Detect that pmxcfs is running but /etc/pve isn't writable."""
+    """Detect that pmxcfs is running but /etc/pve isn't writable.
+
+    The rule yields one finding for each node whose log shows this.
+    """
     for host in history.hosts:
         if waits := find_sync_blocked_by_retransmits(history, host):
             yield make_finding([host.name], waits, "messages_lost")
@@ -166,7 +172,10 @@ def _find_failed_connects(host: HostLog) -> list[LogEntry]:
 
 @register_rule("data_differed")
 def detect_data_mismatch(history: LogHistory) -> Iterator[Finding]:
-    """Detect that the hourly data verification found a different tree on this node than on the others."""
+    """Detect that the hourly data verification found a different tree on this node than on the others.
+
+    The rule yields one finding for each occurrence in a node's log.
+    """
     for host in history.hosts:
         for entry in host.iter_entries(*catalog.CHECKSUM_MISMATCH):
             synced = host.select(*catalog.DATA_SYNCED).find_first_since(entry.time_ns + 1)
@@ -176,7 +185,10 @@ def detect_data_mismatch(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("pmxcfs_missing")
 def detect_missing_pmxcfs(history: LogHistory) -> Iterator[Finding]:
-    """Detect that pmxcfs crashed or that other services can't reach it, except briefly at startup."""
+    """Detect that pmxcfs crashed or that other services can't reach it, except briefly at startup.
+
+    The rule yields one finding for each node whose log shows this.
+    """
     for host in history.hosts:
         if ended := _find_pmxcfs_crashes(host):
             answers = (entry for entry in host.entries if entry.process == PMXCFS and entry.time_ns > ended[0].time_ns)

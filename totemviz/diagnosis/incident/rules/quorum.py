@@ -39,7 +39,10 @@ _VOTE_FIELDS = "Quorate", "Total votes", "Quorum"
 
 @register_rule("quorum_lost")
 def detect_quorum_loss(history: LogHistory) -> Iterator[Finding]:
-    """Detect that a node lost quorum, except during a shutdown or a corosync restart."""
+    """Detect that a node lost quorum, except during a shutdown or a corosync restart.
+
+    The rule yields one finding for each occurrence in a node's log.
+    """
     for host in history.hosts:
         corosync_losses = host.select(*catalog.NOT_QUORATE)
         lost = list(host.iter_entries(*catalog.NOT_QUORATE))
@@ -186,7 +189,10 @@ def _make_no_quorum_finding(history: LogHistory, output: QuorumStatus) -> Findin
 
 @register_rule("node_missing")
 def detect_missing_node(history: LogHistory) -> Iterator[Finding]:
-    """Detect that a node is missing while the other nodes have quorum."""
+    """Detect that a node is missing while the other nodes have quorum.
+
+    The rule yields findings from the output of `pvecm status` and from /etc/pve/.members.
+    """
     outputs = history.get_outputs(QuorumStatus)
     inquorate = {output.local_id for output in outputs if output.quorate is False}
     for output in outputs:
@@ -248,7 +254,10 @@ def _detect_partition_in_status(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("all_there")
 def detect_healthy_quorum(history: LogHistory) -> Iterator[Finding]:
-    """Detect that the cluster is quorate, and whether all nodes are members."""
+    """Detect that the cluster is quorate, and whether all nodes are members.
+
+    The rule yields at most one finding for each output of `pvecm status`.
+    """
     for output in history.get_outputs(QuorumStatus):
         count, lines = _count_expected_nodes(history, output), output.to_entries("Quorate", "Nodes", "Total votes")
         if output.quorate and output.expected == count == 1:
@@ -289,7 +298,10 @@ def report_spare_votes(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("waiting_for_all")
 def detect_wait_for_all(history: LogHistory) -> Iterator[Finding]:
-    """Detect that `wait_for_all` withholds quorum until all nodes have been online together."""
+    """Detect that `wait_for_all` withholds quorum until all nodes have been online together.
+
+    The rule yields one finding for each log or `pvecm status` output that shows this.
+    """
     for host in history.hosts:
         if lines := list(host.iter_entries(*catalog.WAITING_FOR_ALL)):
             yield make_finding([host.name], lines, votes=lines[0].values[0], expected=lines[0].values[1])
@@ -300,7 +312,10 @@ def detect_wait_for_all(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("quorum_awaited")
 def detect_delayed_quorum(history: LogHistory) -> Iterator[Finding]:
-    """Detect a node that started while too few nodes were online, which delays the start of its guests."""
+    """Detect a node that started while too few nodes were online, which delays the start of its guests.
+
+    The rule yields one finding for each occurrence in a node's log.
+    """
     for host in history.hosts:
         for entry in host.iter_entries(*catalog.QUORATE):
             start = host.starts.find_last_before(entry.time_ns)
@@ -337,7 +352,10 @@ def _find_start_without_majority(history: LogHistory, host: HostLog) -> Sequence
 
 @register_rule("qdevice_unreachable")
 def detect_unreachable_qdevice(history: LogHistory) -> Iterator[Finding]:
-    """Detect that a node and the QNetd host can't reach each other, according to either side."""
+    """Detect that a node and the QNetd host can't reach each other, according to either side.
+
+    The rule yields findings from logs, and from the output of `pvecm status` and `corosync-qdevice-tool`.
+    """
     for host in history.hosts:
         lost = (entry for entry in host.iter_entries(*QDEVICE_LOST_MESSAGES) if not host.is_stopping(entry.time_ns))
         if lines := sorted(lost, key=lambda entry: entry.time_ns):
@@ -385,7 +403,10 @@ def _make_qdevice_lost_finding(host: HostLog, lines: list[LogEntry]) -> Finding:
 
 @register_rule("qdevice_late")
 def detect_late_qdevice_vote(history: LogHistory) -> Iterator[Finding]:
-    """Detect that a new membership was blocked for several seconds while it waited for the QDevice's vote."""
+    """Detect that a new membership was blocked for several seconds while it waited for the QDevice's vote.
+
+    The rule yields one finding for each occurrence in a node's log.
+    """
     for host in history.hosts:
         for entry in host.iter_entries(*catalog.WAITING_FOR_QDEVICE):
             done = host.select(*catalog.SYNC_COMPLETED, *catalog.QDEVICE_VOTE_LOST).find_first_since(entry.time_ns)

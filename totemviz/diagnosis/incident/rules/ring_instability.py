@@ -44,7 +44,10 @@ def find_next_ring(host: HostLog, entry: LogEntry, within_s: float) -> RingChang
 
 @register_rule("token_late")
 def detect_late_token(history: LogHistory) -> Iterator[Finding]:
-    """Detect a warning about a late token that wasn't followed by a token timeout or a new membership."""
+    """Detect a warning about a late token that wasn't followed by a token timeout or a new membership.
+
+    The rule yields one finding for each node whose log shows this.
+    """
     for host in history.hosts:
         lost, no_ring = host.select(*TOKEN_LOSS_MESSAGES), host.select(*catalog.CANNOT_FORM_CLUSTER)
         late = [
@@ -67,7 +70,10 @@ def detect_late_token(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("token_lost")
 def detect_token_loss(history: LogHistory) -> Iterator[Finding]:
-    """Detect that the token timed out, so corosync started to form a new membership."""
+    """Detect that the token timed out, so corosync started to form a new membership.
+
+    The rule yields one finding for each occurrence in a node's log.
+    """
     for host in history.hosts:
         lost = sorted(
             host.iter_entries(*catalog.TOKEN_LOST, *catalog.TOKEN_LOST_BEFORE_31), key=lambda entry: entry.time_ns
@@ -110,7 +116,10 @@ def summarize_retransmits(host: HostLog, entry: LogEntry) -> dict[str, FindingVa
 
 @register_rule("process_not_scheduled")
 def detect_scheduling_pause(history: LogHistory) -> Iterator[Finding]:
-    """Detect that corosync wasn't scheduled for a while, so it couldn't pass on the token."""
+    """Detect that corosync wasn't scheduled for a while, so it couldn't pass on the token.
+
+    The rule yields one finding for each occurrence in a node's log.
+    """
     for host in history.hosts:
         for entry in host.iter_entries(*catalog.NOT_SCHEDULED):
             if find_captured_pause(host, entry) is not None:
@@ -184,7 +193,10 @@ def _formed_ring_during_pause(host: HostLog, pause: LogEntry) -> bool:
 
 @register_rule("pause_claimed")
 def detect_unverified_pause(history: LogHistory) -> Iterator[Finding]:
-    """Detect a pause message that can't be verified, because the log shows no membership changes."""
+    """Detect a pause message that can't be verified, because the log shows no membership changes.
+
+    The rule yields one finding for each occurrence in a node's log.
+    """
     for host in history.hosts:
         if not host.rings:
             for entry in host.iter_entries(*catalog.PAUSED):
@@ -212,7 +224,10 @@ def find_ring_failures(host: HostLog) -> list[LogEntry]:
 
 @register_rule("retransmits_harmless")
 def detect_harmless_retransmits(history: LogHistory) -> Iterator[Finding]:
-    """Detect retransmissions that didn't lead to a ring failure."""
+    """Detect retransmissions that didn't lead to a ring failure.
+
+    The rule yields one finding for each node whose log shows this.
+    """
     failures = TimeIndexedList(entry for host in history.hosts for entry in find_ring_failures(host))
     if any(
         find_stuck_retransmit(host) or _find_growing_backlog(host) or find_sync_blocked_by_retransmits(history, host)
@@ -267,7 +282,10 @@ def _find_growing_backlog(host: HostLog) -> list[LogEntry]:
 
 @register_rule("message_never_arrived")
 def detect_stuck_retransmit(history: LogHistory) -> Iterator[Finding]:
-    """Detect that the same message is requested in every token rotation while the ring stays up."""
+    """Detect that the same message is requested in every token rotation while the ring stays up.
+
+    The rule yields one finding for each node whose log shows this.
+    """
     for host in history.hosts:
         if lines := find_stuck_retransmit(host):
             lasted_ms = (lines[1].time_ns - lines[0].time_ns) / 1e6
@@ -278,7 +296,10 @@ def detect_stuck_retransmit(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("failed_to_receive")
 def detect_failed_to_receive(history: LogHistory) -> Iterator[Finding]:
-    """Detect that a node receives the token but never receives a certain message."""
+    """Detect that a node receives the token but never receives a certain message.
+
+    The rule yields one finding for each node whose log shows this.
+    """
     for host in history.hosts:
         if entries := list(host.iter_entries(*catalog.FAILED_TO_RECEIVE)):
             yield make_finding([host.name], entries, "", summarize_retransmits(host, entries[0]))
@@ -286,7 +307,10 @@ def detect_failed_to_receive(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("no_stable_ring")
 def detect_unstable_membership(history: LogHistory) -> Iterator[Finding]:
-    """Detect repeated attempts to form a ring, or repeated new rings with the same members."""
+    """Detect repeated attempts to form a ring, or repeated new rings with the same members.
+
+    The rule yields one finding for each node whose log shows this.
+    """
     for host in history.hosts:
         tries = [entry for entry in host.iter_entries(*catalog.NO_COMMIT) if entry.time_ns != NO_TIME]
         unchanged = [ring for ring in host.rings if ring.ring_id and not (ring.gone or ring.joined)]

@@ -35,7 +35,10 @@ _SENDER = re.compile(r"\b(?:from|source:?) ([\d.]{7,15}):\d")
 
 @register_rule("crypto_mismatch")
 def detect_crypto_mismatch(history: LogHistory) -> Iterator[Finding]:
-    """Detect packets that use a different key or cipher, possibly from a host outside the cluster."""
+    """Detect packets that use a different key or cipher, possibly from a host outside the cluster.
+
+    The rule yields one finding for each node whose log shows this.
+    """
     for host in history.hosts:
         if lines := sorted(
             host.iter_entries(*catalog.CRYPTO_MISMATCH, *catalog.CRYPTO_MISMATCH_2), key=lambda entry: entry.time_ns
@@ -50,7 +53,10 @@ def detect_crypto_mismatch(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("nodeid_missing")
 def detect_missing_nodeid(history: LogHistory) -> Iterator[Finding]:
-    """Detect a node that has no ID in the nodelist."""
+    """Detect a node that has no ID in the nodelist.
+
+    The rule yields one finding for each node whose log shows this.
+    """
     for host in history.hosts:
         if ring := next((ring for ring in host.rings if ring.representative == "0"), None):
             yield make_finding([host.name], ring.entries)
@@ -72,7 +78,10 @@ _CONF_ERROR_CASES = {
 
 @register_rule("corosync_refuses")
 def detect_corosync_config_error(history: LogHistory) -> Iterator[Finding]:
-    """Detect that corosync exited at startup with an error message, usually about corosync.conf."""
+    """Detect that corosync exited at startup with an error message, usually about corosync.conf.
+
+    The rule yields one finding for each node whose log shows this.
+    """
     for host in history.hosts:
         if lines := list(host.iter_entries(*catalog.COROSYNC_CONFIG_ERROR)):
             message = lines[0].text.removeprefix("parse error in config: ").rstrip(".")
@@ -230,7 +239,10 @@ def _extract_exit_code(lines: Sequence[LogEntry]) -> str:
 
 @register_rule("daemon_refuses")
 def detect_daemon_start_failure(history: LogHistory) -> Iterator[Finding]:
-    """Detect that corosync or pmxcfs failed to start for a reason that has no finding kind of its own."""
+    """Detect that corosync or pmxcfs failed to start for a reason that has no finding kind of its own.
+
+    The rule yields at most one finding for each of the two daemons on each node.
+    """
     for host in history.hosts:
         if (lines := _find_corosync_exits(host)) and (case := _classify_start_failure(host, lines)):
             yield make_finding([host.name], lines, case)
@@ -275,7 +287,10 @@ def _detect_failed_unit(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("service_stopped")
 def detect_stopped_service(history: LogHistory) -> Iterator[Finding]:
-    """Detect a cluster daemon that was stopped or disabled."""
+    """Detect a cluster daemon that was stopped or disabled.
+
+    The rule yields one finding for each such unit in the output of `systemctl status`.
+    """
     for unit in history.get_outputs(SystemdUnitStatus):
         conditions = " ".join(unit.lines.values())
         if unit.name in _DAEMONS and unit.state.startswith("inactive") and "was not met" not in conditions:
@@ -286,7 +301,10 @@ def detect_stopped_service(history: LogHistory) -> Iterator[Finding]:
 
 @register_rule("pve_not_mounted")
 def detect_mount_failure(history: LogHistory) -> Iterator[Finding]:
-    """Detect that pmxcfs couldn't mount /etc/pve, or that systemd didn't start it."""
+    """Detect that pmxcfs couldn't mount /etc/pve, or that systemd didn't start it.
+
+    The rule yields one finding for each node whose log shows this.
+    """
     for host in history.hosts:
         if lines := list(host.iter_entries(*catalog.PVE_NOT_MOUNTED)):
             is_full = any("File exists" in entry.text for entry in lines)
