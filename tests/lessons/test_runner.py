@@ -156,7 +156,7 @@ def test_duration_and_ordering_questions_are_graded_by_the_run() -> None:
     for number, feedback in ((0, ""), (2, ""), (1, "Look."), (0, "")):
         run.answer(number)
         assert run.retry_feedback == feedback
-    assert run.explanation == "So it is."
+    assert run.explanation == "Correct. So it is."
 
 
 @pytest.mark.parametrize(

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import os
+import re
 from collections import Counter
 from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
+from tests.commands import run_totemviz
 from totemviz.debugger.cursor import StepUnit
 from totemviz.lessons.actions import StepBackAction, StepForwardAction, UndoAction, WaitAction
 from totemviz.lessons.catalog import find_lesson, load_all_lessons
@@ -79,12 +81,13 @@ def test_lesson_continues_at_the_furthest_point_after_stepping_back() -> None:
         run.session.step_back(StepUnit.HOP)
     run.answer(*choose_answers(run, correct=True))
     run.next_step()
-    assert (run.step_counter, run.session.cursor.position) == ((3, 3), position)
-    run.answer(0)
+    assert (run.step_counter, run.session.cursor.position) == ((3, 4), position)
+    while (run.index, run.phase) != (3, Phase.TASK):
+        complete_phase(run)
     run_job(
         perform_actions_job(run, [DropToken(), StepBackAction("hop", 5), WriteFile(node=1), WaitAction(Duration(1))])
     )
-    assert run.step_counter == (3, 3)
+    assert run.step_counter == (4, 4)
     assert [done for _, done in run.tasks] == [True, True, False]
 
 
@@ -180,3 +183,12 @@ def test_text_cannot_refer_to_unknown_ui_elements(new: str, fragment: str, tmp_p
     line = path.read_text().partition(new)[0].count("\n") + 1
     with pytest.raises(ValueError, match=f"mine.toml:{line}: .*{fragment}"):
         validate_ui_references(parse_lesson(path.read_text(), path))
+
+
+def test_example_in_the_authoring_guide_passes_the_check(tmp_path: Path) -> None:
+    guide = Path(__file__).parents[2] / "assets" / "docs" / "guides" / "write-a-lesson.md"
+    (example,) = re.findall(r"```toml\n(title = .*?)```", guide.read_text(encoding="utf-8"), re.DOTALL)
+    path = tmp_path / "my-lesson.toml"
+    path.write_text(example, encoding="utf-8")
+    result = run_totemviz("lesson", "--check", path)
+    assert (result.returncode, result.stderr) == (0, ""), result.stdout

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.lessons.course_terms import find_terms, list_defined_terms
 from tests.tui.harness import User, drive
 from totemviz.debugger.step_sizes import StepSize
 from totemviz.lessons.catalog import find_lesson
@@ -89,10 +90,20 @@ def list_mentioned_labels(run: LessonRun) -> list[str]:
     return re.findall(r"\{see:([^}]+)\}", " ".join(texts))
 
 
+def read_view(user: User) -> str:
+    """Return the text of the narration and the view, without the lesson panel."""
+    return " ".join(" ".join(user.lines[1 : user.simulator.lesson_panel.region.y]).split())
+
+
 def assert_labels_are_visible(user: User, labels: list[str]) -> None:
-    """Check the narration and the view, but not the lesson panel, which contains the labels in any case."""
-    picture = " ".join(" ".join(user.lines[1 : user.simulator.lesson_panel.region.y]).split())
-    assert [label for label in labels if label not in picture] == [], user.text
+    view = read_view(user)
+    assert [label for label in labels if label not in view] == [], user.text
+
+
+def assert_view_uses_only_defined_terms(user: User) -> None:
+    run = user.workspace.lesson
+    defined = list_defined_terms(run.lesson.name, run.index)
+    assert [term for term in find_terms(read_view(user)) if term.lower() not in defined] == [], user.text
 
 
 async def follow_instruction(user: User) -> None:
@@ -122,10 +133,13 @@ async def test_first_track_needs_no_hints_and_mentions_only_what_is_visible(name
         run, checked = user.workspace.lesson, None
         while not run.finished:
             assert_prompt_is_visible(user)
+            assert_view_uses_only_defined_terms(user)
+            assert not user.simulator.lesson_panel.can_scroll, user.text
             if checked != run.progress_key and (labels := list_mentioned_labels(run)):
                 for size in (120, 40), (80, 24):
                     await user.resize(*size)
                     assert_labels_are_visible(user, labels)
+                    assert_view_uses_only_defined_terms(user)
             checked = run.progress_key
             await (follow_instruction(user) if run.phase is Phase.TASK else finish_phase(user))
 
@@ -146,8 +160,8 @@ async def test_extra_enter_stays_on_the_timeline() -> None:
 
 async def test_defined_term_links_to_the_glossary() -> None:
     async with drive(open_lesson("aru")) as user:
-        x, y = user.find("called aru")
-        await user.click(x + len("called "), y)
+        x, y = user.find("token's aru field")
+        await user.click(x + len("token's "), y)
         assert "All received up to. " in user.text
 
 

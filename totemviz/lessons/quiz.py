@@ -108,12 +108,6 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
             return " → ".join(self.choices[index].text.rstrip(".") for index in answer)
         return format_duration(answer) if self.span else self.choices[answer].text.rstrip(".")
 
-    def format_short_answer(self, answer: QuizAnswer) -> str:
-        """Return an answer as the learner would type it: choice letters or a duration."""
-        if self.span:
-            return self.format_answer(answer)
-        return " ".join(CHOICE_KEYS[index] for index in (answer if isinstance(answer, tuple) else (answer,)))
-
     def is_valid_answer(self, answer: QuizAnswer) -> bool:
         """Return whether an answer has the right type and range for this question, even if it is wrong."""
         if isinstance(answer, tuple) or self.is_ordering:
@@ -217,8 +211,8 @@ def validate_question(question: Question, is_observation: bool) -> None:
     if not any(choice.right for choice in choices):
         raise LessonFieldError(("choices", "0"), "No choice is correct. Mark at least one with right = true.")
     for number, choice in enumerate(choices):
-        if not choice.because and not (is_observation and choice.right):
-            advice = "where to look again" if is_observation else "why it is right or wrong"
+        if not choice.because and not choice.right:
+            advice = "where to look again" if is_observation else "why it is wrong"
             raise LessonFieldError(
                 ("choices", str(number)), f"This choice has no feedback. Add because, and say {advice}."
             )

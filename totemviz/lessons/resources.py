@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import tomllib
 from pathlib import Path
 
 _PACKAGE_DIR = Path(__file__).resolve().parent.parent
@@ -13,18 +12,4 @@ def find_lessons_dir() -> Path:
     for directory in (_PACKAGE_DIR / "_data" / "lessons", _PACKAGE_DIR.parent / "lessons"):
         if directory.is_dir():
             return directory
-    raise FileNotFoundError(f"{_PACKAGE_DIR}: no lessons beside the program; install totemviz again")
-
-
-def list_entry_points() -> dict[str, str]:
-    """Return a menu label for each lesson that a newcomer can start with, by lesson name.
-
-    The label is the lesson's opening question and its length in minutes. The result is in course order. Other lessons
-    aren't parsed, because this runs at startup.
-    """
-    texts = {path.stem: path.read_text(encoding="utf-8") for path in find_lessons_dir().glob("*.toml")}
-    lessons = {name: tomllib.loads(text) for name, text in texts.items() if "\nway = " in text}
-    return {
-        name: f"“{lessons[name]['way']}”  {lessons[name]['minutes']} minutes"
-        for name in sorted(lessons, key=lambda name: lessons[name]["place"])
-    }
+    raise FileNotFoundError(f"Can't find the lessons in {_PACKAGE_DIR}. Reinstall totemviz.")

@@ -2,21 +2,22 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from enum import Enum
 from functools import partial
 from itertools import takewhile
-from typing import Any, NamedTuple
+from typing import Any
 
 import msgspec
 
+from totemviz.lessons.bookmark import Bookmark
 from totemviz.lessons.checks import TaskTracker, get_near_miss_text
+from totemviz.lessons.hints import find_performed_actions, list_hints
 from totemviz.lessons.placeholders import fill_placeholders
 from totemviz.lessons.quiz import Question, QuizAnswer
 from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.schema import Lesson, Step
-from totemviz.session.branches import Branch
+from totemviz.lessons.step_explanation import format_step_explanation
 from totemviz.session.jobs import Job, run_job
 from totemviz.session.session import Session, Simulation
 from totemviz.sim.host.threads import HostModel
@@ -33,18 +34,6 @@ class Phase(Enum):
     TASK = "task"
     OBSERVE = "saw"
     EXPLAIN = "why"
-
-
-LAST_HINT = "To have the task done for you, press {key:lesson.hint} again."
-
-
-class _Bookmark(NamedTuple):
-    """The branch and cursor position at which the learner left a lesson for free play."""
-
-    branch: Branch
-    position: int
-    time_ns: int
-    event_count: int
 
 
 def _open_recording(name: str) -> Session:
@@ -86,7 +75,7 @@ class LessonRun:
         self._asked_at: tuple[int, int] | None = None
         self._tracker: TaskTracker | None = None
         self._newly_completed: list[Step] = []
-        self._bookmark: _Bookmark | None = None
+        self._bookmark: Bookmark | None = None
         self._furthest = (-1, 0)
         self.attach(session)
 
@@ -168,14 +157,10 @@ class LessonRun:
 
     @property
     def required_host_model(self) -> HostModel | None:
-        """The host model that the session must switch to for this step, or None if it already fits.
-
-        A step without a host model inherits that of the previous step, or of the scenario.
-        """
+        """The host model that the session must switch to for this step, or None if it already fits."""
         if self.step is None or self.in_free_play or not isinstance(self.session, Simulation):
             return None
-        models = [step.host_model for step in self.lesson.steps[: self.index + 1] if step.host_model is not None]
-        model = models[-1] if models else self.lesson.scenario.host_model
+        model = self.lesson.get_host_model(self.index)
         return model if self.session.scenario.host_model is not model else None
 
     @property
@@ -222,6 +207,11 @@ class LessonRun:
         return (*subtasks, (self.step.task, False))
 
     @property
+    def has_performed_task(self) -> bool:
+        """Whether the learner has done something to complete the task. False if the task is only to read the screen."""
+        return self.completed_at.get(self.index, -1) > self._task_start_id
+
+    @property
     def subtask_events(self) -> list[Event]:
         """The events that completed the subtasks of the current step."""
         return self._tracker.subtask_events if self._tracker is not None else []
@@ -237,23 +227,9 @@ class LessonRun:
     @property
     def explanation(self) -> str:
         """The feedback on the learner's prediction, followed by the explanation of the current step."""
-        step = self.step
-        if step is None:
+        if self.step is None:
             return ""
-        feedback = ""
-        if step.predict is not None and self.index in self.predictions:
-            answer, correct = self.predictions[self.index], step.predict.get_correct_answer(self.named_events)
-            parts = [step.predict.get_feedback(answer).strip()]
-            if step.predict.span or step.saw is not None or not self.prediction_result:
-                parts.insert(0, f"You predicted “{step.predict.format_answer(answer)}.”")
-            if correct is not None and step.predict.span:
-                parts.insert(1, f"It took {step.predict.format_answer(correct)}.")
-            elif correct is not None and not self.prediction_result:
-                parts.insert(1, f"The correct answer is “{step.predict.format_answer(correct)}.”")
-            if step.saw is not None:  # The observation question came last, and only a correct answer leads here.
-                parts.insert(0, f"Correct. The earlier question was “{step.predict.question}”")
-            feedback = " ".join(filter(None, parts)) or "Correct."
-        return "\n\n".join(text.strip() for text in (feedback, step.why) if text)
+        return format_step_explanation(self.step, self.predictions.get(self.index), self.named_events)
 
     def render_text(self, text: str) -> str:
         """Return lesson text with its variant and run placeholders filled in."""
@@ -359,18 +335,7 @@ class LessonRun:
     @property
     def _all_hints(self) -> tuple[str, ...]:
         """The step's hints without sentences about actions that are already done. Some can be empty."""
-        if self.step is None:
-            return ()
-        done = {f"{{fault:{action}}}" for action in self._find_performed_actions()}
-        done |= {"{key:write}"} if "{fault:write}" in done else set()
-        sentences = ([*re.split(r"(?<=[.!?]) +", hint)] for hint in self.step.hints)
-        remaining = (
-            " ".join(
-                sentence for sentence in hint_sentences if not any(placeholder in sentence for placeholder in done)
-            )
-            for hint_sentences in sentences
-        )
-        return (*remaining, LAST_HINT)
+        return () if self.step is None else list_hints(self.step, self._find_performed_actions())
 
     @property
     def pending_interventions(self) -> list[Intervention]:
@@ -382,20 +347,12 @@ class LessonRun:
         """Return the tags of the solution's actions that the learner has performed on the right node."""
         if not isinstance(self.session, Simulation) or self.near_miss_text or self.step is None:
             return set()
-        done = [
-            applied.intervention
-            for applied in self.session.world.applied
-            if applied.intervention.after_event >= self._task_start_id
-        ]
-        performed = {
-            (type(intervention), getattr(intervention, "node", 0)) for intervention in done if not intervention.scripted
-        }
-        required = (action for action in self.step.solution if isinstance(action, Intervention))
-        return {
-            str(action.__struct_config__.tag)
-            for action in required
-            if (type(action), getattr(action, "node", 0)) in performed
-        }
+        return find_performed_actions(self.step, self._list_task_interventions(self.session))
+
+    def _list_task_interventions(self, session: Simulation) -> list[Intervention]:
+        """Return the interventions that have been applied since the current task began."""
+        applied = (each.intervention for each in session.world.applied)
+        return [intervention for intervention in applied if intervention.after_event >= self._task_start_id]
 
     # Switching sessions
 
@@ -429,26 +386,16 @@ class LessonRun:
         """Suspend the lesson, so that it neither checks tasks nor pauses until `end_free_play`."""
         session = self.session
         if isinstance(session, Simulation) and not self.in_free_play:
-            self._bookmark = self._make_bookmark(session)
+            self._bookmark = Bookmark.at_cursor(session)
         self.in_free_play = True
 
     def end_free_play(self) -> None:
         """Resume the lesson where it was suspended. The learner's experiments remain as a branch."""
         bookmark, self._bookmark, session = self._bookmark, None, self.session
-        if bookmark is not None and isinstance(session, Simulation) and bookmark.branch in session.branch_tree.branches:
-            session.switch_branch(bookmark.branch)
-            if len(session.timeline) > bookmark.event_count:
-                session.cursor.move_to(bookmark.event_count - 1)
-                run_job(session.fork_job("the lesson"))
-            session.seek(bookmark.position, bookmark.time_ns)
+        if bookmark is not None and isinstance(session, Simulation):
+            bookmark.restore(session)
         self.in_free_play = False
         self.update()
-
-    @staticmethod
-    def _make_bookmark(session: Simulation) -> _Bookmark:
-        return _Bookmark(
-            session.branch_tree.current, session.cursor.position, session.cursor_time_ns, len(session.timeline)
-        )
 
     def export_run(self) -> tuple[Scenario | None, int]:
         """Return the lesson's run as a scenario, and the cursor position. Free play is excluded.
@@ -457,7 +404,7 @@ class LessonRun:
         """
         if not isinstance(self.session, Simulation):
             return None, self.session.cursor.position
-        bookmark = self._bookmark if self._bookmark is not None else self._make_bookmark(self.session)
+        bookmark = self._bookmark if self._bookmark is not None else Bookmark.at_cursor(self.session)
         return bookmark.branch.world.get_scenario_until(bookmark.event_count - 1), bookmark.position
 
     def resume(
@@ -548,11 +495,7 @@ class LessonRun:
         session = self.session
         if not step.meanwhile or not isinstance(session, Simulation):
             return
-        applied = [
-            applied.intervention
-            for applied in session.world.applied
-            if applied.intervention.after_event >= self._task_start_id
-        ]
+        applied = self._list_task_interventions(session)
         untimed = [msgspec.structs.replace(intervention.without_position(), at=Duration(0)) for intervention in applied]
         for intervention in step.meanwhile:
             if intervention not in untimed:

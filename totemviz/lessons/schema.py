@@ -212,6 +212,10 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
         """Return the panels for the step at `index`, inherited from earlier steps if it lists none."""
         return next((step.show for step in self.steps[index::-1] if step.show), DEFAULT_PANELS)
 
+    def get_host_model(self, index: int) -> HostModel:
+        """Return the host model for the step at `index`, inherited from earlier steps or from the scenario."""
+        return next((step.host_model for step in self.steps[index::-1] if step.host_model), self.scenario.host_model)
+
     def get_recording_name(self, index: int) -> str:
         """Return the name of the recording on which the step at `index` runs, or "" if it runs on a simulation."""
         return next((step.recording for step in self.steps[index::-1] if step.recording), "")

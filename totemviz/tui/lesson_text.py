@@ -98,7 +98,7 @@ def _iter_body(run: LessonRun) -> Iterator[Paragraph]:
             yield Paragraph(run.explanation, GLYPH_FINISHED, "right")
     elif run.phase is Phase.OBSERVE and run.retry_feedback:
         yield Paragraph(run.retry_feedback, GLYPH_WRONG, "wrong")
-    elif run.phase is Phase.OBSERVE and lesson.variant is None:
+    elif run.phase is Phase.OBSERVE and run.has_performed_task:
         yield Paragraph("The task is complete. Look at the screen to answer the question.", GLYPH_FINISHED, "right")
     else:
         yield Paragraph(step.text)

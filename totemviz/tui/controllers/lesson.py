@@ -184,7 +184,7 @@ class LessonController:
     def answer(self, number: int) -> None:
         """Answer the question with the index of a choice, or with a duration in nanoseconds."""
         run = self.run
-        if (question := run.question) is None:
+        if run.question is None:
             return
         is_prediction, index = run.phase is Phase.PREDICT, run.index
         try:
@@ -194,9 +194,7 @@ class LessonController:
             return
         self.workspace.save_progress()
         if is_prediction and run.phase is Phase.TASK and run.index == index:
-            self.workspace.show_notice(
-                f"Your prediction is “{question.format_short_answer(run.predictions[index])}.” Now try it."
-            )
+            self.workspace.show_notice("To test your prediction, follow the instruction marked ▸.")
         else:
             self.workspace.show_notice("")
 
