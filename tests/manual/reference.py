@@ -99,7 +99,7 @@ def render_conditions() -> Iterator[str]:
         )
 
 
-def _describe_attribute(attribute: conditions.Attribute) -> str:
+def _describe_attribute(attribute: conditions.ConditionAttribute) -> str:
     values = conditions.ENUM_VALUES.get(attribute.kind)
     return f"{attribute.description} The values are `{'`, `'.join(values)}`." if values else attribute.description
 

@@ -406,7 +406,7 @@ CHECKS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
     writes.WriteFailed: lambda statement, truth: (
         statement.is_pmxcfs_running or statement.result is None or truth.host(statement.node).pmxcfs is None
     ),
-    writes.WindowFull: lambda statement, truth: bool(
+    writes.SendWindowFull: lambda statement, truth: bool(
         truth[statement.node].active_send_queue() or truth[statement.node].packer.staged
     ),
     guests.GuestChanged: lambda statement, truth: (
@@ -473,7 +473,7 @@ def _find_wrong_memberships(truth: GroundTruth) -> Iterator[str]:
 
 VALID_MID_STEP = (
     writes.WriteAdvanced,
-    writes.WindowFull,
+    writes.SendWindowFull,
     ring.AruExplained,
     ring.TokenStageCompleted,
     ring.MessagesReceived,
@@ -541,7 +541,7 @@ def test_every_statement_type_has_a_check() -> None:
         RunNotStarted,
         EventOccurred,
         ring.TokenStatement,
-        ring.NodeSilent,
+        ring.NodesSilent,
         ring.MembershipLogged,
     } == set()
 

@@ -7,9 +7,9 @@ from totemviz.session.disk_comparison import (
     TRIAL_NODE,
     WRITE_COUNT,
     DiskComparison,
+    DiskTrial,
     FsyncLoop,
-    Outcome,
-    Trial,
+    TrialOutcome,
     run_trial_job,
 )
 from totemviz.session.jobs import run_job
@@ -25,7 +25,7 @@ from totemviz.units import MS, SECOND, Duration
 
 def list_event_times_ns(kind: type, until_s: int, *interventions) -> list[int]:
     """Return the times of the events of one kind on the node with a USB stick, in the measured model."""
-    scenario = Trial("usb-stick", HostModel.MEASURED, backup=False).create_scenario()
+    scenario = DiskTrial("usb-stick", HostModel.MEASURED, backup=False).create_scenario()
     world = World(replace(scenario, interventions=interventions), build_cluster_conf(scenario))
     world.run_until(until_s * SECOND)
     return [event.time_ns for event in world.timeline if isinstance(event.body, kind) and event.node == TRIAL_NODE]
@@ -61,25 +61,25 @@ def test_custom_disk_runs_first_and_replaces_the_previous_one() -> None:
     assert [profile.name for profile in comparison.profiles[:3]] == ["ssd-plp", "2000 fsyncs/s", "nvme"]
     assert len(comparison.profiles) == len(DISK_PROFILES) + 1
     comparison.advance_trials()
-    assert list(comparison.progress) == [Trial("2000 fsyncs/s", HostModel.MEASURED, backup=False)]
+    assert list(comparison.progress) == [DiskTrial("2000 fsyncs/s", HostModel.MEASURED, backup=False)]
 
 
 def test_slow_disk_delays_neither_the_token_nor_most_writes() -> None:
-    result = run_job(run_trial_job(Trial("usb-stick", HostModel.MEASURED, backup=False)))
-    assert result.outcome is Outcome.HEALTHY
+    result = run_job(run_trial_job(DiskTrial("usb-stick", HostModel.MEASURED, backup=False)))
+    assert result.outcome is TrialOutcome.HEALTHY
     assert result.median_write_ns < MS
     assert result.slowest_write_ns > 10 * MS, "the trial includes a checkpoint"
 
 
 def test_saturated_disk_blocks_writes_almost_long_enough_to_fence_the_node() -> None:
-    result = run_job(run_trial_job(Trial("usb-stick", HostModel.MEASURED, backup=True)))
-    assert (result.outcome, result.failed_writes) == (Outcome.WATCHDOG_WARNING, 0)
+    result = run_job(run_trial_job(DiskTrial("usb-stick", HostModel.MEASURED, backup=True)))
+    assert (result.outcome, result.failed_writes) == (TrialOutcome.WATCHDOG_WARNING, 0)
     assert 35 * SECOND < result.slowest_write_ns < 60 * SECOND
 
 
 def test_saturated_disk_breaks_the_cluster_in_the_article_model() -> None:
-    result = run_job(run_trial_job(Trial("usb-stick", HostModel.ARTICLE, backup=True)))
-    assert result.outcome >= Outcome.NODE_REMOVED
+    result = run_job(run_trial_job(DiskTrial("usb-stick", HostModel.ARTICLE, backup=True)))
+    assert result.outcome >= TrialOutcome.NODE_REMOVED
     assert result.failed_writes == WRITE_COUNT
 
 

@@ -4,7 +4,7 @@ import pytest
 
 from tests.tui.harness import drive
 from totemviz.session import disk_comparison
-from totemviz.session.disk_comparison import DiskComparison, Outcome, TrialResult
+from totemviz.session.disk_comparison import DiskComparison, TrialOutcome, TrialResult
 from totemviz.sim.host.threads import HostModel
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.disks.picture import draw_comparison, place_cards
@@ -20,7 +20,7 @@ def comparison() -> DiskComparison:
     comparison.advance_loops(60 * SECOND)
     for index, profile in enumerate(comparison.profiles):
         for host_model in HostModel:
-            result = TrialResult(Outcome(index % len(Outcome)), MS, 47 * SECOND, 0, 0)
+            result = TrialResult(TrialOutcome(index % len(TrialOutcome)), MS, 47 * SECOND, 0, 0)
             comparison.results[comparison.get_trial(profile, host_model)] = result
     return comparison
 
@@ -36,7 +36,7 @@ def test_every_disk_is_readable_without_color(comparison: DiskComparison, size: 
         assert region.right <= size[0]
         lines = [canvas.get_text(y)[region.x : region.right].strip() for y in range(size[1])]
         assert lines[0] == comparison.selected.short_title
-        assert lines[-1] in OUTCOME_LABELS[Outcome(index % len(Outcome))]
+        assert lines[-1] in OUTCOME_LABELS[TrialOutcome(index % len(TrialOutcome))]
         assert sum(line.endswith("47.0 s") for line in lines) == 2
 
 
@@ -55,9 +55,12 @@ def test_only_fsyncs_longer_than_the_token_timeout_are_above_its_line(comparison
 @pytest.mark.parametrize(
     ("result", "expected"),
     [
-        (TrialResult(Outcome.HEALTHY, MS, 34 * MS, 0, 0), "slowest write takes 34 ms, and the cluster stays healthy."),
-        (TrialResult(Outcome.NODE_REMOVED, None, None, 50, 0), "no write completes, and the node is removed"),
-        (TrialResult(Outcome.NODE_FENCED, MS, MS, 48, 3), "only 2 of 50 writes succeed, and 3 nodes are fenced."),
+        (
+            TrialResult(TrialOutcome.HEALTHY, MS, 34 * MS, 0, 0),
+            "slowest write takes 34 ms, and the cluster stays healthy.",
+        ),
+        (TrialResult(TrialOutcome.NODE_REMOVED, None, None, 50, 0), "no write completes, and the node is removed"),
+        (TrialResult(TrialOutcome.NODE_FENCED, MS, MS, 48, 3), "only 2 of 50 writes succeed, and 3 nodes are fenced."),
     ],
 )
 def test_sentence_describes_the_result(result: TrialResult, expected: str) -> None:

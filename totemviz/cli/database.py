@@ -12,7 +12,7 @@ import click
 
 from totemviz.cli.errors import EXIT_BAD_INPUT
 from totemviz.cli.file_dispatch import open_inputs
-from totemviz.cli.options import report_options
+from totemviz.cli.options import add_report_options
 from totemviz.cli.output import print_line, print_report, warn
 from totemviz.errors import UserError
 from totemviz.fileio.atomic import check_directory_writable
@@ -31,7 +31,7 @@ MAX_FILE_NAME_BYTES = 200
 @click.command()
 @click.argument("file", metavar="FILE")
 @click.option("--out", metavar="DIR", help="Extract all files into a new directory that only you can read.")
-@report_options
+@add_report_options
 def database(file: str, out: str | None, output_format: str | None, anonymous: bool) -> int:
     """Check a config.db and extract its files.
 

@@ -40,9 +40,11 @@ def format_os_error(error: OSError) -> str:
 
 @contextmanager
 def exit_on_error() -> Iterator[None]:
-    """Turn exceptions that invalid input causes into one line on standard error and exit code 2.
+    """Return a context manager that turns errors from invalid input into one line on standard error and exit code 2.
 
     An interruption and a closed pipe exit silently. All other exceptions are bugs, so they propagate.
+
+    This applies to `UserError`, `OSError`, and click's usage errors.
     """
     try:
         yield

@@ -40,7 +40,7 @@ example_option = click.option(
 
 
 def select_input_files(files: tuple[str, ...], example: ExampleRecording | None) -> tuple[str, ...]:
-    """Return the files of the example recording if there is one, and otherwise `files`.
+    """Return the paths that a command should read: those of the `--example` recording if given, and otherwise `files`.
 
     Raises:
         UserError: Both were given.

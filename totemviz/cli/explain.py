@@ -13,7 +13,7 @@ from totemviz.cli.errors import format_os_error
 from totemviz.cli.example_option import example_option, select_input_files
 from totemviz.cli.file_dispatch import open_inputs, show_read_progress
 from totemviz.cli.lint import print_lint_report
-from totemviz.cli.options import authkey_option, conf_option, report_options
+from totemviz.cli.options import add_report_options, authkey_option, conf_option
 from totemviz.cli.output import print_line, print_report, warn
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
@@ -37,7 +37,7 @@ EXIT_UNKNOWN = 3
     is_flag=True,
     help="Act as a monitoring plugin. Print one line, and exit with 0 (OK), 1 (warning), 2 (critical), or 3 (unknown).",
 )
-@report_options
+@add_report_options
 def explain(
     files: tuple[str, ...],
     example: ExampleRecording | None,

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from totemviz.cli.output import progress_bar, warn
+from totemviz.cli.output import show_progress_bar, warn
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
 from totemviz.fileio.streams import is_inline_text
@@ -39,8 +39,8 @@ def open_inputs(names: Iterable[str], conf: str | None = None, authkeys: Iterabl
 
     Args:
         names: Paths of files, directories, or archives, `-` for standard input, or literal text.
-        conf: The value of `--conf`.
-        authkeys: The values of `--authkey`.
+        conf: The path of an additional corosync.conf (`--conf`), or None.
+        authkeys: The paths of the keys that decrypt packet captures (`--authkey`).
 
     Raises:
         UserError: An input has an unsupported type.
@@ -60,9 +60,12 @@ def open_inputs(names: Iterable[str], conf: str | None = None, authkeys: Iterabl
 
 @contextmanager
 def show_read_progress(inputs: Inputs, *, print_warnings: bool = True) -> Iterator[None]:
-    """Show a progress bar while the block reads the logs and captures, and then print any warnings about them."""
+    """Return a context manager that shows a progress bar while its block reads the logs and captures in `inputs`.
+
+    With `print_warnings`, any warnings about the inputs are then printed to standard error.
+    """
     sources = inputs.sources[FileType.CAPTURE] + inputs.sources[FileType.LOG]
-    with progress_bar(sum(source.size for source in sources), "Reading") as bar:
+    with show_progress_bar(sum(source.size for source in sources), "Reading") as bar:
         for source in sources:
             source.progress = bar.update
         yield
@@ -94,7 +97,11 @@ class FileDispatchGroup(click.Group):
         return list(self.commands)
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Parse the arguments, allowing the options of a command to precede the command name or the first file."""
+        """Parse the arguments, allowing the options of a command to precede the command name or the first file.
+
+        Return the remaining arguments, as click does. If standard input is redirected and there is no command,
+        `explain` runs.
+        """
         group_options = {name for parameter in self.get_params(ctx) for name in parameter.opts}
         if not args or (args[0].startswith("-") and args[0] not in group_options | {"-"}):
             index = next((index for index, arg in enumerate(args) if arg == "-" or not arg.startswith("-")), None)
@@ -107,7 +114,14 @@ class FileDispatchGroup(click.Group):
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        """Return the command that the first argument names, or the command that reads the given files."""
+        """Return the command that the first argument names, or the command that reads the given files.
+
+        Returns:
+            The name of the command, the command, and its arguments, as click expects.
+
+        Raises:
+            UserError: The first argument is a removed command or a missing file, or the files have an unsupported type.
+        """
         if args[0] not in self.commands and (name := _select_command(args)) is not None:
             return name, self.commands[name], args
         return super().resolve_command(ctx, args)

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from totemviz.cli.errors import EXIT_BAD_INPUT, EXIT_CHECK_FAILED, EXIT_INTERRUPTED
-from totemviz.cli.output import print_json, print_line, progress_bar, warn
+from totemviz.cli.output import print_json, print_line, show_progress_bar, warn
 from totemviz.cli.svg_export import FigureOptions, write_figures
 from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.atomic import check_directory_writable, check_output_path, write_atomic
@@ -23,7 +23,25 @@ CHUNKS_PER_UPDATE = 10
 
 
 class HeadlessOptions(NamedTuple):
-    """The options that apply only to headless runs. `database_exports` holds (node ID, file name) pairs."""
+    """The options of `totemviz run --headless`. None or an empty tuple means that an option wasn't given.
+
+    Attributes:
+        duration_ns: The virtual time to simulate (`--for`).
+        until: The time or condition at which to stop.
+        as_json: Whether to print the statistics as JSON.
+        transcript: Whether to print one line for each event.
+        narrate: Whether to print the transcript as English sentences.
+        kinds: The event kinds to which the transcript is limited.
+        nodeids: The nodes to which the transcript is limited.
+        why: The event kind for whose last event the causes are printed.
+        out: The file in which to save all events.
+        logs: The directory in which to write the daemons' logs.
+        database_exports: A (node ID, file name) pair for each config.db to write.
+        pcap: The file in which to write a packet capture.
+        figures: The SVG images to write.
+        start: The time or condition at which the output begins (`--from`).
+        force: Whether to overwrite existing files.
+    """
 
     duration_ns: int | None
     until: str | None
@@ -49,10 +67,14 @@ class HeadlessOptions(NamedTuple):
 
 
 def run_headless(scenario: Scenario, conf: CorosyncConf, options: HeadlessOptions) -> int:
-    """Run a scenario, write the requested results, and return the exit code.
+    """Run a scenario without the terminal UI, and write the requested results.
 
     If the scenario is a saved session, its current branch is run. If the run is interrupted or reaches the event
     limit, the results up to that point are still written.
+
+    Returns:
+        The exit code: 0 on success, 1 if the `--until` condition never became true, 2 at the event limit, or 130 if the
+        user interrupted the run.
 
     Raises:
         UserError: An option is invalid, or the simulation generates events without making progress.
@@ -134,7 +156,7 @@ def _run_with_progress(job: Job[object], world: World) -> int:
     from totemviz.sim.scenario_limits import MAX_EVENTS
 
     try:
-        with progress_bar(PROGRESS_STEPS, "Simulating") as bar:
+        with show_progress_bar(PROGRESS_STEPS, "Simulating") as bar:
             # Most of the work can fall into a few virtual milliseconds, so show the event count instead of an estimate.
             bar.show_eta = False
             for chunk, fraction in enumerate(job):

@@ -8,7 +8,7 @@ import click
 
 from totemviz.cli.errors import EXIT_BAD_INPUT
 from totemviz.cli.file_dispatch import open_inputs
-from totemviz.cli.options import report_options
+from totemviz.cli.options import add_report_options
 from totemviz.cli.output import print_report
 from totemviz.fileio.filetypes import FileType
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 @click.command()
 @click.argument("file", metavar="FILE")
-@report_options
+@add_report_options
 def lint(file: str, output_format: str | None, anonymous: bool) -> int:
     """Check a corosync.conf for errors and risky settings.
 
@@ -41,7 +41,16 @@ def lint(file: str, output_format: str | None, anonymous: bool) -> int:
 
 
 def print_lint_report(report: Report, output_format: str | None, *, anonymous: bool) -> int:
-    """Print the report on a corosync.conf, and return the exit code, which is 2 if the file is invalid."""
+    """Print the report on a corosync.conf.
+
+    Args:
+        report: The report to print.
+        output_format: "json", "markdown", or None for text.
+        anonymous: Whether names and addresses were masked. If so, the user is reminded to check the result.
+
+    Returns:
+        The exit code: 2 if corosync would reject the file or if the file is damaged, and otherwise 0.
+    """
     print_report(report, output_format, anonymous=anonymous)
     is_rejected = any(finding["kind"] == "refused" for finding in report.json_fields["findings"])
     return EXIT_BAD_INPUT if is_rejected or report.warnings else 0

@@ -31,8 +31,11 @@ narrate_option = click.option("--narrate", is_flag=True, help="Print the transcr
 force_option = click.option("--force", is_flag=True, help="Overwrite existing files.")
 
 
-def report_options(command: CommandT) -> CommandT:
-    """Add `--markdown` and `--json`, which set the parameter `output_format`, and `--anonymous` to a command."""
+def add_report_options(command: CommandT) -> CommandT:
+    """Decorate a click command with the options `--markdown`, `--json`, and `--anonymous`.
+
+    The command receives the parameters `output_format` ("markdown", "json", or None) and `anonymous`.
+    """
     for option in (
         click.option(
             "--anonymous",
@@ -48,8 +51,16 @@ def report_options(command: CommandT) -> CommandT:
     return command
 
 
-def print_and_exit_option(name: str, print_text: Callable[[], None], help_text: str) -> Callable[[CommandT], CommandT]:
-    """Return a flag that calls `print_text` and exits before any other option is checked, as `--help` does."""
+def make_print_and_exit_option(
+    name: str, print_text: Callable[[], None], help_text: str
+) -> Callable[[CommandT], CommandT]:
+    """Return a click decorator for a flag that prints something and exits before other options are checked.
+
+    Args:
+        name: The name of the flag, such as `--version`.
+        print_text: Prints the output.
+        help_text: The description of the flag in `--help`.
+    """
 
     def callback(context: click.Context, _option: click.Parameter, is_set: bool) -> None:
         if is_set:
@@ -60,7 +71,11 @@ def print_and_exit_option(name: str, print_text: Callable[[], None], help_text: 
 
 
 def parse_duration_option(_context: click.Context, _option: click.Parameter, text: str | None) -> int | None:
-    """Convert an option value such as `30s` to nanoseconds. This is a click callback."""
+    """Convert an option value such as `30s` to nanoseconds, or return None if it is absent. This is a click callback.
+
+    Raises:
+        click.BadParameter: The value isn't a duration.
+    """
     from totemviz.units import Duration
 
     try:

@@ -31,7 +31,7 @@ _LOG_TIMESTAMP = re.compile(r"(?<=^ {6}).*?(?=(?:[\w.-]+ )?[\w.-]+(?:\[\d+\])?: 
 
 
 def print_line(line: str = "") -> None:
-    """Print one line to standard output."""
+    """Print one line to standard output, with control characters and line breaks escaped."""
     sys.stdout.write(escape_controls(line) + "\n")
 
 
@@ -43,16 +43,18 @@ def print_json(value: Any) -> None:
 
 
 def warn(line: str) -> None:
-    """Print one line to standard error."""
+    """Print one line to standard error, with control characters and line breaks escaped."""
     sys.stdout.flush()
     sys.stderr.write(escape_controls(line) + "\n")
 
 
 @contextmanager
-def progress_bar(length: int, label: str) -> Iterator[ProgressBar[int]]:
-    """Show a progress bar on standard error if that is a terminal, and erase the bar afterward.
+def show_progress_bar(length: int, label: str) -> Iterator[ProgressBar[int]]:
+    """Return a context manager that shows a progress bar on standard error if that is a terminal, and then erases it.
 
-    `label` isn't escaped, so it must not contain untrusted text. A `length` of 0 hides the bar.
+    Args:
+        length: The total number of steps, which the caller reports with the bar's `update` method. 0 hides the bar.
+        label: The text in front of the bar. It isn't escaped, so it must not contain untrusted text.
     """
     stream = sys.__stderr__  # The bar moves the cursor, so it needs the unfiltered stream.
     hidden = not length or stream is None or not stream.isatty() or is_dumb_terminal()

@@ -13,9 +13,17 @@ if TYPE_CHECKING:
 
 
 class ClusterOptions(NamedTuple):
-    """The options that select and modify the simulated cluster. `None` or `()` means that an option wasn't given.
+    """The options of `totemviz run` that select and modify the simulated cluster. None or `()` means not given.
 
-    `scenario` is a file name or a share string. Each item of `disks` has the form `PROFILE` or `NODE=PROFILE`.
+    Attributes:
+        scenario: The path of a scenario file, or a share string.
+        conf: The path of a corosync.conf.
+        node_count: The number of nodes in the built-in cluster.
+        ha: Whether HA manages the guests.
+        disks: The disk profiles, each as `PROFILE` for all nodes or as `NODE=PROFILE`.
+        host_model: How disk stalls affect corosync: `measured` or `article`.
+        seed: The random seed.
+        without: The names of the corosync bugs and deviations from the Totem paper to disable.
     """
 
     scenario: str | None = None

@@ -20,7 +20,15 @@ MIN_SIZE, DEFAULT_SIZE, MAX_SIZE = (45, 20), (120, 36), (300, 100)
 
 
 class FigureOptions(NamedTuple):
-    """The file names of the requested images, and the view and size to show. None means not given."""
+    """The command-line options that request SVG images. None means not given.
+
+    Attributes:
+        diagram: The file for the sequence diagram.
+        timeline: The file for the Timeline view.
+        animation: The file for the animation.
+        view: The view to animate, which is one of `VIEWS`.
+        size: The (columns, rows) of the animation. The timeline uses only the columns.
+    """
 
     diagram: str | None
     timeline: str | None
@@ -30,10 +38,10 @@ class FigureOptions(NamedTuple):
 
     @classmethod
     def pop_from(cls, values: dict[str, Any]) -> FigureOptions:
-        """Remove these options from the parameters of a command, and return them.
+        """Remove the image options from `values`, the keyword arguments of a click command, and return them.
 
         Raises:
-            UserError: An option has no effect.
+            UserError: `--view` or `--size` was given without an image to which it applies.
         """
         options = cls(**{name: values.pop(name) for name in cls._fields})
         if options.view is not None and options.animation is None:
@@ -58,8 +66,11 @@ def _parse_size(_context: click.Context, _option: click.Parameter, text: str | N
     return size
 
 
-def figure_options(command: CommandT) -> CommandT:
-    """Add the options that `FigureOptions` holds to a command."""
+def add_figure_options(command: CommandT) -> CommandT:
+    """Decorate a click command with the options `--diagram`, `--timeline`, `--animation`, `--view`, and `--size`.
+
+    Use `FigureOptions.pop_from` to collect their values.
+    """
     for option in (
         click.option(
             "--size",
@@ -81,7 +92,19 @@ def figure_options(command: CommandT) -> CommandT:
 
 
 def write_figures(timeline: Timeline, options: FigureOptions, events: range, start: str, until: str) -> None:
-    """Write the requested images. `start` and `until` are the option values that select `events`, or ""."""
+    """Write the SVG images that the options request.
+
+    Args:
+        timeline: The events to draw.
+        options: The output files, the view, and the size.
+        events: The IDs of the selected events.
+        start: The value of `--from` that selected `events`, or "".
+        until: The value of `--until` that selected `events`, or "".
+
+    Raises:
+        UserError: An image was requested, but the range is empty or can't be drawn.
+        OSError: A file can't be written.
+    """
     size = options.size or DEFAULT_SIZE
     if options.paths and not events:
         raise UserError("There are no events to draw. Select a longer time range.")

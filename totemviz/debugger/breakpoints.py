@@ -37,7 +37,7 @@ def run_to_breakpoint(
     """Advance the cursor one event at a time until it reaches `target` or a breakpoint triggers.
 
     Args:
-        breakpoints: The conditions to check.
+        breakpoints: The conditions to check, by their source text.
         cursor: The cursor to move.
         target: The ID of the last event to apply.
         begin_ns: The current virtual time. Conditions that are already true then don't trigger.
@@ -95,7 +95,10 @@ def select_event_range(timeline: Timeline, begin: str | None, until: str | None)
 
 
 def get_wall_time_range(timeline: Timeline, event_ids: range) -> tuple[int, int]:
-    """Return the wall-clock times of the first and last event in a range, in Unix nanoseconds."""
+    """Return the wall-clock times of the first and last event in a range, in Unix nanoseconds.
+
+    `event_ids` must not be empty.
+    """
     started = timeline[0].body
     start_ns = started.effective_epoch_ns if isinstance(started, RunStarted) else 0
     return start_ns + timeline[event_ids.start].time_ns, start_ns + timeline[event_ids.stop - 1].time_ns

@@ -76,13 +76,14 @@ def _is_in_progress(write: WriteProgress, state: ClusterState) -> bool:
     return not write.failed and (write.finished_ns < 0 or _count_nodes_at_stage(write, "applied") < running_nodes)
 
 
-class Attribute(NamedTuple):
+class ConditionAttribute(NamedTuple):
     """A value that a condition can refer to, such as `token.seq`.
 
     Attributes:
         kind: The value type, such as `NUMBER` or a key of `ENUM_VALUES`.
         description: One sentence for the manual.
-        get: Reads the value from its owner (a node, a write, or the cluster state).
+        get: Returns the value, or None if it is unknown. It receives the owner (a node, a write, or the cluster state)
+            and the `EvaluationContext`.
     """
 
     kind: str
@@ -100,109 +101,119 @@ ENUM_VALUES = {
 """The valid values of each enumerated type: Totem state, pmxcfs mode, and token position."""
 
 NODE_ATTRIBUTES = {
-    "state": Attribute("state", "The node's Totem state.", lambda node, context: node.state),
-    "state_age": Attribute(
+    "state": ConditionAttribute("state", "The node's Totem state.", lambda node, context: node.state),
+    "state_age": ConditionAttribute(
         TIME,
         "The time since the node entered its Totem state.",
         lambda node, context: _elapsed_ns(node.state_since_ns, context),
     ),
-    "members": Attribute(
+    "members": ConditionAttribute(
         NUMBER, "The number of nodes in the node's membership.", lambda node, context: len(node.members)
     ),
-    "aru": Attribute(NUMBER, "The node's own aru.", lambda node, context: node.aru),
-    "seq": Attribute(NUMBER, "The highest sequence number that the node has received.", lambda node, context: node.seq),
-    "queue": Attribute(NUMBER, "The number of messages in the node's send queue.", lambda node, context: node.queue),
-    "blocked": Attribute(
+    "aru": ConditionAttribute(NUMBER, "The node's own aru.", lambda node, context: node.aru),
+    "seq": ConditionAttribute(
+        NUMBER, "The highest sequence number that the node has received.", lambda node, context: node.seq
+    ),
+    "queue": ConditionAttribute(
+        NUMBER, "The number of messages in the node's send queue.", lambda node, context: node.queue
+    ),
+    "blocked": ConditionAttribute(
         TIME,
         "How long a process on the node has been blocked.",
         lambda node, context: _elapsed_ns(node.blocked_since_ns, context),
     ),
-    "fsync": Attribute(
+    "fsync": ConditionAttribute(
         TIME,
         "How long the node's current fsync has been running.",
         lambda node, context: _elapsed_ns(node.fsync_since_ns, context),
     ),
-    "reset_in": Attribute(
+    "reset_in": ConditionAttribute(
         TIME,
         "The time until the watchdog resets the node, if it is counting down.",
         lambda node, context: threat.left_ns if (threat := get_watchdog_countdown(node, context.now_ns)) else None,
     ),
-    "quorate": Attribute(BOOLEAN, "Whether the node has quorum.", lambda node, context: node.quorate),
-    "votes": Attribute(NUMBER, "The votes in the node's membership.", lambda node, context: node.votes),
-    "expected_votes": Attribute(NUMBER, "The votes that the node expects.", lambda node, context: node.expected_votes),
-    "mode": Attribute("mode", "The mode of the node's pmxcfs.", lambda node, context: node.dcdb_mode),
-    "version": Attribute(NUMBER, "The version of the node's memdb.", lambda node, context: node.version),
-    "corosync": Attribute(BOOLEAN, "Whether corosync is running.", lambda node, context: node.corosync_alive),
-    "pmxcfs": Attribute(BOOLEAN, "Whether pmxcfs is running.", lambda node, context: node.pmxcfs_alive),
+    "quorate": ConditionAttribute(BOOLEAN, "Whether the node has quorum.", lambda node, context: node.quorate),
+    "votes": ConditionAttribute(NUMBER, "The votes in the node's membership.", lambda node, context: node.votes),
+    "expected_votes": ConditionAttribute(
+        NUMBER, "The votes that the node expects.", lambda node, context: node.expected_votes
+    ),
+    "mode": ConditionAttribute("mode", "The mode of the node's pmxcfs.", lambda node, context: node.dcdb_mode),
+    "version": ConditionAttribute(NUMBER, "The version of the node's memdb.", lambda node, context: node.version),
+    "corosync": ConditionAttribute(BOOLEAN, "Whether corosync is running.", lambda node, context: node.corosync_alive),
+    "pmxcfs": ConditionAttribute(BOOLEAN, "Whether pmxcfs is running.", lambda node, context: node.pmxcfs_alive),
 }
 TOKEN_ATTRIBUTES = {
-    "seq": Attribute(
+    "seq": ConditionAttribute(
         NUMBER,
         "The highest sequence number that has been used.",
         lambda state, context: token.seq if (token := state.current_token) else None,
     ),
-    "aru": Attribute(
+    "aru": ConditionAttribute(
         NUMBER,
         "The token's aru.",
         lambda state, context: token.aru if (token := state.current_token) and token.aru != NO_ARU else None,
     ),
-    "rtr": Attribute(
+    "rtr": ConditionAttribute(
         NUMBER,
         "The number of retransmit requests.",
         lambda state, context: len(token.rtr) if (token := state.current_token) else None,
     ),
-    "age": Attribute(
+    "age": ConditionAttribute(
         TIME,
         "The time since the latest token visit began.",
         lambda state, context: context.now_ns - state.visit.started_ns if state.visit is not None else None,
     ),
-    "how": Attribute("how", "What the token is doing.", lambda state, context: state.token.status),
-    "node": Attribute(NODEID, "The node that has the token.", lambda state, context: state.token.node),
-    "lost": Attribute(BOOLEAN, "Whether the token is lost.", lambda state, context: state.token.status == "lost"),
+    "how": ConditionAttribute("how", "What the token is doing.", lambda state, context: state.token.status),
+    "node": ConditionAttribute(NODEID, "The node that has the token.", lambda state, context: state.token.node),
+    "lost": ConditionAttribute(
+        BOOLEAN, "Whether the token is lost.", lambda state, context: state.token.status == "lost"
+    ),
 }
 
 WRITE_ATTRIBUTES = {
-    "done": Attribute(BOOLEAN, "Whether the write has returned.", lambda write, context: write.finished_ns >= 0),
-    "failed": Attribute(BOOLEAN, "Whether the write has failed.", lambda write, context: write.failed),
-    "age": Attribute(
+    "done": ConditionAttribute(
+        BOOLEAN, "Whether the write has returned.", lambda write, context: write.finished_ns >= 0
+    ),
+    "failed": ConditionAttribute(BOOLEAN, "Whether the write has failed.", lambda write, context: write.failed),
+    "age": ConditionAttribute(
         TIME,
         "How long the write took, or has taken so far.",
         lambda write, context: (write.finished_ns if write.finished_ns >= 0 else context.now_ns) - write.started_ns,
     ),
-    "delivered": Attribute(
+    "delivered": ConditionAttribute(
         NUMBER,
         "The number of nodes to which the write was delivered.",
         lambda write, context: _count_nodes_at_stage(write, "delivered"),
     ),
-    "applied": Attribute(
+    "applied": ConditionAttribute(
         NUMBER,
         "The number of nodes that have applied the write.",
         lambda write, context: _count_nodes_at_stage(write, "applied"),
     ),
-    "durable": Attribute(
+    "durable": ConditionAttribute(
         NUMBER,
         "The number of nodes that have the write on disk.",
         lambda write, context: _count_nodes_at_stage(write, "durable"),
     ),
 }
 CLUSTER_ATTRIBUTES = {
-    "time": Attribute(TIME, "The time since the start of the run.", lambda state, context: context.now_ns),
-    "rings": Attribute(
+    "time": ConditionAttribute(TIME, "The time since the start of the run.", lambda state, context: context.now_ns),
+    "rings": ConditionAttribute(
         NUMBER,
         "The number of operational memberships.",
         lambda state, context: len({node.ring_id for node in state.nodes.values() if node.state == "OPERATIONAL"}),
     ),
-    "unsent": Attribute(
+    "unsent": ConditionAttribute(
         NUMBER,
         "The number of writes that are waiting for the token.",
         lambda state, context: sum(map(_is_unsent, state.writes.values())),
     ),
-    "underway": Attribute(
+    "underway": ConditionAttribute(
         NUMBER,
         "The number of writes that haven't reached all running nodes.",
         lambda state, context: sum(_is_in_progress(write, state) for write in state.writes.values()),
     ),
-    "cuts": Attribute(
+    "cuts": ConditionAttribute(
         NUMBER,
         "The number of one-way connections that are cut.",
         lambda state, context: sum(link.cut for link in state.cut_links.values()),
@@ -238,7 +249,7 @@ Evaluator = Callable[[EvaluationContext], Any]
 
 
 class Condition(msgspec.Struct, frozen=True):
-    """A compiled condition.
+    """A compiled breakpoint condition, as returned by `compile_condition`. Call `is_true` to test it.
 
     Attributes:
         text: The source text.
@@ -256,7 +267,7 @@ class Condition(msgspec.Struct, frozen=True):
 
 
 def compile_condition(text: str, nodes: Sequence[NodeInfo]) -> Condition:
-    """Compile a condition for a cluster that consists of `nodes`.
+    """Compile a breakpoint condition, such as `node(2).state == GATHER`, for a cluster that consists of `nodes`.
 
     A bare time, such as `4.7s`, is true from that time on.
 
@@ -268,11 +279,11 @@ def compile_condition(text: str, nodes: Sequence[NodeInfo]) -> Condition:
 
 
 class CompiledExpression(NamedTuple):
-    """A compiled subexpression.
+    """A part of a breakpoint condition, after type checking and compilation.
 
     Attributes:
-        kind: The value type.
-        evaluate: Computes the value.
+        kind: The value type, such as `NUMBER` or a key of `ENUM_VALUES`.
+        evaluate: Computes the value from an `EvaluationContext`.
         constant: The value of a literal, or None if the value can change.
     """
 
@@ -434,7 +445,7 @@ class _Compiler:
         known = ", ".join(f"{info.nodeid} ({info.letter or info.name})" for info in self.nodes)
         return f"Unknown node. The nodes are {known}."
 
-    def _compile_lookup(self, attribute: Attribute, owner: Evaluator) -> CompiledExpression:
+    def _compile_lookup(self, attribute: ConditionAttribute, owner: Evaluator) -> CompiledExpression:
         self.timed |= attribute.kind == TIME  # Durations grow between events.
         return CompiledExpression(
             attribute.kind, lambda context: None if (value := owner(context)) is None else attribute.get(value, context)

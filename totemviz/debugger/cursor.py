@@ -25,11 +25,17 @@ FINE_CHECKPOINT_INTERVAL = 1_000
 
 
 class StepUnit(StrEnum):
-    """A unit by which the user steps through a timeline.
+    """A kind of event at which a step through a timeline ends.
 
-    `DELIVERED` steps to the next message that all members have delivered. `WRITE_STAGE` stops at the stages of writes
-    in addition to those of `STAGE`. `EVENTFUL` stops only at the stages of writes and membership changes, and
-    at problems.
+    Attributes:
+        EVENT: Any event.
+        STAGE: One of the four stages of a token visit, or a node's next phase in a membership change.
+        WRITE_STAGE: The same as `STAGE`, and also each stage of a write to /etc/pve.
+        HOP: The arrival of the token at the next node.
+        ROTATION: The return of the token to the same node.
+        DELIVERED: The delivery of a message on the last member that lacked it.
+        MEMBERSHIP: The installation of a new membership.
+        EVENTFUL: A stage of a write or of a membership change, or a problem.
     """
 
     EVENT = "event"
@@ -52,6 +58,8 @@ _INITIAL_GATHER_REASONS = (GatherReason.CONSENSUS_TIMEOUT, GatherReason.TOKEN_LO
 class Cursor:
     """A position in a timeline, together with the cluster state at that position.
 
+    The constructor takes the timeline, and places the cursor before the first event.
+
     Attributes:
         timeline: The events to step through.
         state: The cluster state after the current event. Moving the cursor changes or replaces it.
@@ -65,9 +73,10 @@ class Cursor:
         self._deliveries = DeliveryIndex()
 
     def fork(self, timeline: Timeline, position: int) -> Cursor:
-        """Return a cursor at `position` in another timeline that is identical to this one up to there.
+        """Return a new cursor for a timeline that has the same events as this cursor's up to the event ID `position`.
 
-        The new cursor reuses this cursor's checkpoints.
+        The new cursor starts at `position`. It reuses this cursor's saved states, so it doesn't have to apply all
+        events again.
         """
         forked = Cursor(timeline)
         forked._checkpoints = {count: state for count, state in self._checkpoints.items() if count <= position + 1}
@@ -81,6 +90,7 @@ class Cursor:
 
     @property
     def event(self) -> Event | None:
+        """The last applied event, or None before the first event."""
         return self.state.last_event
 
     @property
@@ -114,11 +124,17 @@ class Cursor:
                 self._checkpoints[count] = self.state.copy()
 
     def find_step(self, step: StepUnit, *, backward: bool = False) -> int | None:
-        """Return the ID of the event that ends the next (or previous) step, or None if there is none."""
+        """Return the ID of the event that ends the next (or previous) step, or None if there is none.
+
+        The cursor doesn't move.
+        """
         return self.find_event(self.make_step_predicate(step, backward=backward), backward=backward)
 
     def find_event(self, matches: Callable[[Event], bool], *, backward: bool = False) -> int | None:
-        """Return the ID of the nearest matching event after (or before) the cursor, or None."""
+        """Return the ID of the nearest event after (or before) the cursor for which `matches` is true, or None.
+
+        The cursor doesn't move.
+        """
         ahead = range(self.position + 1, len(self.timeline))
         indices = range(self.position - 1, -1, -1) if backward else ahead
         return next((index for index in indices if matches(self.timeline[index])), None)
@@ -141,7 +157,7 @@ class Cursor:
         return None
 
     def seek_time(self, time_ns: int) -> None:
-        """Move to the last event at or before `time_ns`."""
+        """Move to the last event at or before the virtual time `time_ns`, or to position -1 if there is none."""
         self.move_to(self.timeline.position_at(time_ns))
 
     def make_step_predicate(self, step: StepUnit, *, backward: bool = False) -> Callable[[Event], bool]:
@@ -226,7 +242,10 @@ def _is_new_membership(event: Event) -> bool:
 
 
 def interrupts_timed_step(event: Event) -> bool:
-    """Return whether a step of a fixed duration must end at an event, so that it doesn't skip a phase or a fence."""
+    """Return whether an event is too important to skip with a step of a fixed duration, such as 1 s.
+
+    This is true if a node is fenced, or if a node is the first to enter a phase of a membership change.
+    """
     if isinstance(event.body, totem.StateEntered | totem.MembershipInstalled):
         return _is_first_in_phase(event)
     return isinstance(event.body, ev.NodeFenced)

@@ -11,7 +11,13 @@ from totemviz.trace.incremental_index import IncrementalIndex
 
 
 class DeliveryIndex(IncrementalIndex):
-    """The IDs of the events in which the last ring member delivered a packet, in ascending order."""
+    """An index of the events in which the last member of a ring delivered a packet, so that all members now have it.
+
+    Call `sync` with a timeline to update the index, and then look events up with `includes`.
+
+    Attributes:
+        ids: The IDs of these events, in ascending order.
+    """
 
     kinds = frozenset({PacketDelivered, ConfigurationChange})
 
@@ -32,6 +38,9 @@ class DeliveryIndex(IncrementalIndex):
             self._members[body.ring_id] = len(body.members)
 
     def includes(self, event_id: int) -> bool:
-        """Return whether this event completed the delivery of a packet on all members."""
+        """Return whether this event completed the delivery of a packet on all members.
+
+        The result is False for an event that `sync` hasn't indexed yet.
+        """
         index = bisect_left(self.ids, event_id)
         return index < len(self.ids) and self.ids[index] == event_id

@@ -15,7 +15,7 @@ _IDLE_TIMERS = (
 
 
 def is_idle(event: ev.Event) -> bool:
-    """Return whether the event is part of an idle token rotation."""
+    """Return whether the event is part of an idle token rotation, in which nothing is sent, resent, or delayed."""
     body = event.body
     if isinstance(body, ev.DatagramSent | ev.DatagramReceived):
         return body.kind in _IDLE_DATAGRAMS

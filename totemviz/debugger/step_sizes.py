@@ -48,5 +48,10 @@ _UNITS = {
 
 
 def get_step_unit(size: StepSize, *, follow_writes: bool) -> StepUnit:
-    """Return the cursor's unit for a size that isn't a duration. `follow_writes` adds the stages of writes."""
+    """Return the `StepUnit` that the cursor uses for a step size that the user chose.
+
+    Args:
+        size: Any size except the fixed durations in `STEP_DURATIONS_NS`, which raise `KeyError`.
+        follow_writes: Whether the size `STAGE` also stops at each stage of a write to /etc/pve.
+    """
     return StepUnit.WRITE_STAGE if size is StepSize.STAGE and follow_writes else _UNITS[size]

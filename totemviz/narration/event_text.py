@@ -48,7 +48,7 @@ class EventText(NamedTuple):
         description: A template, or a function of the body, the node's label, and the cluster state.
         is_milestone: Whether the event stays visible when routine steps of a causal chain are collapsed.
         style: The glyph and text role.
-        is_headline: Whether the status line shows the event's own description.
+        is_headline: Whether the narration shows the event's own description.
         is_notable: Whether the event is worth explaining while the ring is idle.
     """
 
@@ -71,7 +71,10 @@ def describe_event(event: ev.Event, state: ClusterState) -> str:
 
 
 def describe_intervention(event: ev.Event, state: ClusterState) -> str:
-    """Describe an intervention without saying who made it. Other events get their usual description."""
+    """Return a one-line description of an intervention event, without the usual "you:" or "scenario:" prefix.
+
+    Any other event gets its description from `describe_event`. `state` supplies the node labels.
+    """
     return (
         _label_nodes_in_intervention(event.body, state)
         if isinstance(event.body, ev.Intervened)
@@ -80,7 +83,7 @@ def describe_intervention(event: ev.Event, state: ClusterState) -> str:
 
 
 def is_milestone(event: ev.Event) -> bool:
-    """Return whether an event stays visible when routine steps of a causal chain are collapsed."""
+    """Return whether an event is important enough to stay visible when a chain of causes is shortened."""
     milestone = EVENT_TEXTS[type(event.body)].is_milestone
     return milestone if isinstance(milestone, bool) else milestone(event.body)
 

@@ -47,7 +47,10 @@ def format_time_ago(time_ns: int) -> str:
 
 
 def format_wall_time(state: ClusterState, time_ns: int) -> str:
-    """Format a time in the run as the time of day on an accurate clock, such as `03:04:05.678`."""
+    """Format a time since the start of the run as the UTC time of day, such as `03:04:05.678`.
+
+    `state` supplies the start time of the run. The offsets of the nodes' own clocks are ignored.
+    """
     return format_time_of_day(time_ns + (state.run.epoch_ns if state.run is not None else 0))
 
 
@@ -77,7 +80,10 @@ def format_round_duration(time_ns: int) -> str:
 
 
 def format_node(state: ClusterState, nodeid: int) -> str:
-    """Return a node's label: its letter if it has one, or else its name. Node ID 0 means all nodes."""
+    """Return a node's label: its letter if it has one, and otherwise its name.
+
+    Node ID 0 gives `everybody`, and an unknown ID such as 7 gives `node 7`.
+    """
     if nodeid == ALL_NODES:
         return "everybody"
     node = state.nodes.get(nodeid)
@@ -156,7 +162,10 @@ def format_errno(result: int) -> str:
 
 
 def get_miss_count(state: ClusterState) -> int:
-    """Return `miss_count_const`: the token visits for which a node misses a message before it asks."""
+    """Return corosync's `miss_count_const`, or its default if the run doesn't specify it.
+
+    This is the number of token visits for which a node must lack a message before it requests a retransmission.
+    """
     return state.run.limits.get("miss_count_const", DEFAULT_MISS_COUNT) if state.run else DEFAULT_MISS_COUNT
 
 
@@ -189,7 +198,7 @@ RETRANSMIT_TIMEOUT = "retransmit timeout"
 
 
 def format_collapsed_steps(steps: int) -> str:
-    """Return the label for collapsed steps of a causal chain, such as `12 ordinary steps`."""
+    """Return the label for a number of hidden events in a chain of causes, such as `12 routine steps`."""
     return "one routine step" if steps == 1 else f"{format_thousands(steps)} routine steps"
 
 

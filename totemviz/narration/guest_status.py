@@ -34,7 +34,7 @@ class GuestWait(NamedTuple):
     Attributes:
         reason: A sentence that says what the guest is waiting for.
         left_ns: The maximum time until the guest runs again, or -1 if it can't be predicted.
-        condition: A clause that gives an assumption of the estimate. Can be empty.
+        condition: A clause such as " if A stays offline" that gives an assumption of the estimate, or "".
     """
 
     reason: str
@@ -50,7 +50,12 @@ class GuestWait(NamedTuple):
 
 
 def classify_guest(guest: GuestSnapshot) -> str:
-    """Return a guest's status: `running`, `frozen`, `stopped`, `starting` (on a new node), or `waits`."""
+    """Return the status of an HA-managed guest as one word.
+
+    Returns:
+        `running`, `frozen` (running, while HA has frozen the service), `stopped` (on purpose, or never started),
+        `starting` (down, and about to start on a new node), or `waits` (down, and waiting for HA to recover it).
+    """
     if guest.runs_on:
         return "frozen" if guest.state == "freeze" else "running"
     if guest.down_since_ns < 0 or not guest.state or guest.state in STOPPED_STATES:
@@ -105,6 +110,8 @@ def count_reachable_votes(state: ClusterState, nodeid: int, excluded: Collection
     """Return the votes that a node will have once it notices all current failures.
 
     Nodes that are down, unreachable, or listed in `excluded` don't count. The QDevice counts if it is reachable.
+
+    `excluded` contains node IDs.
     """
     node, unreachable = state.nodes[nodeid], _find_unreachable_peers(state, nodeid)
     reachable = [

@@ -30,8 +30,8 @@ _MEMBERSHIP_STATEMENTS = (ring.NodeGathering, ring.MembershipForming, ring.RingF
 _STAGE_EVENTS = (totem.TokenReceived, totem.RetransmitChecked, totem.MessagesMulticast, totem.TokenPassed)
 
 
-class Topics(NamedTuple):
-    """What the narration can mention. The ring and its problems are always included.
+class NarrationTopics(NamedTuple):
+    """The subjects that the narration can mention, each as a flag. The ring and its problems are always included.
 
     Attributes:
         stages: The four stages of a token visit, and the fields of the token.
@@ -48,20 +48,25 @@ class Topics(NamedTuple):
     single_steps: bool = True
 
 
-ALL_TOPICS = Topics()
+ALL_TOPICS = NarrationTopics()
 
 
 def render_headline(state: ClusterState, now_ns: int | None = None) -> str:
-    """Return the whole narration as one paragraph. See `select_statements` for the arguments."""
+    """Return an English paragraph that describes what is happening in the cluster, with the most important fact first.
+
+    `now_ns` is the current virtual time, which defaults to the time of the last event.
+    """
     return render_statements(select_statements(state, now_ns), state)
 
 
 def render_statements(statements: Iterable[Statement], state: ClusterState) -> str:
-    """Render statements and join them into one paragraph."""
+    """Render statements as English sentences, and join them into one paragraph. `state` supplies the node labels."""
     return " ".join(statement.render(state) for statement in statements)
 
 
-def select_statements(state: ClusterState, now_ns: int | None = None, topics: Topics = ALL_TOPICS) -> list[Statement]:
+def select_statements(
+    state: ClusterState, now_ns: int | None = None, topics: NarrationTopics = ALL_TOPICS
+) -> list[Statement]:
     """Return the statements that best describe the cluster's current state, with the most important one first.
 
     Args:
@@ -87,7 +92,7 @@ def select_statements(state: ClusterState, now_ns: int | None = None, topics: To
     return list(dict.fromkeys([*step[:1], *problems, *step[1:], *routine]))
 
 
-def _describe_step(state: ClusterState, event: ev.Event, topics: Topics) -> list[Statement]:
+def _describe_step(state: ClusterState, event: ev.Event, topics: NarrationTopics) -> list[Statement]:
     """Return what the latest event did, if it is one at which a step can end."""
     body, node = event.body, state.nodes.get(event.node)
     if isinstance(body, ev.NodeFenced):
@@ -153,7 +158,7 @@ def _order_problems(state: ClusterState, now_ns: int, ring_problems: list[Statem
     ]
 
 
-def _describe_routine(state: ClusterState, now_ns: int, topics: Topics, *, is_brief: bool) -> list[Statement]:
+def _describe_routine(state: ClusterState, now_ns: int, topics: NarrationTopics, *, is_brief: bool) -> list[Statement]:
     """Return statements about a ring that works. With `is_brief`, leave out where the token is."""
     if membership := [*ring.report_new_ring(state, now_ns), *ring.report_logged_membership(state)]:
         return membership
@@ -164,12 +169,15 @@ def _describe_routine(state: ClusterState, now_ns: int, topics: Topics, *, is_br
     if is_moving and (is_brief or not topics.single_steps):
         return [ring.TokenCirculating()]
     if not topics.stages:
-        return [*ring.report_token(state, is_basic=True)]
-    return [*ring.report_token_stage(state)] or [*ring.report_token(state), *ring.report_token_hold(state, now_ns)]
+        return [*ring.report_token_position(state, is_basic=True)]
+    return [*ring.report_token_stage(state)] or [
+        *ring.report_token_position(state),
+        *ring.report_token_hold(state, now_ns),
+    ]
 
 
 def is_headline_event(event: ev.Event) -> bool:
-    """Return whether the narration shows the event's own description.
+    """Return whether an event is important enough for the narration to show its description when the cursor is on it.
 
     Merge detect packets are excluded, because they are routinely dropped while a node is down.
     """

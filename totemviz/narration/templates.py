@@ -48,7 +48,10 @@ MAX_NAMED_GUESTS = 2
 
 
 def load_templates(name: str) -> dict[str, dict[str, Any]]:
-    """Return the tables of the file `NAME.toml` in this package."""
+    """Read the template file `NAME.toml` in this package, and return its tables by name.
+
+    `name` is `event_text` or `statements`. Each table has a Jinja2 `template` and optional other keys.
+    """
     return tomllib.loads(Path(__file__).with_name(f"{name}.toml").read_text(encoding="utf-8"))
 
 

@@ -38,10 +38,13 @@ class Autosave(NamedTuple):
     """A summary of an autosaved session.
 
     Attributes:
+        path: The TOML file that holds the session.
         saved_at_s: The modification time of the file, as a Unix timestamp.
+        title: The title of the scenario.
         until_ns: The latest virtual time that any branch reached.
         interventions: The descriptions of the interventions, latest first.
         branch_count: The number of branches.
+        nodes: The nodes of the simulated cluster.
         content: The session without cursor positions, for comparison with other sessions.
     """
 
@@ -76,10 +79,13 @@ def _summarize_autosave(path: Path, scenario: Scenario) -> Autosave:
 
 
 class Autosaver:
-    """Writer that saves one simulation whenever it has changed.
+    """Saves one simulation to a file in the autosave directory, so that the user can resume it later.
+
+    Pass the `Simulation` to the constructor, and call `save` regularly. Only the newest `MAX_AUTOSAVES` files are kept.
 
     Attributes:
         error: The reason why the last save failed, or "" if it succeeded.
+        path: The autosave file, which doesn't exist until the first change is saved.
     """
 
     def __init__(self, session: Simulation) -> None:
@@ -138,7 +144,7 @@ class Autosaver:
         if at_exit:
             self._write(path, text)
         else:
-            threading.Thread(target=self._write, args=(path, text), name="keeper").start()
+            threading.Thread(target=self._write, args=(path, text), name="autosave").start()
 
     def _find_identical_autosave(self) -> Path | None:
         """Return the path of an autosave that differs from this session only in position, or None."""

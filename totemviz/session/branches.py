@@ -23,10 +23,16 @@ MAX_BRANCH_NAME_LENGTH = 48
 class Branch:
     """One run of a simulation, with its own timeline and cursor.
 
+    The constructor creates a run that hasn't started. To continue from an event of another branch, use `fork_job`.
+
     Attributes:
         forked_at: The ID of the last event shared with the parent, or -1 if none is shared.
         created_by_intervention: Whether the branch was created by an intervention in the past. Undoing that
             intervention returns to the parent.
+        name: The name that the user sees, which is unique within a session.
+        conf: The corosync.conf of the simulated cluster.
+        scenario: The scenario that the run started with.
+        parent: The branch from which this branch was derived, or None for the first branch.
     """
 
     created_by_intervention = False
@@ -46,10 +52,18 @@ class Branch:
 
     @classmethod
     def fork_job(cls, name: str, parent: Branch, scenario: Scenario, position: int) -> Job[Branch]:
-        """Return a job that creates a branch by replaying the parent up to the event ID `position`.
+        """Return a job that creates a branch by replaying its parent up to an event.
 
-        `scenario` must match the parent's scenario up to that event. A scheduler step can't be split, so the branch
-        might include a few more of the parent's events. The cursor is placed at `position`.
+        A scheduler step can't be split, so the branch might include a few more of the parent's events.
+
+        Args:
+            name: The name of the new branch.
+            parent: The branch to replay, which isn't changed.
+            scenario: The scenario of the new branch. It must match the parent's scenario up to the fork.
+            position: The ID of the event at which to fork. The new branch's cursor is placed there.
+
+        Yields:
+            The progress, from 0 to 1. The work happens only while the job is iterated.
         """
         branch = cls.__new__(cls)
         branch.name, branch.conf, branch.scenario, branch.parent = name, parent.conf, scenario, parent
@@ -65,7 +79,10 @@ class Branch:
 
 
 class BranchTree:
-    """The branches of a session in creation order, and the branch that is currently shown."""
+    """The branches of a session in creation order, and the branch that is currently shown.
+
+    The constructor takes the root branch, which is also the first current branch.
+    """
 
     def __init__(self, root: Branch) -> None:
         self.branches = [root]
@@ -89,7 +106,12 @@ class BranchTree:
         return [other for other in self.branches if other.parent is branch]
 
     def walk(self, parent: Branch | None = None, depth: int = 0) -> Iterator[tuple[int, Branch]]:
-        """Yield (depth, branch) for all descendants of `parent`, depth first and in creation order."""
+        """Yield a (depth, branch) pair for each descendant of a branch, depth first and in creation order.
+
+        Args:
+            parent: The branch whose descendants to yield, or None for all branches.
+            depth: The depth to report for the direct children of `parent`.
+        """
         for branch in self.children(parent):
             yield depth, branch
             yield from self.walk(branch, depth + 1)

@@ -21,12 +21,17 @@ if TYPE_CHECKING:
     from totemviz.sim.scenario import Scenario
 
 
-class Comparison:
-    """A simulation that is shown next to a session, and that runs only as far as it is needed.
+class ComparisonRun:
+    """A second simulation that is shown next to the user's session, and that runs only as far as it is needed.
+
+    The constructor takes the scenario, its corosync.conf, `label`, and `offset_ns`. Nothing is simulated until
+    `advance_job` runs.
 
     Attributes:
-        label: How the run differs from the session's, or "" if its host model says it all.
-        offset_ns: The run's time minus the session's time at the same point of the shared axis.
+        label: A caption that says how this run differs from the session, or "" if the name of its host model is enough.
+        offset_ns: The value to add to a time in the session to get the corresponding time in this run.
+        world: The simulated cluster.
+        history: The data that the Timeline view draws for this run.
     """
 
     def __init__(self, scenario: Scenario, conf: CorosyncConf, label: str = "", offset_ns: int = 0) -> None:
@@ -35,29 +40,49 @@ class Comparison:
         self.history = History(self.world.timeline)
 
     def advance_job(self, session_ns: int) -> Job[None]:
-        """Return a job that runs the simulation up to a time of the session. If canceled, it keeps its progress."""
+        """Return a job that simulates this run until it has caught up with the time `session_ns` of the session.
+
+        `session_ns` is virtual time, to which `offset_ns` is added. The job also updates `history`. If the job is
+        canceled, the events that were computed so far are kept.
+
+        Yields:
+            The progress, from 0 to 1. The work happens only while the job is iterated.
+        """
         for progress in run_world_job(self.world, session_ns + self.offset_ns):
             self.history.update(self.world.now_ns)
             yield progress
         self.history.update(self.world.now_ns)
 
 
-def get_timed_scenario(session: Simulation) -> Scenario:
-    """Return the scenario of the current branch, with interventions that have times but no exact positions."""
+def make_time_based_scenario(session: Simulation) -> Scenario:
+    """Return the scenario of the current branch, with its interventions scheduled by time instead of by event ID.
+
+    Event IDs are valid only for an identical run, so use this scenario as the basis of a modified run.
+    """
     scenario = session.to_scenario()
     interventions = tuple(intervention.without_position() for intervention in scenario.interventions)
     return msgspec.structs.replace(scenario, interventions=interventions)
 
 
-def compare_host_models(session: Simulation) -> Comparison:
-    """Return the same run in the other host model."""
-    scenario = get_timed_scenario(session)
+def compare_host_models(session: Simulation) -> ComparisonRun:
+    """Return a comparison run that repeats the session's current branch in the other host model.
+
+    The host model decides how disk stalls affect corosync, and is either `MEASURED` or `ARTICLE`. The run hasn't
+    started yet.
+    """
+    scenario = make_time_based_scenario(session)
     other = HostModel.MEASURED if scenario.host_model is HostModel.ARTICLE else HostModel.ARTICLE
-    return Comparison(msgspec.structs.replace(scenario, host_model=other), session.conf)
+    return ComparisonRun(msgspec.structs.replace(scenario, host_model=other), session.conf)
 
 
 def find_root_cause(session: Simulation) -> Domino | None:
-    """Return the intervention that led to the worst step of the incident at the cursor, or None if there is none."""
+    """Return the intervention that led to the most severe event of the incident at the cursor.
+
+    This also brings `session.history` up to date.
+
+    Returns:
+        The intervention's entry in the chain of causes, or None if there is no incident or no intervention caused it.
+    """
     history = session.history
     history.update(session.now_ns)
     incident = history.find_incident(session.cursor_time_ns)
@@ -66,8 +91,11 @@ def find_root_cause(session: Simulation) -> Domino | None:
     return next((ancestor for ancestor in ancestors if ancestor.type.role is Role.ACTION), None)
 
 
-def compare_without_root_cause(session: Simulation) -> Comparison | None:
-    """Return the same run without the root cause of its incident, or None if it has no such cause."""
+def compare_without_root_cause(session: Simulation) -> ComparisonRun | None:
+    """Return a comparison run that repeats the current branch without the intervention that caused its incident.
+
+    Return None if there is no incident at the cursor, or if no intervention caused it. The run hasn't started yet.
+    """
     root = find_root_cause(session)
     if root is None:
         return None
@@ -78,19 +106,26 @@ def compare_without_root_cause(session: Simulation) -> Comparison | None:
         for index, applied in enumerate(session.world.applied)
         if by_event.get(applied.intervention.after_event + 1) is root
     }
-    scenario = get_timed_scenario(session)
+    scenario = make_time_based_scenario(session)
     kept = tuple(intervention for index, intervention in enumerate(scenario.interventions) if index not in omitted)
     label = f"Without “{' '.join(session.history.describe(root))}”"
-    return Comparison(msgspec.structs.replace(scenario, interventions=kept), session.conf, label)
+    return ComparisonRun(msgspec.structs.replace(scenario, interventions=kept), session.conf, label)
 
 
-def compare_with_branch(branch: Branch) -> Comparison:
-    """Return a copy of another branch."""
-    return Comparison(branch.to_scenario(), branch.conf, f"Branch “{branch.name}”")
+def compare_with_branch(branch: Branch) -> ComparisonRun:
+    """Return a comparison run that repeats `branch` from its beginning. The branch itself isn't changed."""
+    return ComparisonRun(branch.to_scenario(), branch.conf, f"Branch “{branch.name}”")
 
 
-def compare_with_scenario(scenario: Scenario, conf: CorosyncConf, fault_ns: int) -> Comparison:
-    """Return a run of a scenario whose first fault is aligned with the time `fault_ns` of a recording."""
-    faults = (one for one in scenario.interventions if one.__struct_config__.tag not in ROUTINE_ACTIONS)
-    times_ns = [int(one.at) for one in faults] or [int(one.at) for one in scenario.interventions]
-    return Comparison(scenario, conf, offset_ns=min(times_ns, default=0) - fault_ns)
+def compare_with_scenario(scenario: Scenario, conf: CorosyncConf, fault_ns: int) -> ComparisonRun:
+    """Return a comparison run of a scenario, shifted in time so that it lines up with a recording.
+
+    Args:
+        scenario: The scenario to simulate.
+        conf: The corosync.conf of the scenario.
+        fault_ns: The time of the fault, relative to the start of the recording. The scenario's first fault is shown at
+            this time.
+    """
+    faults = (action for action in scenario.interventions if action.__struct_config__.tag not in ROUTINE_ACTIONS)
+    times_ns = [int(action.at) for action in faults] or [int(action.at) for action in scenario.interventions]
+    return ComparisonRun(scenario, conf, offset_ns=min(times_ns, default=0) - fault_ns)

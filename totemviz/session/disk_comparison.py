@@ -48,18 +48,26 @@ SLOW_WRITE_NS = SECOND
 
 
 def get_latency_bucket(latency_ns: int) -> int:
-    """Return the index of a latency on a logarithmic scale with `BUCKETS_PER_DECADE` steps per factor of ten."""
+    """Return the index of the histogram bucket for a latency, which must be positive.
+
+    The scale is logarithmic. Bucket 0 starts at 1 ns, and there are `BUCKETS_PER_DECADE` buckets per factor of ten.
+    """
     return int(log10(latency_ns) * BUCKETS_PER_DECADE)
 
 
 class FsyncLoop:
-    """A program that calls fsync again as soon as the previous call returns.
+    """A simulated disk benchmark that calls fsync again as soon as the previous call returns.
+
+    The constructor takes the disk's profile, and whether a backup keeps the disk busy. `run_until` advances the
+    benchmark, which ends after `LOOP_DURATION_NS` of virtual time.
 
     Attributes:
         elapsed_ns: The time at which the last fsync returned.
         histogram: The number of fsyncs in each latency bucket.
-        buckets_by_interval: For each `LOOP_INTERVAL_NS`, the latency buckets of the fsyncs that started in it, as a
-            bit mask.
+        buckets_by_interval: For each `LOOP_INTERVAL_NS`, the latency buckets of the fsyncs that started in it, as a bit
+            mask.
+        count: The number of completed fsyncs.
+        slowest_ns: The highest latency so far.
     """
 
     def __init__(self, profile: DiskProfile, *, backup: bool) -> None:
@@ -72,14 +80,21 @@ class FsyncLoop:
 
     @property
     def fsyncs_per_second(self) -> float:
+        """The average rate so far, which corresponds to FSYNCS/SECOND in `pveperf`, or 0 before the first fsync."""
         return self.count * SECOND / self.elapsed_ns if self.count else 0.0
 
     @property
     def is_finished(self) -> bool:
+        """Whether the benchmark has run for its full duration, `LOOP_DURATION_NS`."""
         return self.elapsed_ns >= LOOP_DURATION_NS
 
     def run_until(self, time_ns: int, max_count: int = 2_000) -> None:
-        """Perform the fsyncs that start before `time_ns`. `max_count` limits the work for a very fast disk."""
+        """Simulate more fsyncs, and add them to the statistics.
+
+        Args:
+            time_ns: The time since the start of the benchmark at which to stop starting new fsyncs.
+            max_count: The maximum number of fsyncs in this call, which limits the work for a very fast disk.
+        """
         for _ in range(max_count):
             if self.elapsed_ns >= min(time_ns, LOOP_DURATION_NS):
                 return
@@ -93,8 +108,11 @@ class FsyncLoop:
             self.slowest_ns = max(self.slowest_ns, latency_ns)
 
 
-class Outcome(IntEnum):
-    """The worst thing that happened to the cluster in a trial, in order of severity."""
+class TrialOutcome(IntEnum):
+    """The worst thing that happened to a simulated cluster with a certain disk, from `HEALTHY` to `NODE_FENCED`.
+
+    A higher value is more severe.
+    """
 
     HEALTHY = 0
     SLOW_WRITES = 1
@@ -104,8 +122,14 @@ class Outcome(IntEnum):
     NODE_FENCED = 5
 
 
-class Trial(NamedTuple):
-    """The conditions of one simulated cluster. `disk` is a name that `get_profile` accepts."""
+class DiskTrial(NamedTuple):
+    """The conditions of one experiment, which simulates a three-node cluster in which one node has the disk under test.
+
+    Attributes:
+        disk: The name of a disk profile, as accepted by `get_profile`.
+        host_model: How disk stalls affect corosync.
+        backup: Whether a backup keeps the disk busy.
+    """
 
     disk: str
     host_model: HostModel
@@ -134,16 +158,17 @@ class Trial(NamedTuple):
 
 
 class TrialResult(NamedTuple):
-    """What happened in a trial.
+    """What happened to the simulated cluster in one disk trial.
 
     Attributes:
+        outcome: The most severe effect.
         median_write_ns: The median duration of the successful writes, or None if no write succeeded.
         slowest_write_ns: The duration of the slowest successful write, or None if no write succeeded.
         failed_writes: The number of writes that failed or hadn't completed when the trial ended.
         fenced_nodes: The number of different nodes that were fenced.
     """
 
-    outcome: Outcome
+    outcome: TrialOutcome
     median_write_ns: int | None
     slowest_write_ns: int | None
     failed_writes: int
@@ -155,7 +180,7 @@ class _TrialObserver(NullTimeline):
 
     def __init__(self) -> None:
         super().__init__()
-        self._outcomes = {Outcome.HEALTHY}
+        self._outcomes = {TrialOutcome.HEALTHY}
         self._writes_ns: list[int] = []
         self._fenced: set[int] = set()
 
@@ -169,20 +194,20 @@ class _TrialObserver(NullTimeline):
             case ev.WriteFinished(write=write, result=int(result)) if write > 0 and result >= 0:
                 self._writes_ns.append(body.took_ns)
             case StateEntered(reason=GatherReason.TOKEN_LOST_OPERATIONAL):
-                self._outcomes.add(Outcome.TOKEN_TIMEOUT)
+                self._outcomes.add(TrialOutcome.TOKEN_TIMEOUT)
             case ev.WatchdogWarned():
-                self._outcomes.add(Outcome.WATCHDOG_WARNING)
+                self._outcomes.add(TrialOutcome.WATCHDOG_WARNING)
             case MembershipInstalled() if TRIAL_NODE in body.left:
-                self._outcomes.add(Outcome.NODE_REMOVED)
+                self._outcomes.add(TrialOutcome.NODE_REMOVED)
             case ev.NodeFenced():
-                self._outcomes.add(Outcome.NODE_FENCED)
+                self._outcomes.add(TrialOutcome.NODE_FENCED)
                 self._fenced.add(node)
 
     def summarize(self) -> TrialResult:
         writes_ns, failed_writes = self._writes_ns, WRITE_COUNT - len(self._writes_ns)
         is_slow = failed_writes > 0 or max(writes_ns) >= SLOW_WRITE_NS
         return TrialResult(
-            max(self._outcomes | {Outcome.SLOW_WRITES} if is_slow else self._outcomes),
+            max(self._outcomes | {TrialOutcome.SLOW_WRITES} if is_slow else self._outcomes),
             median_low(writes_ns) if writes_ns else None,
             max(writes_ns, default=None),
             failed_writes,
@@ -193,15 +218,21 @@ class _TrialObserver(NullTimeline):
 _OBSERVED_EVENTS = frozenset({ev.WriteFinished, StateEntered, ev.WatchdogWarned, MembershipInstalled, ev.NodeFenced})
 
 
-def run_trial_job(trial: Trial) -> Job[TrialResult]:
-    """Return a job that simulates a trial, which takes about a second."""
+def run_trial_job(trial: DiskTrial) -> Job[TrialResult]:
+    """Return a job that simulates the cluster of a disk trial and returns the result. It takes about a second.
+
+    Yields:
+        The progress, from 0 to 1. The work happens only while the job is iterated.
+    """
     scenario, observer = trial.create_scenario(), _TrialObserver()
     yield from run_world_job(World(scenario, build_cluster_conf(scenario), observer), TRIAL_DURATION_NS)
     return observer.summarize()
 
 
 class DiskComparison:
-    """The experiments for all disks, with the results so far.
+    """The state of the disk comparison: an fsync benchmark and cluster simulations (trials) for each disk profile.
+
+    Nothing is computed in advance. Call `advance_loops` and `advance_trials` repeatedly until they return False.
 
     Attributes:
         profiles: The disks, from the fastest to the slowest.
@@ -216,10 +247,10 @@ class DiskComparison:
         self.profiles = _sort_by_speed(*DISK_PROFILES.values())
         self.selected = DISK_PROFILES["usb-stick"]
         self.backup = False
-        self.results: dict[Trial, TrialResult] = {}
-        self.progress: dict[Trial, float] = {}
+        self.results: dict[DiskTrial, TrialResult] = {}
+        self.progress: dict[DiskTrial, float] = {}
         self.token_timeout_ns = build_cluster_conf(Scenario()).totem.timeouts_ms["token"] * MS
-        self._jobs: dict[Trial, Job[TrialResult]] = {}
+        self._jobs: dict[DiskTrial, Job[TrialResult]] = {}
         self._loops: dict[tuple[str, bool], FsyncLoop] = {}
         self._loop_clocks_ns: Counter[FsyncLoop] = Counter()
 
@@ -229,18 +260,21 @@ class DiskComparison:
         self.selected = profile
 
     def get_loop(self, profile: DiskProfile) -> FsyncLoop:
-        """Return the fsync loop of a disk under the current load."""
+        """Return a disk's fsync benchmark for the current value of `backup`, and create it on first use."""
         key = profile.name, self.backup
         if key not in self._loops:
             self._loops[key] = FsyncLoop(profile, backup=self.backup)
         return self._loops[key]
 
-    def get_trial(self, profile: DiskProfile, host_model: HostModel) -> Trial:
-        """Return the trial of a disk under the current load."""
-        return Trial(profile.name, host_model, self.backup)
+    def get_trial(self, profile: DiskProfile, host_model: HostModel) -> DiskTrial:
+        """Return the key in `results` and `progress` for a disk, a host model, and the current value of `backup`."""
+        return DiskTrial(profile.name, host_model, self.backup)
 
     def advance_loops(self, duration_ns: int) -> bool:
-        """Run each unfinished fsync loop for `duration_ns`, and return False if all of them had already finished."""
+        """Advance each disk's fsync benchmark by `duration_ns` of virtual time.
+
+        Return False if all benchmarks for the current value of `backup` had already finished.
+        """
         loops = [loop for loop in map(self.get_loop, self.profiles) if not loop.is_finished]
         for loop in loops:
             self._loop_clocks_ns[loop] += duration_ns
@@ -248,7 +282,11 @@ class DiskComparison:
         return bool(loops)
 
     def advance_trials(self) -> bool:
-        """Simulate a few milliseconds' worth of work, and return False if all trials had already finished."""
+        """Continue the first unfinished trial for a few milliseconds of CPU time, and update `progress` or `results`.
+
+        The trials of the selected disk run first. Return False if all trials for the current value of `backup` had
+        already finished.
+        """
         trials = (
             self.get_trial(profile, host_model)
             for profile in (self.selected, *self.profiles)

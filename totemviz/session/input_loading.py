@@ -80,7 +80,10 @@ class InputOpener(ExitStack):
         self._cache: dict[str, TypedSources] = {}
 
     def open_inputs(self, names: Iterable[str]) -> Inputs:
-        """Open the named inputs, which must all belong to one cluster.
+        """Open and classify inputs, which must all belong to one cluster.
+
+        Args:
+            names: Paths of files, directories, or archives, `-` for standard input, or literal text such as a log line.
 
         Raises:
             UserError: An input has an unsupported type or can't be extracted.
@@ -209,16 +212,27 @@ def _split_mixed_text(source: InputSource) -> TypedSources:
 
 
 class Inputs(DiagnosisInputs):
-    """The inputs for one cluster, which can be diagnosed or opened as a timeline or a session."""
+    """The opened input files of one cluster, which can be diagnosed, or loaded as a timeline or a session.
+
+    Use `InputOpener.open_inputs` to create an instance.
+    """
 
     @property
     def command(self) -> str:
-        """The name of the subcommand that handles these inputs."""
+        """The name of the `totemviz` subcommand that handles these inputs, such as `explain` or `replay`.
+
+        Raises:
+            UserError: No subcommand handles this type of input.
+        """
         return self.primary_type.command or self._raise_unsupported()
 
     @cached_property
     def timeline(self) -> Timeline:
-        """The timeline that is built from the captures, the logs, or a saved trace."""
+        """The timeline that is built from the captures, the logs, or a saved trace. The first access reads the files.
+
+        Raises:
+            UserError: The inputs are invalid, or are of a type that has no events.
+        """
         if self.primary_type is FileType.RUN:
             return Timeline.load(self.sources[FileType.RUN][0], self.sources[FileType.RUN][0].warnings)
         # Of all command output, only a list of boots has events.
@@ -232,9 +246,14 @@ class Inputs(DiagnosisInputs):
         return merge_capture_with_logs(captured, self.recording.notable_events, derive_timeline_events(self.diagnosis))
 
     def build_json_summary(self, within: range) -> dict[str, Any]:
-        """Return the start time, statistics, memberships, and findings for JSON output.
+        """Return the object that `totemviz replay --json` prints.
 
-        Only the memberships are limited to the event IDs in `within`.
+        Args:
+            within: The IDs of the events whose membership changes are listed. All other fields cover the whole input.
+
+        Returns:
+            The start time (`began`, in ISO 8601 format), the statistics of the run, `memberships`, and `warnings`. For
+            logs and captures, the fields of the diagnosis report are included too.
         """
         started = self.timeline[0].body if len(self.timeline) else None
         began_ns = started.effective_epoch_ns if isinstance(started, RunStarted) else 0
@@ -259,6 +278,9 @@ class Inputs(DiagnosisInputs):
 
         A capture from a pipe opens as a live session. A large capture opens before it is fully read, unless
         `load_fully` is true.
+
+        Raises:
+            UserError: The inputs are invalid, or are of a type that can't be shown.
         """
         if self.primary_type is FileType.CONF and self.conf is not None:
             return restore_session(make_default_scenario(self.conf), self.conf)
@@ -273,13 +295,13 @@ class Inputs(DiagnosisInputs):
                 return live
             self.recording = recording
         elif self._is_capture_only and not load_fully:
-            recorder = CaptureLoader(self.sources[FileType.CAPTURE], self.keys, self.conf)
-            recorder.synchronize_clocks()
-            if (partial := read_to_first_anomaly(recorder, self.sources[FileType.CAPTURE])) is not None:
+            loader = CaptureLoader(self.sources[FileType.CAPTURE], self.keys, self.conf)
+            loader.synchronize_clocks()
+            if (partial := read_to_first_anomaly(loader, self.sources[FileType.CAPTURE])) is not None:
                 return PartialCaptureSession(
-                    partial, recorder, self.sources[FileType.CAPTURE], self._open_recorded_session
+                    partial, loader, self.sources[FileType.CAPTURE], self._open_recorded_session
                 )
-            self.recording = recorder.finish()
+            self.recording = loader.finish()
         return self._open_recorded_session()
 
     def _iter_events_to_search(self) -> Iterable[Event]:

@@ -25,7 +25,7 @@ EVENTS_PER_CHUNK = 1_000
 
 
 def run_job(job: Job[T]) -> T:
-    """Run a job to completion and return its result."""
+    """Run a job, which is a generator that yields its progress, to completion and return its result."""
     while True:
         try:
             next(job)
@@ -35,14 +35,20 @@ def run_job(job: Job[T]) -> T:
 
 
 class ChunkCounter:
-    """Counter that divides the events of a simulation into chunks of `EVENTS_PER_CHUNK`."""
+    """Tells a job when to report its progress: each time that a simulation has produced `EVENTS_PER_CHUNK` more events.
+
+    The constructor takes the `World` whose events are counted. Call `is_chunk_complete` after each step.
+    """
 
     def __init__(self, world: World) -> None:
         self._world = world
         self._chunk_end = world.event_count + EVENTS_PER_CHUNK
 
     def is_chunk_complete(self) -> bool:
-        """Return whether the current chunk is complete. If it is, start counting the next chunk."""
+        """Return whether the simulation has produced `EVENTS_PER_CHUNK` events since this last returned True.
+
+        The first chunk begins when the counter is created.
+        """
         if self._world.event_count < self._chunk_end:
             return False
         self._chunk_end = self._world.event_count + EVENTS_PER_CHUNK
@@ -50,9 +56,12 @@ class ChunkCounter:
 
 
 def replay_job(scenario: Scenario, conf: CorosyncConf, event_count: int) -> Job[World]:
-    """Return a job that runs a scenario for at least `event_count` events and returns its `World`.
+    """Return a job that runs a scenario for at least `event_count` events, and returns the resulting `World`.
 
-    The events themselves are discarded.
+    The job ends earlier if the simulation runs out of events. The events themselves are discarded.
+
+    Yields:
+        The progress, from 0 to 1. The work happens only while the job is iterated.
     """
     from totemviz.sim.world import World  # noqa: PLC0415 - slow to import, and not needed for the first frame
 
@@ -65,7 +74,13 @@ def replay_job(scenario: Scenario, conf: CorosyncConf, event_count: int) -> Job[
 
 
 def run_world_job(world: World, until_ns: int) -> Job[None]:
-    """Return a job that advances `world` to the virtual time `until_ns`, like `World.run_until`."""
+    """Return a job that advances `world` to the virtual time `until_ns`, like `World.run_until`.
+
+    The job stops early if the simulation generates events without advancing in time, which sets `world.storm_message`.
+
+    Yields:
+        The progress, from 0 to 1. The work happens only while the job is iterated.
+    """
     begin_ns, chunks = world.now_ns, ChunkCounter(world)
     while not world.storm_message and (next_ns := world.next_ns) is not None and next_ns <= until_ns:
         world.step()

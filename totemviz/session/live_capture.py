@@ -74,12 +74,19 @@ class _PacketReader(Thread):
 
 
 class LiveSession(Session):
-    """A session whose timeline grows as captured packets arrive through a pipe."""
+    """A session whose timeline grows as captured packets arrive through a pipe.
 
-    def __init__(self, recorder: CaptureLoader, now_s: Callable[[], float]) -> None:
-        super().__init__(recorder.timeline)
-        self._recorder, self._now_s = recorder, now_s
-        self._reader = _PacketReader(recorder.iter_datagrams())
+    Call `wait_for_start` once, and then call `grow` regularly.
+
+    Args:
+        loader: The loader that reads the pipe. A background thread starts reading immediately.
+        now_s: Returns the real time in seconds, as `time.monotonic` does.
+    """
+
+    def __init__(self, loader: CaptureLoader, now_s: Callable[[], float]) -> None:
+        super().__init__(loader.timeline)
+        self._loader, self._now_s = loader, now_s
+        self._reader = _PacketReader(loader.iter_datagrams())
         self._reader.start()
         self._last_input_s = now_s()
         self._last_ns = self._clock_offset_ns = 0
@@ -97,12 +104,12 @@ class LiveSession(Session):
         """
         first: tuple[float, int] | None = None
         while (item := self._reader.queue.get()) is not None:
-            self._recorder.add_datagram(*item)
+            self._loader.add_datagram(*item)
             self._last_ns = item[1].time_ns
             first = first or (self._now_s(), item[1].time_ns)
             elapsed_ns = (self._now_s() - first[0]) * SECOND
             if elapsed_ns >= DISCOVERY_NS and item[1].time_ns - first[1] < 2 * elapsed_ns:
-                if not self._recorder.has_messages:
+                if not self._loader.has_messages:
                     break
                 self.is_live = True
                 self.grow()
@@ -110,21 +117,24 @@ class LiveSession(Session):
                 return None
         if self._reader.error is not None:
             raise self._reader.error
-        return self._recorder.finish()
+        return self._loader.finish()
 
     def _feed_packet(self, file: int, datagram: CapturedDatagram) -> None:
-        """Pass a packet to the recorder, adjusting its time if the capturing host's clock went backward."""
+        """Pass a packet to the loader, adjusting its time if the capturing host's clock went backward."""
         back_ns = self._last_ns - datagram.time_ns - self._clock_offset_ns
         if back_ns > SECOND:
             self._clock_offset_ns += back_ns
         time_ns = max(self._last_ns, datagram.time_ns + self._clock_offset_ns)
         if time_ns != datagram.time_ns:
             datagram = msgspec.structs.replace(datagram, time_ns=time_ns)
-        self._recorder.add_datagram(file, datagram)
+        self._loader.add_datagram(file, datagram)
         self._last_ns = time_ns
 
     def grow(self, max_packets: int = 200) -> bool:
-        """Decode up to `max_packets` queued packets, and return whether more are waiting."""
+        """Turn up to `max_packets` queued packets into timeline events, and return whether more packets are waiting.
+
+        When the input ends, `is_live` becomes false.
+        """
         if not self.is_live:
             return False
         last_ns = self._last_ns
@@ -132,7 +142,7 @@ class LiveSession(Session):
             for _ in range(max_packets):
                 item = self._reader.queue.get_nowait()
                 if item is None:
-                    self._recorder.finish()
+                    self._loader.finish()
                     self.is_live = False
                     return False
                 self._feed_packet(*item)
@@ -140,13 +150,13 @@ class LiveSession(Session):
             pass
         if self._last_ns != last_ns or not len(self.timeline):
             self._last_input_s = self._now_s()
-            self._recorder.build_events(self._last_ns - LOOKAHEAD_NS)
+            self._loader.build_events(self._last_ns - LOOKAHEAD_NS)
         return not self._reader.queue.empty()
 
     @property
     def now_ns(self) -> int:
-        """The time up to which packets have been turned into events."""
-        return self._recorder.complete_until_ns
+        """The time since the start of the capture up to which packets have been turned into events."""
+        return self._loader.complete_until_ns
 
     @property
     def warning(self) -> str:
@@ -167,11 +177,11 @@ class LiveSession(Session):
 
     def _format_overdue_warning(self) -> str:
         """Return a warning that names the silent nodes if the token is overdue, otherwise ""."""
-        token_ns, run = self._recorder.last_token_ns, self.cursor.state.run
+        token_ns, run = self._loader.last_token_ns, self.cursor.state.run
         now_ns = self._last_ns + int((self._now_s() - self._last_input_s) * SECOND)
         if not token_ns or run is None or now_ns - token_ns < run.timeouts_ms.get("hold", 0) * MS + TOKEN_OVERDUE_NS:
             return ""
-        heard_ns = self._recorder.get_last_heard_ns()
+        heard_ns = self._loader.get_last_heard_ns()
         silent = {
             node: now_ns - ns
             for node, ns in heard_ns.items()
@@ -189,6 +199,9 @@ class LiveSession(Session):
         """Return a job that writes the timeline to a new gzip file, which `totemviz FILE` can open.
 
         Canceling the job deletes the file. The job raises `OSError` if the file exists or can't be written.
+
+        Yields:
+            The progress, from 0 to 1. The work happens only while the job is iterated.
         """
         try:
             with add_path_to_errors(path), gzip.open(path, "xb", 1) as file:

@@ -28,21 +28,26 @@ ANOMALY_CONTEXT_NS = 20 * SECOND
 
 
 class PartialCaptureSession(Session):
-    """A session on the beginning of a capture, while a background thread reads the rest.
+    """A session that shows the beginning of a large capture while a background thread reads the rest.
 
-    `partial` is the part that is already loaded. When `recorder` has read everything, `make_session` is called with the
-    complete recording.
+    Call `grow` regularly, to start the thread and to switch to the full timeline when it is ready.
+
+    Args:
+        partial: The part of the capture that is already loaded.
+        loader: The loader that produced `partial`, and that continues to read.
+        sources: The capture files, for the progress indicator.
+        make_session: Builds the final session from the complete recording. It runs in the background thread.
     """
 
     def __init__(
         self,
         partial: Recording,
-        recorder: CaptureLoader,
+        loader: CaptureLoader,
         sources: Sequence[InputSource],
         make_session: Callable[[Recording], Session],
     ) -> None:
         super().__init__(partial.timeline)
-        self._recorder, self._sources, self._make_session = recorder, sources, make_session
+        self._loader, self._sources, self._make_session = loader, sources, make_session
         self._full_session: Session | None = None
         self._error, self._is_complete = "", False
         self.cursor.move_to(find_first_anomaly(partial.notable_events)[0])
@@ -53,9 +58,9 @@ class PartialCaptureSession(Session):
 
     def _read_rest(self) -> None:
         try:
-            while self._recorder.read_batch():
+            while self._loader.read_batch():
                 pass
-            self._full_session = self._make_session(self._recorder.finish())
+            self._full_session = self._make_session(self._loader.finish())
         except UserError as error:
             self._error = f"Can't read the rest of the capture: {error}"
 
@@ -95,17 +100,23 @@ def get_read_fraction(sources: Sequence[InputSource]) -> float:
     return sum(source.reported_bytes for source in sources) / sum(source.size for source in sources)
 
 
-def read_to_first_anomaly(recorder: CaptureLoader, sources: Sequence[InputSource]) -> Recording | None:
-    """Read a large capture until shortly after its first anomaly, and return the partial recording.
+def read_to_first_anomaly(loader: CaptureLoader, sources: Sequence[InputSource]) -> Recording | None:
+    """Read a large capture until shortly after its first anomaly, such as a lost token.
 
-    Returns None if the whole capture was read, because it is small or has no early anomaly.
+    Args:
+        sources: The capture files that the loader reads, which provide the size and the progress.
+        loader: The loader to read with. The caller can continue to read with it afterward.
+
+    Returns:
+        The recording so far, or None if the whole capture was read because it is small or has no early anomaly. In that
+        case, call `loader.finish()`.
     """
     is_large, has_threads = sum(source.size for source in sources) >= LARGE_CAPTURE_BYTES, sys.platform != "emscripten"
     next_check = FIRST_CHECK_FRACTION if is_large and has_threads else 1.0
-    while recorder.read_batch():
-        if recorder.has_messages and get_read_fraction(sources) > next_check:
+    while loader.read_batch():
+        if loader.has_messages and get_read_fraction(sources) > next_check:
             next_check *= 2
-            partial = recorder.build_partial_recording()
+            partial = loader.build_partial_recording()
             anomaly_id, has_anomaly = find_first_anomaly(partial.notable_events)
             if has_anomaly and partial.timeline[-1].time_ns - partial.timeline[anomaly_id].time_ns > ANOMALY_CONTEXT_NS:
                 return partial

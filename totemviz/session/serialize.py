@@ -90,9 +90,18 @@ def restore_session(scenario: Scenario, conf: CorosyncConf, source: str = "sessi
 
 
 def prepare_session(scenario: Scenario, conf: CorosyncConf, source: str) -> tuple[Simulation, Job[None] | None]:
-    """Return a simulation that hasn't started, and the job that restores its saved session.
+    """Return a simulation that hasn't started, and the job that restores the session that is saved in the scenario.
 
-    The job is None if the scenario has no saved branches.
+    Args:
+        scenario: The scenario to simulate, which might include a saved session.
+        conf: The corosync.conf of the scenario.
+        source: The name of the input, such as a file name, for error messages.
+
+    Returns:
+        The simulation and the job. The job is None if the scenario has no saved branches.
+
+    Raises:
+        ScenarioError: A saved breakpoint is invalid.
     """
     session = Simulation(msgspec.structs.replace(scenario, session=None), conf)
     saved_session = scenario.session or SavedSession()
@@ -105,10 +114,20 @@ def prepare_session(scenario: Scenario, conf: CorosyncConf, source: str) -> tupl
 
 
 def restore_session_job(session: Simulation, saved_session: SavedSession, source: str) -> Job[None]:
-    """Return a job that replays a saved session into a new simulation of the same scenario.
+    """Return a job that rebuilds the branches, cursor positions, and breakpoints of a saved session.
 
-    If the job is canceled or exceeds the event limit, the session keeps what was restored so far. The job raises
-    `ScenarioError` if the saved session is inconsistent.
+    If the job is canceled or exceeds the event limit, the session keeps what was restored so far.
+
+    Args:
+        session: A new simulation of the same scenario, which the job modifies.
+        saved_session: The state to restore.
+        source: The name of the input, such as a file name, for error messages.
+
+    Yields:
+        The progress, from 0 to 1. The work happens only while the job is iterated.
+
+    Raises:
+        ScenarioError: The saved session is inconsistent.
     """
     base_scenario = session.scenario
     by_name = {"main": session.branch_tree.current}
@@ -213,7 +232,10 @@ def _make_branch_scenario(base_scenario: Scenario, saved: SavedBranch) -> Scenar
 
 
 def describe_private_data(scenario: Scenario) -> str:
-    """Describe the user's own files that are embedded in a scenario, or return "" if there are none."""
+    """Describe the user's own files that are embedded in a scenario, or return "" if there are none.
+
+    The result is a phrase for a warning, such as "your corosync.conf, with the names and addresses of your nodes".
+    """
     parts = {
         "your corosync.conf, with the names and addresses of your nodes": scenario.cluster.conf_text,
         "your config.db, with guests, users, passwords, and private keys": scenario.start.database_compressed,
@@ -222,19 +244,28 @@ def describe_private_data(scenario: Scenario) -> str:
 
 
 def encode_share_string(scenario: Scenario) -> str:
-    """Encode a scenario, including any saved session, as a share string."""
+    """Encode a scenario, including any saved session, as one line of URL-safe text that starts with `totemviz1.`.
+
+    `load_scenario_from_share_string` reverses this.
+    """
     text = dump_scenario(scenario).encode()
     payload = zlib.crc32(text).to_bytes(CHECKSUM_BYTES, "big") + zlib.compress(text, 9)
     return SHARE_STRING_PREFIX + base64.urlsafe_b64encode(payload).decode().rstrip("=")
 
 
 def is_share_string(text: str) -> bool:
-    """Return whether `text` is a share string or a link that contains one, rather than a file name."""
+    """Return whether `text` is a share string (an encoded scenario) or a link that contains one.
+
+    Only the prefix `totemviz1.` is checked, so the rest might be damaged.
+    """
     return text.strip().startswith(SHARE_STRING_PREFIX) or SHARE_URL_FRAGMENT + SHARE_STRING_PREFIX in text
 
 
 def resembles_share_string(text: str) -> bool:
-    """Return whether `text` looks like a share string with a damaged prefix or another version."""
+    """Return whether `text` starts like a share string of any version, such as `totemviz2.` or `totemviz:`.
+
+    The name of a TOML file doesn't count. Use this to choose an error message after `is_share_string` has failed.
+    """
     return re.match(r"totemviz\d*[.:]", text.strip()) is not None and not text.strip().endswith(".toml")
 
 

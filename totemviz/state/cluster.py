@@ -41,6 +41,8 @@ MAX_PENDING_JOINS = 1000
 class ClusterState:
     """The state of the cluster after the events that have been applied so far.
 
+    A new instance is empty. Call `apply` with each event in order.
+
     Attributes:
         time_ns: The time of the last event.
         event_id: The ID of the last event, or -1 before the first event.
@@ -87,7 +89,7 @@ class ClusterState:
 
     @property
     def cut_links(self) -> dict[tuple[int, int], ev.LinkChanged]:
-        """The links between nodes that are cut or that lose packets, by (source, target)."""
+        """The latest change of each link that is cut or loses packets, by (source node ID, target node ID)."""
         return {pair: link for pair, link in self.links.items() if 0 not in pair and (link.cut or link.loss_percent)}
 
     @property
@@ -110,7 +112,7 @@ class ClusterState:
 
     @property
     def writes(self) -> dict[int, WriteProgress]:
-        """All writes to /etc/pve so far, by write number."""
+        """The writes to /etc/pve that the user or the scenario has started, by their number, which counts from 1."""
         return self.write_tracker.writes
 
     def copy(self) -> ClusterState:

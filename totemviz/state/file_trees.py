@@ -28,7 +28,10 @@ class _TreeUpdate(NamedTuple):
 
 
 class FileTreeIndex(IncrementalIndex):
-    """The files that pmxcfs has in memory, by node and event."""
+    """An index of the contents of /etc/pve that each node's pmxcfs has in memory after any event.
+
+    Call `sync` with a timeline to update the index, and then call `get_tree`.
+    """
 
     def _reset(self) -> None:
         self._updates: dict[int, list[_TreeUpdate]] = {}
@@ -39,7 +42,12 @@ class FileTreeIndex(IncrementalIndex):
             self._updates.setdefault(event.node, []).append(update)
 
     def get_tree(self, node: int, event_id: int) -> FileTree | None:
-        """Return a node's tree just after an event, or None if it is unknown or pmxcfs isn't running."""
+        """Return the contents of /etc/pve on the node with the ID `node`, just after the event `event_id`.
+
+        Returns:
+            The entries by relative path, or None if they are unknown or pmxcfs isn't running. Don't modify the result,
+            because it is cached.
+        """
         updates = self._updates.get(node, [])
         end = bisect_right(updates, event_id, key=lambda update: update.event_id)
         begin = next((index for index in range(end - 1, -1, -1) if updates[index].replaces_tree), -1)

@@ -30,7 +30,11 @@ class MulticastProgress(msgspec.Struct):
 
     For a recording, only captured packets are known, and `delivered` stays empty.
 
+    All sets contain node IDs.
+
     Attributes:
+        ring_id: The ring in which the message was first sent.
+        seq: The message's sequence number in that ring.
         origin: The node that first sent the message.
         source: The node that sent the message most recently.
         send_event_ids: The IDs of all events that sent the message.
@@ -86,6 +90,9 @@ class ReceiveState(msgspec.Struct):
 
 class MulticastTracker:
     """Tracks the most recent multicast messages and those that haven't reached every node yet.
+
+    The constructor takes `simulated`, which is false for a recording, in which packets in flight are unknown.
+    `ClusterState` calls the `record_*` methods as it applies events.
 
     Attributes:
         messages: The tracked messages, by (ring ID, sequence number).
@@ -153,7 +160,10 @@ class MulticastTracker:
         return aru
 
     def install_ring(self, nodeid: int, ring_id: RingId, aru: int) -> None:
-        """Record that a node now receives from a new ring, and forget rings that have no members left."""
+        """Record that a node has joined a new ring, and forget the rings that have no members left.
+
+        `aru` is the sequence number up to which the node has all messages of the new ring, or `UNKNOWN`.
+        """
         old = self.receive_states.get(nodeid)
         if old is not None and old.ring_id == ring_id:
             return
@@ -168,7 +178,7 @@ class MulticastTracker:
         self.receive_states.pop(nodeid, None)
 
     def record_token(self, nodeid: int, ring_id: RingId, aru: int) -> None:
-        """Count a token hop and advance the ring's safe sequence number.
+        """Record that a node received a ring's token with the given `aru` field, and update `hops` and `safe`.
 
         Messages are safe up to the lower of the aru values that one node saw in two consecutive token visits
         (`totemsrp.c: messages_free`).
@@ -181,7 +191,10 @@ class MulticastTracker:
             receive_state.token_aru = aru
 
     def advance_aru(self, nodeid: int, ring_id: RingId | None, aru: int) -> None:
-        """Record that a node has every message of a ring up to `aru`."""
+        """Record that a node has every message of a ring up to the sequence number `aru`.
+
+        Nothing changes if the node is in another ring or is already known to have more.
+        """
         receive_state = self.receive_states.get(nodeid)
         if receive_state is not None and receive_state.ring_id == ring_id and receive_state.aru < aru:
             receive_state.aru = aru
@@ -229,6 +242,12 @@ class MulticastTracker:
         """Start tracking a message that was just given its sequence number.
 
         An existing message with the same key is replaced, because a ring ID can be reused after a power failure.
+
+        Args:
+            event: The event in which the sender assigned the number. It provides the sender and the time.
+            key: The ring ID and the sequence number.
+            members: The node IDs of the ring's members.
+            is_user_write: Whether the message carries a write that the user started.
         """
         if key in self.messages:
             self._forget(self.messages[key])
@@ -243,7 +262,11 @@ class MulticastTracker:
         self.messages[key] = message
 
     def record_sent(self, event: ev.Event, body: ev.DatagramSent, members: Collection[int]) -> None:
-        """Record that a node multicast a message: for the first time, as a retransmission, or in recovery."""
+        """Record that a node multicast a message: for the first time, as a retransmission, or in recovery.
+
+        `body` is the body of `event`, and `members` has the node IDs in the sender's ring. Other types of packets and
+        invalid packets are ignored.
+        """
         recovery_seq, recovery_ring = 0, None
         try:
             packet = wire.decode(body.data)
@@ -306,12 +329,19 @@ class MulticastTracker:
                 message.lost |= {nodeid}
 
     def record_queued(self, event: ev.Event, send_event_id: int) -> None:
-        """Record that a copy arrived at a blocked node and is waiting in its socket."""
+        """Record that a message arrived at the event's node, which is blocked, and is waiting in its socket.
+
+        `send_event_id` is the ID of the event that sent the message. A message that isn't tracked is ignored.
+        """
         if (message := self._by_event.get(send_event_id)) is not None:
             message.in_flight -= {event.node}
 
     def record_lost(self, target: int, send_event_id: int) -> None:
-        """Record that the copy that was in flight to `target` was lost."""
+        """Record that a message was lost on its way to the node with the ID `target`.
+
+        `send_event_id` is the ID of the event that sent the message. Nothing changes unless the message was in flight
+        to that node.
+        """
         message = self._by_event.get(send_event_id)
         if message is not None and target in message.in_flight:
             message.in_flight -= {target}
@@ -324,7 +354,7 @@ class MulticastTracker:
                 message.requested_by |= {nodeid}
 
     def record_delivered(self, nodeid: int, ring_id: RingId, seq: int) -> None:
-        """Record that Totem delivered a message on a node."""
+        """Record that Totem delivered the message `seq` of a ring on a node, which thus has all earlier messages."""
         self.advance_aru(nodeid, ring_id, seq)
         if (message := self.messages.get((ring_id, seq))) is not None:
             message.delivered |= {nodeid}

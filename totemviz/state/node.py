@@ -26,7 +26,13 @@ STATES_THAT_KEEP_STOPPED = ("fence", "recovery", "freeze", "ignored")
 
 
 class ProcessWait(msgspec.Struct, frozen=True, gc=False):
-    """A blocked process. `thread` names all processes that are blocked with it because they share its thread."""
+    """The wait of a blocked process on a node.
+
+    Attributes:
+        since_ns: The virtual time at which the wait began.
+        is_for_disk: Whether the process waits for the disk. Otherwise, it is paused.
+        thread: The names of all processes that are blocked together because they share a thread.
+    """
 
     since_ns: int
     is_for_disk: bool
@@ -40,18 +46,30 @@ class NodeSnapshot(msgspec.Struct):
     recording doesn't show are `UNKNOWN`.
 
     Attributes:
+        info: The node's ID, name, and votes.
+        token_ms: The token timeout.
         own_timeouts_ms: The node's timeouts if they differ from those of the cluster. Otherwise empty.
-        state: A Totem state such as `OPERATIONAL`, or `STARTUP_MESSAGES`, `DOWN`, or `SILENT`. Empty if unknown.
+        state: A Totem state such as `OPERATIONAL`, or `STARTING`, `DOWN`, or `SILENT`. Empty if unknown.
         state_text: The reason why the node entered its state.
+        members: The node IDs in the membership that the node installed last.
         proc: The nodes that this node knew when it last entered gather.
         failed: The nodes that it considered failed at that time.
+        aru: The sequence number up to which the node has received all messages.
+        seq: The highest sequence number that the node has seen.
         queue: The number of messages that are waiting for the token.
+        token_deadline_ns: The time at which the node's token timeout expires.
         queued_packets: The number of packets that are waiting in the socket of a blocked node.
         disk: The name of the disk profile.
+        lrm_state: The state of the node's local HA resource manager, or "".
+        crm_state: The state of the node's cluster resource manager, such as `master`, or "".
+        watchdog_fed_ns: The time of the last watchdog update, or -1 if the watchdog isn't armed.
         clock_ahead_ns: How far the node's wall clock is ahead. Negative if the clock is behind.
         clock_ahead_at_feed_ns: The value of `clock_ahead_ns` when the watchdog was last updated.
         loaded_by: The kind of workload that keeps the disk busy until `loaded_until_ns`.
         only_wal_header_written: Whether the latest disk write was the header of SQLite's write-ahead log.
+        dcdb_mode: The mode of the pmxcfs state machine that replicates /etc/pve, or "".
+        quorate: Whether the node has quorum, or None if that is unknown.
+        quorum: The number of votes that quorum requires.
         qdevice_vote: The QDevice's latest answer: `granted`, `withheld`, `silent`, or `asked` (no answer for this ring
             yet).
         version: The version of /etc/pve in memory.
@@ -133,7 +151,7 @@ class NodeSnapshot(msgspec.Struct):
 
     @property
     def ring_members(self) -> tuple[int, ...]:
-        """The members of the node's ring, or of the ring that is forming. Empty during gather."""
+        """The node IDs in the node's ring, or in the ring that is forming. Empty in gather or without corosync."""
         if self.state in ("COMMIT", "RECOVERY"):
             return tuple(nodeid for nodeid in self.proc if nodeid not in self.failed)
         return self.members if self.state == "OPERATIONAL" else ()
@@ -153,6 +171,7 @@ class NodeSnapshot(msgspec.Struct):
         return self.disk_fault == "stuck" or self.stalled_until_ns > now_ns
 
     def on_process_started(self, event: ev.Event, body: ev.ProcessStarted) -> None:
+        """Record that corosync or pmxcfs is running, and that the node is powered on."""
         self.is_powered_off = False
         if body.process == "pmxcfs":
             self.pmxcfs_alive = True
@@ -161,7 +180,10 @@ class NodeSnapshot(msgspec.Struct):
             self.state, self.state_text, self.state_since_ns = "STARTING", "links are coming up", event.time_ns
 
     def mark_corosync_down(self, event: ev.Event, reason: str) -> None:
-        """Record that corosync exited or was killed, and clear the node's membership and quorum."""
+        """Record that corosync exited or was killed in `event`, and clear the node's membership and quorum.
+
+        `reason`, such as `killed`, becomes the node's `state_text`.
+        """
         self.corosync_alive = False
         self.state, self.state_text, self.state_since_ns = "DOWN", reason, event.time_ns
         self.token_deadline_ns = -1
@@ -171,10 +193,12 @@ class NodeSnapshot(msgspec.Struct):
         self.qdevice_vote, self.qdevice_votes = "", 0
 
     def on_pmxcfs_exited(self, event: ev.Event, body: object) -> None:
+        """Record that pmxcfs is no longer running. The arguments are ignored."""
         self.pmxcfs_alive = False
         self.dcdb_mode = ""
 
     def on_process_blocked(self, event: ev.Event, body: ev.ProcessBlocked) -> None:
+        """Record which processes are blocked, since when, and whether they wait for the disk."""
         self.blocked_since_ns = event.time_ns
         self.blocked_reason = body.reason
         self.waits_for_disk = bool(body.disk)
@@ -183,37 +207,43 @@ class NodeSnapshot(msgspec.Struct):
         self.waits = self.waits | dict.fromkeys(body.processes, wait)
 
     def on_process_resumed(self, event: ev.Event, body: ev.ProcessResumed | ev.ProcessKilled) -> None:
+        """Record that processes are no longer blocked, because they resumed or were killed."""
         resumed = body.processes if isinstance(body, ev.ProcessResumed) else (body.process,)
         self.waits = {process: wait for process, wait in self.waits.items() if process not in resumed}
         self.blocked_since_ns = -1
         self.blocked_reason, self.blocked_processes, self.queued_packets = "", (), 0
 
     def on_qdevice_vote_requested(self, event: ev.Event, body: corosync.QdeviceVoteRequested) -> None:
+        """Record that the node has asked the QDevice for its vote and is waiting for the answer."""
         self.qdevice_vote = "asked"
 
     def on_qdevice_voted(self, event: ev.Event, body: ev.QdeviceVoted) -> None:
+        """Record the QDevice's answer, and update the node's total number of votes."""
         if self.votes != ev.UNKNOWN:
             # votequorum reports the new total only if the quorum status changes.
             self.votes += body.votes - self.qdevice_votes
         self.qdevice_vote, self.qdevice_votes = body.vote, body.votes
 
     def on_clock_set(self, event: ev.Event, body: ev.ClockSet) -> None:
+        """Record how far the node's wall clock is now ahead or behind."""
         self.clock_ahead_ns = body.ahead_ns
 
     # Disk
 
     def on_fsync_started(self, event: ev.Event, body: ev.FsyncStarted) -> None:
+        """Record the start time of an fsync, and count it."""
         self.fsync_since_ns = event.time_ns
         self.fsync_count += 1
 
     def on_disk_io(self, event: ev.Event, body: pmxcfs.DiskIo) -> None:
-        """Note whether the write was only the header of a new write-ahead log.
+        """Set `only_wal_header_written` to whether a disk write was only the header of a new write-ahead log.
 
         SQLite syncs the header before it writes the first change (`wal.c`), so that sync makes no change durable.
         """
         self.only_wal_header_written = body.offset == 0 and body.file.endswith("-wal")
 
     def on_disk_changed(self, event: ev.Event, body: ev.DiskChanged) -> None:
+        """Record the disk's profile, and until when the disk is stalled."""
         if body.stall_ns and not self.is_disk_hung(event.time_ns):
             self.disk_hung_since_ns = event.time_ns
         if body.profile != self.disk:
@@ -222,39 +252,48 @@ class NodeSnapshot(msgspec.Struct):
         self.stalled_until_ns = event.time_ns + body.stall_ns if body.stall_ns else -1
 
     def on_disk_load_started(self, event: ev.Event, body: ev.DiskLoadStarted) -> None:
+        """Record the kind of workload that keeps the disk busy, and when it ends."""
         self.loaded_until_ns, self.loaded_by = event.time_ns + body.duration_ns, body.kind
 
     def on_disk_faulted(self, event: ev.Event, body: ev.DiskFaulted) -> None:
+        """Record the disk's fault and, if the disk is stuck, the time at which it stopped responding."""
         if body.fault == "stuck" and not self.is_disk_hung(event.time_ns):
             self.disk_hung_since_ns = event.time_ns
         self.disk_fault = body.fault
 
     def on_disk_repaired(self, event: ev.Event, body: ev.DiskRepaired) -> None:
+        """Clear the disk's fault and any stall."""
         self.disk_fault, self.stalled_until_ns = "", -1
 
     # High availability
 
     def on_lrm_state_changed(self, event: ev.Event, body: ev.LrmStateChanged) -> None:
+        """Record the new state of the node's local HA resource manager (LRM)."""
         self.lrm_state = body.new
 
     def on_log(self, event: ev.Event, body: totem.Log) -> None:
-        """Disarm the watchdog if the LRM logs that it closed it. No other event reports this."""
+        """Mark the watchdog as disarmed if this log message says that the LRM closed it. No other event reports this."""
         if body.subsystem == "pve-ha-lrm" and body.text == WATCHDOG_CLOSED:
             self.watchdog_fed_ns = self.ha_lock_renewed_ns = -1
 
     def on_watchdog_fed(self, event: ev.Event, body: ev.WatchdogFed) -> None:
+        """Record that the LRM has renewed its HA lock and updated the watchdog, which restarts the countdown."""
         self.watchdog_fed_ns = self.ha_lock_renewed_ns = event.time_ns
         self.clock_ahead_at_feed_ns = self.clock_ahead_ns
         self.reset_is_certain = False
 
     def on_watchdog_expired(self, event: ev.Event, body: ev.WatchdogExpired) -> None:
-        """Switch to the watchdog device's final countdown. This also applies if the LRM was killed."""
+        """Record that the node's watchdog has expired, so that the reset is certain and its final countdown begins.
+
+        This also applies if the watchdog expired early because the LRM was killed.
+        """
         self.watchdog_fed_ns, self.reset_is_certain = event.time_ns - WATCHDOG_EXPIRY_NS, True
         self.clock_ahead_at_feed_ns = self.clock_ahead_ns
 
     # Quorum and pmxcfs
 
     def on_quorum_changed(self, event: ev.Event, body: corosync.QuorumChanged) -> None:
+        """Record the node's quorum status and vote counts, as reported by votequorum."""
         self.quorate = body.quorate
         self.quorum_ring_id = body.ring_id
         self.votes = body.votes
@@ -262,6 +301,7 @@ class NodeSnapshot(msgspec.Struct):
         self.quorum = body.quorum
 
     def on_dfsm_mode_changed(self, event: ev.Event, body: pmxcfs.DfsmModeChanged) -> None:
+        """Record the new mode of the pmxcfs state machine that replicates /etc/pve (dcdb)."""
         if body.machine == "dcdb":
             self.dcdb_mode = body.mode
 
@@ -271,9 +311,9 @@ class GuestSnapshot(msgspec.Struct, frozen=True):
 
     Attributes:
         name: The HA service ID, such as `vm:130`.
-        home: The node that has the guest's configuration.
+        home: The ID of the node that has the guest's configuration, or 0 if it is unknown.
         runs_on: The nodes that run the guest. With more than one, several instances write to the same disk.
-        previous_node: The node on which the guest last stopped.
+        previous_node: The ID of the node on which the guest last stopped, or 0.
         state: The guest's state according to the HA master.
         down_since_ns: When the guest stopped running, or -1 if it is running or never ran.
         total_downtime_ns: The total duration of all completed outages.

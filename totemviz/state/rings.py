@@ -17,7 +17,7 @@ FORMING_STATES = ("GATHER", "COMMIT", "RECOVERY")
 
 
 class RingStatus(StrEnum):
-    """Whether a group of nodes has a membership. `NONE` is the group of nodes that no membership includes."""
+    """Whether a group of nodes has a working ring (`OPERATIONAL`), is `FORMING` one, or belongs to no ring (`NONE`)."""
 
     OPERATIONAL = "operational"
     FORMING = "forming"
@@ -25,10 +25,12 @@ class RingStatus(StrEnum):
 
 
 class RingGroup(msgspec.Struct, frozen=True):
-    """Nodes that share a ring.
+    """A group of nodes that share a ring, with the state of that ring's token.
 
     Attributes:
-        witness: The node whose view of the membership defines the group.
+        nodeids: The IDs of the nodes, in ascending order.
+        status: Whether the ring is operational or still forming, or whether these nodes have no ring.
+        witness: The ID of the node whose view of the membership defines the group.
         position: Where the token is, or None if there is no token or it wasn't recorded.
         token: The fields of the token, if `position` is known.
         stalled_ns: How long the token has been overdue, or 0.
@@ -47,6 +49,8 @@ def group_rings(state: ClusterState, now_ns: int) -> list[RingGroup]:
 
     Nodes learn of a membership change at different times, so their views can disagree. The most recent view wins, and
     the view of a stalled corosync counts only if no other view includes the node or its members.
+
+    Nodes without a ring form one group with the status `NONE`. `now_ns` is the current virtual time.
     """
     unassigned = set(state.nodes)
     running = [node for node in state.nodes.values() if node.state in ("OPERATIONAL", *FORMING_STATES)]

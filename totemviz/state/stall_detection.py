@@ -1,4 +1,4 @@
-"""Who waits for whom on a node, and which waits have lasted long enough to be a problem."""
+"""Detection of stalled processes, overdue tokens, silent nodes, and the threat of fencing."""
 
 from __future__ import annotations
 
@@ -34,7 +34,15 @@ class FenceCause(StrEnum):
 
 
 def find_stall(node: NodeSnapshot, process: str, now_ns: int) -> ProcessWait | None:
-    """Return the wait of a process if it is long or is for a hung disk. Otherwise, return None."""
+    """Return the wait of a process that is stalled, or None if it isn't stalled.
+
+    A process is stalled if it has been blocked for longer than `STALL_NS`, or if it waits for a hung disk.
+
+    Args:
+        node: The node on which the process runs.
+        process: The name of the process, such as `corosync` or `pmxcfs`.
+        now_ns: The current virtual time.
+    """
     wait = node.waits.get(process)
     if wait is None or (now_ns - wait.since_ns <= STALL_NS and not (wait.is_for_disk and node.is_disk_hung(now_ns))):
         return None
@@ -42,7 +50,7 @@ def find_stall(node: NodeSnapshot, process: str, now_ns: int) -> ProcessWait | N
 
 
 def find_fence_threat(node: NodeSnapshot, now_ns: int) -> tuple[int, FenceCause] | None:
-    """Return the time until the watchdog fences a node and the cause, or None if there is no threat.
+    """Return (nanoseconds until the watchdog fences the node, cause), or None if fencing isn't a threat at `now_ns`.
 
     One missed renewal isn't a threat unless its cause is a lasting one, such as a hung disk or the loss of quorum.
     """
@@ -70,7 +78,11 @@ def _find_fence_cause(node: NodeSnapshot, now_ns: int) -> FenceCause:
 
 
 def measure_token_wait_ns(state: ClusterState, node: NodeSnapshot, now_ns: int) -> int:
-    """Return how long a node has waited for an overdue token, or 0 if the token isn't overdue."""
+    """Return how long a node has waited for an overdue token, or 0 if the token isn't overdue.
+
+    The token is overdue once the wait is clearly longer than the time for which an idle ring holds it. The result is
+    also 0 if the node isn't operational, is alone, or has a stalled corosync.
+    """
     if node.token_deadline_ns < 0 or node.state != "OPERATIONAL" or len(node.members) == 1:
         return 0
     if find_stall(node, "corosync", now_ns):

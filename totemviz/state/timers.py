@@ -24,7 +24,13 @@ RETRANSMIT_TIMEOUT, HOLD_CANCELED = "retransmit timeout", "hold canceled"
 
 
 class RunningTimer(NamedTuple):
-    """A running corosync timer. `name` is a `TotemTimer` value, and `length_ns` is its full duration."""
+    """A corosync timer that is running on a node.
+
+    Attributes:
+        name: The value of a `TotemTimer`.
+        length_ns: The full duration of the timer.
+        deadline_ns: The virtual time at which the timer expires.
+    """
 
     name: str
     length_ns: int
@@ -34,7 +40,7 @@ class RunningTimer(NamedTuple):
 def list_running_timers(
     node: NodeSnapshot, state: ClusterState, timeline: Timeline, now_ns: int
 ) -> tuple[RunningTimer, ...]:
-    """Return the corosync timers that are running on a node.
+    """Return the corosync timers that are running on a node, derived from the events in `timeline` that led to `state`.
 
     `now_ns` can be later than the state's last event, as long as no event lies in between. The result is empty if the
     node is down or its state is unknown.

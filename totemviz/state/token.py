@@ -10,8 +10,16 @@ from totemviz.totem import effects as totem
 class TokenVisit(msgspec.Struct):
     """One visit of the token at a node, with the result of each of the four stages.
 
+    The four results are None until the node has completed the stage.
+
     Attributes:
+        node: The ID of the node.
+        started_ns: The virtual time at which the node received the token.
         stage: The last stage that was reached, from 1 to 4, or 0 before the first stage.
+        received: Stage 1, in which the token arrives.
+        checked: Stage 2, in which the node handles retransmit requests.
+        multicast: Stage 3, in which the node sends new messages.
+        passed: Stage 4, in which the node passes the token on.
     """
 
     node: int
@@ -30,6 +38,9 @@ class TokenPosition(msgspec.Struct, frozen=True):
         status: One of `none` (there is no ring), `at` (being processed), `held` (by the representative), `flying` (from
             `node` to `target`), `waiting` (in the socket of a blocked node), or `lost` (dropped, or its holder
             crashed).
+        node: The ID of the node that has the token or last sent it, or 0.
+        target: The ID of the node to which the token goes next, or 0.
+        since_ns: The virtual time at which this status began.
         hold_cancelers: The nodes that have something to send and have sent a hold cancel message while the token is
             held.
     """
@@ -42,7 +53,15 @@ class TokenPosition(msgspec.Struct, frozen=True):
 
 
 class InFlightPacket(msgspec.Struct, frozen=True, gc=False):
-    """A packet that is in flight between two nodes. `send_event_id` is its `DatagramSent` event."""
+    """A packet that has been sent and hasn't arrived yet.
+
+    Attributes:
+        source: The ID of the sending node.
+        target: The ID of the receiving node.
+        send_event_id: The ID of the `DatagramSent` event.
+        kind: The Totem message type, such as `orf_token` or `mcast`.
+        since_ns: The virtual time at which the packet was sent.
+    """
 
     source: int
     target: int

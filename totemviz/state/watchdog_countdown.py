@@ -18,7 +18,7 @@ MISSED_UPDATE_NS = 12 * SECOND
 
 
 class WatchdogCountdown(NamedTuple):
-    """A pending watchdog reset of a node, which is `left_ns` away."""
+    """A pending reset of a node by its watchdog. `left_ns` is the time that remains until the reset."""
 
     left_ns: int
 
@@ -35,7 +35,10 @@ def get_watchdog_countdown(node: NodeSnapshot, now_ns: int) -> WatchdogCountdown
 
 
 def get_time_until_reset_ns(node: NodeSnapshot, now_ns: int) -> int:
-    """Return the time until the watchdog resets a node if it gets no more updates, or -1 for never."""
+    """Return the time from `now_ns` until the watchdog resets a node, assuming that it gets no more updates.
+
+    Return -1 if there will be no reset, because the watchdog is disarmed or broken, or the node is down.
+    """
     # Like watchdog-mux, use the node's own wall clock.
     silent_ns = now_ns - node.watchdog_fed_ns + node.clock_ahead_ns - node.clock_ahead_at_feed_ns
     if (

@@ -24,11 +24,23 @@ REMOVING_OPERATIONS = ("delete", "rename")
 
 
 class ChangeProgress(msgspec.Struct):
-    """The progress of one replicated operation that is part of a write.
+    """The progress of one replicated operation, such as a create or a rename, that is part of a write to /etc/pve.
 
-    Times and numbers are -1 until the operation reaches that stage. Each dict maps a node ID to the time at which the
-    node reached the stage. `lost` lists the nodes that had the change, or should have had it, and then adopted a tree
-    without it.
+    Times and numbers are -1 until the operation reaches the stage that sets them. Each dict maps a node ID to the
+    virtual time at which the node reached the stage.
+
+    Attributes:
+        call_id: The ID of the system call on the client's node.
+        operation: The name of the operation, such as `write` or `rename`.
+        queued_ns: When pmxcfs queued the operation's message.
+        seq: The Totem sequence number of the message.
+        ordered_ns: When the message got that sequence number.
+        version: The version of /etc/pve after the operation.
+        result: The result of the operation, which is negative for an error number, or None if it isn't known yet.
+        delivered: When Totem delivered the message.
+        applied: When pmxcfs applied the operation in memory.
+        durable: When the operation was safely on disk.
+        lost: When a node that had the change, or should have had it, adopted a tree without it.
     """
 
     call_id: int
@@ -47,7 +59,15 @@ class ChangeProgress(msgspec.Struct):
 class WriteProgress(msgspec.Struct):
     """The progress of one write to /etc/pve, which consists of one or more replicated operations.
 
-    `write` is the write number. `result` is negative for an error number, and None if the call hasn't returned.
+    Attributes:
+        write: The number of the write, which counts from 1.
+        node: The ID of the node on which the client runs.
+        path: The path of the file, relative to /etc/pve.
+        size: The number of bytes to write.
+        started_ns: The virtual time at which the write began.
+        finished_ns: The virtual time at which the write ended, or -1 if it hasn't ended.
+        result: The result, which is negative for an error number, or None if the call hasn't returned.
+        changes: The operations so far, in order.
     """
 
     write: int
@@ -61,18 +81,21 @@ class WriteProgress(msgspec.Struct):
 
     @property
     def failed(self) -> bool:
-        """Whether the write ended without success. It has no result if its host went down."""
+        """Whether the write has ended without success, because it returned an error or because its node went down."""
         return self.finished_ns >= 0 and (self.result is None or self.result < 0)
 
     @property
     def latest_change(self) -> ChangeProgress | None:
-        """The operation that was sent last. If none was sent yet, the first operation, or else None."""
+        """The operation that was sent last, or the first operation if none was sent yet, or None if there are none."""
         sent = (change for change in reversed(self.changes) if change.seq >= 0)
         return next(sent, self.changes[0] if self.changes else None)
 
 
 class WriteStage(StrEnum):
-    """The stages of a change, in their usual order. From `DELIVERED` to `DURABLE`, every node goes through them."""
+    """The stages of a change to /etc/pve, in their usual order, from the client's system call to its return.
+
+    The stages from `DELIVERED` to `DURABLE` occur on every node, and the other stages only on the client's node.
+    """
 
     CALLED = "called"
     QUEUED = "queued"
@@ -86,11 +109,13 @@ class WriteStage(StrEnum):
 
 
 class WriteStep(msgspec.Struct, frozen=True, gc=False):
-    """The most recent stage that any write reached.
+    """A record that a write to /etc/pve has reached a stage on a node.
 
     Attributes:
         event_id: The event with which the stage was reached.
-        previous_id: The event of the stage before it, or -1. Stepping back stops there.
+        previous_id: The ID of the event of the previous record, or -1. Stepping back stops there.
+        stage: The stage that was reached.
+        node: The ID of the node on which the stage was reached.
         write: The number of the write.
         change: The index of the change in the write, or -1 for the write as a whole.
     """
@@ -108,7 +133,12 @@ ChangeRef = tuple[int, int]
 
 
 class WriteTracker:
-    """Follows each write to /etc/pve through the events that concern it."""
+    """Tracks the progress of each write to /etc/pve. `ClusterState` calls its methods as it applies events.
+
+    Attributes:
+        writes: The writes that the user or the scenario started, by number.
+        last_step: The most recent stage that any write reached, or None if there was none.
+    """
 
     def __init__(self) -> None:
         self.writes: dict[int, WriteProgress] = {}
@@ -161,23 +191,27 @@ class WriteTracker:
             self.last_step = WriteStep(event.id, previous_id, stage, event.node, *refs[-1])
 
     def on_write_started(self, event: ev.Event, body: ev.WriteStarted) -> None:
+        """Start tracking a write. Writes by HA, which have negative numbers, are ignored."""
         if body.write > 0:
             write = WriteProgress(body.write, event.node, body.path, body.size, event.time_ns, changes=[])
             self.writes[body.write] = write
             self._unshared_writes.add(body.write)
 
     def on_system_call_made(self, event: ev.Event, body: ev.SystemCallMade) -> None:
+        """Add a client's system call to its write, as a new operation."""
         if body.write > 0:
             changes = self._get_mutable_write(body.write).changes
             self._refs["call", event.node, body.call_id] = ((body.write, len(changes)),)
             changes.append(ChangeProgress(body.call_id, body.operation, delivered={}, applied={}, durable={}, lost={}))
 
     def on_fuse_called(self, event: ev.Event, body: pmxcfs.FuseCalled) -> None:
+        """Relabel the operation as `truncate` if pmxcfs received it as a write without data."""
         for change in self._iter_mutable_changes("call", event.node, body.call_id):
             if body.operation == "write" and not body.size:
                 change.operation = "truncate"  # pmxcfs replicates a truncation as a write without data.
 
     def on_change_queued(self, event: ev.Event, body: pmxcfs.ChangeQueued) -> None:
+        """Record that pmxcfs has queued the message of an operation, which is the stage `CALLED`."""
         for change in self._iter_mutable_changes("call", event.node, body.call_id):
             change.queued_ns = event.time_ns
         refs = self._refs.get(("call", event.node, body.call_id), ())
@@ -191,7 +225,7 @@ class WriteTracker:
         self._record_stage(event, WriteStage.QUEUED, self._refs.get(("number", event.node, body.number)))
 
     def record_ordered(self, event: ev.Event, body: totem.MessageOrdered, ring_id: totem.RingId | None) -> None:
-        """Record the sequence number of the packet that carries the end of an operation's message.
+        """Record the sequence number that the messages of tracked operations got in this event.
 
         `ring_id` is the sender's ring, or None if it is unknown. The time of the event is recorded too.
         """
@@ -202,19 +236,25 @@ class WriteTracker:
             change.ordered_ns = event.time_ns
 
     def record_multicast(self, event: ev.Event, body: totem.MessagesMulticast, ring_id: totem.RingId | None) -> None:
-        """Record that the multicast stage of a token visit sent these messages."""
+        """Record the stage `SENT` for the operations whose messages the event's node has just multicast.
+
+        `body` is the body of `event`. `ring_id` is the sender's ring, or None if it is unknown.
+        """
         refs = [ref for seq in body.seqs for ref in self._refs.get(("seq", ring_id, seq), ())]
         self._record_stage(event, WriteStage.SENT, refs)
 
     def find_changes_in_packet(
         self, ring_id: totem.RingId | None, seq: int
     ) -> list[tuple[WriteProgress, ChangeProgress]]:
-        """Return each write and operation whose message ends in the given packet."""
+        """Return a (write, operation) pair for each operation whose message ends in the packet `seq` of a ring.
+
+        The list is empty if the packet carries no tracked write.
+        """
         refs = self._refs.get(("seq", ring_id, seq), ())
         return [(self.writes[number], self.writes[number].changes[index]) for number, index in refs]
 
     def record_delivered(self, event: ev.Event, body: totem.PacketDelivered) -> None:
-        """Record that Totem delivered a packet on the event's node."""
+        """Record the stage `DELIVERED` on the event's node for the operations that the delivered packet carries."""
         for change in self._iter_mutable_changes("seq", body.ring_id, body.seq):
             change.delivered[event.node] = event.time_ns
         self._record_stage(event, WriteStage.DELIVERED, self._refs.get(("seq", body.ring_id, body.seq)))
@@ -230,19 +270,21 @@ class WriteTracker:
         self._record_stage(event, WriteStage.APPLIED, self._refs.get(("count", body.nodeid, body.count)))
 
     def record_committed(self, event: ev.Event, body: pmxcfs.ChangeCommitted) -> None:
-        """Record that SQLite wrote a change to the page cache."""
+        """Record the stage `CACHED` on the event's node, where SQLite has written an operation to the page cache."""
         for number, index in self._refs.get(("unsynced", event.node), ())[-1:]:
             if self.writes[number].changes[index].version == body.version:
                 self._record_stage(event, WriteStage.CACHED, [(number, index)])
 
     def record_sync_started(self, event: ev.Event) -> None:
-        """Record that pmxcfs called fsync."""
+        """Record the stage `SYNCING` for any writes that aren't yet on the disk of the event's node."""
         self._record_stage(event, WriteStage.SYNCING, self._refs.get(("unsynced", event.node)))
 
     def record_tree_replaced(self, event: ev.Event, rows: Sequence[TreeEntry]) -> None:
-        """Update all writes after a node replaced its tree with the leader's tree or the one on its disk.
+        """Update all writes after the event's node replaced its /etc/pve with the leader's copy or its own saved copy.
 
         The node can gain writes that it never received as messages, and it can lose writes that it did receive.
+
+        `rows` has all entries of the new tree.
         """
         node, entries = event.node, {entry.inode: entry for entry in rows}
         for number, write in self.writes.items():
@@ -279,11 +321,13 @@ class WriteTracker:
         self._record_stage(event, WriteStage.DURABLE, self._refs.pop(("unsynced", event.node), None))
 
     def on_fuse_reply(self, event: ev.Event, body: pmxcfs.FuseReply) -> None:
+        """Record the result that pmxcfs returned to the client, unless the operation already has a result."""
         for change in self._iter_mutable_changes("call", event.node, body.call_id):
             change.result = body.result if change.result is None else change.result
         self._refs.pop(("call", event.node, body.call_id), None)
 
     def on_write_finished(self, event: ev.Event, body: ev.WriteFinished) -> None:
+        """Record the end time and the result of a write, which is the stage `FINISHED`."""
         if body.write > 0:
             write = self._get_mutable_write(body.write)
             write.finished_ns, write.result = event.time_ns, body.result

@@ -16,7 +16,7 @@ from totemviz.errors import UserError
 from totemviz.lessons.resources import find_lessons_dir
 from totemviz.version import COMMIT_FILE, read_commit
 from totemviz.web.bundler import RECORDING_PREFIX
-from totemviz.web.dependencies import fetch_dependencies, run_tool
+from totemviz.web.dependencies import fetch_dependencies, run_build_tool
 from totemviz.web.manual import build_manual, check_manual_tools
 from totemviz.web.pages import render_pages
 
@@ -104,7 +104,7 @@ def _build_bundles(dependencies: Path) -> dict[str, bytes]:
         shutil.copytree(WEB_PACKAGE.parent, sources / "totemviz", ignore=excluded)
         shutil.copytree(find_lessons_dir(), sources / "totemviz" / "_data" / "lessons")
         (sources / "totemviz" / COMMIT_FILE).write_text(read_commit(), encoding="utf-8")
-        run_tool(
+        run_build_tool(
             "node", WEB_PACKAGE / "bundle.mjs", dependencies / "runtime", dependencies / "library", sources, output
         )
         return {path.name: gzip.compress(path.read_bytes(), 6, mtime=0) for path in output.iterdir()}

@@ -63,9 +63,10 @@ FileContents: TypeAlias = dict[str, bytes]
 
 
 def record_analyzer_modules() -> dict[str, ModuleType]:
-    """Run the log analyzer and return the loaded modules, and then prepare for recording the first screen.
+    """Run the log analyzer on a sample log, and return all modules that are loaded afterward, by name.
 
-    The totemviz modules are unloaded again, and threads are disabled, so that neither adds modules to `start`.
+    Call this only at build time, in Pyodide, and pass the result to `write_bundles`. It also unloads the totemviz
+    modules and disables threads, so that the `start` bundle gets only the modules that the first screen imports.
     """
     sys.dont_write_bytecode = False  # Cached bytecode speeds up the next build.
     import_module("totemviz.web.log_analyzer").analyze_files([SAMPLE_LOG])
@@ -78,7 +79,15 @@ def record_analyzer_modules() -> dict[str, ModuleType]:
 
 
 def write_bundles(directory: str, analyzer_modules: Mapping[str, ModuleType]) -> None:
-    """Write all bundles to a directory. The modules that are currently loaded go into `start`."""
+    """Pack the Python code and data into `NAME.bundle` files, which the browser downloads on demand.
+
+    Call this at build time, in Pyodide, after the app has drawn its first screen. The modules that are loaded at that
+    point go into the `start` bundle.
+
+    Args:
+        directory: The existing directory in which to write the files.
+        analyzer_modules: The modules that the log analyzer needs, as returned by `record_analyzer_modules`.
+    """
     startup_modules = dict(sys.modules)
     app_modules = (module.name for module in pkgutil.walk_packages([f"{APP_ROOT}/totemviz"], "totemviz."))
     for name in (*LAZY_DEPENDENCIES, *app_modules):

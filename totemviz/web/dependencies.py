@@ -65,7 +65,7 @@ def fetch_dependencies(log: Callable[[str], None]) -> Path:
 def _install_npm_packages(prefix: Path, runtime: Path, library: Path) -> None:
     """Install the npm packages in `prefix`, move the needed files to `runtime`, and unpack the standard library."""
     shutil.copy(NPM_MANIFEST, prefix)
-    run_tool("npm", "install", "--silent", "--ignore-scripts", "--prefix", prefix)
+    run_build_tool("npm", "install", "--silent", "--ignore-scripts", "--prefix", prefix)
     for path in (prefix / "node_modules").rglob("*"):
         if RUNTIME_FILE_PATTERN.fullmatch(path.name):
             path.rename(runtime / path.name)
@@ -83,7 +83,7 @@ def _install_npm_packages(prefix: Path, runtime: Path, library: Path) -> None:
 
 
 def _install_python_packages(target: Path) -> None:
-    run_tool(
+    run_build_tool(
         *(sys.executable, "-m", "pip", "install", "--quiet", "--no-deps", "--no-compile", "--only-binary=:all:"),
         *("--disable-pip-version-check", "--root-user-action=ignore", *PIP_PLATFORM_OPTIONS, *PIP_FALLBACK_OPTIONS),
         *("--target", target, "-r", PYTHON_REQUIREMENTS),
@@ -92,8 +92,12 @@ def _install_python_packages(target: Path) -> None:
         extension.unlink()
 
 
-def run_tool(*command: str | os.PathLike[str]) -> None:
-    """Run a build tool. If it fails, raise `UserError` with the last line of its output."""
+def run_build_tool(*command: str | os.PathLike[str]) -> None:
+    """Run a program with the given arguments, and discard its output.
+
+    Raises:
+        UserError: The program exited with an error. The message has the last line of its output.
+    """
     result = subprocess.run(command, capture_output=True, text=True, errors="replace", check=False)
     if result.returncode:
         lines = (result.stderr or result.stdout).strip().splitlines() or [f"exit code {result.returncode}"]

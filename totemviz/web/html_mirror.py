@@ -29,9 +29,12 @@ COMMANDS_SHOWN_ELSEWHERE = ("step.back", "step.next", "play", "write", "fault", 
 
 
 def render_page_state(app: TotemvizApp) -> dict[str, Any]:
-    """Return everything that the page shows around the terminal, or {} until the app is ready for input.
+    """Return the content that the web page shows around the terminal, or {} until the app is ready for input.
 
-    Each key is the name of a handler in `site/app.js`. An empty value hides that part of the page.
+    Returns:
+        A dict with the keys `colorScheme` ("dark" or "light"), `headline` (the narration as text), `lessonInfo` (a dict
+        with `name` and `summary`), `lesson` (HTML), and `dialog` (HTML). Each key is the name of a handler in
+        `site/app.js`. An empty value hides that part of the page.
     """
     if not (app.screen_stack and app.input_queue.is_open):
         return {}

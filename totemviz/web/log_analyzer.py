@@ -19,7 +19,7 @@ from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
 from totemviz.replay.logs import LogError
 from totemviz.session.input_loading import InputOpener, Inputs
-from totemviz.web.timeline_picture import TimelinePicture, draw_picture, render_picture
+from totemviz.web.timeline_picture import TimelinePicture, draw_incident_picture, render_picture_svg
 
 ANALYZER_PAGE = "analyze.html"
 
@@ -31,7 +31,7 @@ MAX_SHARED_CHART_BYTES = 100_000
 
 
 def analyze_files(names: list[str]) -> str:
-    """Analyze files or literal texts, and return the result as a JSON object.
+    """Diagnose the inputs in `names`, which are paths or literal log text, and return the result as a JSON object.
 
     The object has one of three forms:
 
@@ -50,11 +50,18 @@ def analyze_files(names: list[str]) -> str:
 
 
 def render_shared_chart(encoded: str) -> str:
-    """Decode the chart in a shared link, and return a JSON object with `html` and `chart`, or with `error`."""
+    """Render the timeline picture that a shared link contains.
+
+    Args:
+        encoded: The part of the link after `#outage=`, which is compressed JSON in URL-safe base64.
+
+    Returns:
+        A JSON object with `html` (the headline) and `chart` (an SVG image), or with `error` if the link is damaged.
+    """
     try:
         content = zlib.decompressobj().decompress(base64.urlsafe_b64decode(encoded), MAX_SHARED_CHART_BYTES)
         headline, picture = msgspec.json.decode(content, type=tuple[str, TimelinePicture])
-        svg = render_picture(picture)
+        svg = render_picture_svg(picture)
     except (ValueError, zlib.error, msgspec.DecodeError):
         return json.dumps({"error": "This link is incomplete or damaged. Copy the entire link and try again."})
     return json.dumps({"html": f"<h2>{_render_inline(headline)}</h2>", "chart": svg})
@@ -66,7 +73,7 @@ def _analyze(inputs: Inputs) -> dict[str, Any]:
     report, chart = inputs.build_report(), _build_chart(inputs)
     return {
         "html": "".join(_render_report(report)),
-        "chart": render_picture(chart) if chart is not None else "",
+        "chart": render_picture_svg(chart) if chart is not None else "",
         "post": _render_forum_post(report, chart),
         "anonymousPost": _render_forum_post(inputs.build_report(anonymous=True), _build_chart(inputs, anonymous=True)),
     }
@@ -77,7 +84,7 @@ def _build_chart(inputs: Inputs, *, anonymous: bool = False) -> TimelinePicture 
     if inputs.primary_type is FileType.CONF:
         return None
     try:
-        return draw_picture(inputs.anonymize_diagnosis(Anonymizer()) if anonymous else inputs.diagnosis)
+        return draw_incident_picture(inputs.anonymize_diagnosis(Anonymizer()) if anonymous else inputs.diagnosis)
     except LogError:  # The input is a corosync.conf together with a text file that isn't a log.
         return None
 

@@ -17,7 +17,7 @@ from tempfile import TemporaryDirectory
 from totemviz.errors import UserError
 from totemviz.lessons.resources import find_lessons_dir
 from totemviz.web import paper_differences
-from totemviz.web.dependencies import run_tool
+from totemviz.web.dependencies import run_build_tool
 
 NARROW_SUFFIX = "-narrow.svg"
 _LESSON_LINK = re.compile(r"\]\((?:\.\./)+lessons/([\w-]+)\.toml\)")
@@ -47,7 +47,9 @@ def build_manual(directory: Path) -> None:
         for page in (project / "docs").rglob("*.md"):
             depth = len(page.relative_to(project / "docs").parts)
             page.write_text(_adapt_page(page, "../" * depth), encoding="utf-8")
-        run_tool(sys.executable, "-m", "zensical", "build", "--strict", "--config-file", project / "zensical.toml")
+        run_build_tool(
+            sys.executable, "-m", "zensical", "build", "--strict", "--config-file", project / "zensical.toml"
+        )
         shutil.copytree(project / "site", directory, dirs_exist_ok=True)
 
 

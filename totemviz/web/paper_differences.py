@@ -19,12 +19,20 @@ from totemviz.totem.config import Quirks
 
 
 def load_quirk_scenarios() -> dict[str, Scenario]:
-    """Return the scenario that demonstrates each quirk, by quirk name and in the order of `Quirks`."""
+    """Return a demonstration scenario for each quirk, which is a deviation of corosync from the Totem paper.
+
+    The keys are the field names of `Quirks`, in their order.
+    """
     return {name: load_scenario(find_lessons_dir() / f"paper/{name}.toml")[0] for name in Quirks.__struct_fields__}
 
 
 def render_markdown(render_instructions: Callable[[str, Scenario], str]) -> str:
-    """Return the page as Markdown. `render_instructions` is `render_commands` or `render_links`."""
+    """Return the Markdown page that lists the differences (quirks) between corosync and the Totem paper.
+
+    Args:
+        render_instructions: Receives the name of a quirk and its scenario, and returns Markdown that tells the reader
+            how to run the scenario. Pass `render_commands` or `render_links`.
+    """
     quirk_docs = dict(extract_field_docs(Quirks))
     sections = []
     for name, scenario in load_quirk_scenarios().items():
@@ -37,13 +45,19 @@ def render_markdown(render_instructions: Callable[[str, Scenario], str]) -> str:
 
 
 def render_commands(quirk: str, scenario: Scenario) -> str:
-    """Return Markdown with the commands that run a scenario with and without its quirk."""
+    """Return Markdown with the shell commands that run a demonstration scenario with and without a corosync quirk.
+
+    `quirk` is a field name of `Quirks`, and `scenario` is its entry in `load_quirk_scenarios`.
+    """
     command = f"totemviz run lessons/paper/{quirk}.toml"
     return f"```\n{command}\n{command} --without {quirk}\n```\n\nThe breakpoint is `{get_breakpoint(scenario)}`."
 
 
 def render_links(quirk: str, scenario: Scenario) -> str:
-    """Return Markdown links that open a scenario in the browser, with and without its quirk."""
+    """Return Markdown links that open a demonstration scenario in the browser, with and without a corosync quirk.
+
+    `quirk` is a field name of `Quirks`, and `scenario` is its entry in `load_quirk_scenarios`.
+    """
     with_quirk = msgspec.structs.replace(scenario, description="")
     without_quirk, _ = disable_quirks(with_quirk, build_cluster_conf(with_quirk), [quirk])
     return (
@@ -53,7 +67,10 @@ def render_links(quirk: str, scenario: Scenario) -> str:
 
 
 def get_breakpoint(scenario: Scenario) -> str:
-    """Return the condition that becomes true in a quirk's scenario only if the quirk is enabled."""
+    """Return the text of the first breakpoint that is saved in a scenario from `load_quirk_scenarios`.
+
+    This condition becomes true only if the corosync quirk that the scenario demonstrates is enabled.
+    """
     assert scenario.session is not None
     return scenario.session.breakpoints[0]
 

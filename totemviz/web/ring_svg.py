@@ -24,7 +24,11 @@ RING_RADIUS, NODE_RADIUS, FILE_RADIUS = 84, 13, 48
 
 
 def render_ring(state: ClusterState, now_ns: int) -> str:
-    """Return an `<svg>` element that shows the nodes, rings, link faults, tokens, and written files."""
+    """Return an `<svg>` element that shows the nodes, rings, link faults, tokens, and written files.
+
+    `now_ns` is the current virtual time, for the watchdog countdowns. The element needs the `.ring` rules of
+    `site/page.css`.
+    """
     nodeids = sorted(state.nodes)
     shapes = (
         f'<circle class="outline" cx="{CENTER_X}" cy="{CENTER_Y}" r="{RING_RADIUS}"/>',

@@ -114,25 +114,25 @@ class BrowserDriver(Driver):
             self.process_message(message)
 
     def press_key(self, key: str) -> None:
-        """Press the key with the given Textual name."""
+        """Send a key press to the app. `key` is a Textual key name, such as `enter` or `ctrl+p`."""
         self.process_message(events.Key(key, key_to_character(key)))
 
     def select_option(self, index: int) -> None:
-        """Select an entry of the list in the open dialog."""
+        """Select the entry with the zero-based `index` in the list of the open dialog. Without a list, do nothing."""
         for options in self._app.screen.query(OptionList):  # The dialog might have closed in the meantime.
             options.highlighted = index
             options.action_select()
 
     def select_node(self, nodeid: int) -> None:
-        """Choose a node in the fault menu."""
+        """Choose a node in the open fault menu, as if the user had clicked its button."""
         self._app.screen.post_message(NodeButton.Pressed(nodeid))
 
     def run_command(self, command_id: str) -> None:
-        """Run a command from `totemviz.tui.commands`."""
+        """Ask the app to run the command with this ID from `totemviz.tui.commands`, such as `step.next`."""
         self._app.post_message(CommandRequested(command_id))
 
     def fill_field(self, field_id: str, text: str) -> None:
-        """Set the text of an input field on the current screen, and focus the field."""
+        """Set the text of the `Input` with the ID `field_id` on the current screen, if it exists, and focus it."""
         for field in self._app.screen.query(f"#{field_id}").results(Input):
             field.value = text
             field.focus()
@@ -143,7 +143,12 @@ class BrowserDriver(Driver):
 
 
 def dispatch_input(method: str, *arguments: Any) -> None:
-    """Call an input method of the active driver, such as `press_key`. Input between applications is dropped."""
+    """Schedule a call of an input method of the active `BrowserDriver`. If no app is running, do nothing.
+
+    Args:
+        method: The name of the method, such as `press_key` or `feed_input`.
+        *arguments: The arguments for that method.
+    """
     if (driver := BrowserDriver.active) is not None:
         # Run the method in the application's context, because timers that are set outside of it never fire.
         driver._app.call_later(getattr(driver, method), *arguments)

@@ -29,10 +29,12 @@ _Row: TypeAlias = Annotated[list[tuple[str, Annotated[int, msgspec.Meta(ge=0)]]]
 
 
 class TimelinePicture(NamedTuple):
-    """A picture in a compact form. The annotations validate a picture that comes from a link.
+    """A picture of the Timeline view as rows of colored text, which is compact enough to be part of a link.
+
+    The type annotations validate a picture that comes from a link.
 
     Attributes:
-        styles: The (text color, background color, whether it is bold) of each style.
+        styles: The (text color, background color, whether it is bold) of each style. Colors have the form `#rrggbb`.
         rows: The rows, each as a list of (text, index into `styles`).
     """
 
@@ -40,7 +42,7 @@ class TimelinePicture(NamedTuple):
     rows: Annotated[list[_Row], msgspec.Meta(min_length=1, max_length=MAX_PICTURE_ROWS)]
 
 
-def draw_picture(diagnosis: Diagnosis) -> TimelinePicture | None:
+def draw_incident_picture(diagnosis: Diagnosis) -> TimelinePicture | None:
     """Draw the incident that the report's summary describes, or return None if the logs show no sequence of events."""
     if not diagnosis.history.logs.entries:
         return None
@@ -62,7 +64,7 @@ def _pack_style(style: Style | None) -> tuple[str, str, bool]:
     return style.color.get_truecolor().hex, style.bgcolor.get_truecolor().hex, bool(style.bold)
 
 
-def render_picture(picture: TimelinePicture) -> str:
+def render_picture_svg(picture: TimelinePicture) -> str:
     """Return the picture as an SVG element. Text from the user's logs is escaped.
 
     Raises:

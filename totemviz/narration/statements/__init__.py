@@ -32,31 +32,43 @@ _TEMPLATES = {
 }
 
 
-def render_table(subject: object, state: ClusterState, **overrides: object) -> list[str]:
-    """Return the sentences of the table in `statements.toml` that is named after the class of `subject`."""
+def render_statement_sentences(subject: object, state: ClusterState, **overrides: object) -> list[str]:
+    """Render the sentences that `statements.toml` defines for the class of `subject`.
+
+    Args:
+        subject: A statement or an event body. Its attributes are the variables of the templates.
+        state: The cluster state, which supplies the node labels.
+        **overrides: Additional variables, which take precedence over the attributes.
+
+    Returns:
+        The main sentence, followed by the sentences with details. Empty sentences are omitted.
+    """
     sentences = (render_template(source, subject, state, **overrides) for source in _TEMPLATES[type(subject).__name__])
     # A node without a known name is called "node 3", which needs a capital letter at the start of a sentence.
     return [re.sub(r"^node (?=\d)", "Node ", text) for sentence in sentences if (text := sentence.strip())]
 
 
 class Statement(msgspec.Struct, frozen=True):
-    """A fact about the cluster at one point in time."""
+    """The base class for facts about the cluster that the narration can state in English.
+
+    A subclass holds the data in its fields. Its text is the table in `statements.toml` that has the name of the class.
+    """
 
     def render_sentences(self, state: ClusterState) -> list[str]:
         """Return the main sentence, followed by any details. `state` supplies the node labels."""
-        return render_table(self, state)
+        return render_statement_sentences(self, state)
 
     def render(self, state: ClusterState) -> str:
-        """Return all sentences as one paragraph."""
+        """Return the statement's sentences as one English paragraph. `state` supplies the node labels."""
         return " ".join(self.render_sentences(state))
 
 
 class RunNotStarted(Statement, frozen=True):
-    """The run hasn't started yet."""
+    """A statement that the run hasn't started yet."""
 
 
 class EventOccurred(Statement, frozen=True):
-    """An event that is important enough to be shown with its own description."""
+    """A statement that consists of the description of one important event, which is in the field `event`."""
 
     event: Event
 

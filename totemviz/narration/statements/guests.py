@@ -16,10 +16,15 @@ SHOW_RECOVERY_NS = 300 * SECOND
 
 
 class GuestsDown(Statement, frozen=True):
-    """Guests that should be running are down for the same reason.
+    """A statement that guests that should be running are down for the same reason.
 
-    `first_ns` and `last_ns` are the times at which the first and the last of them stopped. `reason` and `outlook`
-    are the sentences of `GuestWait`.
+    Attributes:
+        guests: The HA service IDs, such as `vm:130`.
+        first_ns: The virtual time at which the first of these guests stopped.
+        last_ns: The virtual time at which the last of these guests stopped.
+        now_ns: The current virtual time.
+        reason: A sentence that says what the guests are waiting for.
+        outlook: A sentence that says when they will run again, or "" if that can't be predicted.
     """
 
     guests: tuple[str, ...]
@@ -31,7 +36,13 @@ class GuestsDown(Statement, frozen=True):
 
 
 class GuestsRecovered(Statement, frozen=True):
-    """Guests are running again on `nodes`. `downtime_ns` is the longest downtime among them."""
+    """A statement that guests are running again after an outage.
+
+    Attributes:
+        guests: The HA service IDs, such as `vm:130`.
+        nodes: The IDs of the nodes that now run these guests.
+        downtime_ns: The longest downtime among these guests.
+    """
 
     guests: tuple[str, ...]
     nodes: tuple[int, ...]
@@ -39,7 +50,13 @@ class GuestsRecovered(Statement, frozen=True):
 
 
 class GuestChanged(Statement, frozen=True):
-    """A guest has just started or stopped. `change` is `started`, `arrived`, or the reason of `GuestStopped`."""
+    """A statement that a guest has just started or stopped.
+
+    Attributes:
+        guest: The HA service ID, such as `vm:130`.
+        node: The ID of the node on which this happened.
+        change: `started`, `arrived` (from another node), or the `reason` of the `GuestStopped` event.
+    """
 
     guest: str
     node: int

@@ -26,14 +26,15 @@ SHOW_LOST_WRITE_NS = 60 * SECOND
 
 
 class NodeBlocked(Statement, frozen=True):
-    """Processes on a node are blocked.
+    """A statement that processes on a node are blocked.
 
     Attributes:
+        node: The ID of the node.
         processes: The blocked processes. Empty if the whole node is blocked.
         duration_ns: How long they have been blocked.
         is_for_disk: Whether they are waiting for the disk. If not, they are paused.
-        token_status: The effect on the token: `none` (corosync isn't blocked), `held`, `waiting` (in the socket),
-            or `away`.
+        token_status: The effect on the token: `none` (corosync isn't blocked), `held`, `waiting` (in the socket), or
+            `away`.
         gathering_nodes: The nodes that have stopped waiting for the token and entered gather.
     """
 
@@ -46,13 +47,18 @@ class NodeBlocked(Statement, frozen=True):
 
 
 class BlockedNodeRemoved(NodeBlocked, frozen=True):
-    """A node is still blocked, but the other nodes have formed a membership without it."""
+    """A statement that a node is still blocked, but that the other nodes have formed a membership without it.
+
+    It has the same fields as `NodeBlocked`.
+    """
 
 
 class PmxcfsHung(Statement, frozen=True):
-    """A node's pmxcfs is waiting for a hung disk, and no watchdog will reset the node.
+    """A statement that a node's pmxcfs is waiting for a hung disk, and that no watchdog will reset the node.
 
     Attributes:
+        node: The ID of the node.
+        duration_ns: How long pmxcfs has been waiting.
         peers_use_ha: Whether other nodes use HA while this node doesn't.
         is_first_change: Whether this is the first change since pmxcfs started, which is always synced.
     """
@@ -117,13 +123,15 @@ def report_removed_blocked_node(state: ClusterState, now_ns: int) -> Iterator[St
 
 
 class NodeOffline(Statement, frozen=True):
-    """A node is down or was removed from the membership.
+    """A statement that a node is down or was removed from the membership.
 
     Attributes:
+        node: The ID of the node.
         cause: `dead` or `leaving` (a crash or clean shutdown that no other node has noticed yet), `left_cleanly`,
             `reset` or `reset_on_hung_disk` (fenced), `old_conf` (outdated corosync.conf), `removed` (down, and no
             longer a member), or `out` (removed for an unknown reason).
         ago_ns: How long ago the node went offline.
+        is_powered_off: Whether the whole host is off, and not only corosync.
         has_token: Whether the token is in flight to the node.
     """
 
@@ -135,7 +143,7 @@ class NodeOffline(Statement, frozen=True):
 
 
 class AllNodesDown(Statement, frozen=True):
-    """All nodes are down. `fenced` lists those that were fenced."""
+    """A statement that all nodes are down. `fenced` has the IDs of the nodes that their watchdog reset."""
 
     fenced: tuple[int, ...]
 
@@ -194,7 +202,7 @@ def report_all_nodes_down(state: ClusterState, _now_ns: int) -> Iterator[Stateme
 
 
 class ClusterPartitioned(Statement, frozen=True):
-    """The cluster is split into several rings, each with its own token.
+    """A statement that the cluster is split into several rings, each with its own token.
 
     Attributes:
         partitions: The node IDs in each partition.
@@ -206,9 +214,11 @@ class ClusterPartitioned(Statement, frozen=True):
 
 
 class NodesWithoutQuorum(Statement, frozen=True):
-    """Some nodes have no quorum, so /etc/pve is read-only on them.
+    """A statement that some nodes have no quorum, so /etc/pve is read-only on them.
 
-    `is_vote_pending` is true if no action is needed because the QDevice is about to vote.
+    Attributes:
+        nodes: The IDs of these nodes.
+        is_vote_pending: Whether no action is needed because the QDevice is about to vote.
     """
 
     nodes: tuple[int, ...]
@@ -216,9 +226,11 @@ class NodesWithoutQuorum(Statement, frozen=True):
 
 
 class NodesToStart(Statement, frozen=True):
-    """Starting offline nodes would restore quorum.
+    """A statement that starting certain offline nodes would restore quorum.
 
-    If `needs_all` is true, all nodes in `nodes` are needed. Otherwise, any one is enough. Node ID 0 is the QDevice.
+    Attributes:
+        nodes: The IDs of these nodes, with 0 for the QDevice.
+        needs_all: Whether all of these nodes are needed. Otherwise, any one of them is enough.
     """
 
     nodes: tuple[int, ...]
@@ -226,7 +238,9 @@ class NodesToStart(Statement, frozen=True):
 
 
 class QuorumLossPredicted(Statement, frozen=True):
-    """Some nodes still report quorum but will lose it at the next membership change.
+    """A statement that some nodes still report quorum but will lose it at the next membership change.
+
+    All tuples contain node IDs.
 
     Attributes:
         nodes: The nodes that will lose quorum.
@@ -242,9 +256,11 @@ class QuorumLossPredicted(Statement, frozen=True):
 
 
 class WritesLost(Statement, frozen=True):
-    """Writes that succeeded are no longer on any node. The real cluster doesn't report this.
+    """A statement that writes that had succeeded are no longer on any node. A real cluster doesn't report this.
 
-    `paths` lists the newest write first, and `node` is the node on which that write was made.
+    Attributes:
+        paths: The paths of the files relative to /etc/pve, with the newest write first.
+        node: The ID of the node on which the newest write was made.
     """
 
     paths: tuple[str, ...]
@@ -289,9 +305,10 @@ def report_nodes_without_quorum(state: ClusterState) -> Iterator[Statement]:
 
 
 def suggest_nodes_to_start(state: ClusterState, missing_votes: int) -> Iterator[Statement]:
-    """Yield the fewest offline nodes that would supply the missing votes. Only for simulations.
+    """Yield a statement that names the fewest offline nodes whose start would supply `missing_votes` more votes.
 
-    Fenced nodes are left out, because they reboot automatically.
+    Fenced nodes are left out, because they reboot automatically. Nothing is yielded for a recording, if no votes are
+    missing, or if the offline nodes have too few votes.
     """
     votes = {
         nodeid: node.info.votes for nodeid, node in state.nodes.items() if node.state == "DOWN" and not node.is_fenced
@@ -339,9 +356,10 @@ def report_lost_writes(state: ClusterState, now_ns: int) -> Iterator[Statement]:
 
 
 class LatentDiskProblem(Statement, frozen=True):
-    """A node's disk has a problem, but no process is waiting for the disk yet.
+    """A statement that a node's disk has a problem, but that no process is waiting for the disk yet.
 
     Attributes:
+        node: The ID of the node.
         problem: The name of a disk fault, or `hangs`, `backup`, or `vm-io`.
         left_ns: The remaining duration of a `backup` or `vm-io` load.
         blocks_token: Whether the run uses the host model in which the token also waits for the disk.
@@ -354,9 +372,13 @@ class LatentDiskProblem(Statement, frozen=True):
 
 
 class KnetLinkDown(Statement, frozen=True):
-    """A knet link from `node` to the ring member `host` is down.
+    """A statement that a knet link between two members is down.
 
-    `fallback_link` is the number of the link that carries the traffic instead, or -1 if there is none.
+    Attributes:
+        node: The ID of the node that reports the failure.
+        host: The ID of the node at the other end.
+        link: The number of the link in corosync.conf.
+        fallback_link: The number of the link that carries the traffic instead, or -1 if there is none.
     """
 
     node: int
@@ -395,19 +417,19 @@ def report_link_down(state: ClusterState) -> Iterator[Statement]:
 
 
 class QdeviceUnreachable(Statement, frozen=True):
-    """Some nodes can't reach the QDevice and have exactly as many votes as they need for quorum."""
+    """A statement that the nodes with the IDs `nodes` can't reach the QDevice, and have no spare vote for quorum."""
 
     nodes: tuple[int, ...]
 
 
 class QdeviceKeepsQuorum(Statement, frozen=True):
-    """Some nodes have quorum only because of the QDevice's vote."""
+    """A statement that the nodes with the IDs `nodes` have quorum only because of the QDevice's vote."""
 
     nodes: tuple[int, ...]
 
 
 def report_deciding_qdevice(state: ClusterState) -> Iterator[Statement]:
-    """Yield a statement if the QDevice's vote decides that some nodes are quorate."""
+    """Yield a statement if some nodes have quorum only because of the QDevice's vote."""
     nodes = state.nodes.items()
     if dependent := tuple(
         nodeid

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from totemviz.narration.formatting import format_node
-from totemviz.narration.statements import EventOccurred, Statement, render_table
+from totemviz.narration.statements import EventOccurred, Statement, render_statement_sentences
 from totemviz.state.cluster import ClusterState
 from totemviz.state.multicasts import NO_ARU
 from totemviz.state.node import NodeSnapshot
@@ -34,13 +34,18 @@ _GATHER_REASONS = {
 
 
 class NoRingYet(Statement, frozen=True):
-    """No node has been in a ring yet."""
+    """A statement that no node has been in a ring yet."""
 
 
 class MembershipForming(Statement, frozen=True):
-    """A node is in the state `COMMIT` or `RECOVERY` of a new membership.
+    """A statement that a node is in the commit or recovery phase of a membership change.
 
-    `members` is empty if a recording doesn't show them. `resent` has the old messages that the node has resent.
+    Attributes:
+        node: The ID of the node.
+        state: `COMMIT` or `RECOVERY`.
+        ring_id: The ID of the new ring, or None if it is unknown.
+        members: The node IDs in the new ring. Empty if a recording doesn't show them.
+        resent: The sequence numbers of the old ring's messages that the node has resent.
     """
 
     node: int
@@ -51,12 +56,15 @@ class MembershipForming(Statement, frozen=True):
 
 
 class NodeGathering(Statement, frozen=True):
-    """A node is in the gather state.
+    """A statement that a node is in the gather state, in which the nodes agree on the next membership.
 
     Attributes:
+        node: The ID of the node.
         reason: `token_lost`, `consensus_timeout`, `started`, `join`, `merge`, or an empty string for other reasons.
+        token_ms: The node's token timeout.
         failed: The nodes that this node considers failed.
-        silent: The nodes that still haven't agreed after the usual time. They will be considered failed in `left_ns`.
+        silent: The nodes that still haven't agreed after the usual time.
+        left_ns: The time until the consensus timeout, at which the `silent` nodes are considered failed.
     """
 
     node: int
@@ -68,21 +76,30 @@ class NodeGathering(Statement, frozen=True):
 
 
 class RingFormed(Statement, frozen=True):
-    """A node has just installed a new membership. `has_restarted` is whether it had another one before."""
+    """A statement that a node has just installed a new membership.
+
+    Attributes:
+        node: The ID of the node.
+        members: The node IDs in the membership.
+        has_restarted: Whether the node was in another ring before. Always false for a recording.
+    """
 
     node: int
     members: tuple[int, ...]
     has_restarted: bool
 
 
-class NodeSilent(Statement, frozen=True):
-    """In a recording, the token has stopped, and these nodes send no packets."""
+class NodesSilent(Statement, frozen=True):
+    """A statement that, in a recording, the token has stopped and the nodes with the IDs `nodes` send no packets."""
 
     nodes: tuple[int, ...]
 
 
 def report_membership_phase(state: ClusterState, nodeid: int, now_ns: int) -> Iterator[Statement]:
-    """Yield what a node is doing in a membership change, or the membership that it has installed."""
+    """Yield a statement about a node's phase in a membership change, or about the membership that it has installed.
+
+    Nothing is yielded if the node is down or its state is unknown.
+    """
     node = state.nodes[nodeid]
     if node.state == "GATHER":
         left_ns = node.state_since_ns + state.get_timeout_ms(nodeid, "consensus") * MS - now_ns
@@ -114,7 +131,10 @@ def report_forming_ring(state: ClusterState, now_ns: int) -> Iterator[Statement]
 
 
 def report_gathering_node(state: ClusterState, now_ns: int, nodeids: list[int]) -> Iterator[Statement]:
-    """Yield a statement about the node in `nodeids` with which the most nodes agree."""
+    """Yield a statement about the gathering node with which the most nodes agree, and one about any silent nodes.
+
+    `nodeids` has the IDs of the nodes that are in the gather state. If it is empty, nothing is yielded.
+    """
     if nodeids:
         nodeid = max(nodeids, key=lambda nodeid: (len(state.nodes[nodeid].answered), -nodeid))
         yield from report_membership_phase(state, nodeid, now_ns)
@@ -122,16 +142,19 @@ def report_gathering_node(state: ClusterState, now_ns: int, nodeids: list[int]) 
 
 
 def report_silence(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield where the token stopped in a recording, if it has."""
+    """If the token has stopped in a recording, yield a statement about the silent nodes or where it stopped."""
     event = state.silence_event
     if silent := tuple(nodeid for nodeid, node in state.nodes.items() if measure_silence_ns(state, node, now_ns)):
-        yield NodeSilent(silent)
+        yield NodesSilent(silent)
     elif event is not None and isinstance(event.body, ev.NodeSilent) and event.body.is_ongoing_at(now_ns):
         yield EventOccurred(event)
 
 
 def report_new_ring(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield a statement if a simulated ring has just formed. This replaces its first token rotations."""
+    """Yield a statement if a simulated ring formed less than `NEW_RING_NS` before `now_ns`.
+
+    The narration shows this statement instead of describing the ring's first token rotations.
+    """
     recent = [node for node in state.nodes.values() if node.state == "OPERATIONAL" and node.ring_id is not None]
     recent = [node for node in recent if 0 < now_ns - node.state_since_ns < NEW_RING_NS]
     if recent and state.is_simulated and state.token.status != "at":
@@ -140,14 +163,19 @@ def report_new_ring(state: ClusterState, now_ns: int) -> Iterator[Statement]:
 
 
 class TokenTimeoutPending(Statement, frozen=True):
-    """The token is overdue, and the token timeout of `node` is the first to expire, in `left_ns`."""
+    """A statement that the token is overdue.
+
+    Attributes:
+        node: The ID of the node whose token timeout expires first.
+        left_ns: The time until that timeout expires.
+    """
 
     node: int
     left_ns: int
 
 
 def report_token_timeout(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield the time until the first token timeout, if the token is overdue."""
+    """If the token is overdue, yield a statement that gives the time until the first node's token timeout expires."""
     waiting = [node for node in state.nodes.values() if measure_token_wait_ns(state, node, now_ns)]
     first = min(waiting, key=lambda node: node.token_deadline_ns, default=None)
     if first is not None and first.token_deadline_ns > now_ns:
@@ -155,10 +183,13 @@ def report_token_timeout(state: ClusterState, now_ns: int) -> Iterator[Statement
 
 
 class TokenLost(Statement, frozen=True):
-    """The token was lost between `node` and `target`.
+    """A statement that the token was lost.
 
-    The sender retransmits it every `retransmit_ms` (0 if unknown). If `target` is 0, the token was lost because its
-    holder went down, and the other nodes are still waiting for it.
+    Attributes:
+        node: The ID of the node that had the token last.
+        target: The ID of the node to which the token was sent, or 0 if it was lost because its holder went down.
+        ago_ns: The time since the loss.
+        retransmit_ms: The interval at which the sender retransmits the token, or 0 if it is unknown.
     """
 
     node: int
@@ -187,10 +218,12 @@ class TokenStatement(Statement, frozen=True):
 
 
 class TokenLocated(TokenStatement, frozen=True):
-    """The token's current position.
+    """A statement about the token's current position.
 
-    `is_new` is true if the token has just reached its target, or is waiting for the first rotation of a new ring.
-    `is_basic` is true in a lesson that hasn't introduced idle rings.
+    Attributes:
+        position: Where the token is.
+        is_new: Whether the token has just reached its target, or is waiting for the first rotation of a new ring.
+        is_basic: Whether to say only who has the token, for a lesson that hasn't introduced idle rings.
     """
 
     position: TokenPosition
@@ -199,39 +232,48 @@ class TokenLocated(TokenStatement, frozen=True):
 
 
 class MembershipLogged(TokenStatement, frozen=True):
-    """The most recent membership in logs, which don't show the token."""
+    """A statement about the most recent membership in logs, which don't show the token. `members` has its node IDs."""
 
     members: tuple[int, ...]
 
 
 def report_logged_membership(state: ClusterState) -> Iterator[Statement]:
-    """Yield the most recent membership if the state was read from logs."""
+    """Yield a statement about the most recent membership if the state was read from logs alone."""
     nodes = [node for node in state.nodes.values() if node.state == "OPERATIONAL" and node.members]
     if state.is_from_logs and nodes:
         yield MembershipLogged(max(nodes, key=lambda node: node.state_since_ns).members)
 
 
 class TokenCirculating(TokenStatement, frozen=True):
-    """The token isn't overdue on any node."""
+    """A statement that the token is circulating normally, so it isn't overdue on any node."""
 
 
 class AruExplained(TokenStatement, frozen=True):
-    """The token's aru is surprising. Either `lowered_by` holds it down or, if that is 0, the sender raised it."""
+    """A statement that explains why the token's aru (all received up to) has its current value.
+
+    Attributes:
+        aru: The value on the token.
+        lowered_by: The ID of the node that lacks a message and so keeps the aru low, or 0 if the sender of new messages
+            has just raised the aru.
+    """
 
     aru: int
     lowered_by: int
 
 
 class TokenHoldRemaining(TokenStatement, frozen=True):
-    """The holder of an idle ring's token will pass it on in `left_ns`."""
+    """A statement that the node that holds the token of an idle ring will pass it on in `left_ns`."""
 
     left_ns: int
 
 
 class MessagesReceived(TokenStatement, frozen=True):
-    """Every running member has all messages up to `seq`, except those in `unconfirmed`.
+    """A statement about the messages that all running members have received.
 
-    `requested` lists the sequence numbers whose retransmission the token requests.
+    Attributes:
+        seq: The highest sequence number that has been sent.
+        unconfirmed: The sequence numbers up to `seq` that some member might still lack.
+        requested: The sequence numbers whose retransmission the token requests.
     """
 
     seq: int
@@ -240,17 +282,26 @@ class MessagesReceived(TokenStatement, frozen=True):
 
 
 class TokenStageCompleted(TokenStatement, frozen=True):
-    """A node has completed one of the four stages of a token visit. `stage` is that stage's event body."""
+    """A statement that a node has completed one of the four stages of a token visit.
+
+    Attributes:
+        node: The ID of the node.
+        stage: The body of the event that ended the stage.
+    """
 
     node: int
     stage: totem.TokenReceived | totem.RetransmitChecked | totem.MessagesMulticast | totem.TokenPassed
 
     def render_sentences(self, state: ClusterState) -> list[str]:
-        return render_table(self.stage, state, node=format_node(state, self.node))
+        return render_statement_sentences(self.stage, state, node=format_node(state, self.node))
 
 
 def report_token_stage(state: ClusterState) -> Iterator[Statement]:
-    """Yield the stage that the token's holder has just completed, and why the token's aru is surprising, if it is."""
+    """Yield a statement about the stage of the token visit that a node has just completed.
+
+    A second statement follows if a node keeps the token's aru low or has just raised it. Nothing is yielded unless a
+    node is processing the token.
+    """
     visit = state.visit
     if state.token.status != "at" or visit is None or visit.received is None:
         return
@@ -263,7 +314,7 @@ def report_token_stage(state: ClusterState) -> Iterator[Statement]:
         yield AruExplained(token.aru, 0)
 
 
-def report_token(state: ClusterState, *, is_basic: bool = False) -> Iterator[Statement]:
+def report_token_position(state: ClusterState, *, is_basic: bool = False) -> Iterator[Statement]:
     """Yield statements about the token's position. With `is_basic`, say only who has the token."""
     position, last = state.token, state.last_event
     if position.status == "flying" and last is not None:
@@ -276,7 +327,7 @@ def report_token(state: ClusterState, *, is_basic: bool = False) -> Iterator[Sta
 
 
 def report_token_hold(state: ClusterState, now_ns: int) -> Iterator[Statement]:
-    """Yield the remaining hold time if the token is held and no node has asked for it."""
+    """If an idle ring's token is being held and no node has asked for it, yield a statement with the remaining time."""
     left_ns = state.get_timeout_ms(state.token.node, "hold") * MS - (now_ns - state.token.since_ns)
     if state.token.status == "held" and left_ns > 0 and not state.token.hold_cancelers:
         yield TokenHoldRemaining(left_ns)
@@ -292,7 +343,7 @@ def _report_received_messages(state: ClusterState) -> Iterator[Statement]:
 
 
 def find_peers_listing_node(state: ClusterState, nodeid: int) -> list[int]:
-    """Return the other running nodes whose membership still includes the given node."""
+    """Return the IDs of the other running nodes whose membership still includes the given node."""
     others = ((other, node) for other, node in state.nodes.items() if other != nodeid)
     return [other for other, node in others if is_corosync_running(node) and nodeid in node.members]
 

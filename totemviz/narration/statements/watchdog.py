@@ -11,13 +11,23 @@ from totemviz.state.stall_detection import FenceCause, find_fence_threat
 
 
 class GuestsRunningTwice(Statement, frozen=True):
-    """Some guests run on more than one node. `guests` pairs each service ID with those nodes."""
+    """A statement that some guests run on more than one node.
+
+    Attributes:
+        guests: An (HA service ID, IDs of the nodes that run it) pair for each of these guests.
+    """
 
     guests: tuple[tuple[str, tuple[int, ...]], ...]
 
 
 class FencingPredicted(Statement, frozen=True):
-    """The watchdog will reset these nodes, the first of them in `left_ns`."""
+    """A statement that the watchdog is going to reset some nodes.
+
+    Attributes:
+        left_ns: The time until the first reset.
+        nodes: The IDs of these nodes.
+        cause: Why the nodes don't update their watchdog.
+    """
 
     left_ns: int
     nodes: tuple[int, ...]
@@ -25,13 +35,17 @@ class FencingPredicted(Statement, frozen=True):
 
 
 class IdleNodeHoldsLock(Statement, frozen=True):
-    """A node will be fenced although it has no HA-managed guests, because it still holds its HA lock."""
+    """A statement that a node without HA-managed guests will be fenced, because it still holds its HA lock.
+
+    Attributes:
+        node: The ID of the node.
+    """
 
     node: int
 
 
 class NodesFenced(Statement, frozen=True):
-    """The watchdog has reset these nodes."""
+    """A statement that the watchdog has reset the nodes with the IDs `nodes`."""
 
     nodes: tuple[int, ...]
 

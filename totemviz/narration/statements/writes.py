@@ -12,15 +12,21 @@ from totemviz.trace import events as ev
 
 
 class WriteAdvanced(Statement, frozen=True):
-    """A change of a write has just reached a stage on a node.
+    """A statement that one operation of a write to /etc/pve has just reached a stage on a node.
 
     Attributes:
-        origin: The node on which the client runs.
+        stage: The stage that was reached.
+        node: The ID of the node on which the stage was reached.
+        origin: The ID of the node on which the client runs.
+        file: The name of the file, without its directory.
+        operation: The name of the operation, such as `write` or `rename`.
         seq: The sequence number of the change's message, or -1 before it is sent.
         version: The version of memdb after the change, or -1 before it is applied.
         change_count: The number of changes that the message carries, including those of other writes.
         age_ns: The time since the write started.
+        is_rejected: Whether the operation failed.
         is_journal_header: Whether an fsync covers only the header of a new SQLite journal.
+        is_flushed_by_kernel: Whether the data reached the disk through the kernel's writeback instead of an fsync.
     """
 
     stage: WriteStage
@@ -38,7 +44,15 @@ class WriteAdvanced(Statement, frozen=True):
 
 
 class WriteSucceeded(Statement, frozen=True):
-    """A client has just completed its write. The members `not_applied` haven't applied its last change yet."""
+    """A statement that a client has just completed its write to /etc/pve.
+
+    Attributes:
+        node: The ID of the node on which the client runs.
+        took_ns: The duration of the write.
+        version: The version of /etc/pve after the write.
+        not_applied: The IDs of the members that haven't applied the write's last change yet.
+        is_durable: Whether that change is on at least one node's disk.
+    """
 
     node: int
     took_ns: int
@@ -48,7 +62,15 @@ class WriteSucceeded(Statement, frozen=True):
 
 
 class WriteFailed(Statement, frozen=True):
-    """A client's write has just failed. `result` is a negative errno, or None if the node lost power."""
+    """A statement that a client's write to /etc/pve has just failed.
+
+    Attributes:
+        node: The ID of the node on which the client runs.
+        file: The name of the file, without its directory.
+        result: The negative error number, or None if the node lost power.
+        has_quorum: Whether the node has quorum.
+        is_pmxcfs_running: Whether pmxcfs is running on the node.
+    """
 
     node: int
     file: str
@@ -58,21 +80,33 @@ class WriteFailed(Statement, frozen=True):
 
 
 class WriteBlocked(Statement, frozen=True):
-    """A client's call hasn't reached pmxcfs, because pmxcfs is blocked."""
+    """A statement that a write to `file` is waiting because pmxcfs is blocked on the node with the ID `node`."""
 
     node: int
     file: str
 
 
-class WindowFull(Statement, frozen=True):
-    """Flow control keeps `count` messages in the send queue of a node that has just sent others."""
+class SendWindowFull(Statement, frozen=True):
+    """A statement that flow control stopped a node from sending all of its messages during this token visit.
+
+    Attributes:
+        node: The ID of the node.
+        count: The number of messages that remain in its send queue.
+    """
 
     node: int
     count: int
 
 
 class WritePending(TokenStatement, frozen=True):
-    """The latest write waits in the send queue of `queued_on`. If that is 0, it is complete but not on any disk."""
+    """A statement that the latest write to /etc/pve is waiting for the token, or isn't on any disk yet.
+
+    Attributes:
+        file: The name of the file, without its directory.
+        queued_on: The ID of the node in whose send queue the write waits, or 0 if the write is complete but not on
+            disk.
+        version: The version of /etc/pve after the write, or -1 if it hasn't been applied yet.
+    """
 
     file: str
     queued_on: int
@@ -80,7 +114,7 @@ class WritePending(TokenStatement, frozen=True):
 
 
 def report_write_step(state: ClusterState) -> Iterator[Statement]:
-    """Yield the stage that a write reached with the latest event."""
+    """If the latest event took a write to /etc/pve to its next stage, yield statements that describe that stage."""
     step, event = state.write_step, state.last_event
     if step is None or event is None:
         return
@@ -112,11 +146,11 @@ def report_write_step(state: ClusterState) -> Iterator[Statement]:
         is_flushed_by_kernel=isinstance(event.body, ev.DiskWrittenBack),
     )
     if step.stage is WriteStage.SENT and node.queue > 0:
-        yield WindowFull(step.node, node.queue)
+        yield SendWindowFull(step.node, node.queue)
 
 
 def report_pending_write(state: ClusterState) -> Iterator[Statement]:
-    """Yield what the latest write is waiting for, if that is pmxcfs, the token, or the first disk."""
+    """Yield a statement if the latest write is waiting for pmxcfs or for the token, or isn't on any disk yet."""
     write = next(reversed(state.writes.values()), None)
     if write is None or write.failed or not write.changes:
         return

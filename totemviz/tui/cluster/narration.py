@@ -10,7 +10,7 @@ from textual.geometry import Region
 from textual.reactive import var
 from textual.strip import Strip
 
-from totemviz.narration.headline import Topics, select_statements
+from totemviz.narration.headline import NarrationTopics, select_statements
 from totemviz.sanitize import escape_controls
 from totemviz.tui.cluster.layers import ALL_LAYERS, HA_LAYERS, Layer
 from totemviz.tui.cluster.scene_builder import is_too_fast_to_follow
@@ -24,7 +24,7 @@ _MIN_INDENTED_WIDTH = 60
 
 def narrate(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS) -> list[str]:
     """Return sentences about the revealed layers at the cursor, with the most important sentence first."""
-    topics = Topics(
+    topics = NarrationTopics(
         stages=Layer.STAGES in layers,
         writes=Layer.PMXCFS in layers,
         hosts=bool(layers & {Layer.QUORUM, Layer.DISK, *HA_LAYERS}),

@@ -35,7 +35,7 @@ class _Option(NamedTuple):
     """
 
     title: str
-    create: Callable[[], compare.Comparison | None]
+    create: Callable[[], compare.ComparisonRun | None]
     note: tuple[str, int] | None = None
 
 
@@ -45,7 +45,7 @@ class ComparisonController:
     def __init__(self, workspace: Workspace) -> None:
         self.workspace = workspace
         self._option: _Option | None = None
-        self._comparison: compare.Comparison | None = None
+        self._comparison: compare.ComparisonRun | None = None
         self._session: Session | None = None
         self._scenario: Scenario | None = None
 
@@ -81,7 +81,7 @@ class ComparisonController:
 
     def _get_scenario(self) -> Scenario | None:
         session = self.workspace.session
-        return compare.get_timed_scenario(session) if isinstance(session, Simulation) else None
+        return compare.make_time_based_scenario(session) if isinstance(session, Simulation) else None
 
     def _list_options(self) -> list[_Option]:
         """Return the comparisons that need no further input, from the most to the least useful."""

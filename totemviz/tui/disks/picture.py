@@ -17,7 +17,7 @@ from totemviz.session.disk_comparison import (
     SLOW_WRITE_NS,
     DiskComparison,
     FsyncLoop,
-    Outcome,
+    TrialOutcome,
     get_latency_bucket,
 )
 from totemviz.sim.host.threads import HostModel
@@ -193,12 +193,12 @@ class _TablePainter:
             self._canvas.put_bar(area.x, area.y, bar_width, share, Tone.PROBLEM if is_slow else Tone.DATA, thin=True)
         self._canvas.put_right(area.right, area.y, format_duration(duration_ns), Tone.PROBLEM if is_slow else Tone.TEXT)
 
-    def _draw_outcome(self, area: Region, outcome: Outcome) -> None:
+    def _draw_outcome(self, area: Region, outcome: TrialOutcome) -> None:
         label = next(label for label in OUTCOME_LABELS[outcome] if len(label) < area.width)
-        if outcome > Outcome.SLOW_WRITES:
+        if outcome > TrialOutcome.SLOW_WRITES:
             self._canvas.put(area.x, area.y, label.center(area.width), Tone.INK, Tone.PROBLEM, bold=True)
         else:
-            color: Paint = Tone.SUCCESS if outcome is Outcome.HEALTHY else Tone.PROBLEM
+            color: Paint = Tone.SUCCESS if outcome is TrialOutcome.HEALTHY else Tone.PROBLEM
             self._canvas.put_right(area.right, area.y, label, color)
 
 

@@ -9,7 +9,7 @@ from totemviz.session.disk_comparison import (
     WRITE_BYTES,
     WRITE_COUNT,
     DiskComparison,
-    Outcome,
+    TrialOutcome,
     TrialResult,
 )
 from totemviz.sim.host.threads import HostModel
@@ -47,22 +47,22 @@ MODEL_HEADINGS = {
 """The name of each host model, followed by its explanations from the longest to the shortest."""
 
 OUTCOME_LABELS = {
-    Outcome.HEALTHY: ("✓ healthy", "healthy"),
-    Outcome.SLOW_WRITES: ("writes stall", "stalls"),
-    Outcome.TOKEN_TIMEOUT: ("token timeout", "timeout"),
-    Outcome.WATCHDOG_WARNING: ("watchdog warning", "near fencing", "at risk"),
-    Outcome.NODE_REMOVED: ("node removed", "removed"),
-    Outcome.NODE_FENCED: ("node fenced", "fenced"),
+    TrialOutcome.HEALTHY: ("✓ healthy", "healthy"),
+    TrialOutcome.SLOW_WRITES: ("writes stall", "stalls"),
+    TrialOutcome.TOKEN_TIMEOUT: ("token timeout", "timeout"),
+    TrialOutcome.WATCHDOG_WARNING: ("watchdog warning", "near fencing", "at risk"),
+    TrialOutcome.NODE_REMOVED: ("node removed", "removed"),
+    TrialOutcome.NODE_FENCED: ("node fenced", "fenced"),
 }
 """The labels of each outcome, from the longest to the shortest."""
 
 _OUTCOME_CLAUSES = {
-    Outcome.HEALTHY: "the cluster stays healthy",
-    Outcome.SLOW_WRITES: "the membership holds",
-    Outcome.TOKEN_TIMEOUT: "the token times out",
-    Outcome.WATCHDOG_WARNING: "the watchdog comes within 10 s of expiring",
-    Outcome.NODE_REMOVED: "the node is removed from the membership",
-    Outcome.NODE_FENCED: "a node is fenced",
+    TrialOutcome.HEALTHY: "the cluster stays healthy",
+    TrialOutcome.SLOW_WRITES: "the membership holds",
+    TrialOutcome.TOKEN_TIMEOUT: "the token times out",
+    TrialOutcome.WATCHDOG_WARNING: "the watchdog comes within 10 s of expiring",
+    TrialOutcome.NODE_REMOVED: "the node is removed from the membership",
+    TrialOutcome.NODE_FENCED: "a node is fenced",
 }
 
 
