@@ -99,7 +99,10 @@ class CfgService(ServiceEngine):
 
 
 def changed_fixed_keys(old: CorosyncConf, new: CorosyncConf) -> Iterator[str]:
-    """Yield the keys that differ in `new`, but can't change at run time. Removed keys are ignored."""
+    """Yield the dotted name of each key that differs in `new`, but can't change while corosync is running.
+
+    Keys that were removed from `new` are ignored.
+    """
     for path in FIXED_KEYS:
         section, _, key = path.partition(".")
         before, after = _effective_value(old.tree, section, key), _effective_value(new.tree, section, key)

@@ -17,7 +17,11 @@ REASON_SYNC, REASON_NEW_VERSION = 0, 1
 
 
 class CmapService(ServiceEngine):
-    """The part of corosync's configuration map that is shared with other nodes: the config version."""
+    """The cmap service, which exchanges `totem.config_version` with the other nodes during a sync.
+
+    If a node joins with an older corosync.conf than the others, its corosync exits. Version 0 means that the key isn't
+    set.
+    """
 
     service_id = CMAP
     subsystem = "CMAP"

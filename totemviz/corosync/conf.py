@@ -76,7 +76,9 @@ class CorosyncConf(msgspec.Struct, frozen=True, kw_only=True):
     """A validated corosync.conf.
 
     Attributes:
+        path: The name of the file, for messages.
         links: The numbers X of the `ringX_addr` keys that are in use.
+        totem: The effective Totem settings, including the derived timeouts.
         warnings: Complete messages in the form `FILE:LINE: text`.
         tree: The parsed file.
         has_quorum: Whether a quorum provider is configured. Without one, corosync still runs, and every partition
@@ -141,7 +143,7 @@ class CorosyncConf(msgspec.Struct, frozen=True, kw_only=True):
         }
 
     def interface_section(self, link: int) -> ConfSection:
-        """Return the `interface` sections of `link`, merged into one.
+        """Return the `interface` sections for the link with the number `link`, merged into one, which can be empty.
 
         A section without a `linknumber` applies to link 0.
         """
@@ -152,11 +154,14 @@ class CorosyncConf(msgspec.Struct, frozen=True, kw_only=True):
         return ConfSection("interface", 1, tuple(entry for section in matching for entry in section.entries))
 
     def link_priority(self, link: int) -> int:
-        """Return the knet priority of `link`. A priority of 0 counts as 1."""
+        """Return the `knet_link_priority` of the link with the number `link`.
+
+        If it is 0 or isn't set, it counts as 1.
+        """
         return self.interface_section(link).get_int("knet_link_priority") or 1
 
     def best_link(self, links: Iterable[int]) -> int:
-        """Return which of `links` carries the traffic in passive mode.
+        """Return which of the link numbers `links`, which must not be empty, carries the traffic in passive mode.
 
         The highest priority wins, and the lowest link number breaks a tie.
         """
@@ -215,6 +220,8 @@ def parse(text: str, path: str, errors: list[ConfError] | None = None) -> Corosy
 
 def parse_leniently(text: str, path: str) -> tuple[CorosyncConf, tuple[ConfError, ...]]:
     """Parse a corosync.conf even if corosync would reject it, correcting common typos.
+
+    `path` is the file name to use in messages.
 
     Returns:
         The configuration and the errors that corosync would report. If there are no errors, the file is valid.

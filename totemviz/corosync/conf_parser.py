@@ -81,6 +81,8 @@ class ConfSection(msgspec.Struct, frozen=True):
     """A section of corosync.conf, with its entries and subsections in file order.
 
     The whole file is represented as a section with an empty name.
+
+    `line` is the number of the line on which the section starts, from 1.
     """
 
     name: str
@@ -116,6 +118,7 @@ class ConfSection(msgspec.Struct, frozen=True):
         return int(entry.value) if entry is not None and re.fullmatch("[+-]?[0-9]+", entry.value) else default
 
     def get_text(self, key: str, default: str = "") -> str:
+        """Return the value of `key`, or `default` if the section has no such key."""
         entry = self.get(key)
         return default if entry is None else entry.value
 
@@ -163,8 +166,11 @@ class _OpenSection(msgspec.Struct):
 def parse_tree(text: str, path: str, errors: list[ConfError] | None = None) -> ConfSection:
     """Parse the text of a corosync.conf into a tree of sections.
 
-    If `errors` is a list, a line that holds several statements is reported there and is then parsed as if it were
-    split.
+    `path` is the file name to use in messages. If `errors` is a list, a line that holds several statements is reported
+    there and is then parsed as if it were split.
+
+    Returns:
+        A section with an empty name that represents the whole file.
 
     Raises:
         ConfError: The text has a syntax error.
@@ -215,7 +221,11 @@ def describe_common_typo(value: str) -> str:
 
 
 def fix_common_typos(line: str) -> str:
-    """Return `line` without the mistakes that `describe_common_typo` detects and without a CIDR suffix."""
+    """Return a line of corosync.conf without the mistakes that are typical of pasted text.
+
+    Invisible characters, quotes, trailing comments, and CIDR suffixes are removed, and a full-width colon is replaced.
+    A line from a shell session becomes "".
+    """
     if _SHELL_PROMPT.match(line):
         return ""
     line = _WIDE_COLON.sub(
@@ -280,7 +290,7 @@ def _close_section(line: str, stack: list[_OpenSection]) -> str | None:
 
 
 def format_tree(root: ConfSection) -> str:
-    """Format a tree as Proxmox VE does: sorted, indented by two spaces, and with blank lines between."""
+    """Return the text of a parsed corosync.conf as Proxmox VE writes it: sorted, and indented by two spaces."""
     return "\n".join("".join(_format_section(section, "")) for section in sorted(root.sections, key=_section_sort_key))
 
 

@@ -126,7 +126,7 @@ def check_value(value: str, rule: ValueRule) -> tuple[bool, str]:
 
 
 def correct_keyword(line: str) -> str:
-    """Return `line` with an invalid keyword replaced by the most similar valid keyword.
+    """Return a `key: value` line of corosync.conf with an invalid value replaced by the most similar valid keyword.
 
     If no keyword is similar, return "", so that the default applies. Lines without an invalid keyword are returned
     unchanged.

@@ -16,25 +16,25 @@ class CoreApi(Protocol):
     ring: TotemStateMachine
 
     def multicast(self, *parts: bytes) -> None:
-        """Queue a service message, given as the buffers that it consists of."""
+        """Queue a service message for all members, in total order. The message is the concatenation of `parts`."""
 
     def multicast_sync(self, body: bytes) -> None:
-        """Queue a message of the sync service."""
+        """Queue an encoded barrier or service build message of the sync service for all members, in total order."""
 
     def emit(self, output: Observation) -> None:
         """Append an observation to the daemon's outputs."""
 
     def log(self, level: LogLevel, subsystem: str, text: str) -> None:
-        """Write a message to corosync's log."""
+        """Write a message to corosync's log. `subsystem` is its tag, such as `CPG`."""
 
     def set_timer(self, timer: str, delay_ms: int) -> None:
-        """Start or restart a timer."""
+        """Start or restart the timer with the name `timer`, so that it expires after `delay_ms`."""
 
     def cancel_timer(self, timer: str) -> None:
-        """Stop a timer if it is running."""
+        """Stop the timer with the name `timer`, if it is running."""
 
     def format_interfaces(self, nodeid: int) -> str:
         """Return a node's addresses in corosync's log format, or "" if it isn't in the nodelist."""
 
     def exit(self, event: DaemonExited) -> None:
-        """Make the daemon exit after it has handled the current input."""
+        """Make the daemon exit after it has handled the current input, and emit `event` when it does."""

@@ -36,7 +36,11 @@ class ConnectionState(IntEnum):
 class ClientConnection(msgspec.Struct):
     """The connection of one local CPG client.
 
-    `partial_messages` holds the fragments received so far of large messages, by the sender's (node ID, PID).
+    Attributes:
+        client: The number that the host has chosen for the connection.
+        pid: The ID of the client's process, or 0 before it joins a group.
+        group: The name of the group, or empty before the client joins one.
+        partial_messages: The fragments received so far of large messages, by the sender's (node ID, PID).
     """
 
     client: int
@@ -69,7 +73,7 @@ MCAST_RESULTS = (CpgError.NOT_EXIST, CpgError.NOT_EXIST, CpgError.OK, CpgError.O
 
 
 class CpgService(ServiceEngine):
-    """The CPG service engine (ID 2).
+    """The closed process group (CPG) service, which tracks group members and delivers their messages in total order.
 
     Group names are bytes in this class and on the wire, and text in events.
     """
@@ -91,10 +95,21 @@ class CpgService(ServiceEngine):
     # Client requests
 
     def connect(self, client: int) -> None:
+        """Register a local client's connection under the number `client`, unless it is already registered."""
         self.connections.setdefault(client, ClientConnection(client))
 
     def join(self, client: int, pid: int, group: bytes) -> CpgError:
-        """Handle `cpg_join` and return its result. The join takes effect when the ring delivers it."""
+        """Handle `cpg_join`. The join takes effect when the ring delivers it.
+
+        Args:
+            client: The number of a registered connection.
+            pid: The ID of the client's process.
+            group: The name of the group.
+
+        Returns:
+            OK if the join was sent. EXIST if the process or the connection has already joined, BUSY if the connection
+            has started to leave, or TRY_AGAIN if the process's earlier leave hasn't been delivered yet.
+        """
         if any(other.pid == pid and other.group == group for other in self.connections.values()):
             return CpgError.EXIST
         if GroupMember(self._core.nodeid, pid, group) in self.processes:
@@ -108,7 +123,11 @@ class CpgService(ServiceEngine):
         return result
 
     def leave(self, client: int) -> CpgError:
-        """Handle `cpg_leave` and return its result. The leave takes effect when the ring delivers it."""
+        """Handle `cpg_leave` on the connection with the number `client`. It takes effect when the ring delivers it.
+
+        Returns:
+            OK if the leave was sent, NOT_EXIST if the client isn't in a group, or BUSY if its join is still pending.
+        """
         connection = self.connections[client]
         self._log(f"got leave request on {client:#x}")
         result = LEAVE_RESULTS[connection.state]
@@ -118,7 +137,7 @@ class CpgService(ServiceEngine):
         return result
 
     def mcast(self, client: int, payload: bytes) -> None:
-        """Handle `cpg_mcast_joined`, which sends no result to the client.
+        """Handle `cpg_mcast_joined` by multicasting `payload` to the group of the connection with the number `client`.
 
         If the client isn't in a group, the message is dropped and an error is logged. Large messages are fragmented
         here. On a real node, the client library does that (`lib/cpg.c: send_fragments`).
@@ -147,7 +166,7 @@ class CpgService(ServiceEngine):
             self._core.multicast(*wire.PartialMcast(group, pid, source, size, position, fragment).encode_parts())
 
     def disconnect(self, client: int) -> None:
-        """Remove the connection of a client that closed it or exited, and remove the client from its group."""
+        """Remove the connection with the number `client`, which was closed, and remove its process from its group."""
         connection = self.connections.pop(client)
         self._log(f"exit_fn for conn={client:#x}")
         if connection.group and connection.state is not ConnectionState.LEAVE_STARTED:
@@ -258,7 +277,7 @@ class CpgService(ServiceEngine):
         self._down_list[: len(self._left)] = self._left
 
     def sync_process(self) -> bool:
-        """Send the downlist and, if this node has group members, the joinlist."""
+        """Tell the other members which nodes have left, and which local processes are in groups. Always return True."""
         nodeids = tuple(self._down_list)
         self._core.multicast(wire.DownList(len(self._activated), len(self._left), nodeids).encode())
         local = [process for process in self.processes if process.nodeid == self._core.nodeid]

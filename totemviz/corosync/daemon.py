@@ -55,6 +55,9 @@ def _decode_service_message(message: bytes) -> tuple[int, wire.ServiceMessage]:
 class CorosyncDaemon:
     """The corosync process of one node.
 
+    The daemon performs no I/O. Each input method takes the current virtual time as `now_ns`, and returns an ordered
+    list of effects and observations for the host.
+
     Args:
         nodeid: The ID of this node.
         conf: The node's corosync.conf.
@@ -114,12 +117,16 @@ class CorosyncDaemon:
 
     @property
     def conf(self) -> CorosyncConf:
+        """The active configuration, which a reload replaces."""
         return self.cfg.conf
 
     # Inputs from the host
 
     def start(self, now_ns: int) -> list[totem.Output]:
-        """Start the daemon. The services are loaded when the ring's startup delay has passed."""
+        """Start the daemon at the virtual time `now_ns`, and return the effects for the host to execute.
+
+        The services are loaded when the ring's startup delay has passed.
+        """
         self._now_ns = now_ns
         self.reassembler.waiting_trans_ack = True
         self._out.extend(log_messages.STARTUP_MESSAGES)
@@ -129,7 +136,10 @@ class CorosyncDaemon:
         return self._finish()
 
     def receive(self, now_ns: int, datagram: bytes) -> list[totem.Output]:
-        """Handle a packet from the network or from this node's own multicast."""
+        """Handle a Totem packet that arrived at the virtual time `now_ns`, and return the effects for the host.
+
+        The packet comes from the network or from this node's own multicast. After the daemon has exited, it is ignored.
+        """
         if self.exited:
             return []
         self._now_ns = now_ns
@@ -137,7 +147,7 @@ class CorosyncDaemon:
         return self._finish()
 
     def expire(self, now_ns: int, timer: str) -> list[totem.Output]:
-        """Handle the expiration of a timer that an earlier `SetTimer` output started."""
+        """Handle the expiration of the timer that a `SetTimer` effect named, and return the effects for the host."""
         if self.exited:
             return []
         self._now_ns = now_ns
@@ -185,7 +195,9 @@ class CorosyncDaemon:
     def reload_config(self, now_ns: int) -> tuple[CpgError, list[totem.Output]]:
         """Handle `corosync-cfgtool -R`, which makes all daemons reload corosync.conf.
 
-        A result of OK only means that the request was sent.
+        Returns:
+            The result and the effects for the host. OK only means that the request was sent. The result is TRY_AGAIN
+            during a sync or while the send queue is almost full, and LIBRARY if the services aren't running.
         """
         self._now_ns = now_ns
         error = self._check_request_allowed()
@@ -201,6 +213,8 @@ class CorosyncDaemon:
         The result is LIBRARY before the services are loaded and after the daemon has exited. It is TRY_AGAIN until the
         first sync completes, because corosync rejects connections with EAGAIN
         (`ipc_glue.c: cs_ipcs_connection_accept`).
+
+        `client` is the number that the host chooses for the new connection.
         """
         self._now_ns = now_ns
         error = self._check_ready()
@@ -209,7 +223,18 @@ class CorosyncDaemon:
         return error, self._finish()
 
     def cpg_join(self, now_ns: int, client: int, pid: int, group: str) -> tuple[CpgError, list[totem.Output]]:
-        """Handle `cpg_join`, and return its result and the outputs. `group` is encoded as Latin-1."""
+        """Handle a local client's `cpg_join`. The join takes effect when the ring delivers it.
+
+        Args:
+            now_ns: The current virtual time.
+            client: The number that the host has chosen for the client's connection.
+            pid: The ID of the client's process.
+            group: The name of the group, which is encoded as Latin-1.
+
+        Returns:
+            The result and the effects for the host. The result is TRY_AGAIN during a sync or while the send queue is
+            almost full, and EXIST if the client has already joined.
+        """
         self._now_ns = now_ns
         error = self._check_request_allowed()
         if error is CpgError.OK:
@@ -219,7 +244,12 @@ class CorosyncDaemon:
         return error, self._finish()
 
     def cpg_leave(self, now_ns: int, client: int) -> tuple[CpgError, list[totem.Output]]:
-        """Handle `cpg_leave`, and return its result and the outputs."""
+        """Handle `cpg_leave` on the connection with the number `client`. It takes effect when the ring delivers it.
+
+        Returns:
+            The result and the effects for the host. The result is TRY_AGAIN during a sync or while the send queue is
+            almost full, and BAD_HANDLE for an unknown connection.
+        """
         self._now_ns = now_ns
         error = self._check_request_allowed(client)
         if error is CpgError.OK:
@@ -228,10 +258,14 @@ class CorosyncDaemon:
         return error, self._finish()
 
     def cpg_mcast(self, now_ns: int, client: int, payload: bytes) -> tuple[CpgError, list[totem.Output]]:
-        """Handle `cpg_mcast_joined`, and return its result and the outputs.
+        """Handle `cpg_mcast_joined` by multicasting `payload` to the group of the connection with the number `client`.
 
         OK only means that the request was accepted. If the message is then dropped, the client isn't notified
         (`cs_ipcs_msg_process`).
+
+        Returns:
+            The result and the effects for the host. The result is TRY_AGAIN during a sync or while the send queue is
+            almost full, and BAD_HANDLE for an unknown connection.
         """
         self._now_ns = now_ns
         error = self._check_request_allowed(client)
@@ -245,7 +279,13 @@ class CorosyncDaemon:
         return error, self._finish()
 
     def cpg_disconnect(self, now_ns: int, client: int) -> tuple[CpgError, list[totem.Output]]:
-        """Handle `cpg_finalize` or the exit of a client. The leave is sent even during a sync."""
+        """Handle `cpg_finalize` or a client's exit, which closes the connection with the number `client`.
+
+        The client leaves its group, even during a sync.
+
+        Returns:
+            OK, or BAD_HANDLE for an unknown connection, and the effects for the host.
+        """
         self._now_ns = now_ns
         if self.exited or client not in self.cpg.connections:
             return CpgError.BAD_HANDLE, self._finish()
@@ -277,11 +317,14 @@ class CorosyncDaemon:
     # Methods that the services call
 
     def multicast(self, *parts: bytes) -> None:
-        """Queue a service message for the totempg group `a`."""
+        """Queue a service message for all members, in total order. The message is the concatenation of `parts`.
+
+        It is addressed to the totempg group `a`, which all services share. If the send queue is full, it is dropped.
+        """
         self._submit(*GROUP_SERVICES_PARTS, *parts)
 
     def multicast_sync(self, body: bytes) -> None:
-        """Queue a sync message for the totempg group `sync`."""
+        """Queue an encoded message of the sync service for all members. If the send queue is full, it is dropped."""
         self._submit(*GROUP_SYNC_PARTS, body)
 
     def _submit(self, *parts: bytes) -> None:
@@ -293,16 +336,22 @@ class CorosyncDaemon:
         self._process_ring_outputs(outputs)
 
     def emit(self, output: totem.Observation) -> None:
+        """Append an observation to the outputs of the current input."""
         self._out.append(output)
 
     def log(self, level: totem.LogLevel, subsystem: str, text: str) -> None:
+        """Write a message to corosync's log. `subsystem` is its tag, such as `CPG`."""
         self._out.append(totem.Log(level, subsystem, text))
 
     def set_timer(self, timer: str, delay_ms: int) -> None:
-        """Start a timer for a service. Its expiration is passed to `expire`."""
+        """Start or restart the timer with the name `timer`.
+
+        After `delay_ms`, the host calls `expire` with that name.
+        """
         self._out.append(totem.SetTimer(timer, delay_ms * MS))
 
     def cancel_timer(self, timer: str) -> None:
+        """Stop the timer with the name `timer`, if it is running."""
         self._out.append(totem.CancelTimer(timer))
 
     def format_interfaces(self, nodeid: int) -> str:
@@ -310,7 +359,7 @@ class CorosyncDaemon:
         return self.cfg.interfaces.get(nodeid, "")
 
     def exit(self, event: DaemonExited) -> None:
-        """Make the daemon exit after it has handled the current input."""
+        """Make the daemon exit after it has handled the current input, and emit `event` when it does."""
         self._pending_exit = event
 
     # Outputs of the ring

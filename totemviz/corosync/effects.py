@@ -46,10 +46,14 @@ class CpgMember(msgspec.Struct, frozen=True, array_like=True, order=True, gc=Fal
 
 
 class CpgConfchg(Observation, frozen=True, tag="cpg_confchg"):
-    """A CPG configuration change event for one client.
+    """The membership of a CPG group changed, and one local client was notified.
 
-    `members` is sorted by node ID and PID, and `left` and `joined` are in corosync's order. `group` is decoded as
-    Latin-1 and has no trailing NUL.
+    Attributes:
+        client: The number of the client's connection.
+        group: The name of the group, decoded as Latin-1 and without a trailing NUL.
+        members: The processes that are now in the group, sorted by node ID and PID.
+        left: The processes that have left, in corosync's order.
+        joined: The processes that have joined, in corosync's order.
     """
 
     client: int
@@ -63,6 +67,9 @@ class CpgDelivered(Observation, frozen=True, gc=False, omit_defaults=True, tag="
     """A CPG message was delivered to a client in total order.
 
     Attributes:
+        client: The number of the receiving client's connection.
+        nodeid: The ID of the sender's node.
+        pid: The ID of the sender's process.
         seq: The Totem sequence number of the packet that completed the message.
         omitted_zeros: The number of zero bytes that a timeline has left out at the end of `payload`. Clients always get
             the whole payload.
@@ -90,7 +97,13 @@ class QueueLevelChanged(Observation, frozen=True, gc=False, tag="queue_level_cha
 
 
 class QuorumChanged(Observation, frozen=True, tag="quorum_changed"):
-    """A quorum notification to all tracking clients, with the daemon's current vote counts."""
+    """Corosync notified its clients of the quorum state, after a new membership or after quorum was gained or lost.
+
+    Attributes:
+        votes: The votes that this partition has.
+        quorum: The number of votes that are needed for quorum.
+        members: The node IDs of the members.
+    """
 
     quorate: bool
     votes: int
@@ -133,7 +146,7 @@ class DaemonExited(Observation, frozen=True, tag="daemon_exited", omit_defaults=
 
 
 class QdeviceVoteRequested(Observation, frozen=True, tag="device_asked"):
-    """Votequorum notified corosync-qdevice of a new ring, and is waiting for its vote."""
+    """Votequorum notified corosync-qdevice of a new ring with the node IDs `members`, and is waiting for its vote."""
 
     ring_id: RingId
     members: tuple[int, ...]

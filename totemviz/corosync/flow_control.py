@@ -43,6 +43,8 @@ class FlowControl:
     """A tracker of the send queue's level that decides whether clients can send.
 
     There are gaps between the ranges of the levels, so that the level doesn't flap.
+
+    `net_mtu` is the maximum size of a packet in bytes, which determines the size of a slot in the queue.
     """
 
     def __init__(self, core: CoreApi, net_mtu: int) -> None:
@@ -57,7 +59,7 @@ class FlowControl:
         return self.in_sync or self.level is QueueLevel.CRITICAL
 
     def reserve(self, size: int) -> bool:
-        """Reserve slots for a request of `size` bytes, and return whether the queue has enough space."""
+        """Return whether the send queue has space for a request of `size` bytes, and update the queue level for it."""
         slots = (size + GROUP_NAME_LENGTH) // self._slot_size + 1
         has_room = self._core.ring.send_queue_free >= slots
         self.update_level(slots if has_room else 0)

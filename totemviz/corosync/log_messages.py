@@ -65,7 +65,7 @@ WATCHDOG_MESSAGES = (
 
 
 def service_loaded_messages(name: str) -> Iterator[Log]:
-    """Yield the log messages for loading the service engine `name` and starting its IPC server."""
+    """Yield the log messages for loading the service engine `name`, such as `cpg`, and starting its IPC server."""
     number = list(SERVICE_DESCRIPTIONS).index(name)
     if name == "wd":
         yield from WATCHDOG_MESSAGES
@@ -159,7 +159,7 @@ def interface_up_messages(conf: CorosyncConf, nodeid: int) -> Iterator[Log]:
 
 
 def links_configured_messages(conf: CorosyncConf, nodeid: int) -> Iterator[Log]:
-    """Yield the log messages for configuring each link and adding its members."""
+    """Yield the messages that the node with this ID logs when it configures each link and adds its members."""
     for index, link in enumerate(conf.links):
         yield from _link_configured_messages(conf, nodeid, index)
         # Corosync's map sorts the nodelist indexes as text: 0, 1, 10, 11, 2, and so on.

@@ -31,6 +31,8 @@ class QnetdClient(msgspec.Struct):
     """A node that is connected to the QNetd server, with the membership that it last reported.
 
     Attributes:
+        nodelist: The IDs of all nodes in the node's corosync.conf.
+        members: The node IDs in the membership that the node last reported.
         vote: The last decision for this node, or None if the node must wait.
         vote_sent: With ffsplit, whether the node has yet to acknowledge a denied vote. With lms, whether the node has
             already had a reply.
@@ -71,7 +73,14 @@ class Qnetd:
     def handle_membership(
         self, nodeid: int, nodelist: frozenset[int], ring_id: RingId, members: frozenset[int]
     ) -> None:
-        """Record the configured nodes and the membership that a node reports, and decide on the votes."""
+        """Record the membership that a node reports, and decide on the votes, which are sent through `send_vote`.
+
+        Args:
+            nodeid: The ID of the reporting node.
+            nodelist: The IDs of all nodes in its corosync.conf.
+            ring_id: The ID of its new ring.
+            members: The node IDs of that ring's members.
+        """
         client = self.clients.setdefault(nodeid, QnetdClient(nodeid, nodelist))
         if self._is_lms:  # lms decides based on the previously reported membership.
             client.ring_id, previous_ring_id = ring_id, client.ring_id or ring_id
@@ -81,12 +90,19 @@ class Qnetd:
             self._decide_ffsplit()
 
     def decide(self, nodeid: int) -> None:
-        """Run the lms algorithm again for a node that reported its quorum or is waiting for a vote."""
+        """Decide again on the vote of a node that has reported its quorum or is still waiting, and send the vote.
+
+        This applies only to the `lms` (last man standing) algorithm, and does nothing with `ffsplit`.
+        """
         if self._is_lms and nodeid in self.clients:
             self._decide_lms(self.clients[nodeid], self.clients[nodeid].ring_id)
 
     def handle_acknowledgment(self, nodeid: int) -> None:
-        """Record that a node has acknowledged its vote, and grant the votes when all losers have done so."""
+        """Record that a node has acknowledged its vote.
+
+        With `ffsplit`, the winning partition gets its votes only after all nodes that were denied the vote have
+        acknowledged.
+        """
         client = self.clients.get(nodeid)
         if client is not None and client.vote_sent and not self._is_lms:
             client.vote_sent = False

@@ -50,7 +50,7 @@ class QuorumService(ServiceEngine):
         self._log(f"sending nodelist notification to (nil), length = {size}")
 
     def set_quorum(self, change: QuorumChanged) -> None:
-        """Apply, log, and emit a decision of votequorum (`vsf_quorum.c: quorum_api_set_quorum`)."""
+        """Adopt and log votequorum's decision, and notify the clients (`vsf_quorum.c: quorum_api_set_quorum`)."""
         if change.quorate and not self.quorate:
             self._notice("This node is within the primary component and will provide service.")
         elif self.quorate and not change.quorate:
@@ -70,7 +70,7 @@ class QuorumService(ServiceEngine):
 
 
 def format_member_list(title: str, nodes: Sequence[int]) -> list[str]:
-    """Format a list of node IDs as corosync's log lines (`vsf_quorum.c: log_view_list`).
+    """Format node IDs as log lines such as `Members[3]: 1 2 3`, with the given title (`vsf_quorum.c: log_view_list`).
 
     The list is cut at 63 characters, marked with a backslash, and continued on the next line. The ID at the cut appears
     partially on the first line and in full on the next.

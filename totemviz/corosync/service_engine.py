@@ -21,7 +21,7 @@ class ServiceEngine:
         self._core = core
 
     def deliver(self, source: int, message: ServiceMessage, seq: int) -> None:
-        """Handle an ordered message for this service from node `source`.
+        """Handle a message for this service that the node with the ID `source` multicast, in total order.
 
         `seq` is the Totem sequence number of the packet that completed the message.
         """
@@ -29,7 +29,8 @@ class ServiceEngine:
     def sync_init(self, transitional: tuple[int, ...], members: tuple[int, ...], ring_id: RingId) -> None:
         """Prepare to synchronize in a new ring.
 
-        `transitional` lists the members that were also in this node's previous ring.
+        `members` holds the node IDs of the new ring, and `transitional` holds those that were also in this node's
+        previous ring.
         """
 
     def sync_process(self) -> bool:
@@ -41,7 +42,7 @@ class ServiceEngine:
         return True
 
     def sync_activate(self) -> None:
-        """Activate the new view after every member has passed this service's barrier."""
+        """Switch to the new membership, now that every member has finished synchronizing this service."""
 
     def sync_abort(self) -> None:
         """Discard the sync state because the ring failed before activation."""

@@ -47,10 +47,12 @@ class SchedulerMonitor:
         self._last_ns = 0
 
     def start(self, now_ns: int) -> None:
+        """Start the timer of the next check, and measure the delay from the virtual time `now_ns`."""
         self._last_ns = now_ns
         self._core.set_timer(SCHEDULER_MONITOR_TIMER, scheduler_check_interval_ms(self._token_ms()))
 
     def expire(self, now_ns: int) -> None:
+        """Handle the timer: log a warning if too much time has passed since the last check, and restart the timer."""
         token_ns = self._token_ms() * MS
         passed_ns, threshold_ns = now_ns - self._last_ns, token_ns * 4 // 5
         if passed_ns > threshold_ns:
@@ -89,6 +91,7 @@ class GatherMonitor:
                 self._core.set_timer(GATHER_MONITOR_TIMER, GATHER_MONITOR_INTERVAL_MS - passed_ms)
 
     def expire(self) -> None:
+        """Handle the timer: if the ring still can't form, log the warning and restart the timer."""
         self._timer_running = self._failed_gathers > MAX_FAILED_GATHERS
         if self._timer_running:
             self._core.log(LogLevel.WARNING, "MAIN", CONTINUOUS_GATHER_WARNING)

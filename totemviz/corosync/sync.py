@@ -34,7 +34,11 @@ class SyncState(StrEnum):
 
 
 class SyncService:
-    """The driver of the services' sync callbacks. It calls `completed` after the last activation."""
+    """The sync service, which lets each service engine exchange its state in turn after a membership change.
+
+    It calls the `sync_*` methods of `services`, and waits for all members after each service. `completed` is called
+    when the last service has been activated.
+    """
 
     def __init__(
         self, core: CoreApi, services: Sequence[ServiceEngine], completed: Callable[[], None], quirks: Quirks
@@ -57,11 +61,11 @@ class SyncService:
         return self.state is SyncState.PROCESS
 
     def save_transitional(self, members: tuple[int, ...]) -> None:
-        """Store the members of a transitional configuration for the next sync."""
+        """Store the node IDs of a transitional configuration, which `start` passes to each service's `sync_init`."""
         self._transitional = members
 
     def start(self, members: tuple[int, ...], ring_id: RingId) -> None:
-        """Start a sync for a regular configuration, and call `sync_init` on each service."""
+        """Start the sync of a new ring with the node IDs `members`, and call `sync_init` on each service."""
         self.ring_id = ring_id
         self.members = members
         self.state = SyncState.BUILD

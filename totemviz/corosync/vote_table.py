@@ -32,7 +32,7 @@ class VoteNodeState(IntEnum):
 
 
 class VoteNode(msgspec.Struct):
-    """The votes, flags, and state of one node in the vote table."""
+    """The votes and state of one node in the vote table. `flags` is a combination of `NodeFlag` bits."""
 
     nodeid: int
     votes: int = 0
@@ -41,7 +41,7 @@ class VoteNode(msgspec.Struct):
     state: VoteNodeState = VoteNodeState.DEAD
 
     def snapshot(self) -> tuple[int, int, int, VoteNodeState]:
-        """Return the fields that affect the quorum calculation, for detecting changes."""
+        """Return (votes, expected votes, flags, state), which can be compared later to detect a change."""
         return self.votes, self.expected_votes, self.flags, self.state
 
 
@@ -85,6 +85,7 @@ class VoteTable:
         return self.nodes[position]
 
     def members(self) -> list[VoteNode]:
+        """Return the rows of the nodes that are members of the current ring. The QDevice isn't included."""
         return [node for node in self.nodes if node.state is VoteNodeState.MEMBER]
 
     def set_expected_votes(self, votes: int) -> None:
@@ -93,7 +94,7 @@ class VoteTable:
             node.expected_votes = votes or node.expected_votes
 
     def count_present_votes(self) -> tuple[int, int]:
-        """Return (votes, voters) for the members and the QDevice, even if it isn't casting its vote.
+        """Return (total votes, number of voters) for the members and the QDevice, even if it isn't casting its vote.
 
         Source: `votequorum.c: get_total_votes`.
         """
@@ -101,7 +102,7 @@ class VoteTable:
         return sum(node.votes for node in members) + device, len(members) + bool(device)
 
     def count_quorum_votes(self) -> tuple[int, int, int]:
-        """Return (votes, voters, highest expected votes) for the quorum calculation (`calculate_quorum`).
+        """Return the members' (total votes, number of voters, highest expected votes) (`calculate_quorum`).
 
         The QDevice counts only if it is voting for this node.
         """
@@ -126,6 +127,7 @@ class VoteTable:
         self._log(f"highest node id: {self.highest} us: {self.us.nodeid}")
 
     def is_member(self, nodeid: int) -> bool:
+        """Return whether the table lists the node as a member of the current ring."""
         return any(node.nodeid == nodeid for node in self.members())
 
     def wins_tie_breaker(self, choice: str, members: Collection[int], previous: Collection[int]) -> bool:

@@ -12,8 +12,7 @@ The expected votes fall only in these cases:
 - An administrator sets the expected votes.
 
 The QDevice is node 0 in the table. Its votes count on each node that it votes for (see `votequorum_qdevice`).
-The file for
-`expected_votes_tracking` isn't simulated, because corosync never writes it.
+The file for `expected_votes_tracking` isn't simulated, because corosync never writes it.
 """
 
 from __future__ import annotations
@@ -51,7 +50,18 @@ class ReconfigureParameter(IntEnum):
 
 
 class Votequorum(ServiceEngine):
-    """The votequorum service engine (ID 5). `votes` and `expected_votes` come from corosync.conf."""
+    """The votequorum service, which counts the members' votes and decides whether the partition is quorate.
+
+    `votes` (this node's own), `expected_votes`, and `options` come from corosync.conf. Decisions are reported to the
+    `quorum` service.
+
+    Attributes:
+        quorate: Whether the partition is quorate.
+        total_votes: The votes that the partition has.
+        quorum: The number of votes that are needed for quorum.
+        table: The votes of all known nodes.
+        device: The state of the QDevice.
+    """
 
     service_id = wire.VOTEQUORUM
     subsystem = "VOTEQ"
@@ -154,7 +164,11 @@ class Votequorum(ServiceEngine):
         return members <= self.quorum and self.options.auto_tie_breaker and self.table.is_member(self.table.lowest)
 
     def sync_process(self) -> bool:
-        """Send the nodeinfo of this node and the QDevice once, and then wait for the QDevice's poll."""
+        """Send the nodeinfo of this node and the QDevice once, and then wait for the QDevice's poll.
+
+        Returns:
+            True when done, or False while the QDevice hasn't voted on the new ring.
+        """
         if not self._nodeinfo_sent:
             self._send_nodeinfo(self.us)
             self._send_nodeinfo(self.table.qdevice)

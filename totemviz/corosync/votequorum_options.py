@@ -50,7 +50,13 @@ class QuorumOptions(msgspec.Struct, frozen=True):
 
 
 def read_quorum_options(section: ConfSection, votes: list[int], errors: ErrorCollector) -> QuorumOptions:
-    """Read the `quorum` section, and report problems to `errors`. `votes` has each node's votes."""
+    """Return the effective options of a `quorum` section, and report conflicts between them to `errors`.
+
+    `votes` lists the `quorum_votes` of each node in the nodelist.
+
+    Raises:
+        ConfError: The QDevice's votes are invalid, or there is a conflict and `errors` doesn't collect errors.
+    """
     flags = {key: bool(section.get_int(key)) for key in BOOLEAN_OPTIONS}
     device = section.merged("device")
     has_device = bool(device.get_text("model"))

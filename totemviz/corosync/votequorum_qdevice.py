@@ -22,7 +22,10 @@ NAME_SIZE = 255
 
 
 class QdeviceState:
-    """The state of the QDevice on one node. `send_nodeinfo` multicasts a row of the vote table."""
+    """Votequorum's record of the local corosync-qdevice: whether it is registered, alive, and voting for this node.
+
+    These flags are stored in this node's row of `table`. `send_nodeinfo` is called with a row to multicast it.
+    """
 
     def __init__(
         self, core: CoreApi, table: VoteTable, options: QuorumOptions, send_nodeinfo: Callable[[VoteNode], None]
@@ -42,7 +45,10 @@ class QdeviceState:
         return bool(self._us.flags & NodeFlag.QDEVICE_REGISTERED)
 
     def register(self, name: str) -> CpgError:
-        """Register the local corosync-qdevice. This takes effect when the ring delivers the message."""
+        """Register the local corosync-qdevice under `name`, and return OK.
+
+        This takes effect when the ring delivers it.
+        """
         if not self.registered:
             self._send_registration(name)
         return CpgError.OK

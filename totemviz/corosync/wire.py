@@ -32,7 +32,7 @@ _NAME = f"I4x{GROUP_NAME_MAX}s"
 
 
 def make_message_id(service: int, function: int) -> int:
-    """Return the ID of a service message, which combines a service ID and a function ID."""
+    """Return the ID of a service message, with the service ID in the upper 16 bits and the function ID in the lower."""
     return service << 16 | function
 
 
@@ -93,6 +93,7 @@ class OpaqueMessage(msgspec.Struct, frozen=True, tag="opaque"):
     data: bytes
 
     def encode(self) -> bytes:
+        """Return the message body unchanged."""
         return self.data
 
 
@@ -159,7 +160,13 @@ class JoinList(KnownMessage, frozen=True, tag="joinlist"):
 
 
 class CpgMcast(KnownMessage, frozen=True, gc=False, tag="mcast"):
-    """A message from a CPG client. `source` is (node ID, the sender's pointer to the connection)."""
+    """A message that a CPG client multicasts to its group.
+
+    Attributes:
+        group: The name of the group.
+        pid: The ID of the sending process.
+        source: The sender's node ID, and the number that identifies the client's connection on that node.
+    """
 
     group: bytes
     pid: int
@@ -185,6 +192,10 @@ class DownList(KnownMessage, frozen=True, tag="downlist"):
 
     The list always has its maximum length on the wire. Only the first `left_nodes` entries of `nodeids` are valid. Any
     others are left over from earlier lists, because corosync reuses the buffer. Trailing zeros are dropped.
+
+    Attributes:
+        old_members: The number of members in the sender's last view.
+        left_nodes: The number of nodes that have left.
     """
 
     old_members: int
@@ -206,7 +217,15 @@ class DownList(KnownMessage, frozen=True, tag="downlist"):
 
 
 class PartialMcast(KnownMessage, frozen=True, gc=False, tag="partial_mcast"):
-    """A fragment of a large CPG message. `part` is 1 for the first, 2 for a middle, and 3 for the last."""
+    """A fragment of a CPG message that is too large to send at once.
+
+    Attributes:
+        group: The name of the group.
+        pid: The ID of the sending process.
+        source: The sender's node ID, and the number that identifies the client's connection on that node.
+        message_length: The size of the whole message in bytes.
+        part: 1 for the first fragment, 2 for a middle one, and 3 for the last.
+    """
 
     group: bytes
     pid: int
@@ -273,7 +292,7 @@ class ServiceBuild(KnownMessage, frozen=True, tag="service_build"):
 
 
 class NodeInfoMessage(KnownMessage, frozen=True, gc=False, tag="nodeinfo"):
-    """A votequorum message with the votes and flags of a node. Node ID 0 is the QDevice."""
+    """A votequorum message with the votes and `NodeFlag` bits of a node. Node ID 0 is the QDevice."""
 
     nodeid: int
     votes: int
@@ -284,7 +303,7 @@ class NodeInfoMessage(KnownMessage, frozen=True, gc=False, tag="nodeinfo"):
 
 
 class Reconfigure(KnownMessage, frozen=True, gc=False, tag="reconfigure"):
-    """A votequorum message that changes a setting.
+    """A votequorum message that sets a parameter to `value` on all members. For a node's votes, `nodeid` selects it.
 
     `parameter` is 1 for the expected votes, 2 for a node's votes, and 3 to cancel `wait_for_all`.
     """
@@ -402,17 +421,17 @@ _SYNC_MESSAGE_TYPES: Mapping[int, type[KnownMessage]] = {kind.message_id: kind f
 
 
 def decode(body: bytes) -> ServiceMessage:
-    """Decode the body of a service message (group `a`)."""
+    """Decode the body of a message for a service engine. An unknown or invalid body becomes an `OpaqueMessage`."""
     return _decode(body, _SERVICE_MESSAGE_TYPES)
 
 
 def decode_sync(body: bytes) -> ServiceMessage:
-    """Decode the body of a sync message (group `sync`)."""
+    """Decode the body of a message for the sync service. An unknown or invalid body becomes an `OpaqueMessage`."""
     return _decode(body, _SYNC_MESSAGE_TYPES)
 
 
 def decode_message(message: bytes) -> tuple[bytes, ServiceMessage]:
-    """Decode a totempg message, and return its group name and decoded body.
+    """Decode a totempg message, and return its group (`a` for the services, or `sync`) and its decoded body.
 
     Raises:
         ValueError: The message isn't addressed to one of corosync's groups.

@@ -41,7 +41,11 @@ class ClusterLogEntry(msgspec.Struct, frozen=True):
     """An entry in the cluster log.
 
     Attributes:
+        node: The name of the node that wrote the entry.
         ident: The name of the user.
+        tag: The name of the program, such as `pvedaemon`.
+        time_s: The Unix time at which the entry was written.
+        priority: The syslog priority, such as 6 for info.
         uid: A counter of the entries that the originating process has written.
         message: The text, already escaped with `to_ascii`.
     """
@@ -153,7 +157,11 @@ class ClusterLog:
         return decode_ring(bytes(self._ring))
 
     def insert(self, data: bytes) -> bool:
-        """Append an encoded entry, or return False if it isn't newer than the last entry from its node."""
+        """Append an entry in the format of `encode_entry`, unless it is a duplicate.
+
+        Returns:
+            True if it was stored, or False if it isn't newer than the last entry from its node.
+        """
         stored = _StoredEntry(data, 0)
         if not _record_if_newer(self._newest, stored):
             return False
@@ -161,7 +169,7 @@ class ClusterLog:
         return True
 
     def merge(self, rings: Sequence[bytes | None], local: int) -> None:
-        """Replace the log with the newest entries from the logs of all members that fit.
+        """Replace the log with the newest entries from the logs of all members, as many as fit in the buffer.
 
         Source: `logger.c: clusterlog_merge`.
 
@@ -182,7 +190,7 @@ class ClusterLog:
         self._ring = _new_ring(merged)
 
     def get_state(self) -> bytes:
-        """Sort the log and return the ring buffer to send (`logger.c: clusterlog_get_state`)."""
+        """Sort the log, and return its raw 128 KiB buffer to send in a sync (`logger.c: clusterlog_get_state`)."""
         entries: list[_StoredEntry] = []
         for stored in _iter_entries(self._ring):
             _insert_sorted(entries, stored)
@@ -191,13 +199,13 @@ class ClusterLog:
 
 
 def check_ring(ring: bytes) -> None:
-    """Raise `MalformedLogError` if the size of `ring` doesn't match its header."""
+    """Raise `MalformedLogError` if the size of a received cluster log buffer doesn't match the size in its header."""
     if len(ring) <= _RING_HEADER.size or _RING_HEADER.unpack_from(ring)[0] != len(ring):
         raise MalformedLogError(f"received log with wrong size {len(ring)}")
 
 
 def decode_ring(ring: bytes) -> list[ClusterLogEntry]:
-    """Return the entries of a ring buffer, oldest first, or raise `MalformedLogError`."""
+    """Return the entries of a raw cluster log buffer, oldest first, or raise `MalformedLogError` if it is invalid."""
     check_ring(ring)
     return [decode_entry(stored.data) for stored in _iter_entries(ring)][::-1]
 

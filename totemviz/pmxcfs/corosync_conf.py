@@ -38,7 +38,7 @@ def parse_config_version(content: bytes) -> int:
 
 
 def copy_to_host(process: ProcessContext, memdb: Memdb, host: HostConf) -> bool:
-    """Copy corosync.conf from the tree to the host if it differs and isn't older.
+    """Copy /etc/pve/corosync.conf from `memdb` to the `host` file in /etc/corosync, if it differs and isn't older.
 
     Source: `dcdb.c: dcdb_sync_corosync_conf`.
 
@@ -66,9 +66,10 @@ def copy_to_host(process: ProcessContext, memdb: Memdb, host: HostConf) -> bool:
 
 
 def sync_corosync_conf(process: ProcessContext, memdb: Memdb, host: HostConf, *, notify: bool) -> Blocking[None]:
-    """Copy corosync.conf to the host and, if `notify` is true, make corosync reload it.
+    """Copy /etc/pve/corosync.conf from `memdb` to the `host` file in /etc/corosync, unless that file is newer.
 
-    The calling thread sleeps for one second before the reload (`dcdb_sync_corosync_conf`).
+    If this replaces an existing file and `notify` is true, the calling thread sleeps for one second and then makes
+    corosync reload the file on all nodes (`dcdb_sync_corosync_conf`).
     """
     if copy_to_host(process, memdb, host) and notify:
         yield Sleep(SECOND)

@@ -23,7 +23,16 @@ ServiceInitializer = Callable[[], Blocking[bool]]
 
 
 class LoopService:
-    """One connection from pmxcfs to corosync, and the state of its connection attempts."""
+    """One connection from pmxcfs to corosync, which pmxcfs calls a service, and the state of its attempts to connect.
+
+    Attributes:
+        name: "quorum", "confdb", "dcdb", or "status".
+        initialize: Makes one attempt to connect, and returns whether it succeeded.
+        dfsm: The state machine that uses the connection, or None for quorum and confdb.
+        initialized: Whether the connection is established.
+        errors: The number of consecutive failed attempts.
+        attempted_s: The Unix time of the last attempt, or None if there was none.
+    """
 
     def __init__(self, name: str, initialize: ServiceInitializer, dfsm: Dfsm | None = None) -> None:
         self.name = name
@@ -49,11 +58,13 @@ class LoopService:
 
 
 class ServiceManager:
-    """The manager that starts the quorum, confdb, dcdb, and status services, in that order.
+    """The manager that connects and reconnects pmxcfs to corosync: quorum, confdb, dcdb, and status, in that order.
 
     In pmxcfs, the start timer fires every second. Here, it is set only for ticks at which an attempt is due. The ticks
     use the monotonic clock, but the 5-second delay between attempts uses the wall clock. If the clock is set back while
     corosync is down, pmxcfs doesn't reconnect until the clock has caught up.
+
+    `read_cluster` is called whenever confdb has connected. `first_ns` is the virtual time of the first attempt.
     """
 
     def __init__(
@@ -93,7 +104,7 @@ class ServiceManager:
             self.schedule_start()
 
     def handle_timer(self) -> None:
-        """Record that the start timer has expired and that `start` is about to run."""
+        """Note that the start timer has expired. The caller must run `start` next."""
         self._armed_ns = None
         self._starting = True
 

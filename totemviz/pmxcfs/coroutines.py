@@ -38,7 +38,14 @@ CoroutineTask: TypeAlias = Callable[[], Blocking[None] | None]
 
 
 class CoroutineThread:
-    """A queue of tasks that run one at a time. A blocked task delays all tasks after it."""
+    """A simulated pmxcfs thread, which runs its tasks one at a time. A blocked task delays all tasks after it.
+
+    A task blocks by yielding a `CpgCall` or a `Sleep`. The thread emits the matching effect through `process`, and
+    continues when `resume` is called.
+
+    Attributes:
+        timer: The name of the timer that ends a sleep. When it expires, call `resume`.
+    """
 
     def __init__(self, name: str, process: ProcessContext, pending_calls: PendingCpgCalls) -> None:
         self.timer = f"{name} sleep"
@@ -91,17 +98,20 @@ class PendingCpgCalls:
         self._waiting: dict[int, deque[CoroutineThread]] = {}
 
     def add(self, client: int, thread: CoroutineThread) -> None:
-        """Record that `thread` is waiting for the result of a call on connection `client`."""
+        """Record that `thread` is waiting for the result of a call on connection `client` (0 for dcdb, 1 for status)."""
         self._waiting.setdefault(client, deque()).append(thread)
 
     def complete(self, client: int, error: CpgError) -> None:
-        """Resume the thread that made the oldest call on connection `client`, if there is one."""
+        """Resume the thread that made the oldest pending call on a connection, if any, with the result `error`.
+
+        `client` is 0 for the dcdb connection and 1 for the status connection.
+        """
         waiting = self._waiting.get(client)
         if waiting:
             waiting.popleft().resume(error)
 
     def fail_all(self) -> None:
-        """Fail all pending calls with LIBRARY, because corosync has exited."""
+        """Fail all pending calls with `CpgError.LIBRARY`, because corosync has exited."""
         for client in sorted(self._waiting):
             for _ in range(len(self._waiting[client])):
                 self.complete(client, CpgError.LIBRARY)

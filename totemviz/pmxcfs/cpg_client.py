@@ -18,9 +18,13 @@ def format_cpg_error(error: CpgError) -> str:
 
 
 class CpgHandle:
-    """The CPG connection of one state machine.
+    """A libcpg connection from pmxcfs to one process group, which retries its calls while corosync is busy.
 
-    `client` is 0 for dcdb and 1 for status. `domain` is the log domain.
+    Attributes:
+        client: The number of the connection: 0 for dcdb and 1 for status.
+        group: The name of the CPG group, such as `pve_dcdb_v1`.
+        open: Whether the connection to corosync is open.
+        joined: Whether the process has joined the group.
     """
 
     def __init__(self, process: ProcessContext, client: int, group: str, domain: str) -> None:
@@ -85,6 +89,7 @@ class CpgHandle:
         self.open = False
 
     def close(self) -> None:
+        """Close the connection with `cpg_finalize`, if it is open."""
         self.joined = False
         if self.open:
             self.open = False

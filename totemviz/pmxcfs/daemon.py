@@ -79,10 +79,13 @@ def _input_method(
 
 
 class Pmxcfs:
-    """One pmxcfs process. It does nothing until `start` is called.
+    """One pmxcfs process, as a state machine that performs no I/O. It does nothing until `start` is called.
 
     Local mode (`pmxcfs -l`) isn't simulated, and neither is the fallback to local mode when the tree has no
     corosync.conf.
+
+    Each method with the `_input_method` decorator takes the virtual time `now_ns` as an additional first argument, and
+    returns an ordered list of effects for the host to execute.
 
     Args:
         nodeid: The corosync node ID.
@@ -138,6 +141,8 @@ class Pmxcfs:
         """Load the database and start the services (`pmxcfs.c: main`).
 
         If the database is unusable, the process logs the reason and exits.
+
+        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
         """
         process = self._process
         process.notice(
@@ -173,6 +178,8 @@ class Pmxcfs:
         """Handle SIGTERM: unmount, leave the groups, close the database, and emit `PmxcfsExited`.
 
         A process that failed to start exits immediately. See `pmxcfs.c: main`.
+
+        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
         """
         if not self._running:
             self._process.emit(effects.PmxcfsExited())
@@ -185,6 +192,7 @@ class Pmxcfs:
 
     @property
     def version(self) -> int:
+        """The version of the /etc/pve tree, which each successful change increases by one."""
         return self.memdb.version
 
     @property
@@ -193,7 +201,7 @@ class Pmxcfs:
         return self._process.quorate
 
     def resolve_path(self, path: str) -> str:
-        """Return `path` with surrounding slashes removed and the per-node symbolic links resolved.
+        """Return a path relative to /etc/pve, without surrounding slashes and with links such as `local` resolved.
 
         If `path` is one of the links, it isn't followed, so that an operation applies to the link itself.
         """
@@ -208,7 +216,11 @@ class Pmxcfs:
         return {node.name: node.nodeid in self.status_data.online for node in nodes}
 
     def is_lock_fresh(self, now_ns: int, path: str) -> bool:
-        """Return whether an unlock request for `path` at `now_ns` would have no effect on this node."""
+        """Return whether this node knows that the cluster lock at `path` hasn't timed out at the virtual time `now_ns`.
+
+        A request to remove such a lock has no effect. `path` is relative to /etc/pve, as in
+        `priv/lock/ha_manager_lock`.
+        """
         self._process.now_ns = now_ns
         return self._dcdb.is_lock_fresh(path)
 
@@ -228,6 +240,8 @@ class Pmxcfs:
         The result is emitted as a `FuseReply`, either immediately or after delivery. The request is checked against the
         tree only on delivery. The kernel splits a `write(2)` into requests of at most 128 KiB, and each of them is a
         separate call.
+
+        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
 
         Args:
             call_id: Identifies the request in the reply.
@@ -262,7 +276,17 @@ class Pmxcfs:
 
     @_input_method
     def add_log(self, ident: str, tag: str, pid: int, message: str, priority: int = 6) -> None:
-        """Add an entry to the cluster log on behalf of user `ident`, as `pvedaemon` does."""
+        """Add an entry to the cluster log, and multicast it to the other nodes.
+
+        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
+
+        Args:
+            ident: The name of the user, such as `root@pam`.
+            tag: The name of the program, such as `pvedaemon`.
+            pid: The ID of the program's process.
+            message: The text. An empty message is ignored.
+            priority: The syslog priority. The default is info.
+        """
         if self._running and message:
             self.status_data.add_log(ident, tag, pid, priority, message)
 
@@ -270,18 +294,29 @@ class Pmxcfs:
 
     @_input_method
     def cpg_result(self, client: int, error: CpgError) -> None:
-        """Complete the oldest pending `CpgCall` of connection `client` with the result `error`."""
+        """Complete the oldest pending `CpgCall` of connection `client` with the result `error`.
+
+        `client` is 0 for the dcdb connection and 1 for the status connection.
+
+        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
+        """
         self._pending_calls.complete(client, error)
 
     @_input_method
     def cpg_event(self, event: CpgConfchg | CpgDelivered) -> None:
-        """Queue a CPG membership change or a delivered message for the event loop."""
+        """Queue a CPG membership change or a delivered message for the event loop.
+
+        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
+        """
         if self._is_active:
             self._loop.submit(partial(self._services.dispatch, event))
 
     @_input_method
     def set_quorum(self, quorate: bool) -> None:
-        """Record corosync's quorum state. It takes effect once the quorum service is connected."""
+        """Record corosync's quorum state. It takes effect once the quorum service is connected.
+
+        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
+        """
         self._corosync_quorate = quorate
         if self._is_active and self._services.quorum.initialized:
             # In the event loop, the quorum connection has a higher priority than the CPG connections.
@@ -289,7 +324,10 @@ class Pmxcfs:
 
     @_input_method
     def corosync_lost(self) -> None:
-        """Handle the exit of corosync, which breaks all connections to it."""
+        """Handle the exit of corosync, which breaks all connections to it.
+
+        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
+        """
         self._process.corosync_running = False
         self._corosync_quorate = None
         if self._is_active:
@@ -301,31 +339,45 @@ class Pmxcfs:
         """Record that corosync accepts connections. pmxcfs reconnects within about 6 seconds.
 
         If `votes` is false, corosync has no quorum provider, and pmxcfs never becomes quorate.
+
+        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
         """
         self._process.has_quorum_provider = votes
         self._process.corosync_running = True
 
     @_input_method
     def handle_clock_change(self) -> None:
-        """Reschedule the timers that depend on the wall clock, after the host's clock was set."""
+        """Reschedule the timers that depend on the wall clock, after the host's clock was set.
+
+        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
+        """
         if self._is_active:
             self._services.handle_clock_change()
             self._arm_verification()
 
     @_input_method
     def handle_cluster_change(self) -> None:
-        """Reread the cluster information after corosync's nodelist or config version changed (`confdb.c`)."""
+        """Reread the cluster information after corosync's nodelist or config version changed (`confdb.c`).
+
+        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
+        """
         if self._is_active and self._services.confdb.initialized:
             self._loop.submit(self._read_cluster)
 
     @_input_method
     def handle_reload_failure(self) -> None:
-        """Log that `corosync-cfgtool -R` failed because corosync isn't running."""
+        """Log that `corosync-cfgtool -R` failed because corosync isn't running.
+
+        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
+        """
         self._process.critical("dcdb", "corosync-cfgtool -R failed with exit code 1")
 
     @_input_method
     def expire(self, timer: str) -> None:
-        """Handle the expiration of a timer that an earlier `SetTimer` output started."""
+        """Handle the expiration of a timer. `timer` is the name in the `SetTimer` effect that started it.
+
+        As an input method, this takes the virtual time `now_ns` first, and returns the effects for the host.
+        """
         if timer in self._threads:
             self._threads[timer].resume()
         elif self._stopping:

@@ -93,8 +93,8 @@ class Database:
     def open(self, wall_s: int) -> tuple[dict[int, TreeEntry], bool]:
         """Open the database and load the tree.
 
-        A new database gets a version row with the time `wall_s`, but the root's mtime in memory stays 0. As in pmxcfs,
-        the index therefore changes at the first restart.
+        A new database gets a version row with the Unix time `wall_s`, but the root's mtime in memory stays 0. As in
+        pmxcfs, the index therefore changes at the first restart.
 
         Returns:
             A tuple (entries by inode, whether the database is new).

@@ -68,10 +68,12 @@ PostDcdbMessage = Callable[[DcdbMessageType, bytes], None]
 
 
 class Dcdb(DfsmCallbacks):
-    """The data of the dcdb state machine: the tree in memory, its database, and its lock timers.
+    """The distributed configuration database (dcdb), which applies replicated file operations to one node's tree.
 
     `post` multicasts a message without waiting for its delivery. `is_lowest` returns whether this node has the lowest
     ID, and therefore expires locks. `host_conf` is the host's /etc/corosync/corosync.conf.
+
+    It keeps `memdb`, config.db, and the lock timers up to date, and synchronizes the tree after a membership change.
     """
 
     supports_verification = True
@@ -100,7 +102,18 @@ class Dcdb(DfsmCallbacks):
     # Message delivery
 
     def deliver(self, sender: ProcessId, message: NormalMessage) -> Blocking[int]:
-        """Apply a delivered operation, on the sender's node as on all others (`dcdb.c: dcdb_deliver`)."""
+        """Apply a file operation that CPG has delivered, and commit it to config.db (`dcdb.c: dcdb_deliver`).
+
+        This runs on every node, including the sender's.
+
+        Returns:
+            The result for the client: a byte count, 0, or a negative errno.
+
+        Raises:
+            LeaveGroupError: The node isn't quorate, or the operation is unknown.
+            MalformedMessageError: The payload is invalid.
+            FatalDfsmError: A write to config.db has failed.
+        """
         result = None
         try:
             result = yield from self._execute(sender, message)
@@ -181,9 +194,10 @@ class Dcdb(DfsmCallbacks):
         return outcome
 
     def store(self, outcome: OperationResult) -> int:
-        """Write an operation's change to the database, and return the client's result.
+        """Write an operation's change to config.db, if there is one, and return the result for the client.
 
-        If the write fails, this and all later operations fail with EIO (`database.c: bdb_backend_write`).
+        The result is a byte count, 0, or a negative errno. If the write fails, this and all later operations fail with
+        EIO (`database.c: bdb_backend_write`).
         """
         if outcome.change is None:
             return outcome.result
@@ -208,7 +222,7 @@ class Dcdb(DfsmCallbacks):
         return entry_checksum(entry) == unlock.checksum
 
     def is_lock_fresh(self, path: str) -> bool:
-        """Return whether the lock at `path` is tracked in its current state and hasn't timed out."""
+        """Return whether the cluster lock at `path` exists, and hasn't timed out by this node's clock."""
         entry = self.memdb.lookup(path)
         return entry is not None and self.locks.is_fresh(path, entry_checksum(entry), self._process.wall_s)
 
@@ -243,9 +257,14 @@ class Dcdb(DfsmCallbacks):
         return self.memdb.index()
 
     def process_states(self, sync: SyncInfo, send: SendState) -> Blocking[None]:
-        """Choose the leader, and mark the members that have the leader's index as synced.
+        """Choose the leader from the members' tree indexes, and mark the members that match the leader as synced.
 
         If this node is the leader, it also sends the updates (`dcdb.c: dcdb_process_state_update`).
+
+        `send` multicasts a state message.
+
+        Raises:
+            LeaveGroupError: An index is invalid, or the updates can't be completed.
         """
         try:
             indices = [decode_index(_require_state(member)) for member in sync.members]
@@ -285,11 +304,21 @@ class Dcdb(DfsmCallbacks):
             raise LeaveGroupError("failed to send UPDATE_COMPLETE message")
 
     def process_update(self, payload: bytes) -> None:
-        """Store an entry from the leader until `commit` is called."""
+        """Decode a tree entry that the leader has sent, and keep it until `commit` is called.
+
+        Raises:
+            MalformedMessageError: The payload is invalid.
+        """
         self._updates.append(decode_update(payload))
 
     def commit(self) -> None:
-        """Adopt the leader's tree in one transaction, even without quorum (`dcdb_commit`)."""
+        """Apply the entries from the leader to config.db in one transaction, and reload the tree (`dcdb_commit`).
+
+        This happens even without quorum.
+
+        Raises:
+            LeaveGroupError: The transaction failed, or the new tree is invalid.
+        """
         updates, self._updates = self._updates, []
         self._notice(f"update complete - trying to commit (got {len(updates)} inode updates)")
         assert self._own_index is not None, "a commit follows the states"
@@ -340,7 +369,7 @@ def _require_state(member: SyncMember) -> bytes:
 
 
 def select_leader(members: list[SyncMember], indices: list[TreeIndex]) -> tuple[SyncMember, TreeIndex]:
-    """Return the leader and its index (`dcdb.c: dcdb_select_leader`).
+    """Return the member whose tree the others adopt in a sync, with its index (`dcdb.c: dcdb_select_leader`).
 
     The highest version wins, then the latest mtime, and then the lowest node ID and PID. The number of nodes that share
     a version doesn't matter. `members` must be sorted, and `indices` must be in the same order.

@@ -48,7 +48,13 @@ from totemviz.totem.multicast_cache import shared_by_receivers
 
 
 class PendingFuseCall(msgspec.Struct, frozen=True, gc=False):
-    """A FUSE request that is waiting for its message to be delivered."""
+    """A FUSE request that is waiting for its message to be delivered.
+
+    Attributes:
+        call_id: The ID with which the `FuseReply` identifies the request.
+        operation: "create", "write", "mkdir", "rename", "delete", or "mtime".
+        path: The path, relative to /etc/pve.
+    """
 
     call_id: int
     operation: str
@@ -56,7 +62,7 @@ class PendingFuseCall(msgspec.Struct, frozen=True, gc=False):
 
 
 class QueuedMessage(msgspec.Struct, frozen=True, gc=False):
-    """A delivered NORMAL message and its sender, which can be queued until it can be applied."""
+    """A data message that CPG has delivered, and its sender. During a sync, it waits until it can be applied."""
 
     sender: ProcessId
     message: NormalMessage
@@ -66,7 +72,19 @@ _decode_delivery = shared_by_receivers(decode_message)
 
 
 class Dfsm:
-    """One process's instance of a distributed state machine. `domain` is "dcdb" or "status"."""
+    """The distributed finite state machine (DFSM), which keeps data identical on all members of a CPG group.
+
+    Messages are applied in total order. After each membership change, the members exchange their states, and outdated
+    members are updated. Each pmxcfs process has two instances.
+
+    Args:
+        process: The process that the state machine runs in.
+        connection: The connection to the CPG group.
+        domain: The log domain, "dcdb" or "status".
+        protocol_version: The version of the messages. Older messages are ignored, and a newer one stops the state
+            machine.
+        callbacks: The replicated data.
+    """
 
     def __init__(
         self,
@@ -104,6 +122,7 @@ class Dfsm:
 
     @property
     def members(self) -> tuple[ProcessId, ...]:
+        """The processes in the CPG group, sorted by node ID and PID. It is empty before the first membership change."""
         return () if self.sync is None else tuple(member.identity for member in self.sync.members)
 
     # Connection lifecycle
@@ -161,7 +180,7 @@ class Dfsm:
         self.connection.handle_corosync_exit()
 
     def abort_calls(self) -> None:
-        """Fail all pending calls with EBUSY (`dfsm_send_sync_message_abort`)."""
+        """Fail with EBUSY all FUSE requests whose messages haven't been delivered (`dfsm_send_sync_message_abort`)."""
         for call in self._waiting.values():
             self._process.emit(FuseReply(call.call_id, -Errno.EBUSY))
         self._waiting.clear()
@@ -169,10 +188,15 @@ class Dfsm:
     # Sending
 
     def send(self, subtype: int, payload: bytes, call: PendingFuseCall | None = None) -> Blocking[None]:
-        """Multicast a NORMAL message, and reply to `call` when it is delivered (`dfsm_send_message_sync`).
+        """Multicast a data message to the group (`dfsm_send_message_sync`).
 
         This must run on the writer thread, so that message counts are sent in ascending order. As in pmxcfs, any send
         failure is reported as EBUSY, and a state machine that has stopped permanently never replies.
+
+        Args:
+            subtype: A `DcdbMessageType` or `StatusMessageType`.
+            payload: The encoded operation.
+            call: The FUSE request to answer when the message is delivered, or None if no client is waiting.
         """
         stopped = self.mode in (DfsmMode.ERROR, DfsmMode.VERSION_ERROR)
         if stopped and call is not None and not self._process.quirks.writers_hang_in_error_mode:
@@ -405,7 +429,10 @@ class Dfsm:
     # Verification
 
     def verify(self) -> Blocking[None]:
-        """Start the hourly checksum comparison if this is the lowest node (`dfsm_verify_request`)."""
+        """Ask all members to compare checksums of their data (`dfsm_verify_request`).
+
+        This does nothing unless the state machine is synced and this node has the lowest ID. It is called once an hour.
+        """
         if self.mode is not DfsmMode.SYNCED or not self.is_lowest:
             return
         if self._checksum_counter != self._checksum_id:

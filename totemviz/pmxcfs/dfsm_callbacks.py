@@ -35,7 +35,13 @@ class FatalDfsmError(Exception):
 
 
 class SyncMember(msgspec.Struct):
-    """A member in a state exchange, with the state that it sent and whether it is up to date."""
+    """A group member that takes part in a state exchange.
+
+    Attributes:
+        identity: The member's node ID and PID.
+        state: The encoded state that the member sent, or None if it hasn't arrived or was released.
+        synced: Whether the member's data is up to date.
+    """
 
     identity: ProcessId
     state: bytes | None = None
@@ -43,7 +49,12 @@ class SyncMember(msgspec.Struct):
 
 
 class SyncInfo:
-    """The progress of a state exchange. `members` is sorted by node ID and PID."""
+    """The progress of the state exchange that follows a membership change.
+
+    Attributes:
+        members: The members of the group, sorted by node ID and PID.
+        local: The member that represents this process.
+    """
 
     def __init__(self, members: Iterable[ProcessId], local: ProcessId) -> None:
         self.members = [SyncMember(identity) for identity in sorted(members)]
@@ -51,6 +62,7 @@ class SyncInfo:
         self.local = self._by_identity.get(local, SyncMember(local))
 
     def member(self, identity: ProcessId) -> SyncMember | None:
+        """Return the member with this node ID and PID, or None if that process isn't in the group."""
         return self._by_identity.get(identity)
 
     @property
@@ -59,6 +71,7 @@ class SyncInfo:
         return all(member.state is not None for member in self.members)
 
     def release_states(self) -> None:
+        """Discard the states that the members have sent."""
         for member in self.members:
             member.state = None
 
@@ -79,9 +92,11 @@ class DfsmCallbacks:
         raise NotImplementedError
 
     def process_states(self, sync: SyncInfo, send: SendState) -> Blocking[None]:
-        """Mark the members that are up to date and, on the leader, send the updates.
+        """Compare the members' states, mark those that are up to date, and send updates if this is the leader.
 
         This is called when the states of all members have arrived. It can raise `LeaveGroupError`.
+
+        `send` multicasts a state message.
         """
         raise NotImplementedError
 
@@ -101,7 +116,7 @@ class DfsmCallbacks:
         """Discard any data from the previous state exchange."""
 
     def deliver(self, sender: ProcessId, message: NormalMessage) -> Blocking[int]:
-        """Apply an ordered message, and return the result for the client that sent it.
+        """Apply an ordered message, and return the result for its client: a byte count, 0, or a negative errno.
 
         Raises:
             LeaveGroupError: The node must synchronize again. The client gets EPERM.
@@ -111,10 +126,10 @@ class DfsmCallbacks:
         raise NotImplementedError
 
     def handle_confchg(self, members: list[ProcessId]) -> None:
-        """Handle a change in the group's membership."""
+        """React to a change in the group's membership. `members` is the new list. By default, this does nothing."""
 
     def handle_synced(self) -> None:
-        """Handle the transition of the state machine to SYNCED."""
+        """React when the state machine enters SYNCED, so that all data is up to date. By default, this does nothing."""
 
     def checksum(self) -> bytes:
         """Return a 32-byte checksum of all data, for the hourly verification."""

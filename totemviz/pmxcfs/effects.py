@@ -19,6 +19,8 @@ class CpgCall(msgspec.Struct, frozen=True, gc=False):
     `call` is "join", "leave", "mcast", or "finalize". The host answers the first three with `Pmxcfs.cpg_result`. After
     "finalize", it must not pass on any more events from that connection. The next join uses a new connection with the
     same number.
+
+    `group` is the name of the CPG group, and `payload` is the message for "mcast".
     """
 
     call: str
@@ -39,6 +41,8 @@ class DiskIo(Observation, frozen=True, gc=False, tag="disk_io"):
 
     `op` is "write", "truncate", "sync", or "delete". `offset` and `length` are in bytes. The host decides how long the
     operation takes.
+
+    For "truncate", `offset` is the new size of the file.
     """
 
     op: str
@@ -50,7 +54,12 @@ class DiskIo(Observation, frozen=True, gc=False, tag="disk_io"):
 class FuseCalled(Observation, frozen=True, gc=False, tag="fuse_called"):
     """A client's FUSE request reached pmxcfs.
 
-    `operation` is "create", "write", "mkdir", "rename", "delete", or "mtime".
+    Attributes:
+        call_id: The ID with which the `FuseReply` identifies the request.
+        operation: "create", "write", "mkdir", "rename", "delete", or "mtime".
+        path: The path, relative to /etc/pve.
+        to: The new path for a rename, and otherwise "".
+        size: The number of bytes to write.
     """
 
     call_id: int
@@ -61,7 +70,14 @@ class FuseCalled(Observation, frozen=True, gc=False, tag="fuse_called"):
 
 
 class ChangeQueued(Observation, frozen=True, gc=False, tag="change_queued"):
-    """The FUSE request `call_id` was passed to CPG as this process's dcdb message number `count`."""
+    """A FUSE request was passed to CPG for multicast, and its client is waiting for the delivery.
+
+    Attributes:
+        call_id: The ID of the FUSE request.
+        count: The number of the message among those that this process has sent to the dcdb group, from 1.
+        operation: "create", "write", "mkdir", "rename", "delete", or "mtime".
+        path: The path, relative to /etc/pve.
+    """
 
     call_id: int
     count: int
@@ -117,16 +133,21 @@ class TreeLoaded(Observation, frozen=True, gc=False, tag="tree_loaded"):
 
 
 class DfsmModeChanged(Observation, frozen=True, gc=False, tag="dfsm_mode_changed"):
-    """The dcdb or status state machine changed its mode (`dfsm.c: dfsm_set_mode`)."""
+    """The dcdb or status state machine changed its mode (`dfsm.c: dfsm_set_mode`).
+
+    `machine` is "dcdb" or "status". `mode` is the name of a `DfsmMode`, such as "SYNCED".
+    """
 
     machine: str
     mode: str
 
 
 class LockExpired(Observation, frozen=True, gc=False, tag="lock_expired"):
-    """The lowest node found that a requested cluster lock has expired by its own clock.
+    """The node with the lowest ID found that a cluster lock that a client is waiting for has timed out.
 
-    `age_s` is the time since the lock was acquired or last renewed.
+    Attributes:
+        path: The lock directory, relative to /etc/pve.
+        age_s: The time since the lock was acquired or last renewed, by that node's clock.
     """
 
     path: str

@@ -23,22 +23,29 @@ class LockTimer(msgspec.Struct, frozen=True):
 
 
 class LockTimers:
-    """One node's timers for the cluster locks, by path."""
+    """One node's timers for the cluster locks, which time out 120 seconds after they were acquired or renewed.
+
+    Locks are identified by their path relative to /etc/pve, such as `priv/lock/ha_manager_lock`.
+    """
 
     def __init__(self) -> None:
         self._timers: dict[str, LockTimer] = {}
 
     def register(self, memdb: Memdb, path: str, now_s: int) -> None:
-        """Start the timer of a lock that was acquired or renewed at `now_s`."""
+        """Start the timer of the lock at `path`, which was acquired or renewed at the Unix time `now_s`.
+
+        Nothing happens if `path` isn't a directory in `memdb`.
+        """
         entry = memdb.lookup(path)
         if entry is not None and entry.is_directory:
             self._timers[path] = LockTimer(now_s, entry_checksum(entry))
 
     def forget(self, path: str) -> None:
+        """Remove the timer of the lock at `path`, if it has one."""
         self._timers.pop(path, None)
 
     def rebuild(self, memdb: Memdb, now_s: int) -> None:
-        """Restart the timers of all locks in the tree.
+        """Restart the timers of all locks in `memdb` at the Unix time `now_s`.
 
         pmxcfs is meant to keep the old times, but looks them up in the wrong table. As a result, every lock gets its
         full timeout again after each update from a leader.
@@ -50,19 +57,24 @@ class LockTimers:
                 self.register(memdb, f"{LOCK_DIRECTORY}/{name}", now_s)
 
     def age_s(self, path: str, now_s: int) -> int:
-        """Return the seconds since the lock's timer was started, or 0 if it has no timer."""
+        """Return the age of the timer of the lock at `path` at the Unix time `now_s`, or 0 if it has no timer."""
         timer = self._timers.get(path)
         return 0 if timer is None else now_s - timer.since_s
 
     def is_fresh(self, path: str, checksum: bytes, now_s: int) -> bool:
-        """Return whether the lock has a timer for `checksum` that hasn't exceeded the timeout."""
+        """Return whether the lock at `path` has had this checksum for at most 120 seconds at the Unix time `now_s`.
+
+        `checksum` is the lock's `entry_checksum`, which changes with each renewal. Without a matching timer, this is
+        False.
+        """
         timer = self._timers.get(path)
         return timer is not None and timer.checksum == checksum and now_s - timer.since_s <= LOCK_TIMEOUT_S
 
     def check_expired(self, path: str, checksum: bytes, now_s: int) -> tuple[bool, bool]:
         """Check whether a lock has had `checksum` for more than 120 seconds (`memdb.c: memdb_lock_expired`).
 
-        If the lock has no timer for this checksum, a new timer is started.
+        `checksum` is the `entry_checksum` of the lock at `path`, which changes with each renewal, and `now_s` is a Unix
+        time. If the lock has no timer for this checksum, a new timer is started.
 
         Returns:
             A tuple (whether the lock has expired, whether a timer for a different checksum was replaced).
@@ -75,5 +87,5 @@ class LockTimers:
 
 
 def is_lock_path(path: str) -> bool:
-    """Return whether `path` is a direct child of the lock directory."""
+    """Return whether `path`, which is relative to /etc/pve, is a direct child of `priv/lock`."""
     return path.startswith(LOCK_DIRECTORY + "/") and "/" not in path[len(LOCK_DIRECTORY) + 1 :]

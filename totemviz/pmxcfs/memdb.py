@@ -91,17 +91,21 @@ def split_path(path: str) -> tuple[str, str]:
 
 
 def is_lockdir(path: str) -> bool:
-    """Return whether `path` is inside the lock directory, at any depth (`cfs-utils.c: path_is_lockdir`)."""
+    """Return whether a path in /etc/pve is below `priv/lock`, at any depth (`cfs-utils.c: path_is_lockdir`)."""
     prefix, _, rest = path.lstrip("/").partition(LOCK_DIRECTORY + "/")
     return not prefix and rest != ""
 
 
 class Memdb:
-    """The in-memory tree of one node.
+    """One node's in-memory copy of the /etc/pve tree, with the file operations that change it.
+
+    Paths are relative to /etc/pve. The operations don't raise errors. They return an `OperationResult`, which holds a
+    negative errno on failure.
 
     Attributes:
         entries: All entries by inode, including the root. Callers must not modify this dictionary.
         errors: Whether a database write has failed. Once this is set, every operation fails with EIO.
+        guests: The VMs and containers that have a configuration file in the tree.
     """
 
     def __init__(self, entries: dict[int, TreeEntry] | None = None, quirks: PmxcfsQuirks | None = None) -> None:
@@ -160,18 +164,27 @@ class Memdb:
             pending.extend((prefix + name, names[name]) for name in sorted(names, reverse=True))
 
     def index(self) -> bytes:
-        """Return the encoded index of the tree."""
+        """Return the encoded list of inodes and their digests, which nodes compare in a sync. See `encode_index`."""
         return encode_index(self.entries)
 
     def checksum(self) -> bytes:
-        """Return the checksum of the tree, for the hourly verification."""
+        """Return the SHA-256 checksum of the whole tree, which nodes compare once an hour."""
         return tree_checksum(self.entries)
 
     # File operations
 
     @_returns_errno
     def mkdir(self, path: str, writer: int, mtime: int) -> OperationResult:
-        """Create a directory (`memdb.c: memdb_mkdir`)."""
+        """Create a directory (`memdb.c: memdb_mkdir`).
+
+        Args:
+            path: The path, relative to /etc/pve.
+            writer: The ID of the node that made the change.
+            mtime: The writer's Unix time in seconds.
+
+        Returns:
+            0 and the change, or a negative errno, such as `-EEXIST` if the name is in use.
+        """
         parent, name = self._check_target(path)
         if self._child(parent, name) is not None:
             raise _ErrnoError(Errno.EEXIST)
@@ -179,7 +192,16 @@ class Memdb:
 
     @_returns_errno
     def create(self, path: str, writer: int, mtime: int) -> OperationResult:
-        """Create an empty file (`memdb.c: memdb_create`)."""
+        """Create an empty file (`memdb.c: memdb_create`).
+
+        Args:
+            path: The path, relative to /etc/pve.
+            writer: The ID of the node that made the change.
+            mtime: The writer's Unix time in seconds.
+
+        Returns:
+            0 and the change, or a negative errno, such as `-EEXIST` if the file exists or its VMID is in use.
+        """
         guest = parse_guest_path(path)
         parent, name = self._check_target(path)
         self._check_vmid(guest)
@@ -195,10 +217,20 @@ class Memdb:
     def write(
         self, path: str, data: bytes, writer: int, mtime: int, *, offset: int = 0, truncate: bool = False
     ) -> OperationResult:
-        """Write `data` at `offset`, and end the file there if `truncate` is true (`memdb.c: memdb_write`).
+        """Write to an existing file (`memdb.c: memdb_write`).
 
-        On success, the result is the number of bytes written. As in pmxcfs, extending an empty file with a truncate
-        sets its size without storing data.
+        As in pmxcfs, extending an empty file with a truncate sets its size without storing data.
+
+        Args:
+            path: The path, relative to /etc/pve.
+            data: The bytes to write.
+            writer: The ID of the node that made the change.
+            mtime: The writer's Unix time in seconds.
+            offset: The position of the write in bytes.
+            truncate: Whether the file ends after this write.
+
+        Returns:
+            The number of bytes written and the change, or a negative errno, such as `-EFBIG` beyond 1 MiB.
         """
         guest = parse_guest_path(path)
         parent, name = self._check_target(path, end=offset + len(data))
@@ -223,6 +255,15 @@ class Memdb:
         """Set the modification time, which also renews a lock directory (`memdb.c: memdb_mtime`).
 
         As in pmxcfs, the time also becomes the root's mtime, so it can affect the choice of the leader.
+
+        Args:
+            path: The path, relative to /etc/pve.
+            writer: The ID of the node that made the change.
+            mtime: The new modification time, as a Unix time in seconds.
+
+        Returns:
+            0 and the change, or a negative errno. Renewing another node's lock, or with an earlier time, gives
+            `-EACCES`.
         """
         parent, name = self._check_target(path)
         entry = self._child(parent, name)
@@ -242,6 +283,15 @@ class Memdb:
         As in pmxcfs, an existing target is removed from memory before the source is checked. If the source is a
         non-empty directory, the result is ENOTEMPTY and the version is unchanged, but the target is missing until the
         next restart.
+
+        Args:
+            path: The path, relative to /etc/pve.
+            to: The new path.
+            writer: The ID of the node that made the change.
+            mtime: The writer's Unix time in seconds.
+
+        Returns:
+            0 and the change, or a negative errno.
         """
         old_guest, new_guest = parse_guest_path(path), parse_guest_path(to)
         entry = self._find_existing(path)
@@ -273,6 +323,14 @@ class Memdb:
         """Remove a file or an empty directory, for both unlink and rmdir (`memdb.c: memdb_delete`).
 
         No tombstone is kept. During a sync, a deletion shows up as an inode that is missing from the index.
+
+        Args:
+            path: The path, relative to /etc/pve.
+            writer: The ID of the node that made the change.
+            mtime: The writer's Unix time in seconds.
+
+        Returns:
+            0 and the change, or a negative errno, such as `-ENOENT` or `-ENOTEMPTY`.
         """
         entry = self._find_existing(path)
         self._check_empty(entry)
@@ -284,7 +342,7 @@ class Memdb:
         return OperationResult(0, Change(root, deleted_inode=entry.inode))
 
     def replace_tree(self, entries: dict[int, TreeEntry]) -> None:
-        """Replace the whole tree with `entries`, and rebuild the guest list.
+        """Replace the whole tree with `entries`, which are keyed by inode, and rebuild the guest list.
 
         Raises:
             DuplicateVmidError: The guest list is invalid. The tree is replaced anyway.

@@ -72,7 +72,16 @@ class ProcessCrash(Exception):  # noqa: N818 - a simulated event, not an error
 
 
 class ProcessContext:
-    """The identity, clock, and pending outputs of one pmxcfs process."""
+    """The identity, clock, and pending outputs of one pmxcfs process.
+
+    `wall_clock` converts virtual time in nanoseconds to the host's Unix time in seconds.
+
+    Attributes:
+        address: The node's default IP address.
+        now_ns: The virtual time of the input that is being handled.
+        quorate: Whether the process considers the node quorate, and therefore allows writes.
+        out: The effects and observations that haven't been returned to the host yet.
+    """
 
     def __init__(
         self, identity: ProcessId, node_name: str, address: str, wall_clock: Callable[[int], int], quirks: PmxcfsQuirks
@@ -99,16 +108,19 @@ class ProcessContext:
         self.out.append(output)
 
     def emit_all(self, outputs: Iterable[Output]) -> None:
+        """Append several effects or observations to the pending outputs, in order."""
         self.out.extend(outputs)
 
     def notice(self, domain: str, text: str) -> None:
+        """Log `text` at the notice level. `domain` is the tag of the message, such as "dcdb"."""
         self.out.append(Log(LogLevel.NOTICE, domain, to_ascii(text, quote=False)))
 
     def critical(self, domain: str, text: str) -> None:
+        """Log `text` at the critical level. `domain` is the tag of the message, such as "dcdb"."""
         self.out.append(Log(LogLevel.CRITICAL, domain, to_ascii(text, quote=False)))
 
     def crash(self, signal: str) -> NoReturn:
-        """Simulate a fatal signal by emitting `PmxcfsExited` and raising `ProcessCrash`."""
+        """Simulate a fatal `signal`, such as "SIGSEGV", by emitting `PmxcfsExited` and raising `ProcessCrash`."""
         self.emit(PmxcfsExited(signal))
         self._crashed = True
         raise ProcessCrash(signal)

@@ -45,7 +45,14 @@ class ClusterInfo(msgspec.Struct, frozen=True):
 
 
 class Status(DfsmCallbacks):
-    """The data of the status state machine. `cluster` is None until it has been read from corosync."""
+    """The cluster status that pmxcfs replicates in memory: which nodes are online, and the cluster log.
+
+    `post(subtype, payload)` multicasts a message to the status group, without waiting for its delivery.
+
+    Attributes:
+        cluster: The cluster's name and nodelist, or None until they have been read from corosync.
+        log: This node's copy of the cluster log.
+    """
 
     def __init__(self, process: ProcessContext, post: PostStatusMessage) -> None:
         self.cluster: ClusterInfo | None = None
@@ -85,7 +92,15 @@ class Status(DfsmCallbacks):
             self._online = frozenset(member.nodeid for member in members if member.nodeid in known)
 
     def add_log(self, ident: str, tag: str, pid: int, priority: int, message: str) -> None:
-        """Add a local client's entry to the cluster log, and multicast it (`status.c: cfs_cluster_log`)."""
+        """Add a local client's entry to the cluster log, and multicast it (`status.c: cfs_cluster_log`).
+
+        Args:
+            ident: The name of the user, such as `root@pam`.
+            tag: The name of the program, such as `pvedaemon`.
+            pid: The ID of the program's process.
+            priority: The syslog priority, such as 6 for info.
+            message: The text.
+        """
         self._post(StatusMessageType.LOG, self._add_local_entry(ident, tag, pid, priority, message))
 
     def _add_local_entry(self, ident: str, tag: str, pid: int, priority: int, message: str) -> bytes:
@@ -121,7 +136,11 @@ class Status(DfsmCallbacks):
         yield from ()
 
     def deliver(self, sender: ProcessId, message: NormalMessage) -> Blocking[int]:
-        """Apply a message from another node. An invalid message is logged and skipped."""
+        """Apply a status message from another node, such as a cluster log entry. An invalid one is logged and skipped.
+
+        Returns:
+            0, or `-EACCES` if the type of the message is unknown.
+        """
         yield from ()
         if sender == self._process.identity:
             return 0
@@ -145,7 +164,7 @@ class Status(DfsmCallbacks):
         return 0
 
     def handle_synced(self) -> None:
-        """Multicast this node's IP address."""
+        """Multicast this node's IP address, now that the status state machine has synchronized."""
         self._post(StatusMessageType.UPDATE, encode_value(ADDRESS_KEY, self._process.address.encode() + b"\0"))
 
     def _insert(self, data: bytes) -> None:

@@ -91,7 +91,10 @@ class TreeEntry(msgspec.Struct, frozen=True, gc=False):
 
 
 def new_root(version: int = 1, writer: int = 0, mtime: int = 0) -> TreeEntry:
-    """Create a root entry. The defaults are those of a new database."""
+    """Return the root directory of a tree. The defaults are those of a new database.
+
+    `version` is the version of the tree. `writer` and `mtime` are the node ID and the Unix time of its last change.
+    """
     return TreeEntry(ROOT_INODE, ROOT_INODE, version, writer, mtime, _DIRECTORY, "")
 
 
@@ -111,7 +114,7 @@ def entry_checksum(entry: TreeEntry) -> bytes:
 
 
 def tree_checksum(entries: Mapping[int, TreeEntry]) -> bytes:
-    """Return the SHA-256 checksum of all entries in inode order (`memdb_compute_checksum`)."""
+    """Return the SHA-256 checksum of a tree whose `entries` are keyed by inode (`memdb_compute_checksum`)."""
     checksum = hashlib.sha256()
     for inode in sorted(entries):
         checksum.update(_INODE.pack(inode) + _digest_input(entries[inode]))
@@ -119,7 +122,15 @@ def tree_checksum(entries: Mapping[int, TreeEntry]) -> bytes:
 
 
 class TreeIndex(msgspec.Struct, frozen=True):
-    """A decoded index, which summarizes one node's tree. `digests` maps each inode to its digest."""
+    """The summary of one node's tree that the nodes compare in a sync, to find the entries that differ.
+
+    Attributes:
+        version: The version of the tree.
+        last_inode: The highest inode in the tree.
+        writer: The ID of the node that made the last change.
+        mtime: The Unix time of the last change, in seconds.
+        digests: The SHA-256 digest of each entry, by inode.
+    """
 
     version: int
     last_inode: int
@@ -129,11 +140,11 @@ class TreeIndex(msgspec.Struct, frozen=True):
 
 
 class MalformedIndexError(ValueError):
-    """An invalid index. The message is the line that pmxcfs logs."""
+    """An invalid tree index in a sync. The message is the line that pmxcfs logs."""
 
 
 def encode_index(entries: Mapping[int, TreeEntry]) -> bytes:
-    """Encode the index of a tree: a 32-byte header, and 40 bytes for each entry in inode order.
+    """Encode the index of a tree whose `entries` are keyed by inode: a header, and each inode with its digest.
 
     Two nodes are considered in sync if and only if their encoded indexes are equal.
     """
@@ -145,7 +156,7 @@ def encode_index(entries: Mapping[int, TreeEntry]) -> bytes:
 
 
 def decode_index(data: bytes) -> TreeIndex:
-    """Decode an index, or raise `MalformedIndexError` if its size is wrong."""
+    """Decode a tree index that `encode_index` produced, or raise `MalformedIndexError` if its size is wrong."""
     if len(data) < _INDEX_HEADER.size:
         raise MalformedIndexError("received short memdb index (len < sizeof(memdb_index_t))")
     version, last_inode, writer, mtime, size, length = _INDEX_HEADER.unpack_from(data)

@@ -27,7 +27,7 @@ class GuestPath(msgspec.Struct, frozen=True):
 
 
 class GuestLocation(msgspec.Struct, frozen=True):
-    """The type of a guest and the node that holds its configuration."""
+    """The type of a guest (qemu, openvz, or lxc), and the name of the node that holds its configuration."""
 
     type: str
     node: str
@@ -43,11 +43,12 @@ class DuplicateVmidError(ValueError):
 
     @property
     def messages(self) -> list[str]:
+        """The log lines of this error and of all additional errors."""
         return [str(error) for error in (self, *self.additional_errors)]
 
 
 def parse_guest_path(path: str) -> GuestPath | None:
-    """Parse the path of a guest configuration, or return None if `path` is some other file."""
+    """Parse a path such as `nodes/pve1/qemu-server/100.conf`, or return None if it isn't a guest configuration."""
     match = _GUEST_PATH.fullmatch(path)
     if match is None or int(match["vmid"]) > _VMID_MAX:
         return None
@@ -55,7 +56,7 @@ def parse_guest_path(path: str) -> GuestPath | None:
 
 
 class GuestList:
-    """The guests in the cluster, by VMID."""
+    """The VMs and containers that have a configuration file in /etc/pve. `guests` maps each VMID to its location."""
 
     def __init__(self) -> None:
         self.guests: dict[int, GuestLocation] = {}
@@ -66,9 +67,11 @@ class GuestList:
         return known is not None and (known.type, known.node) != (guest.type, guest.node)
 
     def register(self, guest: GuestPath) -> None:
+        """Add a guest, or update its type and node if its VMID is already listed."""
         self.guests[guest.vmid] = GuestLocation(guest.type, guest.node)
 
     def drop(self, vmid: int) -> None:
+        """Remove the guest with this VMID, if it is listed."""
         self.guests.pop(vmid, None)
 
     def rebuild(self, paths: list[str]) -> None:

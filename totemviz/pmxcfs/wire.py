@@ -71,7 +71,14 @@ class MalformedMessageError(ValueError):
 
 
 class Epoch(msgspec.Struct, frozen=True, gc=False):
-    """The ID of one state exchange, chosen by the member that started it."""
+    """The ID of one state exchange between pmxcfs processes, chosen by the member that started it.
+
+    Attributes:
+        counter: The number of membership changes that the member has seen.
+        time_s: The member's Unix time at the last of these changes.
+        nodeid: The member's node ID.
+        pid: The member's process ID.
+    """
 
     counter: int
     time_s: int
@@ -87,9 +94,12 @@ NO_EPOCH = Epoch(0, 0, 0, 0)
 
 
 class NormalMessage(msgspec.Struct, frozen=True, gc=False):
-    """A DFSM message that carries application data.
+    """A message of the distributed state machine that carries application data, such as a file operation.
 
-    `count` numbers the messages of each process and state machine, from 1. `time_s` is the sender's Unix time.
+    Attributes:
+        subtype: A `DcdbMessageType` or `StatusMessageType` value, which determines the format of `payload`.
+        time_s: The sender's Unix time.
+        count: The number of the message among those of its process and state machine, from 1.
     """
 
     subtype: int
@@ -100,7 +110,13 @@ class NormalMessage(msgspec.Struct, frozen=True, gc=False):
 
 
 class StateMessage(msgspec.Struct, frozen=True, gc=False):
-    """A DFSM control message, which is valid in only one epoch. `type` can be an unknown value."""
+    """A control message of the distributed state machine, which is part of a sync or a verification.
+
+    Attributes:
+        type: A `DfsmMessageType` value, or an unknown value in an invalid message.
+        time_s: The sender's Unix time.
+        epoch: The state exchange that the message belongs to. In any other epoch, it is ignored.
+    """
 
     type: int
     protocol_version: int
@@ -123,7 +139,11 @@ def encode_message(message: DfsmMessage) -> bytes:
 
 
 def read_protocol_version(data: bytes) -> int:
-    """Return the protocol version of an encoded message. Check it before calling `decode_message`."""
+    """Return the protocol version of an encoded message. Check it before calling `decode_message`.
+
+    Raises:
+        MalformedMessageError: The message is too short.
+    """
     if len(data) < _BASE.size:
         raise MalformedMessageError(f"received short message ({len(data)} bytes)")
     version: int = _BASE.unpack_from(data)[2]
@@ -131,7 +151,11 @@ def read_protocol_version(data: bytes) -> int:
 
 
 def decode_message(data: bytes) -> DfsmMessage:
-    """Decode the header of a DFSM message with a supported protocol version. The payload stays raw."""
+    """Decode the header of a DFSM message with a supported protocol version. The payload stays raw.
+
+    Raises:
+        MalformedMessageError: The message is too short.
+    """
     version = read_protocol_version(data)
     type_, subtype, _, time_s, _ = _BASE.unpack_from(data)
     if type_ == _NORMAL:
@@ -154,7 +178,12 @@ def decode_message(data: bytes) -> DfsmMessage:
 class FuseMessage(msgspec.Struct, frozen=True, gc=False):
     """The arguments of a replicated file operation.
 
-    `offset` is the position of a write in bytes, the new size for a truncate, or the new Unix time for MTIME.
+    Attributes:
+        path: The path, relative to /etc/pve.
+        to: The new path for a rename, and otherwise "".
+        data: The bytes to write.
+        offset: The position of a write in bytes, the new size for a truncate, or the new Unix time for MTIME.
+        truncate: Whether the file ends after the write.
     """
 
     path: str
@@ -165,7 +194,10 @@ class FuseMessage(msgspec.Struct, frozen=True, gc=False):
 
 
 class UnlockMessage(msgspec.Struct, frozen=True, gc=False):
-    """The path and checksum of a lock directory, for UNLOCK_REQUEST and UNLOCK."""
+    """The path and checksum of a lock directory, for UNLOCK_REQUEST and UNLOCK.
+
+    `checksum` is the directory's `entry_checksum`, so a lock that was renewed in the meantime isn't removed.
+    """
 
     path: str
     checksum: bytes
@@ -180,7 +212,11 @@ def encode_fuse(message: FuseMessage) -> bytes:
 
 
 def decode_fuse(payload: bytes) -> FuseMessage:
-    """Decode the payload of a file operation (`dcdb.c: dcdb_parse_fuse_message`)."""
+    """Decode the payload of a file operation (`dcdb.c: dcdb_parse_fuse_message`).
+
+    Raises:
+        MalformedMessageError: The payload is invalid.
+    """
     if len(payload) < _FUSE.size:
         raise MalformedMessageError(f"received short fuse message ({len(payload)} < {_FUSE.size})")
     size, offset, path_length, to_length, flags = _FUSE.unpack_from(payload)
@@ -199,7 +235,11 @@ def encode_unlock(message: UnlockMessage) -> bytes:
 
 
 def decode_unlock(payload: bytes) -> UnlockMessage:
-    """Decode the payload of an UNLOCK_REQUEST or UNLOCK message (`dcdb.c: dcdb_parse_unlock_request`)."""
+    """Decode the payload of an UNLOCK_REQUEST or UNLOCK message (`dcdb.c: dcdb_parse_unlock_request`).
+
+    Raises:
+        MalformedMessageError: The payload is invalid.
+    """
     if len(payload) <= _CHECKSUM_BYTES:
         raise MalformedMessageError(f"received short unlock message ({len(payload)} < {_CHECKSUM_BYTES + 1})")
     path = _decode_c_string(payload[_CHECKSUM_BYTES:], "unlock message - 'path' not terminated")
@@ -214,7 +254,11 @@ def encode_update(entry: TreeEntry) -> bytes:
 
 
 def decode_update(payload: bytes) -> TreeEntry:
-    """Decode the tree entry in an UPDATE payload (`dcdb.c: dcdb_parse_update_inode`)."""
+    """Decode the tree entry in an UPDATE payload (`dcdb.c: dcdb_parse_update_inode`).
+
+    Raises:
+        MalformedMessageError: The payload is invalid.
+    """
     if len(payload) < _UPDATE.size:
         raise MalformedMessageError("received short message (msg_len < 40)")
     parent, inode, version, writer, mtime, size, name_length, type_ = _UPDATE.unpack_from(payload)
@@ -231,7 +275,7 @@ def decode_update(payload: bytes) -> TreeEntry:
 
 
 def encode_verify_request(checksum_id: int) -> bytes:
-    """Encode the payload of a VERIFY_REQUEST message."""
+    """Encode the payload of a VERIFY_REQUEST message. `checksum_id` is the serial number of the verification."""
     return _COUNT.pack(checksum_id)
 
 
@@ -248,12 +292,16 @@ def decode_verify_request(payload: bytes) -> int:
 
 
 def encode_verify(checksum_id: int, checksum: bytes) -> bytes:
-    """Encode the payload of a VERIFY message."""
+    """Encode the payload of a VERIFY message: the serial number of the verification, and a 32-byte checksum."""
     return _VERIFY.pack(checksum_id, checksum)
 
 
 def decode_verify(payload: bytes) -> tuple[int, bytes]:
-    """Decode a VERIFY payload into (checksum ID, 32-byte checksum)."""
+    """Decode a VERIFY payload into (serial number of the verification, 32-byte checksum).
+
+    Raises:
+        MalformedMessageError: The length is wrong.
+    """
     if len(payload) != _VERIFY.size:
         raise MalformedMessageError(f"cpg received verify message with wrong length ({len(payload)} bytes)")
     checksum_id, checksum = _VERIFY.unpack(payload)

@@ -169,7 +169,7 @@ def default_consensus_ms(token_ms: int) -> int:
 
 
 def pause_check_interval_ns(token_ms: int) -> int:
-    """Return the interval of the pause timer in `totemsrp.c`, which is one fifth of the token timeout."""
+    """Return how often Totem checks whether its process was paused, which is every fifth of the token timeout."""
     return token_ms * MS // 5
 
 
@@ -243,7 +243,7 @@ class TotemConfig(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def counters(self) -> dict[str, int]:
-        """The values of the settings in `COUNTER_KEYS`, by name."""
+        """The settings that are counts rather than times, such as `window_size` and `max_messages`, by name."""
         return {key: getattr(self, key) for key in COUNTER_KEYS}
 
     def with_build_options(self, other: TotemConfig) -> TotemConfig:

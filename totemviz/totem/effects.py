@@ -84,7 +84,10 @@ class CancelTimer(msgspec.Struct, frozen=True, gc=False):
 
 
 class DeliverPacket(msgspec.Struct, frozen=True, gc=False):
-    """An effect that passes the payload of an ordered mcast message to totempg for reassembly."""
+    """An effect that passes the payload of an ordered mcast message to totempg for reassembly.
+
+    `seq` is the message's sequence number in the ring, and `source` is the node ID of its sender.
+    """
 
     ring_id: RingId
     seq: int
@@ -93,9 +96,17 @@ class DeliverPacket(msgspec.Struct, frozen=True, gc=False):
 
 
 class ConfigurationChange(Observation, frozen=True, tag="configuration_change"):
-    """A transitional or regular configuration (`totemsrp.c: memb_state_operational_enter`).
+    """Totem reported a new membership to corosync's services (`totemsrp.c: memb_state_operational_enter`).
 
-    This is an observation, and also an effect that corosync's services act on.
+    Each new ring produces two of these: first a transitional configuration, and then a regular one. This is an
+    observation, and also an effect that the services act on.
+
+    Attributes:
+        transitional: Whether this is the transitional configuration, which has only the members that come from this
+            node's old ring.
+        members: The node IDs of the members.
+        left: The IDs of the nodes that have left. Only a transitional configuration lists them.
+        joined: The IDs of the nodes that have joined. Only a regular configuration lists them.
     """
 
     transitional: bool
@@ -106,7 +117,7 @@ class ConfigurationChange(Observation, frozen=True, tag="configuration_change"):
 
 
 class TokenSent(msgspec.Struct, frozen=True, gc=False):
-    """An effect that runs `TOTEM_CALLBACK_TOKEN_SENT`, in which the sync service does its next step."""
+    """An effect that tells the sync service to do its next step after a token visit (`TOTEM_CALLBACK_TOKEN_SENT`)."""
 
 
 class StoreRingId(msgspec.Struct, frozen=True, gc=False):
@@ -139,8 +150,18 @@ class Log(Observation, frozen=True, gc=False, tag="log"):
 class TokenReceived(Observation, frozen=True, gc=False, tag="token_received"):
     """Stage 1 of a token visit (receive): the node accepted a valid token.
 
-    The token's fields have the values that they had on arrival. `my_aru` is the node's own aru, and `freed` is the
-    number of stored messages that the node released.
+    The token's fields have the values that they had on arrival.
+
+    Attributes:
+        token_seq: The token's own counter, which each visit increments.
+        seq: The highest sequence number that has been assigned to a message.
+        aru: The "all received up to" sequence number, which a node that is missing messages lowers.
+        aru_addr: The ID of the node that lowered `aru`, or 0.
+        fcc: The number of messages that were sent during the last rotation, for flow control.
+        backlog: The number of messages that are waiting in the send queues of all members.
+        rtr: The sequence numbers of the messages whose retransmission is requested.
+        my_aru: The sequence number up to which this node has received all messages.
+        freed: The number of stored messages that the node released.
     """
 
     ring_id: RingId
@@ -196,7 +217,17 @@ class MessagesMulticast(Observation, frozen=True, gc=False, tag="messages_multic
 class TokenPassed(Observation, frozen=True, gc=False, tag="token_passed"):
     """Stage 4 of a token visit (update and pass): the token as it leaves the node.
 
-    If `held` is true, the representative keeps the token for the hold time before sending it.
+    Attributes:
+        token_seq: The token's own counter, which each visit increments.
+        seq: The highest sequence number that has been assigned to a message.
+        aru: The "all received up to" sequence number, which a node that is missing messages lowers.
+        aru_addr: The ID of the node that lowered `aru`, or 0.
+        fcc: The number of messages that were sent during the last rotation, for flow control.
+        backlog: The number of messages that are waiting in the send queues of all members.
+        rtr: The sequence numbers of the messages whose retransmission is requested.
+        my_aru: The sequence number up to which this node has received all messages.
+        successor: The ID of the node that gets the token next.
+        held: Whether the representative of an idle ring keeps the token for the hold time before sending it.
     """
 
     token_seq: int
@@ -237,9 +268,14 @@ class TokenReleased(Observation, frozen=True, gc=False, tag="token_released"):
 
 
 class StateEntered(Observation, frozen=True, gc=False, tag="state_entered"):
-    """A node entered a membership state.
+    """A node entered a state of the Totem membership protocol.
 
-    For GATHER, `reason` is the `gather_state_from` code. For the other states, it is -1.
+    Attributes:
+        state: "OPERATIONAL", "GATHER", "COMMIT", or "RECOVERY".
+        reason: For GATHER, the `GatherReason` code that corosync logs. For the other states, -1.
+        text: A short description of the reason or the state.
+        proc: The IDs of the nodes that this node knows of.
+        failed: The IDs of the nodes that this node considers failed.
     """
 
     state: str
@@ -253,7 +289,7 @@ class StateEntered(Observation, frozen=True, gc=False, tag="state_entered"):
 class MembershipInstalled(Observation, frozen=True, gc=False, tag="membership_installed"):
     """A new membership became operational on a node.
 
-    `unannounced` lists the nodes in `left` that didn't send a leave message.
+    All tuples hold node IDs. `unannounced` lists the nodes in `left` that didn't send a leave message.
     """
 
     ring_id: RingId
@@ -264,21 +300,31 @@ class MembershipInstalled(Observation, frozen=True, gc=False, tag="membership_in
 
 
 class MessageSubmitted(Observation, frozen=True, gc=False, tag="message_submitted"):
-    """A message was added to a node's send queue. `number` counts from 1 since corosync started."""
+    """A message of `length` bytes was added to a node's send queue. `number` counts from 1 since corosync started."""
 
     number: int
     length: int
 
 
 class MessageOrdered(Observation, frozen=True, gc=False, tag="message_ordered"):
-    """A packet was assigned a sequence number. `numbers` identifies the messages that end in it."""
+    """A node assigned the sequence number `seq` to one of its packets, and multicast the packet.
+
+    `numbers` holds the `MessageSubmitted.number` of each message that ends in this packet.
+    """
 
     seq: int
     numbers: tuple[int, ...]
 
 
 class PacketDelivered(Observation, frozen=True, gc=False, tag="packet_delivered"):
-    """A packet was delivered in total order. `checksum` is the CRC-32 of its payload."""
+    """A packet was delivered in total order.
+
+    Attributes:
+        seq: The packet's sequence number in the ring.
+        source: The node ID of the sender.
+        length: The size of the payload in bytes.
+        checksum: The CRC-32 of the payload.
+    """
 
     ring_id: RingId
     seq: int

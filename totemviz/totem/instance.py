@@ -23,7 +23,17 @@ from totemviz.units import MS
 class TotemInstance:
     """The protocol state of one node (`struct totemsrp_instance`).
 
-    The initial values are those of `totemsrp_instance_initialize`.
+    The initial values are those of `totemsrp_instance_initialize`. `stored_ring_seq` is the sequence number in the
+    node's ring ID file, or 0 if there is no file.
+
+    Attributes:
+        out: The effects and observations that the handlers have produced for the current input.
+        members: The node IDs of the last operational ring.
+        proc: The IDs of the nodes that this node knows of while it gathers.
+        failed: The IDs of the nodes that this node considers failed.
+        aru: The sequence number up to which this node has received all messages ("all received up to").
+        regular: The stored messages of the current ring.
+        recovery: The stored messages of a new ring during RECOVERY.
     """
 
     def __init__(self, nodeid: int, config: TotemConfig, stored_ring_seq: int) -> None:
@@ -112,7 +122,7 @@ class TotemInstance:
 
     @property
     def is_rep(self) -> bool:
-        """Whether this node is the representative of its ring."""
+        """Whether this node is the representative of its ring, which is the member with the lowest node ID."""
         return self.ring_id.rep == self.nodeid
 
     @property
@@ -132,6 +142,7 @@ class TotemInstance:
         return self.recovery if self.state is RECOVERY else self.regular
 
     def log(self, level: LogLevel, text: str) -> None:
+        """Write a message to corosync's log, with the subsystem `TOTEM`."""
         self.out.append(Log(level, "TOTEM", text))
 
     def reconfigure(self, config: TotemConfig) -> None:
@@ -158,6 +169,7 @@ class TotemInstance:
             self.out.append(effect)
 
     def cancel_timer(self, timer: TotemTimer) -> None:
+        """Stop a timer, if it is running."""
         self.out.append(self._cancels[timer])
 
     def multicast(self, message: TotemMessage) -> None:
@@ -165,18 +177,21 @@ class TotemInstance:
         self.out.append(SendPacket(0, message.encode()))
 
     def send_token(self, message: Token | CommitToken, target: int) -> None:
-        """Send a token to node `target`, and save a copy for the retransmit and hold timers."""
+        """Send a token to the node with the ID `target`, and save a copy for the retransmit and hold timers."""
         self.save_token(message, target)
         self.out.append(SendPacket(target, self.last_sent_bytes))
 
     def save_token(self, message: Token | CommitToken, target: int) -> None:
-        """Save a copy of a token for `resend_token` without sending it."""
+        """Save a token without sending it, so that `resend_token` can later send it to the node ID `target`."""
         self.last_sent = message
         self.last_sent_bytes = message.encode()
         self.last_sent_target = target
 
     def resend_token(self, reason: str) -> None:
-        """Send the saved copy of the token, if there is one (`token_retransmit`)."""
+        """Send the saved copy of the token, if there is one (`token_retransmit`).
+
+        `reason` is reported in the `TokenReleased` event: "hold time over", "hold canceled", or "retransmit timeout".
+        """
         if self.last_sent is None:
             return
         self.out.append(totem.TokenReleased(reason, self.last_sent.token_seq))
@@ -188,7 +203,10 @@ class TotemInstance:
         return ring[(ring.index(self.nodeid) + 1) % len(ring)]
 
     def emit_state_entered(self, state: MembershipState, reason: int, text: str) -> None:
-        """Emit a `StateEntered` observation with the current ring ID, proc list, and failed list."""
+        """Emit a `StateEntered` observation with the current ring ID, proc list, and failed list.
+
+        `reason` is the `GatherReason` code for GATHER, and otherwise -1. `text` is a short description for users.
+        """
         self.out.append(
             totem.StateEntered(state.value, reason, text, self.ring_id, tuple(self.proc), tuple(self.failed))
         )

@@ -41,7 +41,7 @@ def enter_gather(node: TotemInstance, reason: GatherReason) -> None:
 
 
 def send_join(node: TotemInstance) -> None:
-    """Multicast a join message with the node's proc and failed lists (`memb_join_message_send`)."""
+    """Multicast a join message with the nodes that `node` knows of and considers failed (`memb_join_message_send`)."""
     node.multicast(Join(node.nodeid, 0, node.nodeid, node.ring_id.seq, tuple(node.proc), tuple(node.failed)))
 
 
@@ -57,7 +57,7 @@ def send_leave(node: TotemInstance) -> None:
 
 
 def mark_failed(node: TotemInstance, nodeids: Iterable[int]) -> None:
-    """Add `nodeids` to the node's failed list."""
+    """Add `nodeids` to the nodes that `node` considers failed, which excludes them from the next membership."""
     merge_node_ids(nodeids, node.failed)
 
 
@@ -84,12 +84,15 @@ def handle_consensus_timeout(node: TotemInstance) -> None:
 
 
 def membership_candidates(node: TotemInstance) -> list[int]:
-    """Return the IDs in the proc list that aren't marked as failed, in order of discovery."""
+    """Return the IDs of the nodes that `node` knows of and doesn't consider failed, in order of discovery."""
     return [nodeid for nodeid in node.proc if nodeid not in node.failed]
 
 
 def has_consensus(node: TotemInstance) -> bool:
-    """Return whether every candidate has sent lists identical to this node's since it entered GATHER."""
+    """Return whether all candidates for the new membership have sent a join that matches the lists of `node`.
+
+    The lists are the known nodes and the failed nodes. Only joins since the node last entered GATHER count.
+    """
     return all(nodeid in node.consensus for nodeid in membership_candidates(node))
 
 
@@ -130,9 +133,9 @@ def handle_token_loss_in_recovery(node: TotemInstance) -> None:
 
 
 def restore_old_ring(node: TotemInstance) -> None:
-    """Restore the aru and highest sequence number of the last operational ring.
+    """Reset the node's record of received messages to that of its last operational ring, after a failed recovery.
 
-    Source: `totemsrp.c: old_ring_state_restore`.
+    This restores the aru and the highest received sequence number. Source: `totemsrp.c: old_ring_state_restore`.
     """
     node.aru = node.old_ring_aru
     node.high_seq_received = node.old_ring_high_seq_received
@@ -156,13 +159,16 @@ def handle_merge_detect_timeout(node: TotemInstance) -> None:
 
 
 def handle_foreign_message_in_operational(node: TotemInstance, sender: int, reason: GatherReason) -> None:
-    """Add `sender`, a member of another ring, to the proc list and enter GATHER."""
+    """Enter GATHER to merge with another ring, after a message from its member with the node ID `sender`."""
     merge_node_ids([sender], node.proc)
     enter_gather(node, reason)
 
 
 def handle_foreign_message_in_gather(node: TotemInstance, sender: int, reason: GatherReason) -> None:
-    """Add `sender` to the proc list and gather again, unless the sender is already known."""
+    """Add the node with the ID `sender`, a member of another ring, to the known nodes, and restart GATHER.
+
+    Nothing happens if that node is already known.
+    """
     if sender not in node.proc:
         handle_foreign_message_in_operational(node, sender, reason)
 
@@ -215,7 +221,7 @@ def _is_new_join_from_member(node: TotemInstance, join: Join) -> bool:
 
 
 def process_join(node: TotemInstance, join: Join) -> None:
-    """Compare the lists in `join` with this node's lists, and merge any differences.
+    """Compare the known and failed nodes in a join message with this node's lists, and merge any differences.
 
     Identical lists count toward consensus. New information restarts GATHER.
 
@@ -311,7 +317,10 @@ def enter_commit(node: TotemInstance) -> None:
 
 
 def send_commit_token(node: TotemInstance, token: CommitToken, target: int) -> None:
-    """Send the commit token to `target` and save a copy (`memb_state_commit_token_send`)."""
+    """Increment the commit token's counter, and send it to the node ID `target` (`memb_state_commit_token_send`).
+
+    A copy is saved for retransmission.
+    """
     token.token_seq += 1
     token.nodeid = node.nodeid
     token.target = target

@@ -17,9 +17,11 @@ from totemviz.totem.wire import ENCAPSULATED, Mcast
 
 
 def store_message(node: TotemInstance, mcast: Mcast, datagram: bytes) -> None:
-    """Store a message of the current ring, advance the aru, and deliver any messages that are ready.
+    """Store a message of the current ring, update which messages have been received, and deliver those that are ready.
 
     Source: `totemsrp.c: message_handler_mcast`.
+
+    `datagram` is the encoded form of `mcast`, which is kept for retransmission.
     """
     queue = node.recovery if mcast.encapsulated == ENCAPSULATED else node.regular
     seq = mcast.seq
@@ -35,7 +37,7 @@ def store_message(node: TotemInstance, mcast: Mcast, datagram: bytes) -> None:
 
 
 def advance_aru(node: TotemInstance) -> None:
-    """Advance the node's aru to the last message that was received without a gap (`update_aru`)."""
+    """Advance the node's aru ("all received up to") to the last message that arrived without a gap (`update_aru`)."""
     slots = node.active_sort_queue().slots
     aru, end = node.aru, node.high_seq_received
     while aru != end and (aru + 1) & U32_MASK in slots:
@@ -44,7 +46,7 @@ def advance_aru(node: TotemInstance) -> None:
 
 
 def update_safe_seq(node: TotemInstance, aru: int) -> None:
-    """Record the aru of the outgoing token, and update the highest sequence number that is safe.
+    """Update the highest sequence number that all members have received, from the `aru` of the outgoing token.
 
     A message is safe when the token's aru has covered it on two consecutive visits (section 5.2 of the Totem paper).
     """
@@ -53,9 +55,9 @@ def update_safe_seq(node: TotemInstance, aru: int) -> None:
 
 
 def deliver_received(node: TotemInstance) -> None:
-    """Deliver the messages that are ready in agreed order.
+    """Deliver the stored messages in order of sequence number, up to the first one that is missing.
 
-    If the `only_agreed_delivery` quirk is off, deliver only safe messages.
+    If the `only_agreed_delivery` quirk is off, deliver only the messages that all members are known to have.
     """
     if node.config.quirks.only_agreed_delivery:
         deliver_messages(node, node.high_seq_received)
@@ -101,7 +103,10 @@ def _make_delivery(mcast: Mcast, seq: int) -> tuple[PacketDelivered, DeliverPack
 
 
 def free_messages(node: TotemInstance, token_aru: int) -> int:
-    """Release the messages that the token's aru has covered on two visits (`messages_free`).
+    """Discard the stored messages that all members have received and this node has delivered (`messages_free`).
+
+    `token_aru` is the "all received up to" sequence number of the arriving token. It must have covered a message on two
+    consecutive visits.
 
     Returns:
         The number of slots that were released.

@@ -46,7 +46,7 @@ class SortQueue:
         return ((seq - self.head) & U32_MASK) < SORT_QUEUE_SLOTS
 
     def insert(self, seq: int, slot: StoredMessage) -> None:
-        """Store a message and clear its miss count."""
+        """Store a message under the sequence number `seq`, and forget how often it was missed."""
         self.slots[seq] = slot
         self.misses.pop(seq, None)
 
@@ -72,6 +72,7 @@ class SortQueue:
         self.misses.clear()
 
     def copy_from(self, other: SortQueue) -> None:
+        """Replace the content of this queue with a copy of the content of `other`."""
         self.head = other.head
         self.slots = dict(other.slots)
         self.misses = dict(other.misses)

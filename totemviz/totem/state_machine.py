@@ -32,7 +32,11 @@ from totemviz.units import MS
 
 
 class TotemStateMachine(TotemInstance):
-    """The Totem state machine of one node, including the sending side of totempg."""
+    """The Totem state machine of one node, including the sending side of totempg.
+
+    It performs no I/O. Each input method takes the current virtual time as `now_ns`, and returns an ordered list of
+    effects and observations for the caller.
+    """
 
     def __init__(self, nodeid: int, config: TotemConfig, stored_ring_seq: int = 0) -> None:
         """Create the state machine. `stored_ring_seq` is the content of the ring ID file, or 0."""
@@ -41,14 +45,20 @@ class TotemStateMachine(TotemInstance):
         """Whether the links are up. Until then, no socket is bound and incoming packets are dropped."""
 
     def start(self, now_ns: int) -> list[Output]:
-        """Start the timers. The node enters GATHER when the startup timer expires."""
+        """Start the timers at the virtual time `now_ns`, and return the effects for the caller to execute.
+
+        The node enters GATHER when the startup timer expires.
+        """
         self.now_ns = self.pause_timestamp_ns = now_ns
         self.set_timer(TotemTimer.PAUSE)
         self.out.append(SetTimer(TotemTimer.STARTUP, STARTUP_DELAY_MS * MS))
         return self._drain_outputs()
 
     def receive(self, now_ns: int, datagram: bytes) -> list[Output]:
-        """Handle a packet from another node or from this node's own multicast."""
+        """Handle a Totem packet that arrived at the virtual time `now_ns`, and return the effects for the caller.
+
+        The packet comes from another node or from this node's own multicast. An invalid packet is logged and dropped.
+        """
         if not self.listening:
             return []
         self.now_ns = now_ns
@@ -60,7 +70,7 @@ class TotemStateMachine(TotemInstance):
         return self._drain_outputs()
 
     def expire(self, now_ns: int, timer: str) -> list[Output]:
-        """Handle the expiration of a timer. `timer` is a `TotemTimer` value."""
+        """Handle the expiration of `timer`, a `TotemTimer` value, and return the effects for the caller to execute."""
         self.now_ns = now_ns
         _TIMER_HANDLERS[TotemTimer(timer)](self)
         return self._drain_outputs()

@@ -22,9 +22,10 @@ _NOTHING_MISSING: dict[int, totem.RetransmitChecked] = {}
 
 
 def handle_token(node: TotemInstance, token: Token) -> None:
-    """Process an ORF token (`message_handler_orf_token`).
+    """Process a token visit: retransmit and send messages, and pass the token on (`message_handler_orf_token`).
 
-    `token` is modified in place and becomes the outgoing token.
+    `token` is modified in place and becomes the outgoing token. A duplicate, or a token of another ring, is ignored.
+    The effects are appended to `node.out`.
     """
     if node.orf_token_discard:
         node.out.append(totem.TokenIgnored(token.ring_id, token.token_seq, "gathering"))
@@ -120,7 +121,10 @@ def send_initial_token(node: TotemInstance) -> None:
 
 
 def cancel_hold(node: TotemInstance) -> None:
-    """Multicast a hold cancel message if the token is being held (`token_hold_cancel_send`)."""
+    """Ask the representative to release the token if it is holding it on an idle ring (`token_hold_cancel_send`).
+
+    A node calls this when it has a message to send.
+    """
     if node.token_held:
         node.token_held = False
         node.multicast(HoldCancel(node.nodeid, 0, node.ring_id))
@@ -144,6 +148,8 @@ def retransmit_token(node: TotemInstance, reason: str = "retransmit timeout") ->
     """Resend the saved token and restart the retransmit timer, unless the node is in GATHER.
 
     Source: `totemsrp.c: timer_function_token_retransmit_timeout`.
+
+    `reason` is reported in the `TokenReleased` event.
     """
     if node.state is GATHER:
         return

@@ -92,7 +92,11 @@ class QueuedPacket(msgspec.Struct, frozen=True, gc=False):
 
 
 class Packer:
-    """The sending side of totempg (`mcast_msg` and `callback_token_received_fn` in `totempg.c`)."""
+    """The sending side of totempg, which packs small messages into one packet and fragments large messages.
+
+    `net_mtu` is the maximum size of a packet in bytes. Source: `mcast_msg` and `callback_token_received_fn` in
+    `totempg.c`.
+    """
 
     def __init__(self, net_mtu: int) -> None:
         self._packet_size = net_mtu - HEADER_SIZE
@@ -112,9 +116,11 @@ class Packer:
         return size // (self._packet_size - 16) + 1
 
     def add(self, number: int, parts: Sequence[bytes]) -> list[QueuedPacket]:
-        """Stage the message that consists of `parts`, and return the packets that it filled.
+        """Add the message that consists of the buffers `parts`, and return the packets that are now full, if any.
 
         `number` identifies the message in the `numbers` of the packet in which it ends.
+
+        The rest of the message waits for further messages or for `flush`.
         """
         full_packets: list[QueuedPacket] = []
         parts = [part for part in parts if part]
@@ -149,7 +155,7 @@ class Packer:
         return full_packets
 
     def flush(self) -> QueuedPacket | None:
-        """Return the staged messages as a packet, or None if nothing is staged."""
+        """Remove the waiting messages and return them as one packet, or return None if no message is waiting."""
         return self._emit(0) if self._pieces else None
 
     def _next_fragment_id(self) -> int:
@@ -184,7 +190,11 @@ class _Assembly:
 
 
 class Reassembler:
-    """The receiving side of totempg (`totempg.c: totempg_deliver_fn`)."""
+    """The receiving side of totempg, which unpacks packets and joins fragments (`totempg.c: totempg_deliver_fn`).
+
+    Attributes:
+        waiting_trans_ack: Whether a new ring is synchronizing. Its messages then use separate buffers.
+    """
 
     def __init__(self) -> None:
         self.waiting_trans_ack = True
@@ -227,7 +237,7 @@ class Reassembler:
         return delivered
 
     def discard_partial_messages(self, left: Sequence[int]) -> None:
-        """Discard the partially received messages of the nodes in `left`."""
+        """Discard the partially received messages from the node IDs in `left`, which have left the ring."""
         for assemblies in self._assemblies:
             for source in left:
                 assemblies.pop(source, None)

@@ -30,9 +30,21 @@ class WireError(ValueError):
 
 
 class Token(msgspec.Struct, gc=False, tag="orf_token"):
-    """The ORF token (type 0), which takes 57 bytes plus 16 bytes for each retransmit request.
+    """The token that circulates in a ring (`orf_token`, type 0). Only its holder can multicast messages.
 
-    `rtr` holds the retransmit requests as (ring ID, sequence number) pairs.
+    It takes 57 bytes plus 16 bytes for each retransmit request.
+
+    Attributes:
+        nodeid: The ID of the node that sent the token.
+        target: The ID of the node that it is sent to.
+        seq: The highest sequence number that has been assigned to a message.
+        token_seq: The token's own counter, which each visit increments, so that duplicates can be detected.
+        aru: The "all received up to" sequence number, which a node that is missing messages lowers.
+        aru_addr: The ID of the node that lowered `aru`, or 0.
+        backlog: The number of messages that are waiting in the send queues of all members.
+        fcc: The number of messages that were sent during the last rotation, for flow control.
+        retrans_flg: 1 while a member still has messages of the old ring to send in RECOVERY, and otherwise 0.
+        rtr: The retransmit requests, as (ring ID, sequence number) pairs.
     """
 
     nodeid: int
@@ -48,6 +60,7 @@ class Token(msgspec.Struct, gc=False, tag="orf_token"):
     rtr: tuple[tuple[RingId, int], ...] = ()
 
     def encode(self) -> bytes:
+        """Return the token as a packet in corosync's wire format."""
         ring, rtr = self.ring_id, self.rtr
         numbers = self.nodeid, self.target, self.seq, self.token_seq, self.aru, self.aru_addr, ring.rep, ring.seq
         fixed = _TOKEN.pack(_TOKEN_HEAD, *numbers, self.backlog, self.fcc, self.retrans_flg, len(rtr))
@@ -57,7 +70,16 @@ class Token(msgspec.Struct, gc=False, tag="orf_token"):
 class Mcast(msgspec.Struct, frozen=True, gc=False, tag="mcast"):
     """An ordered multicast message (type 1), which takes 45 bytes plus its payload.
 
-    `encapsulated` is 2 for a regular message, and 1 if the payload is a message of the old ring.
+    Attributes:
+        nodeid: The sender's node ID in the packet header.
+        target: Always 0, because the message goes to all nodes.
+        system_from: The ID of the node that originated the message.
+        seq: The message's position in the ring's total order.
+        this_seqno: The sender's own count of its messages, for debugging.
+        payload: A totempg packet or, during recovery, a whole message of the old ring.
+        encapsulated: 2 for a regular message, and 1 if the payload is a message of the old ring.
+        node_id: A field that the protocol doesn't use.
+        guarantee: The requested delivery guarantee, which corosync ignores.
     """
 
     nodeid: int
@@ -72,13 +94,17 @@ class Mcast(msgspec.Struct, frozen=True, gc=False, tag="mcast"):
     guarantee: int = 0
 
     def encode(self) -> bytes:
+        """Return the message as a packet in corosync's wire format."""
         ring = self.ring_id
         numbers = self.nodeid, self.target, self.system_from, self.seq, self.this_seqno, ring.rep, ring.seq
         return _MCAST.pack(_MCAST_HEAD, self.encapsulated, *numbers, self.node_id, self.guarantee) + self.payload
 
 
 class MergeDetect(msgspec.Struct, gc=False, tag="memb_merge_detect"):
-    """A merge detect message (type 2, 29 bytes), which an idle ring sends to find other rings."""
+    """A merge detect message (type 2, 29 bytes), which an idle ring sends to find other rings.
+
+    `nodeid` and `system_from` are the sender's node ID. `target` is 0, because the message goes to all nodes.
+    """
 
     nodeid: int
     target: int
@@ -86,14 +112,23 @@ class MergeDetect(msgspec.Struct, gc=False, tag="memb_merge_detect"):
     ring_id: RingId
 
     def encode(self) -> bytes:
+        """Return the message as a packet in corosync's wire format."""
         *numbers, ring = astuple(self)
         return _MERGE.pack(_HEADERS[MERGE_DETECT], *numbers, ring.rep, ring.seq)
 
 
 class Join(msgspec.Struct, frozen=True, gc=False, tag="memb_join"):
-    """A join message (type 3), or a leave message if `nodeid` is 0.
+    """A join message (type 3), with which a node proposes a membership, or a leave message if `nodeid` is 0.
 
     It takes 33 bytes plus 4 bytes for each node ID in `proc` and `failed`.
+
+    Attributes:
+        nodeid: The sender's node ID in the packet header, or 0 in a leave message.
+        target: Always 0, because the message goes to all nodes.
+        system_from: The sender's node ID.
+        ring_seq: The sequence number of the sender's ring ID.
+        proc: The IDs of the nodes that the sender knows of.
+        failed: The IDs of the nodes that the sender considers failed.
     """
 
     nodeid: int
@@ -109,12 +144,20 @@ class Join(msgspec.Struct, frozen=True, gc=False, tag="memb_join"):
         return self.nodeid == 0
 
     def encode(self) -> bytes:
+        """Return the message as a packet in corosync's wire format."""
         *numbers, ring_seq, proc, failed = astuple(self)
         return _JOIN.pack(_HEADERS[JOIN], *numbers, len(proc), len(failed), ring_seq) + _pack_node_ids(proc + failed)
 
 
 class CommitEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """One member's entry in the commit token: its old ring, and which messages it has from that ring."""
+    """One member's entry in the commit token: its old ring, and which messages it has from that ring.
+
+    Attributes:
+        ring_id: The ring that the member comes from.
+        aru: The sequence number up to which the member has received all messages of that ring.
+        high_delivered: The highest sequence number that the member has delivered.
+        received_flg: 1 if the member isn't known to be missing any message of that ring, and otherwise 0.
+    """
 
     ring_id: RingId
     aru: int
@@ -129,6 +172,15 @@ class CommitToken(msgspec.Struct, gc=False, tag="memb_commit_token"):
     """The commit token (type 4), which circulates twice to establish a new ring.
 
     It takes 41 bytes plus 28 bytes for each member.
+
+    Attributes:
+        nodeid: The ID of the node that sent the token.
+        target: The ID of the node that it is sent to.
+        token_seq: The token's own counter, which each sender increments.
+        ring_id: The ID of the new ring.
+        memb_index: The number of members that have filled in their entry.
+        addr: The node IDs of the new ring's members, in ascending order.
+        entries: One entry for each member, in the order of `addr`.
     """
 
     nodeid: int
@@ -141,6 +193,7 @@ class CommitToken(msgspec.Struct, gc=False, tag="memb_commit_token"):
     retrans_flg: int = 0
 
     def encode(self) -> bytes:
+        """Return the token as a packet in corosync's wire format."""
         *numbers, ring, index, addr, entries, flag = astuple(self)
         fixed = _COMMIT.pack(_HEADERS[COMMIT_TOKEN], *numbers, ring.rep, ring.seq, flag, index, len(addr))
         packed_entries = (
@@ -151,13 +204,17 @@ class CommitToken(msgspec.Struct, gc=False, tag="memb_commit_token"):
 
 
 class HoldCancel(msgspec.Struct, gc=False, tag="token_hold_cancel"):
-    """A token hold cancel message (type 5, 25 bytes), which asks for the held token to be released."""
+    """A token hold cancel message (type 5, 25 bytes), which asks for the held token to be released.
+
+    `nodeid` is the sender's node ID. `target` is 0, because the message goes to all nodes.
+    """
 
     nodeid: int
     target: int
     ring_id: RingId
 
     def encode(self) -> bytes:
+        """Return the message as a packet in corosync's wire format."""
         return _HOLD.pack(_HEADERS[HOLD_CANCEL], self.nodeid, self.target, self.ring_id.rep, self.ring_id.seq)
 
 
