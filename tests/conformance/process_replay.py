@@ -234,7 +234,7 @@ class ProcessReplay(RingDriver):
                     break
                 self._read_loopback(time_ns)  # In a single-node ring, the real token rotates faster than ours.
             node.now_ns = time_ns
-            token_visit.cancel_hold(node)
+            token_visit.send_hold_cancel(node)
             out, node.out = node.out, []
             self._apply_outputs(time_ns, out, heard_ns=socket_ns)
         elif isinstance(message, Mcast) and node.new_members == (node.nodeid,) and message.ring_id == node.ring_id:

@@ -22,7 +22,6 @@ from totemviz.corosync.cmap_config_version import CONFIG_VERSION
 from totemviz.corosync.conf import ConfError, CorosyncConf
 from totemviz.corosync.vote_table import NodeFlag
 from totemviz.corosync.wire import (
-    Barrier,
     CmapMcast,
     CpgMcast,
     CryptoReconfig,
@@ -33,11 +32,12 @@ from totemviz.corosync.wire import (
     ProcJoin,
     ProcLeave,
     QdeviceRegister,
-    Reconfigure,
     ReloadConfig,
-    ServiceBuild,
     ServiceMessage,
-    Shutdown,
+    ShutdownMessage,
+    SyncBarrier,
+    SyncServiceBuild,
+    VotequorumReconfigure,
     decode_message,
 )
 from totemviz.totem.effects import ConfigurationChange, DeliverPacket, Output, RingId, TokenSent
@@ -49,7 +49,7 @@ from totemviz.trace.timeline import Timeline
 LEAVE_REASON_REQUESTED = 2
 """The reason code of a procleave that the client requested."""
 
-OPERATOR_MESSAGES = (Shutdown, ReloadConfig, CryptoReconfig, Reconfigure)
+OPERATOR_MESSAGES = (ShutdownMessage, ReloadConfig, CryptoReconfig, VotequorumReconfigure)
 """The messages that a daemon sends only because of an operator's command or configuration change."""
 
 
@@ -203,7 +203,7 @@ class ServicesShadow:
                 self._daemon.device.register(body.name.partition(b"\0")[0].decode("latin-1"))
         elif isinstance(body, NodeInfoMessage) and body.nodeid == self._nodeid:
             self._poll(body.flags)
-        elif isinstance(body, Barrier) and self._daemon.is_synchronizing and self._daemon.device.waiting_for_poll:
+        elif isinstance(body, SyncBarrier) and self._daemon.is_synchronizing and self._daemon.device.waiting_for_poll:
             self._daemon.device.poll(bool(self._daemon.flags & NodeFlag.QDEVICE_CAST_VOTE))
         elif isinstance(body, ProcJoin):
             self._join(body.pid, body.group)
@@ -254,7 +254,7 @@ class ServicesShadow:
         """Return the (pid, group) pairs that the node listed in a ring, or None if it never synchronized."""
         clients: list[tuple[int, bytes]] | None = None
         for body in iter_sent_messages(self._life, ring_id, self._nodeid):
-            if isinstance(body, ServiceBuild):
+            if isinstance(body, SyncServiceBuild):
                 clients = []
             elif isinstance(body, JoinList) and clients is not None:
                 return [(entry.pid, entry.group) for entry in body.entries]
@@ -267,7 +267,7 @@ class ServicesShadow:
             for other in self._life.mcasts
             if other != ring_id
             for body in iter_sent_messages(self._life, other, self._nodeid)
-            if isinstance(body, ServiceBuild)
+            if isinstance(body, SyncServiceBuild)
         )
         return any(build.ring_id == ring_id for build in builds)
 

@@ -240,7 +240,7 @@ def test_barriers_of_an_old_ring_are_discarded() -> None:
     bus.form(1, 2, 3)
     old = bus.daemons[1].sync.ring_id
     bus.form(1, 2, 3)
-    bus.rings[2].trans_queue.insert(0, wire.PREFIX_SYNC + wire.Barrier(old).encode())
+    bus.rings[2].trans_queue.insert(0, wire.PREFIX_SYNC + wire.SyncBarrier(old).encode())
     bus.rotate(1, 2, 3)
     assert "debug SYNC barrier for old ring - discarding" in bus.log_lines(1, "SYNC")
     assert "debug SYNC service build for old ring - discarding" in bus.log_lines(1, "SYNC")
@@ -291,7 +291,7 @@ def test_large_message_reaches_only_clients_that_got_first_fragment() -> None:
     payload = bytes(range(251)) * 9000
     assert bus.daemons[1].cpg_mcast(0, 1, payload)[0] is CpgError.OK
     sent = [decode_message(message)[1] for message in bus.rings[1].new_queue]
-    parts = [message for message in sent if isinstance(message, wire.PartialMcast)]
+    parts = [message for message in sent if isinstance(message, wire.CpgPartialMcast)]
     assert [(part.part, len(part.fragment)) for part in parts] == [(1, 1047552), (2, 1047552), (3, 163896)]
     queue = bus.rings[1].new_queue
     rest, queue[1:] = queue[1:], []

@@ -11,7 +11,7 @@ from tests.corosync.bus import CorosyncBus
 from totemviz.corosync.conf import CorosyncConf, load, parse
 from totemviz.corosync.effects import CpgError, QuorumChanged
 from totemviz.corosync.quorum import format_member_list
-from totemviz.corosync.vote_table import majority
+from totemviz.corosync.vote_table import compute_majority
 from totemviz.corosync.votequorum import LAST_MAN_STANDING_TIMER, Votequorum
 from totemviz.corosync.votequorum_qdevice import QDEVICE_TIMER as QDEVICE
 from totemviz.corosync.wire import NodeInfoMessage, QdeviceRegister, decode_message
@@ -33,7 +33,7 @@ def make_conf(votes: list[int], *options: str) -> CorosyncConf:
 
 @pytest.mark.parametrize(("votes", "needed"), [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3), (6, 4), (7, 4), (32, 17)])
 def test_majority(votes: int, needed: int) -> None:
-    assert majority(votes) == needed
+    assert compute_majority(votes) == needed
 
 
 FIVE_SPLITS = [  # Node 7 has two of the six votes.

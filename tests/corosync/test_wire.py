@@ -10,23 +10,23 @@ from hypothesis import strategies as st
 
 from totemviz.corosync import wire
 from totemviz.corosync.wire import (
-    Barrier,
     CmapItem,
     CmapMcast,
     CpgMcast,
+    CpgPartialMcast,
     DownList,
     JoinEntry,
     JoinList,
-    KnownMessage,
+    KnownServiceMessage,
     NodeInfoMessage,
     OpaqueMessage,
-    PartialMcast,
     ProcJoin,
     ProcLeave,
     QdeviceRegister,
-    Reconfigure,
-    ServiceBuild,
-    Shutdown,
+    ShutdownMessage,
+    SyncBarrier,
+    SyncServiceBuild,
+    VotequorumReconfigure,
     decode,
     decode_message,
     decode_sync,
@@ -37,36 +37,36 @@ RECORDED = Path(__file__).parent / "data" / "messages.hex"
 RING = RingId(1, 9)
 VERSION = CmapItem(b"totem.config_version", 8, (9).to_bytes(8, "little"))
 
-SIZES: list[tuple[KnownMessage, int]] = [
+SIZES: list[tuple[KnownServiceMessage, int]] = [
     (ProcJoin(b"pve_dcdb_v1\0", 4711, 1), 168),
     (ProcLeave(b"x", 1, 5), 168),
     (JoinList(()), 24),
     (JoinList((JoinEntry(b"a", 1), JoinEntry(b"b", 2))), 24 + 2 * 144),
     (CpgMcast(b"g", 1, (2, 3), b"payload"), 184 + 7),
     (DownList(3, 1, (2,)), 1568),
-    (PartialMcast(b"g", 1, (2, 3), 2_000_000, 1, b"piece"), 200 + 5),
-    (Barrier(RING), 32),
-    (ServiceBuild(RING, (0, 2, 3, 5)), 552),
+    (CpgPartialMcast(b"g", 1, (2, 3), 2_000_000, 1, b"piece"), 200 + 5),
+    (SyncBarrier(RING), 32),
+    (SyncServiceBuild(RING, (0, 2, 3, 5)), 552),
     (NodeInfoMessage(1, 1, 3, 9), 32),
-    (Reconfigure(2, 5, 1), 32),
+    (VotequorumReconfigure(2, 5, 1), 32),
     (QdeviceRegister(1, bytes(255)), 280),
-    (Shutdown(), 16),
+    (ShutdownMessage(), 16),
     (CmapMcast(0, (VERSION,)), 336),
     (CmapMcast(0, (CmapItem(b"totem.config_version", 0, b""),)), 328),
 ]
 
 
-def matches_except_padding(decoded: KnownMessage | OpaqueMessage, message: bytes) -> bool:
+def matches_except_padding(decoded: KnownServiceMessage | OpaqueMessage, message: bytes) -> bool:
     """Return whether `decoded` encodes to the end of `message`, allowing zeros in place of padding."""
     body = decoded.encode()
     return all(encoded in (original, 0) for encoded, original in zip(body, message[-len(body) :], strict=True))
 
 
 @pytest.mark.parametrize(("message", "size"), SIZES, ids=[type(message).__name__ for message, _ in SIZES])
-def test_sizes_and_round_trip(message: KnownMessage, size: int) -> None:
+def test_sizes_and_round_trip(message: KnownServiceMessage, size: int) -> None:
     body = message.encode()
     assert len(body) == size
-    decoder = decode_sync if isinstance(message, Barrier | ServiceBuild) else decode
+    decoder = decode_sync if isinstance(message, SyncBarrier | SyncServiceBuild) else decode
     assert decoder(body) == message
     assert not isinstance(decoder(body + b"\0"), type(message))
 
@@ -76,8 +76,8 @@ def test_the_exact_bytes_of_a_barrier() -> None:
         "01 00 04 00 73 79 6e 63 00 00 00 00 00 00 00 00 20 00 00 00 00 00 00 00"
         "01 00 00 00 09 00 00 00 00 00 00 00 00 00 00 00"
     )
-    assert decode_message(message) == (b"sync", Barrier(RING))
-    assert wire.PREFIX_SYNC + Barrier(RING).encode() == message
+    assert decode_message(message) == (b"sync", SyncBarrier(RING))
+    assert wire.PREFIX_SYNC + SyncBarrier(RING).encode() == message
 
 
 def test_offsets_of_an_mcast() -> None:
@@ -107,7 +107,7 @@ def test_recorded_messages_round_trip(name: str, message: bytes) -> None:
 
 def test_recorded_fields() -> None:
     decoded = [decode_message(message)[1] for _, message in load_recorded_messages()]
-    assert ServiceBuild(RingId(1, 5), (0, 2, 3, 5)) in decoded
+    assert SyncServiceBuild(RingId(1, 5), (0, 2, 3, 5)) in decoded
     assert NodeInfoMessage(1, 1, 3, 8) in decoded
     assert DownList(3, 1, (1,)) in decoded
     assert DownList(0, 0, ()) in decoded
@@ -120,7 +120,7 @@ def test_recorded_fields() -> None:
 
 
 @given(st.sampled_from(SIZES), st.data())
-def test_corrupted_message_round_trips(pair: tuple[KnownMessage, int], data: st.DataObject) -> None:
+def test_corrupted_message_round_trips(pair: tuple[KnownServiceMessage, int], data: st.DataObject) -> None:
     body = bytearray(pair[0].encode())
     for _ in range(data.draw(st.integers(1, 4))):
         body[data.draw(st.integers(0, len(body) - 1))] = data.draw(st.integers(0, 255))

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts
 from totemviz.corosync.effects import CpgDelivered
-from totemviz.corosync.wire import CPG, CpgMcast, PartialMcast
+from totemviz.corosync.wire import CPG, CpgMcast, CpgPartialMcast
 from totemviz.totem.effects import PacketDelivered, RingId
 from totemviz.trace.events import Event
 
@@ -46,7 +46,7 @@ class Reassembly(Invariant):
             message = sent.decode_body()
             if isinstance(message, CpgMcast) and (message.pid, message.payload) == (body.pid, data):
                 return
-            if isinstance(message, PartialMcast) and message.pid == body.pid and data.endswith(message.fragment):
+            if isinstance(message, CpgPartialMcast) and message.pid == body.pid and data.endswith(message.fragment):
                 return  # This is the last fragment of a large message.
         description = (
             f"delivers {len(data)} bytes of {body.nodeid}/{body.pid} with packet {body.seq:x} of ring {ring_id}"

@@ -7,9 +7,9 @@ from collections.abc import Mapping
 from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts
 from totemviz.corosync.effects import ConfchgReason, CpgConfchg, DaemonExited, QuorumChanged
-from totemviz.corosync.vote_table import NodeFlag, majority
+from totemviz.corosync.vote_table import NodeFlag, compute_majority
 from totemviz.corosync.votequorum import LAST_MAN_STANDING_TIMER
-from totemviz.corosync.wire import VOTEQUORUM, NodeInfoMessage, Reconfigure, ServiceMessage
+from totemviz.corosync.wire import VOTEQUORUM, NodeInfoMessage, ServiceMessage, VotequorumReconfigure
 from totemviz.pmxcfs.effects import PmxcfsExited
 from totemviz.totem.effects import PacketDelivered
 from totemviz.trace.events import Event, ProcessKilled, ProcessStarted, TimerExpired
@@ -83,7 +83,7 @@ class OneQuoratePartition(Invariant):
 
     def _on_quorum_changed(self, event: Event, body: QuorumChanged) -> None:
         self._quorate.pop(event.node, None)
-        if not body.quorate or body.votes < body.quorum or body.quorum < majority(body.expected_votes):
+        if not body.quorate or body.votes < body.quorum or body.quorum < compute_majority(body.expected_votes):
             return
         for node, other in self._quorate.items():
             if body.expected_votes == other.expected_votes and not set(body.members) & set(other.members):
@@ -142,7 +142,7 @@ class QuorumStays(Invariant):
                 self._excused.add(event.node)
 
     def _can_lower_quorum(self, node: int, message: ServiceMessage) -> bool:
-        if isinstance(message, Reconfigure):
+        if isinstance(message, VotequorumReconfigure):
             return True
         if not isinstance(message, NodeInfoMessage) or not message.nodeid:
             return False
@@ -158,7 +158,7 @@ class QuorumStays(Invariant):
     def _on_quorum_changed(self, event: Event, body: QuorumChanged) -> None:
         before = self._last_reported.get(event.node)
         self._last_reported[event.node] = body
-        excused = event.node in self._excused or body.quorum < majority(body.expected_votes)
+        excused = event.node in self._excused or body.quorum < compute_majority(body.expected_votes)
         self._excused.discard(event.node)
         if before is not None and body.quorum < before.quorum and not excused:
             self.fail(event, f"its quorum falls from {before.quorum} to {body.quorum} for no reason")

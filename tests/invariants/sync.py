@@ -9,7 +9,7 @@ from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts
 from totemviz.corosync.effects import CpgConfchg, DaemonExited, SyncCompleted
 from totemviz.corosync.log_messages import SERVICE_DESCRIPTIONS
-from totemviz.corosync.wire import CPG, PREFIX_SYNC, Barrier, JoinList, ProcJoin, ProcLeave, decode_sync
+from totemviz.corosync.wire import CPG, PREFIX_SYNC, JoinList, ProcJoin, ProcLeave, SyncBarrier, decode_sync
 from totemviz.totem.effects import ConfigurationChange, Log, PacketDelivered, RingId
 from totemviz.trace.events import Event, ProcessKilled
 
@@ -78,7 +78,7 @@ class Barriers(Invariant):
         for _, sent in self.facts.traffic.iter_messages_until(*position):
             if sent.message.startswith(PREFIX_SYNC):
                 message = decode_sync(sent.message[len(PREFIX_SYNC) :])
-                passed[sent.source] += isinstance(message, Barrier) and message.ring_id == position[0]
+                passed[sent.source] += isinstance(message, SyncBarrier) and message.ring_id == position[0]
         behind = [member for member in members if passed[member] < needed]
         if behind:
             self.fail(event, f"activates service {service} of ring {position[0]} before {behind} passed its barrier")

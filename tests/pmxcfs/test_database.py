@@ -9,7 +9,7 @@ import pytest
 from tests.pmxcfs.bus import open_database
 from totemviz.pmxcfs.database import Database, DatabaseError
 from totemviz.pmxcfs.memdb import Memdb
-from totemviz.pmxcfs.tree_index import EntryType, TreeEntry, decode_index, encode_index, new_root
+from totemviz.pmxcfs.tree_index import EntryType, TreeEntry, decode_index, encode_index, make_root_entry
 
 TIME_S = 1_700_000_000
 
@@ -41,10 +41,10 @@ def test_new_database_stores_mtime_that_memory_lacks(path):
     database = open_database(path)
     entries, is_new = database.open(TIME_S)
     assert is_new
-    assert entries == {0: new_root(1, 0, 0)}
+    assert entries == {0: make_root_entry(1, 0, 0)}
     database.close()
     assert read_rows(path) == [(0, 0, 1, 0, TIME_S, 8, "__version__", None)]
-    assert load_entries(path) == {0: new_root(1, 0, TIME_S)}  # Before the restart, the mtime in memory was 0.
+    assert load_entries(path) == {0: make_root_entry(1, 0, TIME_S)}  # Before the restart, the mtime in memory was 0.
 
 
 @pytest.mark.parametrize(("synchronous", "level"), [("NORMAL", 1), ("FULL", 2)])

@@ -15,7 +15,7 @@ from totemviz.pmxcfs.effects import FuseReply
 from totemviz.pmxcfs.memdb import Memdb
 from totemviz.pmxcfs.process_context import PmxcfsQuirks, ProcessId
 from totemviz.pmxcfs.status import ClusterInfo
-from totemviz.pmxcfs.tree_index import TreeIndex, decode_index, new_root
+from totemviz.pmxcfs.tree_index import TreeIndex, decode_index, make_root_entry
 from totemviz.pmxcfs.wire import DCDB_GROUP, DfsmMessageType, NormalMessage, encode_message
 from totemviz.totem.effects import Log
 
@@ -241,7 +241,7 @@ def members_with(*trees: Memdb) -> tuple[list[SyncMember], list[TreeIndex]]:
 
 
 def make_tree(version: int, mtime: int) -> Memdb:
-    return Memdb({0: new_root(version, 1, mtime)})
+    return Memdb({0: make_root_entry(version, 1, mtime)})
 
 
 @pytest.mark.parametrize(

@@ -16,9 +16,9 @@ from pathlib import Path
 from random import Random
 
 from totemviz.pmxcfs.database import Database, DatabaseError, TreeLoadError
-from totemviz.pmxcfs.log_escape import to_ascii
+from totemviz.pmxcfs.log_escape import escape_to_ascii
 from totemviz.pmxcfs.memdb import Memdb, OperationResult
-from totemviz.pmxcfs.tree_index import tree_checksum
+from totemviz.pmxcfs.tree_index import compute_tree_checksum
 from totemviz.pmxcfs.vmlist import DuplicateVmidError
 from totemviz.sim.storage.disk import Disk
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES
@@ -51,11 +51,11 @@ def load_from_disk(disk: Disk) -> tuple[str, list[str]]:
         memdb = Memdb(make_database(disk).open(TIME_S)[0])
     except (DatabaseError, DuplicateVmidError) as error:
         texts = error.messages if isinstance(error, DuplicateVmidError) else [str(error)]
-        lines = [to_ascii(text, quote=False) for text in texts if GLIB_ASSERTION not in text]
+        lines = [escape_to_ascii(text, quote=False) for text in texts if GLIB_ASSERTION not in text]
         return "", [*lines, "DB load failed"] if isinstance(error, TreeLoadError) else lines
     finally:
         disk.close()
-    return tree_checksum(memdb.entries).hex(), []
+    return compute_tree_checksum(memdb.entries).hex(), []
 
 
 def apply_operation(

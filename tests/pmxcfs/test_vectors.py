@@ -13,20 +13,20 @@ from totemviz.pmxcfs.clusterlog import (
     ClusterLog,
     ClusterLogEntry,
     MalformedLogError,
-    check_ring,
+    check_log_buffer,
     decode_entry,
-    decode_ring,
+    decode_log_buffer,
     encode_entry,
 )
-from totemviz.pmxcfs.log_escape import to_ascii
+from totemviz.pmxcfs.log_escape import escape_to_ascii
 from totemviz.pmxcfs.memdb import Memdb
 from totemviz.pmxcfs.tree_index import (
     EntryType,
     MalformedIndexError,
     TreeEntry,
+    compute_entry_checksum,
     decode_index,
-    entry_checksum,
-    new_root,
+    make_root_entry,
 )
 from totemviz.pmxcfs.wire import (
     DcdbMessageType,
@@ -139,7 +139,7 @@ LOCK_CHECKSUM = bytes.fromhex("eb21394259b6d08d61f753c53feedf032c22b74dbe1697768
 
 def test_lock_checksum_and_unlock_messages():
     lock = TreeEntry(13, 12, 14, 1, T0 + 13, EntryType.DIRECTORY, "a")
-    assert entry_checksum(lock) == LOCK_CHECKSUM
+    assert compute_entry_checksum(lock) == LOCK_CHECKSUM
     unlock = UnlockMessage("priv/lock/a", LOCK_CHECKSUM)
     request = NormalMessage(DcdbMessageType.UNLOCK_REQUEST, 1, T0 + 133, 22, encode_unlock(unlock))
     expected = "000007000100000085f15365000000001600000000000000" + LOCK_CHECKSUM.hex() + "707269762f6c6f636b2f6100"
@@ -159,7 +159,7 @@ def test_lock_expires_after_120_seconds_and_not_before(node):
     assert node.call_and_wait(1, "mtime", "priv/lock/a", offset=T0 + 13) == 0
     lock = node.daemon(1).memdb.lookup("priv/lock/a")
     assert (lock.inode, lock.parent, lock.version, lock.mtime) == (13, 12, 14, T0 + 13)
-    assert entry_checksum(lock) == LOCK_CHECKSUM
+    assert compute_entry_checksum(lock) == LOCK_CHECKSUM
     run_until_second(node, 133)
     assert node.call_and_wait(1, "mtime", "priv/lock/a", offset=0) == -13
     assert node.daemon(1).memdb.lookup("priv/lock/a") is not None
@@ -184,7 +184,7 @@ STATE_MESSAGES = [
     (DfsmMessageType.STATE, EMPTY_TREE_INDEX, EMPTY_TREE_INDEX.hex()),
     (
         DfsmMessageType.UPDATE,
-        encode_update(new_root(19, 1, 0x6553F186)),
+        encode_update(make_root_entry(19, 1, 0x6553F186)),
         "00000000000000000000000000000000130000000000000001000000" + "86f15365000000000100000004" + "00",
     ),
     (
@@ -210,7 +210,7 @@ def test_state_message_bytes(type_, payload, payload_hex):
 
 
 def test_state_message_payloads_decode():
-    assert decode_update(STATE_MESSAGES[2][1]) == new_root(19, 1, 0x6553F186)
+    assert decode_update(STATE_MESSAGES[2][1]) == make_root_entry(19, 1, 0x6553F186)
     assert decode_update(STATE_MESSAGES[3][1]) == TreeEntry(3, 0, 9, 1, 12345, EntryType.FILE, "g", b"hel\0\0\0")
     assert decode_verify_request(STATE_MESSAGES[5][1]) == 1
     assert decode_verify(STATE_MESSAGES[6][1]) == (1, bytes(range(32)))
@@ -223,7 +223,7 @@ LOG_ENTRY_HEX = (
 
 
 def test_cluster_log_entry_and_ring_bytes():
-    entry = ClusterLogEntry("pve1", "root@pam", "pvedaemon", 777, T0, 6, 1, to_ascii('hi "x" é', quote=True))
+    entry = ClusterLogEntry("pve1", "root@pam", "pvedaemon", 777, T0, 6, 1, escape_to_ascii('hi "x" é', quote=True))
     assert encode_entry(entry).hex() == LOG_ENTRY_HEX + "00000000"
     assert decode_entry(bytes.fromhex(LOG_ENTRY_HEX + "00000000")) == entry
     log = ClusterLog()
@@ -235,12 +235,12 @@ def test_cluster_log_entry_and_ring_bytes():
     assert len(ring) == 131072
     # The buffer size, and the offset of the newest entry, which follows an 88-byte entry.
     assert ring[:8].hex() == "0000020060000000"
-    assert decode_ring(ring) == [entry, later]
+    assert decode_log_buffer(ring) == [entry, later]
     other = ClusterLog()
     other.merge([b"", ring, None, ring], 0)
     assert other.get_state() == ring
     with pytest.raises(MalformedLogError, match="received log with wrong size 131071"):
-        check_ring(ring[:-1])
+        check_log_buffer(ring[:-1])
 
 
 def test_cluster_log_overwrites_oldest_entries():
@@ -248,7 +248,7 @@ def test_cluster_log_overwrites_oldest_entries():
     for number in range(60):
         log.insert(encode_entry(ClusterLogEntry("pve1", "root", "t", 1, T0 + number, 6, number, "x" * 4000)))
     assert log.entries[-1].uid == 59
-    assert decode_ring(log.get_state()) == log.entries
+    assert decode_log_buffer(log.get_state()) == log.entries
     log.merge([b"", log.get_state()], 0)
     assert len(log.entries) == 31
 

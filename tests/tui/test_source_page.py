@@ -69,7 +69,7 @@ def test_a_log_line_is_found_by_its_text(run):
     for begin, name in {
         "A new membership": "enter_operational",
         "entering GATHER": "enter_gather",
-        "Service engine loaded": "service_loaded_messages",
+        "Service engine loaded": "make_service_loaded_messages",
     }.items():
         assert {find_event_sources(event)[0].name for text, event in lines.items() if text.startswith(begin)} == {name}
 

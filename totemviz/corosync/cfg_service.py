@@ -25,7 +25,7 @@ from totemviz.corosync.core_api import CoreApi
 from totemviz.corosync.effects import ConfigReloaded
 from totemviz.corosync.service_engine import ServiceEngine
 from totemviz.corosync.votequorum import Votequorum
-from totemviz.corosync.wire import CFG, ReloadConfig, ServiceMessage, Shutdown
+from totemviz.corosync.wire import CFG, ReloadConfig, ServiceMessage, ShutdownMessage
 from totemviz.totem.effects import LogLevel
 
 
@@ -67,7 +67,7 @@ class CfgService(ServiceEngine):
 
     def deliver(self, source: int, message: ServiceMessage, seq: int) -> None:
         """Reload the configuration or log a node's shutdown, depending on the message."""
-        if isinstance(message, Shutdown):
+        if isinstance(message, ShutdownMessage):
             self._log(f"Node {source} was shut down by sysadmin", LogLevel.NOTICE)
         elif isinstance(message, ReloadConfig):
             self._log(f"Config reload requested by node {source}", LogLevel.NOTICE)
@@ -81,11 +81,11 @@ class CfgService(ServiceEngine):
             self._log(f"Unable to reload config file: {error}", LogLevel.ERROR)
             self._core.emit(ConfigReloaded(source, old.config_version, str(error)))
             return
-        for key in changed_fixed_keys(old, new):
+        for key in find_unreloadable_changes(old, new):
             self._log(f"Modified entry '{key}' in corosync.conf cannot be changed at run-time", LogLevel.NOTICE)
-        for line in log_messages.conf_reloaded_messages(old, new, self._core.nodeid):
+        for line in log_messages.make_conf_reloaded_messages(old, new, self._core.nodeid):
             self._core.log(line.level, line.subsystem, line.text)
-        self.apply_conf(conf_after_reload(old, new))
+        self.apply_conf(compute_conf_after_reload(old, new))
         if new.config_version != old.config_version:
             self._cmap.send_config_version(REASON_NEW_VERSION)  # See cmap.c: cmap_config_version_track_cb.
         self._core.emit(ConfigReloaded(source, new.config_version))
@@ -98,7 +98,7 @@ class CfgService(ServiceEngine):
             self._votequorum.refresh_config(votes, new.expected_votes, new.quorum)
 
 
-def changed_fixed_keys(old: CorosyncConf, new: CorosyncConf) -> Iterator[str]:
+def find_unreloadable_changes(old: CorosyncConf, new: CorosyncConf) -> Iterator[str]:
     """Yield the dotted name of each key that differs in `new`, but can't change while corosync is running.
 
     Keys that were removed from `new` are ignored.
@@ -115,7 +115,7 @@ def _effective_value(tree: ConfSection, section: str, key: str) -> str | None:
     return entry.value if entry is not None else None
 
 
-def conf_after_reload(old: CorosyncConf, new: CorosyncConf) -> CorosyncConf:
+def compute_conf_after_reload(old: CorosyncConf, new: CorosyncConf) -> CorosyncConf:
     """Return the effective configuration of a daemon that started with `old` and reloaded `new`.
 
     Settings that can't change at run time keep their values from `old`.

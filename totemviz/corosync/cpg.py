@@ -163,7 +163,7 @@ class CpgService(ServiceEngine):
                 else FRAGMENT_CONTINUED
             )
             self._log(f"Sending fragmented message size = {len(fragment)} bytes\n")
-            self._core.multicast(*wire.PartialMcast(group, pid, source, size, position, fragment).encode_parts())
+            self._core.multicast(*wire.CpgPartialMcast(group, pid, source, size, position, fragment).encode_parts())
 
     def disconnect(self, client: int) -> None:
         """Remove the connection with the number `client`, which was closed, and remove its process from its group."""
@@ -178,7 +178,7 @@ class CpgService(ServiceEngine):
         """Apply an ordered CPG message. Joins, leaves, and multicasts take effect here."""
         if isinstance(message, wire.CpgMcast):
             self._deliver_mcast(source, message, seq)
-        elif isinstance(message, wire.PartialMcast):
+        elif isinstance(message, wire.CpgPartialMcast):
             self._log(f"Got fragmented message from node {source}, size = {len(message.fragment)} bytes\n")
             self._deliver_fragment(source, message, seq)
         elif isinstance(message, wire.ProcJoin):
@@ -200,7 +200,7 @@ class CpgService(ServiceEngine):
         for connection in self._receivers(source, message.group):
             self._core.emit(CpgDelivered(connection.client, group, source, message.pid, message.payload, seq))
 
-    def _deliver_fragment(self, source: int, message: wire.PartialMcast, seq: int) -> None:
+    def _deliver_fragment(self, source: int, message: wire.CpgPartialMcast, seq: int) -> None:
         """Collect a fragment, and pass the message to clients when it is complete.
 
         Source: `lib/cpg.c: cpg_dispatch`.

@@ -23,7 +23,7 @@ from totemviz.corosync.stall_monitors import (
     GATHER_MONITOR_TIMER,
     SCHEDULER_MONITOR_TIMER,
     GatherMonitor,
-    SchedulerMonitor,
+    SchedulingDelayMonitor,
 )
 from totemviz.corosync.sync import SyncService
 from totemviz.corosync.votequorum import LAST_MAN_STANDING_TIMER, Votequorum
@@ -87,7 +87,7 @@ class CorosyncDaemon:
         self._loaded = False
         self._pending_exit: DaemonExited | None = None
         self._leaving = False
-        self._scheduler_watch = SchedulerMonitor(self, lambda: self.conf.totem.token_ms, wall_ms)
+        self._scheduler_watch = SchedulingDelayMonitor(self, lambda: self.conf.totem.token_ms, wall_ms)
         self._formation_watch = GatherMonitor(self)
         self.cmap = CmapService(self, conf.config_version)
         self.cpg = CpgService(self, conf.totem.quirks)
@@ -131,7 +131,7 @@ class CorosyncDaemon:
         self.reassembler.waiting_trans_ack = True
         self._out.extend(log_messages.STARTUP_MESSAGES)
         self._log_trans_ack()
-        self._out.extend(log_messages.ring_initialized_messages(self.conf))
+        self._out.extend(log_messages.make_ring_initialized_messages(self.conf))
         self._process_ring_outputs(self.ring.start(now_ns))
         return self._finish()
 
@@ -382,7 +382,7 @@ class CorosyncDaemon:
 
     def _exit(self, event: DaemonExited) -> None:
         """Unload the services, leave the ring, and exit (`util.c: _corosync_exit_error`)."""
-        self._out.extend(log_messages.services_unloaded_messages(self.conf))
+        self._out.extend(log_messages.make_services_unloaded_messages(self.conf))
         self._process_ring_outputs(self.ring.leave(self._now_ns))
         self._out.append(log_messages.EXITING)
         self.emit(event)
@@ -395,19 +395,19 @@ class CorosyncDaemon:
         """
         matches = (isinstance(output, totem.Log) and output.text.startswith(RING_ID_LOADED) for output in outputs)
         index = next((index for index, is_match in enumerate(matches, 1) if is_match), 0)
-        self._out.extend(log_messages.interface_up_messages(self.conf, self.nodeid))
+        self._out.extend(log_messages.make_interface_up_messages(self.conf, self.nodeid))
         self._scheduler_watch.start(self._now_ns)
         self._formation_watch.start(self._now_ns)
         self._process_ring_outputs(outputs[:index])
         for name in log_messages.LOADED_BEFORE_QUORUM:
-            self._out.extend(log_messages.service_loaded_messages(name))
+            self._out.extend(log_messages.make_service_loaded_messages(name))
         if self.conf.has_quorum:
             self._out.append(log_messages.USING_VOTEQUORUM)
             self.votequorum.start()
-            self._out.extend(log_messages.service_loaded_messages("votequorum"))
-        self._out.extend(log_messages.service_loaded_messages("quorum"))
+            self._out.extend(log_messages.make_service_loaded_messages("votequorum"))
+        self._out.extend(log_messages.make_service_loaded_messages("quorum"))
         self._loaded = True
-        self._out.extend(log_messages.links_configured_messages(self.conf, self.nodeid))
+        self._out.extend(log_messages.make_links_configured_messages(self.conf, self.nodeid))
         self._process_ring_outputs(outputs[index:])
 
     def _deliver(self, delivery: totem.DeliverPacket) -> None:

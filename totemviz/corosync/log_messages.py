@@ -64,7 +64,7 @@ WATCHDOG_MESSAGES = (
 )
 
 
-def service_loaded_messages(name: str) -> Iterator[Log]:
+def make_service_loaded_messages(name: str) -> Iterator[Log]:
     """Yield the log messages for loading the service engine `name`, such as `cpg`, and starting its IPC server."""
     number = list(SERVICE_DESCRIPTIONS).index(name)
     if name == "wd":
@@ -78,7 +78,7 @@ def service_loaded_messages(name: str) -> Iterator[Log]:
     yield Log(LogLevel.INFO, "QB", f"server name: {name}")
 
 
-def conf_reloaded_messages(old: CorosyncConf, new: CorosyncConf, nodeid: int) -> Iterator[Log]:
+def make_conf_reloaded_messages(old: CorosyncConf, new: CorosyncConf, nodeid: int) -> Iterator[Log]:
     """Yield the log messages for a reload: the Totem parameters, and the member changes on each link.
 
     The parameters are those of `old`, because corosync logs them before it reads the new values.
@@ -100,7 +100,7 @@ def conf_reloaded_messages(old: CorosyncConf, new: CorosyncConf, nodeid: int) ->
             yield Log(LogLevel.DEBUG, "TOTEM", f"adding dynamic member {added[0]} for ring {link}")
 
 
-def services_unloaded_messages(conf: CorosyncConf) -> Iterator[Log]:
+def make_services_unloaded_messages(conf: CorosyncConf) -> Iterator[Log]:
     """Yield the log messages for closing the IPC sockets and unloading all service engines."""
     yield Log(LogLevel.NOTICE, "SERV", "Unloading all Corosync service engines.")
     for name in UNLOAD_ORDER[not conf.has_quorum :]:
@@ -110,7 +110,7 @@ def services_unloaded_messages(conf: CorosyncConf) -> Iterator[Log]:
         yield Log(LogLevel.NOTICE, "SERV", f"Service engine unloaded: {SERVICE_DESCRIPTIONS[name]}")
 
 
-def ring_initialized_messages(conf: CorosyncConf) -> Iterator[Log]:
+def make_ring_initialized_messages(conf: CorosyncConf) -> Iterator[Log]:
     """Yield the log messages that list the Totem parameters and the transport at startup."""
     for text in _format_totem_parameters(conf.totem):
         yield Log(LogLevel.DEBUG, "TOTEM", text)
@@ -151,14 +151,14 @@ def _format_totem_parameters(totem: TotemConfig) -> Iterator[str]:
     yield "HeartBeat is Disabled. To enable set heartbeat_failures_allowed > 0"  # Heartbeats aren't simulated.
 
 
-def interface_up_messages(conf: CorosyncConf, nodeid: int) -> Iterator[Log]:
+def make_interface_up_messages(conf: CorosyncConf, nodeid: int) -> Iterator[Log]:
     """Yield the "network interface is now up" message for UDP and UDPU. With knet, yield nothing."""
     if conf.transport is not Transport.KNET:
         address = conf.node(nodeid).addresses[0]
         yield Log(LogLevel.NOTICE, "TOTEM", f"The network interface [{address}] is now up.")
 
 
-def links_configured_messages(conf: CorosyncConf, nodeid: int) -> Iterator[Log]:
+def make_links_configured_messages(conf: CorosyncConf, nodeid: int) -> Iterator[Log]:
     """Yield the messages that the node with this ID logs when it configures each link and adds its members."""
     for index, link in enumerate(conf.links):
         yield from _link_configured_messages(conf, nodeid, index)

@@ -25,7 +25,7 @@ CONTINUOUS_GATHER_WARNING = (
 )
 
 
-def scheduler_check_interval_ms(token_ms: int) -> int:
+def get_scheduler_check_interval_ms(token_ms: int) -> int:
     """Return how often corosync checks for scheduling delays: every third of the token timeout.
 
     Source: `main.c: timer_function_scheduler_timeout`.
@@ -33,7 +33,7 @@ def scheduler_check_interval_ms(token_ms: int) -> int:
     return token_ms // 3
 
 
-class SchedulerMonitor:
+class SchedulingDelayMonitor:
     """A monitor that logs a warning if corosync didn't run for more than 80% of the token timeout.
 
     `token_ms` returns the current token timeout. `wall_ms` converts simulated time in nanoseconds to the host's wall
@@ -49,7 +49,7 @@ class SchedulerMonitor:
     def start(self, now_ns: int) -> None:
         """Start the timer of the next check, and measure the delay from the virtual time `now_ns`."""
         self._last_ns = now_ns
-        self._core.set_timer(SCHEDULER_MONITOR_TIMER, scheduler_check_interval_ms(self._token_ms()))
+        self._core.set_timer(SCHEDULER_MONITOR_TIMER, get_scheduler_check_interval_ms(self._token_ms()))
 
     def expire(self, now_ns: int) -> None:
         """Handle the timer: log a warning if too much time has passed since the last check, and restart the timer."""

@@ -18,7 +18,7 @@ from enum import StrEnum
 from totemviz.corosync.core_api import CoreApi
 from totemviz.corosync.log_messages import SERVICE_DESCRIPTIONS
 from totemviz.corosync.service_engine import ServiceEngine
-from totemviz.corosync.wire import Barrier, ServiceBuild, ServiceMessage
+from totemviz.corosync.wire import ServiceMessage, SyncBarrier, SyncServiceBuild
 from totemviz.totem.config import Quirks
 from totemviz.totem.effects import LogLevel, RingId
 
@@ -72,7 +72,7 @@ class SyncService:
         self._waiting = set(members)
         self._service_ids = sorted(self._local)
         self._index = 0
-        self._core.multicast_sync(ServiceBuild(ring_id, tuple(self._service_ids)).encode())
+        self._core.multicast_sync(SyncServiceBuild(ring_id, tuple(self._service_ids)).encode())
         self._log("call init for locally known services")
         self._transitional = tuple(node for node in self._transitional if node in members)
         for service_id in self._service_ids:
@@ -96,9 +96,9 @@ class SyncService:
 
     def deliver(self, source: int, message: ServiceMessage) -> None:
         """Handle an ordered barrier or service build message from node `source`."""
-        if isinstance(message, Barrier):
+        if isinstance(message, SyncBarrier):
             self._handle_barrier(source, message)
-        elif isinstance(message, ServiceBuild):
+        elif isinstance(message, SyncServiceBuild):
             self._handle_service_build(source, message)
 
     def handle_token_sent(self) -> None:
@@ -106,9 +106,9 @@ class SyncService:
         service = self._local.get(self._service_ids[self._index])
         if service is None or service.sync_process():
             self.state = SyncState.BARRIER
-            self._core.multicast_sync(Barrier(self.ring_id).encode())
+            self._core.multicast_sync(SyncBarrier(self.ring_id).encode())
 
-    def _handle_service_build(self, source: int, message: ServiceBuild) -> None:
+    def _handle_service_build(self, source: int, message: SyncServiceBuild) -> None:
         if message.ring_id != self.ring_id:
             self._log("service build for old ring - discarding")
             return
@@ -118,7 +118,7 @@ class SyncService:
             self._log("enter sync process")
             self._enter_process()
 
-    def _handle_barrier(self, source: int, message: Barrier) -> None:
+    def _handle_barrier(self, source: int, message: SyncBarrier) -> None:
         if message.ring_id != self.ring_id:
             self._log("barrier for old ring - discarding")
             return

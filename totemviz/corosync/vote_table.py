@@ -45,7 +45,7 @@ class VoteNode(msgspec.Struct):
         return self.votes, self.expected_votes, self.flags, self.state
 
 
-def majority(votes: int) -> int:
+def compute_majority(votes: int) -> int:
     """Return the smallest number that is more than half of `votes`."""
     return (votes + 2) // 2
 

@@ -28,7 +28,7 @@ from totemviz.corosync.effects import CpgError, QdeviceVoteRequested, QuorumChan
 from totemviz.corosync.log_messages import FLAG_NAMES
 from totemviz.corosync.quorum import QuorumService
 from totemviz.corosync.service_engine import ServiceEngine
-from totemviz.corosync.vote_table import QDEVICE_NODEID, NodeFlag, VoteNode, VoteNodeState, VoteTable, majority
+from totemviz.corosync.vote_table import QDEVICE_NODEID, NodeFlag, VoteNode, VoteNodeState, VoteTable, compute_majority
 from totemviz.corosync.votequorum_qdevice import QdeviceState
 from totemviz.totem.effects import LogLevel, RingId
 
@@ -124,9 +124,13 @@ class Votequorum(ServiceEngine):
         self._send_nodeinfo(self.us)
         self._send_nodeinfo(self.table.qdevice)
         if votes != old_votes:
-            self._core.multicast(wire.Reconfigure(self.us.nodeid, votes, ReconfigureParameter.NODE_VOTES).encode())
+            self._core.multicast(
+                wire.VotequorumReconfigure(self.us.nodeid, votes, ReconfigureParameter.NODE_VOTES).encode()
+            )
         if self.us.expected_votes != old_expected:
-            changed = wire.Reconfigure(self.us.nodeid, self.us.expected_votes, ReconfigureParameter.EXPECTED_VOTES)
+            changed = wire.VotequorumReconfigure(
+                self.us.nodeid, self.us.expected_votes, ReconfigureParameter.EXPECTED_VOTES
+            )
             self._core.multicast(changed.encode())
 
     def log_missing_from_nodelist(self) -> None:
@@ -216,7 +220,9 @@ class Votequorum(ServiceEngine):
         ):
             return CpgError.INVALID_PARAM
         self.table.set_expected_votes(votes)
-        self._core.multicast(wire.Reconfigure(self.us.nodeid, votes, ReconfigureParameter.EXPECTED_VOTES).encode())
+        self._core.multicast(
+            wire.VotequorumReconfigure(self.us.nodeid, votes, ReconfigureParameter.EXPECTED_VOTES).encode()
+        )
         return CpgError.OK
 
     # Delivered messages
@@ -225,7 +231,7 @@ class Votequorum(ServiceEngine):
         """Handle an ordered votequorum message from any node, including this one."""
         if isinstance(message, wire.NodeInfoMessage):
             self._deliver_nodeinfo(source, message)
-        elif isinstance(message, wire.Reconfigure):
+        elif isinstance(message, wire.VotequorumReconfigure):
             self._deliver_reconfigure(source, message)
         elif isinstance(message, wire.QdeviceRegister):
             is_known = self.device.registered
@@ -279,7 +285,7 @@ class Votequorum(ServiceEngine):
         if before != device.snapshot():
             self._recalculate()
 
-    def _deliver_reconfigure(self, source: int, message: wire.Reconfigure) -> None:
+    def _deliver_reconfigure(self, source: int, message: wire.VotequorumReconfigure) -> None:
         self._log(f"got reconfigure message from cluster node {source} for {message.nodeid}")
         if message.parameter == ReconfigureParameter.EXPECTED_VOTES:
             self.table.set_expected_votes(message.value)
@@ -319,7 +325,7 @@ class Votequorum(ServiceEngine):
 
     def _calculate_quorum(self, total: int, voters: int, expected: int, *, allow_decrease: bool) -> int:
         """Return the number of votes that are needed for quorum (`calculate_quorum`)."""
-        quorum = max(majority(expected), majority(total))
+        quorum = max(compute_majority(expected), compute_majority(total))
         if not allow_decrease:
             quorum = max(quorum, self.quorum)
         if self.options.two_node and voters <= 2:

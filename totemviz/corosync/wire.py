@@ -41,7 +41,7 @@ def _make_layout(fields: str) -> struct.Struct:
     return struct.Struct(_HEADER.format + fields)
 
 
-class KnownMessage(msgspec.Struct, frozen=True):
+class KnownServiceMessage(msgspec.Struct, frozen=True):
     """Base class of the service messages whose layout is known.
 
     A body consists of an ID, a size, the fields that `layout` describes, and a variable-length tail. If the fields on
@@ -100,7 +100,7 @@ class OpaqueMessage(msgspec.Struct, frozen=True, tag="opaque"):
 # CPG
 
 
-class _ProcessMessage(KnownMessage, frozen=True):
+class _ProcessMessage(KnownServiceMessage, frozen=True):
     group: bytes
     pid: int
     reason: int
@@ -138,7 +138,7 @@ class JoinEntry(msgspec.Struct, frozen=True):
 _JOIN_ENTRY = struct.Struct(f"<I4x{_NAME}")
 
 
-class JoinList(KnownMessage, frozen=True, tag="joinlist"):
+class JoinList(KnownServiceMessage, frozen=True, tag="joinlist"):
     """A CPG message, sent during a sync, that lists all group members on the sending node."""
 
     entries: tuple[JoinEntry, ...]
@@ -159,7 +159,7 @@ class JoinList(KnownMessage, frozen=True, tag="joinlist"):
         )
 
 
-class CpgMcast(KnownMessage, frozen=True, gc=False, tag="mcast"):
+class CpgMcast(KnownServiceMessage, frozen=True, gc=False, tag="mcast"):
     """A message that a CPG client multicasts to its group.
 
     Attributes:
@@ -187,7 +187,7 @@ class CpgMcast(KnownMessage, frozen=True, gc=False, tag="mcast"):
         return cls(_trim_name(length, field), pid, (source[0], source[1]), rest)
 
 
-class DownList(KnownMessage, frozen=True, tag="downlist"):
+class DownList(KnownServiceMessage, frozen=True, tag="downlist"):
     """An informational CPG message that lists the nodes that have left since the sender's last view.
 
     The list always has its maximum length on the wire. Only the first `left_nodes` entries of `nodeids` are valid. Any
@@ -216,7 +216,7 @@ class DownList(KnownMessage, frozen=True, tag="downlist"):
         return cls(old_members, left_nodes, tuple(nodeids))
 
 
-class PartialMcast(KnownMessage, frozen=True, gc=False, tag="partial_mcast"):
+class CpgPartialMcast(KnownServiceMessage, frozen=True, gc=False, tag="partial_mcast"):
     """A fragment of a CPG message that is too large to send at once.
 
     Attributes:
@@ -254,7 +254,7 @@ class PartialMcast(KnownMessage, frozen=True, gc=False, tag="partial_mcast"):
 # Sync service
 
 
-class Barrier(KnownMessage, frozen=True, gc=False, tag="barrier"):
+class SyncBarrier(KnownServiceMessage, frozen=True, gc=False, tag="barrier"):
     """A sync message that the sender has finished processing the current service."""
 
     ring_id: RingId
@@ -270,7 +270,7 @@ class Barrier(KnownMessage, frozen=True, gc=False, tag="barrier"):
         return cls(RingId(rep, seq))
 
 
-class ServiceBuild(KnownMessage, frozen=True, tag="service_build"):
+class SyncServiceBuild(KnownServiceMessage, frozen=True, tag="service_build"):
     """A sync message that lists the IDs of the services that the sender wants to synchronize."""
 
     ring_id: RingId
@@ -291,7 +291,7 @@ class ServiceBuild(KnownMessage, frozen=True, tag="service_build"):
 # Votequorum
 
 
-class NodeInfoMessage(KnownMessage, frozen=True, gc=False, tag="nodeinfo"):
+class NodeInfoMessage(KnownServiceMessage, frozen=True, gc=False, tag="nodeinfo"):
     """A votequorum message with the votes and `NodeFlag` bits of a node. Node ID 0 is the QDevice."""
 
     nodeid: int
@@ -302,7 +302,7 @@ class NodeInfoMessage(KnownMessage, frozen=True, gc=False, tag="nodeinfo"):
     message_id, layout = make_message_id(VOTEQUORUM, 0), _make_layout("IIII")
 
 
-class Reconfigure(KnownMessage, frozen=True, gc=False, tag="reconfigure"):
+class VotequorumReconfigure(KnownServiceMessage, frozen=True, gc=False, tag="reconfigure"):
     """A votequorum message that sets a parameter to `value` on all members. For a node's votes, `nodeid` selects it.
 
     `parameter` is 1 for the expected votes, 2 for a node's votes, and 3 to cancel `wait_for_all`.
@@ -315,7 +315,7 @@ class Reconfigure(KnownMessage, frozen=True, gc=False, tag="reconfigure"):
     message_id, layout = make_message_id(VOTEQUORUM, 1), _make_layout("IIB7x")
 
 
-class QdeviceRegister(KnownMessage, frozen=True, tag="qdevice_reg"):
+class QdeviceRegister(KnownServiceMessage, frozen=True, tag="qdevice_reg"):
     """A votequorum message that registers (`operation` 1) or unregisters (0) a QDevice.
 
     `name` holds the whole field, including its padding.
@@ -341,7 +341,7 @@ class CmapItem(msgspec.Struct, frozen=True):
 _CMAP_ITEM = struct.Struct("<H6x256sB7xQ")
 
 
-class CmapMcast(KnownMessage, frozen=True, tag="cmap_mcast"):
+class CmapMcast(KnownServiceMessage, frozen=True, tag="cmap_mcast"):
     """A cmap message with configuration values. `reason` is 0 for a sync and 1 for a new version."""
 
     reason: int
@@ -376,13 +376,13 @@ def align_to_8(size: int) -> int:
     return (size + 7) // 8 * 8
 
 
-class Shutdown(KnownMessage, frozen=True, tag="shutdown"):
+class ShutdownMessage(KnownServiceMessage, frozen=True, tag="shutdown"):
     """A cfg message that the sender is being stopped with `corosync-cfgtool -H`, as systemd does."""
 
     message_id, layout = make_message_id(CFG, 2), _make_layout("")
 
 
-class ReloadConfig(KnownMessage, frozen=True, tag="reload_config"):
+class ReloadConfig(KnownServiceMessage, frozen=True, tag="reload_config"):
     """A cfg message that makes every daemon reload corosync.conf, requested by a client on `nodeid`.
 
     `connection` is the sender's pointer to that client, which it uses to send the reply.
@@ -394,7 +394,7 @@ class ReloadConfig(KnownMessage, frozen=True, tag="reload_config"):
     message_id, layout = make_message_id(CFG, 3), _make_layout("I4xQ")
 
 
-class CryptoReconfig(KnownMessage, frozen=True, tag="crypto_reconfig"):
+class CryptoReconfig(KnownServiceMessage, frozen=True, tag="crypto_reconfig"):
     """A cfg message that changes the encryption key.
 
     Phase 1 starts sending with the new key, and phase 2 discards the old key.
@@ -407,17 +407,19 @@ class CryptoReconfig(KnownMessage, frozen=True, tag="crypto_reconfig"):
 
 # Decoding
 
-ServiceMessage: TypeAlias = KnownMessage | OpaqueMessage
+ServiceMessage: TypeAlias = KnownServiceMessage | OpaqueMessage
 
-_SERVICE_MESSAGE_TYPES: Mapping[int, type[KnownMessage]] = {
+_SERVICE_MESSAGE_TYPES: Mapping[int, type[KnownServiceMessage]] = {
     kind.message_id: kind
     for kind in (
-        *(ProcJoin, ProcLeave, JoinList, CpgMcast, DownList, PartialMcast),
-        *(NodeInfoMessage, Reconfigure, QdeviceRegister),
-        *(CmapMcast, Shutdown, ReloadConfig, CryptoReconfig),
+        *(ProcJoin, ProcLeave, JoinList, CpgMcast, DownList, CpgPartialMcast),
+        *(NodeInfoMessage, VotequorumReconfigure, QdeviceRegister),
+        *(CmapMcast, ShutdownMessage, ReloadConfig, CryptoReconfig),
     )
 }
-_SYNC_MESSAGE_TYPES: Mapping[int, type[KnownMessage]] = {kind.message_id: kind for kind in (Barrier, ServiceBuild)}
+_SYNC_MESSAGE_TYPES: Mapping[int, type[KnownServiceMessage]] = {
+    kind.message_id: kind for kind in (SyncBarrier, SyncServiceBuild)
+}
 
 
 def decode(body: bytes) -> ServiceMessage:
@@ -443,7 +445,7 @@ def decode_message(message: bytes) -> tuple[bytes, ServiceMessage]:
     raise ValueError("not for a group of corosync")
 
 
-def _decode(body: bytes, kinds: Mapping[int, type[KnownMessage]]) -> ServiceMessage:
+def _decode(body: bytes, kinds: Mapping[int, type[KnownServiceMessage]]) -> ServiceMessage:
     if len(body) < _HEADER.size:
         return OpaqueMessage(body)
     number, size = _HEADER.unpack_from(body)

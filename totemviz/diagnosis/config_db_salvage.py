@@ -14,9 +14,9 @@ from itertools import count
 
 from msgspec.structs import replace
 
-from totemviz.pmxcfs.database import TreeLoadError, row_to_entry
+from totemviz.pmxcfs.database import TreeLoadError, convert_row_to_entry
 from totemviz.pmxcfs.memdb import Memdb
-from totemviz.pmxcfs.tree_index import ROOT_INODE, EntryType, TreeEntry, new_root
+from totemviz.pmxcfs.tree_index import ROOT_INODE, EntryType, TreeEntry, make_root_entry
 from totemviz.pmxcfs.vmlist import DuplicateVmidError
 
 LOST_AND_FOUND = "lost+found"
@@ -51,7 +51,7 @@ def salvage_entries(content: bytes, wal: bytes) -> dict[int, TreeEntry]:
     Returns:
         The newest intact version of each entry, by inode. The root directory is always included.
     """
-    pages, entries = _split_pages(content, wal), {ROOT_INODE: new_root()}
+    pages, entries = _split_pages(content, wal), {ROOT_INODE: make_root_entry()}
     for number in _find_free_pages(pages):  # Free pages can still contain deleted files.
         pages.pop(number, None)
     for page in [page for _, page in sorted(pages.items()) if page.startswith(_TABLE_LEAF)]:
@@ -142,7 +142,7 @@ def _decode_record(inode: int, record: bytes) -> TreeEntry:
     match values:
         case [None, int(parent), int(version), int(writer), int(mtime), int(kind), bytes(name), bytes() | None as blob]:
             if position == len(record):
-                return row_to_entry(inode, parent, version, writer, mtime, kind, name, blob)
+                return convert_row_to_entry(inode, parent, version, writer, mtime, kind, name, blob)
     raise ValueError("The record isn't a row of the tree table.")
 
 
@@ -174,7 +174,9 @@ def build_reachable_tree(entries: dict[int, TreeEntry]) -> tuple[Memdb, int]:
         return tree[entry.inode]
 
     def make_directory(name: str, parent: int) -> int:
-        return attach(replace(new_root(), inode=next(unused_inodes), name=name, type=EntryType.DIRECTORY), parent).inode
+        return attach(
+            replace(make_root_entry(), inode=next(unused_inodes), name=name, type=EntryType.DIRECTORY), parent
+        ).inode
 
     def attach_children(old_parent: int, new_parent: int) -> Iterator[TreeEntry]:
         pending = deque([(old_parent, new_parent, 0)])

@@ -13,7 +13,7 @@ from itertools import groupby
 from pathlib import Path
 
 from totemviz.corosync.effects import QuorumChanged
-from totemviz.pmxcfs.linux_errno import errno_name, strerror
+from totemviz.pmxcfs.linux_errno import get_errno_name, strerror
 from totemviz.state.cluster import ClusterState
 from totemviz.state.multicasts import NO_ARU
 from totemviz.state.node import NodeSnapshot
@@ -158,7 +158,7 @@ def format_errno(result: int) -> str:
     """Describe a system call result, such as `Permission denied (EACCES)` for -13, or `ok` for success."""
     if result >= 0:
         return "ok"
-    return f"{strerror(result)} ({errno_name(result)})"
+    return f"{strerror(result)} ({get_errno_name(result)})"
 
 
 def get_miss_count(state: ClusterState) -> int:

@@ -47,7 +47,7 @@ class ClusterLogEntry(msgspec.Struct, frozen=True):
         time_s: The Unix time at which the entry was written.
         priority: The syslog priority, such as 6 for info.
         uid: A counter of the entries that the originating process has written.
-        message: The text, already escaped with `to_ascii`.
+        message: The text, already escaped with `escape_to_ascii`.
     """
 
     node: str
@@ -60,7 +60,7 @@ class ClusterLogEntry(msgspec.Struct, frozen=True):
     message: str
 
 
-def fnv_1a(data: bytes) -> int:
+def hash_fnv_1a(data: bytes) -> int:
     """Return the 64-bit FNV-1a hash of `data`."""
     value = _FNV_OFFSET
     for byte in data:
@@ -77,7 +77,7 @@ def encode_entry(entry: ClusterLogEntry) -> bytes:
     capacity = ENTRY_BYTES_MAX - _ENTRY.size - _UNUSED_BYTES - len(node) - len(ident) - len(tag)
     message = entry.message.encode("ascii", "replace")[: capacity - 1] + b"\0"
     texts = node, ident, tag, message
-    numbers = entry.uid, entry.time_s, fnv_1a(node), fnv_1a(ident), entry.pid, entry.priority
+    numbers = entry.uid, entry.time_s, hash_fnv_1a(node), hash_fnv_1a(ident), entry.pid, entry.priority
     return _ENTRY.pack(0, 0, *numbers, *map(len, texts)) + b"".join(texts) + bytes(_UNUSED_BYTES)
 
 
@@ -154,7 +154,7 @@ class ClusterLog:
     @property
     def entries(self) -> list[ClusterLogEntry]:
         """The entries in the order in which they were stored, oldest first."""
-        return decode_ring(bytes(self._ring))
+        return decode_log_buffer(bytes(self._ring))
 
     def insert(self, data: bytes) -> bool:
         """Append an entry in the format of `encode_entry`, unless it is a duplicate.
@@ -198,15 +198,15 @@ class ClusterLog:
         return bytes(self._ring)
 
 
-def check_ring(ring: bytes) -> None:
+def check_log_buffer(ring: bytes) -> None:
     """Raise `MalformedLogError` if the size of a received cluster log buffer doesn't match the size in its header."""
     if len(ring) <= _RING_HEADER.size or _RING_HEADER.unpack_from(ring)[0] != len(ring):
         raise MalformedLogError(f"received log with wrong size {len(ring)}")
 
 
-def decode_ring(ring: bytes) -> list[ClusterLogEntry]:
+def decode_log_buffer(ring: bytes) -> list[ClusterLogEntry]:
     """Return the entries of a raw cluster log buffer, oldest first, or raise `MalformedLogError` if it is invalid."""
-    check_ring(ring)
+    check_log_buffer(ring)
     return [decode_entry(stored.data) for stored in _iter_entries(ring)][::-1]
 
 

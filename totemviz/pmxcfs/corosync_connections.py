@@ -22,7 +22,7 @@ RETRY_DELAY_S = 5
 ServiceInitializer = Callable[[], Blocking[bool]]
 
 
-class LoopService:
+class CorosyncConnection:
     """One connection from pmxcfs to corosync, which pmxcfs calls a service, and the state of its attempts to connect.
 
     Attributes:
@@ -57,7 +57,7 @@ class LoopService:
         self.errors = 0
 
 
-class ServiceManager:
+class CorosyncConnectionManager:
     """The manager that connects and reconnects pmxcfs to corosync: quorum, confdb, dcdb, and status, in that order.
 
     In pmxcfs, the start timer fires every second. Here, it is set only for ticks at which an attempt is due. The ticks
@@ -72,10 +72,10 @@ class ServiceManager:
     ) -> None:
         self._process = process
         self._read_cluster = read_cluster
-        self.quorum = LoopService("quorum", self._initialize_quorum)
-        self.confdb = LoopService("confdb", self._initialize_confdb)
-        self.dcdb = LoopService("dcdb", dcdb.initialize, dcdb)
-        self.status = LoopService("status", status.initialize, status)
+        self.quorum = CorosyncConnection("quorum", self._initialize_quorum)
+        self.confdb = CorosyncConnection("confdb", self._initialize_confdb)
+        self.dcdb = CorosyncConnection("dcdb", dcdb.initialize, dcdb)
+        self.status = CorosyncConnection("status", status.initialize, status)
         self._in_order = (self.quorum, self.confdb, self.dcdb, self.status)
         self._by_client = {dcdb.connection.client: self.dcdb, status.connection.client: self.status}
         self._first_ns = first_ns

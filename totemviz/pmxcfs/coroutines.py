@@ -98,7 +98,7 @@ class PendingCpgCalls:
         self._waiting: dict[int, deque[CoroutineThread]] = {}
 
     def add(self, client: int, thread: CoroutineThread) -> None:
-        """Record that `thread` is waiting for the result of a call on connection `client` (0 for dcdb, 1 for status)."""
+        """Record that `thread` waits for the result of a call on connection `client` (0 for dcdb, 1 for status)."""
         self._waiting.setdefault(client, deque()).append(thread)
 
     def complete(self, client: int, error: CpgError) -> None:

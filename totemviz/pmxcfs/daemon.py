@@ -21,7 +21,7 @@ from typing import Concatenate, ParamSpec
 from totemviz.corosync.effects import CpgConfchg, CpgDelivered, CpgError
 from totemviz.pmxcfs import effects, wire
 from totemviz.pmxcfs.corosync_conf import COROSYNC_CONF, HostConf, copy_to_host
-from totemviz.pmxcfs.corosync_connections import FIRST_START_NS, ServiceManager
+from totemviz.pmxcfs.corosync_connections import FIRST_START_NS, CorosyncConnectionManager
 from totemviz.pmxcfs.coroutines import Blocking, CoroutineThread, PendingCpgCalls
 from totemviz.pmxcfs.cpg_client import CpgHandle
 from totemviz.pmxcfs.database import Database, DatabaseError
@@ -30,10 +30,10 @@ from totemviz.pmxcfs.dcdb import Dcdb, log_database_failure
 from totemviz.pmxcfs.dfsm import Dfsm, PendingFuseCall
 from totemviz.pmxcfs.linux_errno import Errno
 from totemviz.pmxcfs.memdb import Memdb, is_lockdir
-from totemviz.pmxcfs.process_context import PmxcfsQuirks, ProcessContext, ProcessId, default_wall_clock
+from totemviz.pmxcfs.process_context import PmxcfsQuirks, ProcessContext, ProcessId, read_default_wall_clock
 from totemviz.pmxcfs.status import DOMAIN as STATUS_DOMAIN
-from totemviz.pmxcfs.status import ClusterInfo, Status
-from totemviz.pmxcfs.tree_index import entry_checksum
+from totemviz.pmxcfs.status import ClusterInfo, ClusterStatusData
+from totemviz.pmxcfs.tree_index import compute_entry_checksum
 from totemviz.pmxcfs.vmlist import DuplicateVmidError
 from totemviz.totem.effects import SetTimer
 from totemviz.units import SECOND
@@ -108,7 +108,7 @@ class Pmxcfs:
         database: Database,
         cluster: Callable[[], ClusterInfo],
         *,
-        wall_clock: Callable[[int], int] = default_wall_clock,
+        wall_clock: Callable[[int], int] = read_default_wall_clock,
         quirks: PmxcfsQuirks | None = None,
         address: str = "",
         host_conf: HostConf | None = None,
@@ -394,14 +394,14 @@ class Pmxcfs:
         """Create the dcdb and status state machines and the services that connect them to corosync."""
         process = self._process
         self.memdb = memdb
-        self.status_data = Status(process, self._post_status)
+        self.status_data = ClusterStatusData(process, self._post_status)
         """The data of the status state machine: the online nodes and the cluster log."""
         self._dcdb = Dcdb(process, memdb, self._database, self._post_dcdb, self._is_lowest, self._host_conf)
         dcdb = CpgHandle(process, DCDB_CLIENT, wire.DCDB_GROUP, DCDB_DOMAIN)
         self.dcdb = Dfsm(process, dcdb, DCDB_DOMAIN, wire.DCDB_PROTOCOL_VERSION, self._dcdb)
         status = CpgHandle(process, STATUS_CLIENT, wire.STATUS_GROUP, STATUS_DOMAIN)
         self.status = Dfsm(process, status, STATUS_DOMAIN, wire.STATUS_PROTOCOL_VERSION, self.status_data)
-        self._services = ServiceManager(process, self.dcdb, self.status, self._read_cluster, first_start_ns)
+        self._services = CorosyncConnectionManager(process, self.dcdb, self.status, self._read_cluster, first_start_ns)
 
     def _import_corosync_conf(self, memdb: Memdb, content: bytes) -> None:
         """Import the host's corosync.conf into a new database, which raises the version from 1 to 3."""
@@ -481,5 +481,5 @@ class Pmxcfs:
         if is_lockdir(path) and entry is not None and entry.is_directory:
             self._post_dcdb(
                 wire.DcdbMessageType.UNLOCK_REQUEST,
-                wire.encode_unlock(wire.UnlockMessage(path, entry_checksum(entry))),
+                wire.encode_unlock(wire.UnlockMessage(path, compute_entry_checksum(entry))),
             )

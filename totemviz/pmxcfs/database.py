@@ -15,7 +15,7 @@ import apsw
 import msgspec
 
 from totemviz.pmxcfs.effects import DiskIo
-from totemviz.pmxcfs.memdb import Change
+from totemviz.pmxcfs.memdb import TreeChange
 from totemviz.pmxcfs.tree_index import (
     ROOT_INODE,
     EntryType,
@@ -25,7 +25,7 @@ from totemviz.pmxcfs.tree_index import (
     decode_name,
     encode_index,
     encode_name,
-    new_root,
+    make_root_entry,
     to_signed,
 )
 
@@ -116,13 +116,13 @@ class Database:
             if entries[ROOT_INODE].version:
                 return entries, False
             root = msgspec.structs.replace(entries[ROOT_INODE], version=1)
-            connection.execute(_REPLACE, _version_row(new_root(mtime=wall_s)))
+            connection.execute(_REPLACE, _version_row(make_root_entry(mtime=wall_s)))
         except apsw.Error as error:
             raise DatabaseError(f"init database failed: {error}") from error
         entries[ROOT_INODE] = root
         return entries, True
 
-    def write(self, change: Change) -> None:
+    def write(self, change: TreeChange) -> None:
         """Write one change as one transaction (`database.c: bdb_backend_write`).
 
         Raises:
@@ -208,7 +208,7 @@ class Database:
         """
         builder = _TreeBuilder()
         for row in self._require_connection().execute(_SELECT):
-            builder.add(row_to_entry(*row))
+            builder.add(convert_row_to_entry(*row))
         return builder.finish()
 
 
@@ -221,7 +221,7 @@ class _TreeBuilder:
     """
 
     def __init__(self) -> None:
-        self._entries = {ROOT_INODE: new_root(version=0)}
+        self._entries = {ROOT_INODE: make_root_entry(version=0)}
         self._children: dict[int, dict[str, TreeEntry]] = {ROOT_INODE: {}}
 
     def add(self, entry: TreeEntry) -> None:
@@ -298,7 +298,7 @@ def _version_row(root: TreeEntry) -> _Row:
     )
 
 
-def row_to_entry(
+def convert_row_to_entry(
     inode: int,
     parent: int,
     version: int,
@@ -325,5 +325,5 @@ def row_to_entry(
     if inode == ROOT_INODE:
         if name != VERSION_NAME:
             raise TreeLoadError(f"root inode has unexpected name '{name}'")
-        return new_root(version, writer & _MASK_32, mtime & _MASK_32)
+        return make_root_entry(version, writer & _MASK_32, mtime & _MASK_32)
     return TreeEntry(inode, parent, version, writer & _MASK_32, mtime & _MASK_32, kind, name, data or b"")

@@ -29,8 +29,8 @@ from totemviz.pmxcfs.tree_index import (
     MalformedIndexError,
     TreeEntry,
     TreeIndex,
+    compute_entry_checksum,
     decode_index,
-    entry_checksum,
 )
 from totemviz.pmxcfs.vmlist import DuplicateVmidError
 from totemviz.pmxcfs.wire import (
@@ -219,12 +219,12 @@ class Dcdb(DfsmCallbacks):
         entry = self.memdb.lookup(unlock.path)
         if entry is None or not entry.is_directory or not is_lockdir(unlock.path):
             return False
-        return entry_checksum(entry) == unlock.checksum
+        return compute_entry_checksum(entry) == unlock.checksum
 
     def is_lock_fresh(self, path: str) -> bool:
         """Return whether the cluster lock at `path` exists, and hasn't timed out by this node's clock."""
         entry = self.memdb.lookup(path)
-        return entry is not None and self.locks.is_fresh(path, entry_checksum(entry), self._process.wall_s)
+        return entry is not None and self.locks.is_fresh(path, compute_entry_checksum(entry), self._process.wall_s)
 
     def _check_lock_expired(self, unlock: UnlockMessage) -> bool:
         expired, checksum_changed = self.locks.check_expired(unlock.path, unlock.checksum, self._process.wall_s)

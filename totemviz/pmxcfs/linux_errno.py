@@ -36,7 +36,7 @@ def strerror(result: int) -> str:
     return error.text if error else f"Unknown error {-result}"
 
 
-def errno_name(result: int) -> str:
+def get_errno_name(result: int) -> str:
     """Return the symbolic name of a negative errno, such as "EACCES", or its number if it isn't in the table."""
     error = _BY_NUMBER.get(-result)
     return error.name if error else str(-result)

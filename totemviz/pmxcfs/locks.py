@@ -10,7 +10,7 @@ from __future__ import annotations
 import msgspec
 
 from totemviz.pmxcfs.memdb import LOCK_DIRECTORY, Memdb
-from totemviz.pmxcfs.tree_index import entry_checksum
+from totemviz.pmxcfs.tree_index import compute_entry_checksum
 
 LOCK_TIMEOUT_S = 120
 
@@ -38,7 +38,7 @@ class LockTimers:
         """
         entry = memdb.lookup(path)
         if entry is not None and entry.is_directory:
-            self._timers[path] = LockTimer(now_s, entry_checksum(entry))
+            self._timers[path] = LockTimer(now_s, compute_entry_checksum(entry))
 
     def forget(self, path: str) -> None:
         """Remove the timer of the lock at `path`, if it has one."""
@@ -64,8 +64,8 @@ class LockTimers:
     def is_fresh(self, path: str, checksum: bytes, now_s: int) -> bool:
         """Return whether the lock at `path` has had this checksum for at most 120 seconds at the Unix time `now_s`.
 
-        `checksum` is the lock's `entry_checksum`, which changes with each renewal. Without a matching timer, this is
-        False.
+        `checksum` is the lock's `compute_entry_checksum`, which changes with each renewal. Without a matching timer,
+        this is False.
         """
         timer = self._timers.get(path)
         return timer is not None and timer.checksum == checksum and now_s - timer.since_s <= LOCK_TIMEOUT_S
@@ -73,8 +73,8 @@ class LockTimers:
     def check_expired(self, path: str, checksum: bytes, now_s: int) -> tuple[bool, bool]:
         """Check whether a lock has had `checksum` for more than 120 seconds (`memdb.c: memdb_lock_expired`).
 
-        `checksum` is the `entry_checksum` of the lock at `path`, which changes with each renewal, and `now_s` is a Unix
-        time. If the lock has no timer for this checksum, a new timer is started.
+        `checksum` is the `compute_entry_checksum` of the lock at `path`, which changes with each renewal, and `now_s`
+        is a Unix time. If the lock has no timer for this checksum, a new timer is started.
 
         Returns:
             A tuple (whether the lock has expired, whether a timer for a different checksum was replaced).

@@ -7,7 +7,7 @@ _DELETE = 0x7F
 _BMP_END = 0x10000
 
 
-def to_ascii(text: str, *, quote: bool) -> str:
+def escape_to_ascii(text: str, *, quote: bool) -> str:
     """Escape `text` so that it contains only printable ASCII characters.
 
     Control characters become `#` and three decimal digits, such as `#010`. Other non-ASCII characters become JSON-style

@@ -5,7 +5,7 @@ message, its sender, and the sender's clock. The same messages in the same order
 every node.
 
 An operation runs its checks in the same order as pmxcfs, updates the tree, and returns an `OperationResult`. That holds
-the result for the client and the `Change` that must be written to the database.
+the result for the client and the `TreeChange` that must be written to the database.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ from totemviz.pmxcfs.tree_index import (
     ROOT_INODE,
     EntryType,
     TreeEntry,
+    compute_tree_checksum,
     encode_index,
-    new_root,
-    tree_checksum,
+    make_root_entry,
 )
 from totemviz.pmxcfs.vmlist import GuestList, GuestPath, parse_guest_path
 
@@ -37,7 +37,7 @@ LOCK_DIRECTORY = "priv/lock"
 Arguments = ParamSpec("Arguments")
 
 
-class Change(msgspec.Struct, frozen=True, gc=False):
+class TreeChange(msgspec.Struct, frozen=True, gc=False):
     """The database changes of one operation, which are written in one transaction.
 
     Attributes:
@@ -60,7 +60,7 @@ class OperationResult(msgspec.Struct, frozen=True, gc=False):
     """
 
     result: int
-    change: Change | None = None
+    change: TreeChange | None = None
 
 
 class _ErrnoError(Exception):
@@ -114,7 +114,7 @@ class Memdb:
         self.errors = False
         self.entries: dict[int, TreeEntry] = {}
         self._children: dict[int, dict[str, int]] = {}
-        self.replace_tree(entries if entries is not None else {ROOT_INODE: new_root()})
+        self.replace_tree(entries if entries is not None else {ROOT_INODE: make_root_entry()})
 
     # Reading
 
@@ -169,7 +169,7 @@ class Memdb:
 
     def checksum(self) -> bytes:
         """Return the SHA-256 checksum of the whole tree, which nodes compare once an hour."""
-        return tree_checksum(self.entries)
+        return compute_tree_checksum(self.entries)
 
     # File operations
 
@@ -339,7 +339,7 @@ class Memdb:
         guest = parse_guest_path(path)
         if guest is not None:  # Only the path is checked, so this also applies to a directory with such a name.
             self.guests.drop(guest.vmid)
-        return OperationResult(0, Change(root, deleted_inode=entry.inode))
+        return OperationResult(0, TreeChange(root, deleted_inode=entry.inode))
 
     def replace_tree(self, entries: dict[int, TreeEntry]) -> None:
         """Replace the whole tree with `entries`, which are keyed by inode, and rebuild the guest list.
@@ -422,10 +422,10 @@ class Memdb:
 
     def _bump_version(self, writer: int, mtime: int) -> TreeEntry:
         """Increment the version of the tree, and return the new root."""
-        root = self.entries[ROOT_INODE] = new_root(self.version + 1, writer, mtime)
+        root = self.entries[ROOT_INODE] = make_root_entry(self.version + 1, writer, mtime)
         return root
 
-    def _add_entry(self, parent: TreeEntry, name: str, type_: EntryType, writer: int, mtime: int) -> Change:
+    def _add_entry(self, parent: TreeEntry, name: str, type_: EntryType, writer: int, mtime: int) -> TreeChange:
         """Create an entry whose inode is the new version of the tree."""
         root = self._bump_version(writer, mtime)
         version = root.version
@@ -434,16 +434,16 @@ class Memdb:
         self._children[parent.inode][name] = entry.inode
         if entry.is_directory:
             self._children[entry.inode] = {}
-        return Change(root, entry)
+        return TreeChange(root, entry)
 
-    def _update_entry(self, entry: TreeEntry, writer: int, mtime: int, **changes: Any) -> Change:
+    def _update_entry(self, entry: TreeEntry, writer: int, mtime: int, **changes: Any) -> TreeChange:
         """Replace `entry` with a copy that has `changes` applied and the new version of the tree."""
         root = self._bump_version(writer, mtime)
         changed = replace(entry, version=root.version, writer=writer, mtime=mtime, **changes)
         del self._children[entry.parent][entry.name]
         self._children[changed.parent][changed.name] = changed.inode
         self.entries[changed.inode] = changed
-        return Change(root, changed)
+        return TreeChange(root, changed)
 
     def _remove_entry(self, entry: TreeEntry) -> None:
         del self.entries[entry.inode]

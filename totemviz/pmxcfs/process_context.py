@@ -8,14 +8,14 @@ from typing import NoReturn
 import msgspec
 
 from totemviz.pmxcfs.effects import Output, PmxcfsExited
-from totemviz.pmxcfs.log_escape import to_ascii
+from totemviz.pmxcfs.log_escape import escape_to_ascii
 from totemviz.totem.effects import Log, LogLevel
 from totemviz.units import SECOND
 
 EPOCH_S = 1_700_000_000
 
 
-def default_wall_clock(now_ns: int) -> int:
+def read_default_wall_clock(now_ns: int) -> int:
     """Convert simulated time to the Unix time in seconds that a correctly set clock shows."""
     return EPOCH_S + now_ns // SECOND
 
@@ -113,11 +113,11 @@ class ProcessContext:
 
     def notice(self, domain: str, text: str) -> None:
         """Log `text` at the notice level. `domain` is the tag of the message, such as "dcdb"."""
-        self.out.append(Log(LogLevel.NOTICE, domain, to_ascii(text, quote=False)))
+        self.out.append(Log(LogLevel.NOTICE, domain, escape_to_ascii(text, quote=False)))
 
     def critical(self, domain: str, text: str) -> None:
         """Log `text` at the critical level. `domain` is the tag of the message, such as "dcdb"."""
-        self.out.append(Log(LogLevel.CRITICAL, domain, to_ascii(text, quote=False)))
+        self.out.append(Log(LogLevel.CRITICAL, domain, escape_to_ascii(text, quote=False)))
 
     def crash(self, signal: str) -> NoReturn:
         """Simulate a fatal `signal`, such as "SIGSEGV", by emitting `PmxcfsExited` and raising `ProcessCrash`."""

@@ -17,7 +17,7 @@ from totemviz.pmxcfs import clusterlog
 from totemviz.pmxcfs.coroutines import Blocking
 from totemviz.pmxcfs.dfsm_callbacks import DfsmCallbacks, SendState, SyncInfo
 from totemviz.pmxcfs.linux_errno import Errno
-from totemviz.pmxcfs.log_escape import to_ascii
+from totemviz.pmxcfs.log_escape import escape_to_ascii
 from totemviz.pmxcfs.process_context import ProcessContext, ProcessId
 from totemviz.pmxcfs.wire import MalformedMessageError, NormalMessage, StatusMessageType
 
@@ -44,7 +44,7 @@ class ClusterInfo(msgspec.Struct, frozen=True):
     nodes: tuple[ClusterNode, ...] = ()
 
 
-class Status(DfsmCallbacks):
+class ClusterStatusData(DfsmCallbacks):
     """The cluster status that pmxcfs replicates in memory: which nodes are online, and the cluster log.
 
     `post(subtype, payload)` multicasts a message to the status group, without waiting for its delivery.
@@ -107,7 +107,14 @@ class Status(DfsmCallbacks):
         self._log_uid += 1
         process = self._process
         entry = clusterlog.ClusterLogEntry(
-            process.node_name, ident, tag, pid, process.wall_s, priority, self._log_uid, to_ascii(message, quote=True)
+            process.node_name,
+            ident,
+            tag,
+            pid,
+            process.wall_s,
+            priority,
+            self._log_uid,
+            escape_to_ascii(message, quote=True),
         )
         self._insert(clusterlog.encode_entry(entry))
         return clusterlog.encode_entry(entry)
@@ -123,7 +130,7 @@ class Status(DfsmCallbacks):
         for member in sync.members:
             ring = member.state or b""
             try:
-                clusterlog.check_ring(ring)
+                clusterlog.check_log_buffer(ring)
                 rings.append(ring)
             except clusterlog.MalformedLogError as error:
                 self._process.critical(DOMAIN, str(error))
@@ -146,7 +153,7 @@ class Status(DfsmCallbacks):
             return 0
         try:
             if message.subtype == StatusMessageType.UPDATE:
-                decode_value(message.payload)
+                decode_status_update(message.payload)
             elif message.subtype == StatusMessageType.LOG:
                 self._process.notice(DOMAIN, "received log")
                 clusterlog.decode_entry(message.payload)
@@ -165,14 +172,14 @@ class Status(DfsmCallbacks):
 
     def handle_synced(self) -> None:
         """Multicast this node's IP address, now that the status state machine has synchronized."""
-        self._post(StatusMessageType.UPDATE, encode_value(ADDRESS_KEY, self._process.address.encode() + b"\0"))
+        self._post(StatusMessageType.UPDATE, encode_status_update(ADDRESS_KEY, self._process.address.encode() + b"\0"))
 
     def _insert(self, data: bytes) -> None:
         if not self.log.insert(data):
             self._process.notice("main", "ignore insert of duplicate cluster log")
 
 
-def encode_value(key: str, value: bytes) -> bytes:
+def encode_status_update(key: str, value: bytes) -> bytes:
     """Encode the payload of a status UPDATE: a 256-byte key field, followed by the value.
 
     The key is padded with zeros. pmxcfs leaves the padding uninitialized.
@@ -180,7 +187,7 @@ def encode_value(key: str, value: bytes) -> bytes:
     return _KEY.pack(key.encode()[: _KEY.size - 1]) + value
 
 
-def decode_value(payload: bytes) -> tuple[str, bytes]:
+def decode_status_update(payload: bytes) -> tuple[str, bytes]:
     """Decode the payload of a status UPDATE into (key, value).
 
     Raises:

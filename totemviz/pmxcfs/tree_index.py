@@ -90,7 +90,7 @@ class TreeEntry(msgspec.Struct, frozen=True, gc=False):
         return self.type is _DIRECTORY
 
 
-def new_root(version: int = 1, writer: int = 0, mtime: int = 0) -> TreeEntry:
+def make_root_entry(version: int = 1, writer: int = 0, mtime: int = 0) -> TreeEntry:
     """Return the root directory of a tree. The defaults are those of a new database.
 
     `version` is the version of the tree. `writer` and `mtime` are the node ID and the Unix time of its last change.
@@ -103,17 +103,17 @@ def _digest_input(entry: TreeEntry) -> bytes:
     return fields + encode_name(entry.name) + entry.data
 
 
-def index_digest(entry: TreeEntry) -> bytes:
+def compute_index_digest(entry: TreeEntry) -> bytes:
     """Return the SHA-256 digest of an entry for the index, without its inode (`memdb_encode_index`)."""
     return hashlib.sha256(_digest_input(entry)).digest()
 
 
-def entry_checksum(entry: TreeEntry) -> bytes:
+def compute_entry_checksum(entry: TreeEntry) -> bytes:
     """Return the SHA-256 checksum that identifies the state of a lock (`memdb_tree_entry_csum`)."""
     return hashlib.sha256(_INODE.pack(entry.inode) + _digest_input(entry)).digest()
 
 
-def tree_checksum(entries: Mapping[int, TreeEntry]) -> bytes:
+def compute_tree_checksum(entries: Mapping[int, TreeEntry]) -> bytes:
     """Return the SHA-256 checksum of a tree whose `entries` are keyed by inode (`memdb_compute_checksum`)."""
     checksum = hashlib.sha256()
     for inode in sorted(entries):
@@ -152,7 +152,7 @@ def encode_index(entries: Mapping[int, TreeEntry]) -> bytes:
     inodes = sorted(entries)
     length = _INDEX_HEADER.size + _INDEX_ENTRY.size * len(inodes)
     header = _INDEX_HEADER.pack(root.version, inodes[-1], root.writer, root.mtime, len(inodes), length)
-    return header + b"".join(_INDEX_ENTRY.pack(inode, index_digest(entries[inode])) for inode in inodes)
+    return header + b"".join(_INDEX_ENTRY.pack(inode, compute_index_digest(entries[inode])) for inode in inodes)
 
 
 def decode_index(data: bytes) -> TreeIndex:

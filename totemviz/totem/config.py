@@ -163,12 +163,12 @@ class Quirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
 
 
-def default_consensus_ms(token_ms: int) -> int:
+def get_default_consensus_ms(token_ms: int) -> int:
     """Return the consensus timeout that applies if corosync.conf doesn't set one: 1.2 times `token_ms`."""
     return int(token_ms * 1.2)
 
 
-def pause_check_interval_ns(token_ms: int) -> int:
+def get_pause_check_interval_ns(token_ms: int) -> int:
     """Return how often Totem checks whether its process was paused, which is every fifth of the token timeout."""
     return token_ms * MS // 5
 
@@ -298,7 +298,7 @@ class TotemConfig(msgspec.Struct, frozen=True, kw_only=True):
             raise ValueError(f"totem.token_warning: {warning} is not a percentage; use 0 to 100")
         retransmit_ms = resolve("token_retransmit", int(token_ms / (retransmits + 0.2)))
         join_ms = resolve("join")
-        consensus_ms = resolve("consensus", default_consensus_ms(token_ms))
+        consensus_ms = resolve("consensus", get_default_consensus_ms(token_ms))
         if consensus_ms < join_ms:
             raise ValueError(f"totem.consensus: {consensus_ms} is below totem.join {join_ms}; use {join_ms} or more")
         counts: dict[str, Any] = {name: resolve(name) for name in COUNTER_KEYS if name in TOTEM_KEYS}

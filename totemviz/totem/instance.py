@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Iterable
 
 from totemviz.totem import effects as totem
-from totemviz.totem.config import TotemConfig, pause_check_interval_ns
+from totemviz.totem.config import TotemConfig, get_pause_check_interval_ns
 from totemviz.totem.effects import CancelTimer, Log, LogLevel, Output, RingId, SendPacket, SetTimer, TotemTimer
 from totemviz.totem.seq import U32_MASK
 from totemviz.totem.sort_queue import SortQueue
@@ -234,5 +234,5 @@ def _build_timer_effects(config: TotemConfig) -> dict[TotemTimer, SetTimer]:
         TotemTimer.MERGE_DETECT: config.merge_ms,
     }
     delays_ns = {timer: delay * MS for timer, delay in delays_ms.items()}
-    delays_ns[TotemTimer.PAUSE] = pause_check_interval_ns(config.token_ms)
+    delays_ns[TotemTimer.PAUSE] = get_pause_check_interval_ns(config.token_ms)
     return {timer: SetTimer(timer, delay_ns) for timer, delay_ns in delays_ns.items()}

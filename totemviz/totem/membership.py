@@ -83,7 +83,7 @@ def handle_consensus_timeout(node: TotemInstance) -> None:
     enter_gather(node, GatherReason.CONSENSUS_TIMEOUT)
 
 
-def membership_candidates(node: TotemInstance) -> list[int]:
+def get_membership_candidates(node: TotemInstance) -> list[int]:
     """Return the IDs of the nodes that `node` knows of and doesn't consider failed, in order of discovery."""
     return [nodeid for nodeid in node.proc if nodeid not in node.failed]
 
@@ -93,7 +93,7 @@ def has_consensus(node: TotemInstance) -> bool:
 
     The lists are the known nodes and the failed nodes. Only joins since the node last entered GATHER count.
     """
-    return all(nodeid in node.consensus for nodeid in membership_candidates(node))
+    return all(nodeid in node.consensus for nodeid in get_membership_candidates(node))
 
 
 # Token loss in each state
@@ -262,7 +262,7 @@ def _record_agreement(node: TotemInstance, join: Join) -> None:
         node.failed_to_recv = False
         node.proc = [node.nodeid]
         node.failed = []
-    elif min(membership_candidates(node), default=-1) != node.nodeid:
+    elif min(get_membership_candidates(node), default=-1) != node.nodeid:
         return
     _create_commit_token(node)
     enter_commit(node)
@@ -273,7 +273,7 @@ def _record_agreement(node: TotemInstance, join: Join) -> None:
 
 def _create_commit_token(node: TotemInstance) -> None:
     node.log(LogLevel.DEBUG, "Creating commit token because I am the rep.")
-    addr = tuple(sorted(membership_candidates(node)))
+    addr = tuple(sorted(get_membership_candidates(node)))
     ring_id = RingId(node.nodeid, node.token_ring_id_seq + RING_SEQ_STEP)
     node.commit_token = CommitToken(node.nodeid, 0, 0, ring_id, 0, addr, (EMPTY_ENTRY,) * len(addr))
 
@@ -282,7 +282,8 @@ def handle_commit_token_in_gather(node: TotemInstance, token: CommitToken) -> No
     """Enter COMMIT if the token lists exactly this node's candidates and has a newer ring ID."""
     # A complete token has no entry left for this node. Corosync would write past its end.
     complete = token.memb_index >= len(token.addr)
-    if set(token.addr) == set(membership_candidates(node)) and token.ring_id.seq > node.ring_id.seq and not complete:
+    candidates = get_membership_candidates(node)
+    if set(token.addr) == set(candidates) and token.ring_id.seq > node.ring_id.seq and not complete:
         node.commit_token = token
         enter_commit(node)
 

@@ -31,7 +31,7 @@ def store_message(node: TotemInstance, mcast: Mcast, datagram: bytes) -> None:
         queue.insert(seq, StoredMessage(mcast, datagram))
     advance_aru(node)
     if node.state is OPERATIONAL:
-        deliver_received(node)
+        deliver_ready_messages(node)
         if not node.config.quirks.only_token_ends_resending and mcast.nodeid != node.nodeid:
             node.cancel_timer(TotemTimer.TOKEN_RETRANSMIT)
 
@@ -54,7 +54,7 @@ def update_safe_seq(node: TotemInstance, aru: int) -> None:
     node.passed_aru = aru
 
 
-def deliver_received(node: TotemInstance) -> None:
+def deliver_ready_messages(node: TotemInstance) -> None:
     """Deliver the stored messages in order of sequence number, up to the first one that is missing.
 
     If the `only_agreed_delivery` quirk is off, deliver only the messages that all members are known to have.

@@ -87,7 +87,7 @@ class TotemStateMachine(TotemInstance):
         length = sum(map(len, parts))
         if self.packer.slots_needed(length) > self.send_queue_free:
             raise OverflowError(f"send queue has no room for {length} bytes")
-        token.cancel_hold(self)
+        token.send_hold_cancel(self)
         self.submitted += 1
         self.out.append(MessageSubmitted(self.submitted, length))
         queue = self.new_trans_queue if self.waiting_trans_ack else self.new_queue

@@ -56,7 +56,7 @@ def handle_token(node: TotemInstance, token: Token) -> None:
     previous_aru = node.last_aru
     node.last_aru = token.aru
     # The two ring IDs are equal. Using the node's lets all events of a ring share one object.
-    node.out.append(totem.TokenReceived(node.ring_id, *token_event_fields(token), node.aru, freed))
+    node.out.append(totem.TokenReceived(node.ring_id, *get_token_event_fields(token), node.aru, freed))
 
     allowance = _calculate_allowance(node, token)
     resent, allowance = _check_retransmits(node, token, allowance)
@@ -78,7 +78,7 @@ def handle_token(node: TotemInstance, token: Token) -> None:
     if not quirks.only_agreed_delivery:
         ordering.update_safe_seq(node, token.aru)
     if node.state is OPERATIONAL and node.high_delivered != node.high_seq_received:
-        ordering.deliver_received(node)
+        ordering.deliver_ready_messages(node)
     arm_token_timers(node)
     if hold:
         node.set_timer(TotemTimer.HOLD_RETRANSMIT)
@@ -86,7 +86,7 @@ def handle_token(node: TotemInstance, token: Token) -> None:
     node.out.append(_TOKEN_SENT)
 
 
-def token_event_fields(token: Token) -> tuple[int, int, int, int, int, int, tuple[int, ...]]:
+def get_token_event_fields(token: Token) -> tuple[int, int, int, int, int, int, tuple[int, ...]]:
     """Return the token's fields in the order that the token observations use.
 
     Returns:
@@ -120,7 +120,7 @@ def send_initial_token(node: TotemInstance) -> None:
     node.send_token(token, target)
 
 
-def cancel_hold(node: TotemInstance) -> None:
+def send_hold_cancel(node: TotemInstance) -> None:
     """Ask the representative to release the token if it is holding it on an idle ring (`token_hold_cancel_send`).
 
     A node calls this when it has a message to send.
@@ -345,7 +345,7 @@ def _pass_token(node: TotemInstance, token: Token, hold: bool) -> None:
     target = node.successor()
     token.nodeid = node.nodeid
     token.target = target
-    node.out.append(totem.TokenPassed(*token_event_fields(token), node.aru, target, hold))
+    node.out.append(totem.TokenPassed(*get_token_event_fields(token), node.aru, target, hold))
     if hold:
         node.save_token(token, target)
     else:

@@ -13,7 +13,7 @@ import msgspec
 
 from totemviz.totem import wire
 from totemviz.totem.effects import MessagesMulticast, RetransmitChecked, TokenPassed, TokenReceived
-from totemviz.totem.token import token_event_fields
+from totemviz.totem.token import get_token_event_fields
 from totemviz.trace.events import NO_CAUSE, UNKNOWN, Body, DatagramReceived, DatagramSent, Event
 
 MAX_MESSAGES_PER_VISIT = 16_384
@@ -49,7 +49,7 @@ def infer_token_stages(
     return (
         RetransmitChecked(resent, requested, (), UNKNOWN),
         MessagesMulticast(incoming.seq + 1 & 0xFFFFFFFF, count if count <= MAX_MESSAGES_PER_VISIT else 0, UNKNOWN),
-        TokenPassed(*token_event_fields(outgoing), outgoing.aru if is_own_aru else UNKNOWN, target, held),
+        TokenPassed(*get_token_event_fields(outgoing), outgoing.aru if is_own_aru else UNKNOWN, target, held),
     )
 
 
@@ -109,7 +109,7 @@ class CompactTokenRun(msgspec.Struct, gc=False):
             event_id += 2
             if is_token:
                 incoming, outgoing = next(tokens), next(tokens)
-                received = TokenReceived(incoming.ring_id, *token_event_fields(incoming), UNKNOWN, UNKNOWN)
+                received = TokenReceived(incoming.ring_id, *get_token_event_fields(incoming), UNKNOWN, UNKNOWN)
                 steps = iter((received, *infer_token_stages(incoming, outgoing, node, self.target)))
                 for body in islice(steps, 3):
                     yield Event(event_id, time_ns, node, event_id - 1, body, inferred=True)

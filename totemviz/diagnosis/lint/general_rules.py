@@ -23,7 +23,7 @@ from totemviz.diagnosis.lint.fixes import ConfEdit, apply_edits, can_apply_edits
 from totemviz.diagnosis.runbooks import render_advice
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.replay.logs.forum_post_splitter import FILLER_NODE_PREFIX
-from totemviz.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS, Transport, default_consensus_ms
+from totemviz.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS, Transport, get_default_consensus_ms
 
 WATCHDOG_MS = 1000 * CLIENT_TIMEOUT_S
 """How long a node with active HA resources can fail to renew its lock before it is fenced."""
@@ -143,7 +143,7 @@ def _check_short_token(conf: CorosyncConf) -> LintWarning | None:
 
 def _check_fixed_consensus(conf: CorosyncConf) -> LintWarning | None:
     totem = conf.totem
-    usual_ms = default_consensus_ms(totem.token_ms)
+    usual_ms = get_default_consensus_ms(totem.token_ms)
     entry = conf.tree.effective_entry("totem", "consensus")
     if entry is None or int(entry.value) == 0 or totem.consensus_ms == usual_ms:
         return None

@@ -9,7 +9,7 @@ import msgspec
 
 from totemviz.corosync.conf import CorosyncConf
 from totemviz.corosync.conf_parser import ConfSection
-from totemviz.corosync.vote_table import majority
+from totemviz.corosync.vote_table import compute_majority
 from totemviz.diagnosis.lint.fixes import QDEVICE_SECTION, ConfEdit, can_apply_edits, describe_edits
 from totemviz.diagnosis.lint.general_rules import LintWarning, is_proxmox, make_warning
 
@@ -41,7 +41,7 @@ def calculate_votes(conf: CorosyncConf) -> VoteSummary:
     total = sum(votes)
     expected = max(conf.expected_votes, sum(node_votes) + device)
     two_node_limit = 2 if conf.quorum.two_node else 0  # With at most this many nodes, one vote is enough.
-    quorum = 1 if len(conf.nodes) <= two_node_limit else majority(expected)
+    quorum = 1 if len(conf.nodes) <= two_node_limit else compute_majority(expected)
     remaining_votes = (
         total if len(node_votes) - failed <= two_node_limit else total - sum(node_votes[:failed])
         for failed in range(1, len(node_votes))

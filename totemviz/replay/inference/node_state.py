@@ -35,7 +35,7 @@ from totemviz.totem.effects import (
 )
 from totemviz.totem.seq import seq_lte
 from totemviz.totem.states import GatherReason
-from totemviz.totem.token import token_event_fields
+from totemviz.totem.token import get_token_event_fields
 from totemviz.trace.compact_token_runs import infer_token_stages
 from totemviz.trace.events import UNKNOWN, ProcessStarted
 from totemviz.units import MS, SECOND
@@ -242,7 +242,7 @@ class NodeObserver:
         else:
             self._token_in, self._facts.last_token_received_ns = token.token_seq, event.time_ns
             self._token_received_ns = event.time_ns
-            body = TokenReceived(token.ring_id, *token_event_fields(token), UNKNOWN, UNKNOWN)
+            body = TokenReceived(token.ring_id, *get_token_event_fields(token), UNKNOWN, UNKNOWN)
             self._visit = _OpenVisit(token, self._add_after(event, body, event), [])
 
     def _handle_token_sent(self, token: wire.Token, event: PendingEvent, target: int) -> None:
@@ -265,7 +265,9 @@ class NodeObserver:
             event.set_cause(self._commit_received)
             return
         else:
-            self._passed = self._add_before(event, TokenPassed(*token_event_fields(token), UNKNOWN, target, held=False))
+            self._passed = self._add_before(
+                event, TokenPassed(*get_token_event_fields(token), UNKNOWN, target, held=False)
+            )
             event.set_cause(self._passed)
         self._facts.last_token_passed = self._passed
         if self._state == RECOVERY:

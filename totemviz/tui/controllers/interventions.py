@@ -9,7 +9,7 @@ from itertools import count
 
 import msgspec
 
-from totemviz.corosync.vote_table import majority
+from totemviz.corosync.vote_table import compute_majority
 from totemviz.narration.formatting import PACKET_LABELS, format_node, format_nodes
 from totemviz.narration.status_commands import render_ha_manager_status
 from totemviz.sim.interventions import (
@@ -193,7 +193,9 @@ class InterventionController:
         """
         node = self.workspace.state.nodes[intervention.node]
         qdevice_votes = self.workspace.simulation.conf.quorum.device or 0
-        return node.quorate is False and majority(max(intervention.votes, node.votes + qdevice_votes)) > node.votes
+        return (
+            node.quorate is False and compute_majority(max(intervention.votes, node.votes + qdevice_votes)) > node.votes
+        )
 
     def show_link_menu(self, source: int, target: int) -> None:
         """Open the faults for the links from `source` to `target`, where 0 means any node."""

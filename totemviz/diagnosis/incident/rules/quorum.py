@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
-from totemviz.corosync.vote_table import majority
+from totemviz.corosync.vote_table import compute_majority
 from totemviz.diagnosis.incident.finding import Finding, FindingValue, make_finding, register_rule
 from totemviz.diagnosis.incident.rules.membership import find_clean_leavers, find_unclean_leavers
 from totemviz.logcatalog.matcher import catalog
@@ -170,7 +170,7 @@ def _make_no_quorum_finding(history: LogHistory, output: QuorumStatus) -> Findin
     no_vote = output.device_votes > 0 and not output.has_device_vote
     alone = "two_nodes" if count == 2 else "isolated"
     # `pvecm expected` counts the QDevice's votes even if it is offline (`votequorum.c: get_total_votes`).
-    is_enough = output.total_votes >= majority(output.total_votes + output.device_votes)
+    is_enough = output.total_votes >= compute_majority(output.total_votes + output.device_votes)
     return make_finding(
         [output.local_id or output.host],
         output.to_entries(*_VOTE_FIELDS),
