@@ -149,3 +149,34 @@ def test_status_without_its_member_list_keeps_its_qdevice():
     diagnosis = diagnose_text(status)
     assert not diagnosis.events
     assert get_finding(diagnosis, "all_there").values["count"] == 2
+
+
+STARTUP_LOG = """\
+2026-12-24T02:00:00+00:00 pve1 corosync[900]:   [MAIN  ] Corosync Cluster Engine 3.1.7 starting up
+2026-12-24T02:00:01+00:00 pve1 corosync[900]:   [KNET  ] host: host: 2 has no active links
+2026-12-24T02:00:01+00:00 pve1 corosync[900]:   [QUORUM] Members[1]: 1
+"""
+
+
+@pytest.mark.parametrize(
+    ("later_lines", "is_reported"),
+    [
+        pytest.param("", False, id="the log ends"),
+        pytest.param("[KNET  ] rx: host: 2 link: 0 is up", False, id="the link comes up"),
+        pytest.param("[QUORUM] Members[2]: 1 2", False, id="the peer joins"),
+        pytest.param("[QUORUM] Members[1]: 1", True, id="the peer never answers"),
+    ],
+)
+def test_peer_that_is_unreachable_at_startup_is_reported_only_if_it_stays_so(later_lines, is_reported):
+    ending = later_lines and f"2026-12-24T02:00:20+00:00 pve1 corosync[900]:   {later_lines}\n"
+    kinds = {finding.kind for finding in diagnose_text(STARTUP_LOG + ending).findings}
+    assert ("node_unreachable" in kinds) == is_reported
+
+
+@pytest.mark.parametrize(("last_time", "is_reported"), [("03:01:09", True), ("03:20:00", False)])
+def test_kernel_oops_is_reported_only_if_the_log_ends_soon_afterward(last_time, is_reported):
+    log = (
+        f"{QUIET_LOG}2026-12-24T03:01:08+00:00 pve2 kernel: BUG: kernel NULL pointer dereference, address: 00000008\n"
+        f"2026-12-24T{last_time}+00:00 pve2 pmxcfs[1102]: [status] notice: received log\n"
+    )
+    assert ("kernel_panic" in {finding.kind for finding in diagnose_text(log).findings}) == is_reported

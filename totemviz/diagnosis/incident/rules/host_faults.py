@@ -50,7 +50,7 @@ def detect_kernel_panic(history: LogHistory) -> Iterator[Finding]:
         oops = [
             entry
             for entry in host.iter_entries(*catalog.OOPS)
-            if id(entry) in last or any(id(entry) in last for entry in host.select().find_within(entry.time_ns, 0, 60))
+            if id(entry) in last or any(id(entry) in last for entry in host.entries.find_within(entry.time_ns, 0, 60))
         ]
         if lines := list(host.iter_entries(*catalog.KERNEL_PANIC)) or oops:
             yield make_finding([host.name], lines, reason=lines[0].values[-1].lstrip(": "))

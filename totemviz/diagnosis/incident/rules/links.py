@@ -93,8 +93,10 @@ class LinkHistory:
         ):
             soon = self._ups[peer].find_within(entry.time_ns, 0, 10)
             return any((up.time_ns, up.line) > (entry.time_ns, entry.line) for up in soon)
-        ends_here = self._host.select().find_first_since(entry.time_ns + 5 * SECOND) is None
-        return bool(self._ups[peer]) or ends_here
+        ends_here = self._host.entries.find_first_since(entry.time_ns + 5 * SECOND) is None
+        # A filtered log can show that the peer joined, but not that its link came up.
+        has_joined = any(peer in (ring.members or ()) for ring in self._host.rings)
+        return bool(self._ups[peer]) or has_joined or ends_here
 
     def measure_brief_outage_ms(self, entry: LogEntry) -> float | None:
         """Return how long a peer was unreachable after a `host: N has no active links` entry.
