@@ -159,7 +159,7 @@ def build_ring_at_visit(traffic: NodeTraffic, config: TotemConfig, visit: Record
     node.seq_unchanged = config.seqno_unchanged_const + 1 if visit.idle else 0
     node.token_held = visit.idle
     node.waiting_trans_ack = False
-    node.save_token(msgspec.structs.replace(token), node.successor())
+    node.save_token(msgspec.structs.replace(token), node.get_successor())
     _fill_queue(traffic, node, visit)
     return node
 

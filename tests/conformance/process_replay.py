@@ -246,10 +246,10 @@ class ProcessReplay(RingDriver):
         while node.state is not MembershipState.OPERATIONAL and self._loop:
             self._read_loopback(time_ns)
         if self._mcasts.get(mcast.ring_id, {}).pop(mcast.seq, None) is not None:
-            node.active_send_queue().append(QueuedPacket(mcast.payload))
+            node.get_active_send_queue().append(QueuedPacket(mcast.payload))
         if node.token_held and not self._loop:  # The real node canceled no hold, so its token wasn't held yet.
             self._apply_outputs(time_ns, self._ring.expire(time_ns, TotemTimer.HOLD_RETRANSMIT))
-        while node.active_send_queue() and self._loop:
+        while node.get_active_send_queue() and self._loop:
             self._read_loopback(time_ns)
 
     def _must_receive_first(self, action: SentDatagram, arrival: Arrival) -> bool:

@@ -158,7 +158,7 @@ class RingDriver(ABC):
         forwarded = self._traffic.tokens.get((token.ring_id, (token.token_seq + 1) & U32_MASK))
         if forwarded is None or node.state is not MembershipState.OPERATIONAL or token.ring_id != node.ring_id:
             return
-        queue = node.active_send_queue()
+        queue = node.get_active_send_queue()
         known = self._mcasts.get(token.ring_id, {})
         for ahead in range(1, ((forwarded.seq - token.seq) & U32_MASK) + 1):
             seq = (token.seq + ahead) & U32_MASK
@@ -331,7 +331,7 @@ class RingDriver(ABC):
             return
         seen = len(self._mcasts.get(installed.ring_id, {}))
         for _ in range(self._traffic.count_ordered_packets(installed.ring_id) - seen):
-            node.active_send_queue().append(QueuedPacket(b""))
+            node.get_active_send_queue().append(QueuedPacket(b""))
 
     def _find_hold_cancel_time_ns(self, time_ns: int, ring_id: RingId) -> int:
         """Return when a hold cancel is handled: immediately, or when it made the real node resend its token.

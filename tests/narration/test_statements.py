@@ -130,7 +130,7 @@ class GroundTruth:
 
 def has_message(machine: TotemStateMachine | None, seq: int) -> bool:
     """Return whether a node has a message of its current ring."""
-    return machine is not None and (seq in machine.active_sort_queue() or seq <= machine.aru)
+    return machine is not None and (seq in machine.get_active_sort_queue() or seq <= machine.aru)
 
 
 def check_stage(statement: ring.TokenStageCompleted, truth: GroundTruth) -> bool:
@@ -148,8 +148,8 @@ def check_stage(statement: ring.TokenStageCompleted, truth: GroundTruth) -> bool
     if isinstance(stage, totem.MessagesMulticast):
         return all(has_message(machine, stage.first_seq + offset) for offset in range(stage.count))
     # A message that doesn't fill a packet waits in the packer.
-    waiting = len(machine.active_send_queue()) + machine.packer.staged
-    return machine.successor() == stage.successor and truth.view.nodes[statement.node].queue <= waiting
+    waiting = len(machine.get_active_send_queue()) + machine.packer.staged
+    return machine.get_successor() == stage.successor and truth.view.nodes[statement.node].queue <= waiting
 
 
 def check_messages_received(statement: ring.MessagesReceived, truth: GroundTruth) -> bool:
@@ -212,7 +212,7 @@ def check_write_pending(statement: writes.WritePending, truth: GroundTruth) -> b
     """Check that the send queue isn't empty, or that some disk has data that isn't durable."""
     if statement.queued_on:
         machine = truth[statement.queued_on]
-        return bool(machine.packer.staged or machine.active_send_queue()) or machine.state is not OPERATIONAL
+        return bool(machine.packer.staged or machine.get_active_send_queue()) or machine.state is not OPERATIONAL
     return any(host.disk.get_next_writeback_ns(truth.world.now_ns) is not None for host in truth.world.hosts.values())
 
 
@@ -221,7 +221,7 @@ def check_token_position(statement: ring.TokenLocated, truth: GroundTruth) -> bo
     position, machine = statement.position, truth[statement.position.node] if statement.position.node else None
     if position.status == "held":
         callers = [caller for nodeid in position.hold_cancelers if (caller := truth[nodeid]) is not None]
-        called = all(caller.active_send_queue() or caller.packer.staged for caller in callers)
+        called = all(caller.get_active_send_queue() or caller.packer.staged for caller in callers)
         return machine.is_rep and called and (bool(position.hold_cancelers) or machine.token_held)
     if position.status == "waiting":
         return statement.is_new or bool(truth.host(position.node).processes.threads["corosync"].inbox)
@@ -407,7 +407,7 @@ CHECKS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
         statement.is_pmxcfs_running or statement.result is None or truth.host(statement.node).pmxcfs is None
     ),
     writes.SendWindowFull: lambda statement, truth: bool(
-        truth[statement.node].active_send_queue() or truth[statement.node].packer.staged
+        truth[statement.node].get_active_send_queue() or truth[statement.node].packer.staged
     ),
     guests.GuestChanged: lambda statement, truth: (
         (statement.node in find_guest_nodes(statement.guest, truth)) == (statement.change in ("started", "arrived"))

@@ -55,7 +55,7 @@ MUTANTS = (
     Mutant("seq is advanced twice", token._multicast, "token.seq = (token.seq + 1)", "token.seq = (token.seq + 2)", scenarios.large_messages),
     Mutant("duplicate token is processed", token.handle_token, "if seq_lte(token.token_seq, node.token_seq):", "if False:", scenarios.idle_partitions_merge),
     Mutant("token of another ring is processed", token.handle_token, "if token.ring_id != node.ring_id:", "if False:", scenarios.partition_with_traffic),
-    Mutant("token skips a node", TotemInstance.successor, "+ 1", "+ 2", scenarios.large_messages),
+    Mutant("token skips a node", TotemInstance.get_successor, "+ 1", "+ 2", scenarios.large_messages),
     # Token: hold
     Mutant("hold is never canceled", token.send_hold_cancel, "if node.token_held:", "if False:", scenarios.large_messages),
     Mutant("hold cancel is ignored", token.handle_hold_cancel, "if not node.is_rep:", "if True:", scenarios.large_messages),

@@ -45,7 +45,7 @@ class ScenarioCluster(RingCluster):
         if ring is None or ring.waiting_trans_ack:
             return
         pending = self._pending_writes[nodeid]
-        while pending and ring.packer.slots_needed(len(pending[0]) + 9) <= ring.send_queue_free - 2:
+        while pending and ring.packer.count_slots_needed(len(pending[0]) + 9) <= ring.send_queue_free - 2:
             text = pending.pop(0)
             self.written.append((nodeid, text))
             self.submit(nodeid, CPG_MCAST, text)

@@ -275,7 +275,7 @@ def test_staged_messages_wait_for_free_send_queue_slot() -> None:
     ring = cluster.rings[2]
     node = ring
     cluster.run(200 * MS)
-    while ring.packer.slots_needed(1399) <= ring.send_queue_free:
+    while ring.packer.count_slots_needed(1399) <= ring.send_queue_free:
         ring.submit(cluster.now_ns, b"x" * 1399)
     while ring.send_queue_free:
         node.new_queue.append(node.new_queue[-1])

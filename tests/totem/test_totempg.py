@@ -97,7 +97,7 @@ def test_fragment_numbers_skip_zero() -> None:
 
 
 def test_slots_needed_by_message_size() -> None:
-    assert [Packer(KNET_MTU).slots_needed(n) for n in (0, 65421, 65422, 1_048_576)] == [1, 1, 2, 17]
+    assert [Packer(KNET_MTU).count_slots_needed(n) for n in (0, 65421, 65422, 1_048_576)] == [1, 1, 2, 17]
 
 
 def make_fragments(size: int = 200, extra: int = 10) -> list[bytes]:

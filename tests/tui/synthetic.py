@@ -125,7 +125,7 @@ class Story:
 
     # Token
 
-    def successor(self, node: int) -> int:
+    def get_successor(self, node: int) -> int:
         return self.members[(self.members.index(node) + 1) % len(self.members)]
 
     def receive(self, node: int) -> None:
@@ -147,14 +147,14 @@ class Story:
         if not numbers:
             self.aru = self.seq
         self.token_seq += 1
-        to = self.successor(node)
+        to = self.get_successor(node)
         fcc = 1 if numbers else 0
         self.add(node, totem.TokenPassed(self.token_seq, self.seq, self.aru, 0, fcc, 0, (), self.seq, to, held))
         if send and not held:
             self.send(node)
 
     def send(self, node: int) -> None:
-        to = self.successor(node)
+        to = self.get_successor(node)
         data = wire.Token(node, to, self.seq, self.token_seq, self.aru, 0, self.ring).encode()
         self.sent = self.add(node, ev.DatagramSent(node, to, "orf_token", data))
 
@@ -166,7 +166,7 @@ class Story:
         for _ in range(times):
             for node in self.members:
                 self.visit(node)
-                self.arrive(self.successor(node))
+                self.arrive(self.get_successor(node))
 
     # Write
 

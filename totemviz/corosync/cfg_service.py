@@ -111,7 +111,7 @@ def find_unreloadable_changes(old: CorosyncConf, new: CorosyncConf) -> Iterator[
 
 
 def _effective_value(tree: ConfSection, section: str, key: str) -> str | None:
-    entry = tree.effective_entry(section, key)
+    entry = tree.get_effective_entry(section, key)
     return entry.value if entry is not None else None
 
 

@@ -142,7 +142,7 @@ class CorosyncConf(msgspec.Struct, frozen=True, kw_only=True):
             for node in self.nodes
         }
 
-    def interface_section(self, link: int) -> ConfSection:
+    def get_interface_section(self, link: int) -> ConfSection:
         """Return the `interface` sections for the link with the number `link`, merged into one, which can be empty.
 
         A section without a `linknumber` applies to link 0.
@@ -153,19 +153,19 @@ class CorosyncConf(msgspec.Struct, frozen=True, kw_only=True):
         matching = (section for section in sections if section.get_int("linknumber") == link)
         return ConfSection("interface", 1, tuple(entry for section in matching for entry in section.entries))
 
-    def link_priority(self, link: int) -> int:
+    def get_link_priority(self, link: int) -> int:
         """Return the `knet_link_priority` of the link with the number `link`.
 
         If it is 0 or isn't set, it counts as 1.
         """
-        return self.interface_section(link).get_int("knet_link_priority") or 1
+        return self.get_interface_section(link).get_int("knet_link_priority") or 1
 
-    def best_link(self, links: Iterable[int]) -> int:
+    def select_best_link(self, links: Iterable[int]) -> int:
         """Return which of the link numbers `links`, which must not be empty, carries the traffic in passive mode.
 
         The highest priority wins, and the lowest link number breaks a tie.
         """
-        return max(links, key=lambda link: (self.link_priority(link), -link))
+        return max(links, key=lambda link: (self.get_link_priority(link), -link))
 
     def node(self, nodeid: int) -> NodeConf:
         """Return the nodelist entry for `nodeid`, or raise `KeyError` if there is none."""
@@ -490,10 +490,9 @@ class _ConfValidator:
         totem = self.totem
         settings = {key: int(entry.value) for key in TOTEM_KEYS if (entry := totem.get(key))}
         cancel = totem.get_text("cancel_token_hold_on_retransmit") == "yes"
-        if (
-            netmtu := totem.get_int("netmtu")
-            # Corosync accepts any value at startup, but fails later if it is out of range.
-        ) and not 256 <= netmtu <= 65536:
+        netmtu = totem.get_int("netmtu")
+        # Corosync accepts any value at startup, but fails later if it is out of range.
+        if netmtu and not 256 <= netmtu <= 65536:
             problem = f"corosync can't use frames of {netmtu} bytes; use 256 to 65536"
             self.errors.fail(totem.get("netmtu"), problem)
         try:

@@ -98,7 +98,7 @@ class ConfSection(msgspec.Struct, frozen=True):
         """Return the last entry for `key`, which is the one that corosync uses, or None."""
         return next((entry for entry in reversed(self.entries) if entry.key == key), None)
 
-    def effective_entry(self, section: str, key: str) -> ConfEntry | None:
+    def get_effective_entry(self, section: str, key: str) -> ConfEntry | None:
         """Return the last entry for `key` in all subsections that are called `section`, or None."""
         return self.merged(section).get(key)
 

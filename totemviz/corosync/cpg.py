@@ -271,7 +271,11 @@ class CpgService(ServiceEngine):
     # Synchronization
 
     def sync_init(self, transitional: tuple[int, ...], members: tuple[int, ...], ring_id: RingId) -> None:
-        """Determine which nodes of the last activated view aren't in the transitional membership."""
+        """Prepare for a new ring by noting which members of the last synchronized ring aren't in `transitional`.
+
+        `members` holds the node IDs of the new ring, and `transitional` holds those that were also in this node's
+        previous ring.
+        """
         self._members = members
         self._left = tuple(node for node in self._activated if node not in transitional)
         self._down_list[: len(self._left)] = self._left
@@ -296,7 +300,7 @@ class CpgService(ServiceEngine):
         self._join_lists.clear()
 
     def sync_abort(self) -> None:
-        """Discard the joinlists that were received in the failed ring."""
+        """Discard the lists of group members that other nodes sent, because the ring failed during the sync."""
         self._join_lists.clear()
 
     def _remove_left_nodes(self) -> None:

@@ -29,7 +29,7 @@ class QuorumService(ServiceEngine):
         self.quorate = False
 
     def sync_init(self, transitional: tuple[int, ...], members: tuple[int, ...], ring_id: RingId) -> None:
-        """Log the new members and how they differ from the last activated view.
+        """Log the node IDs of the new ring's `members`, and which nodes have joined or left since the last sync.
 
         A node that left and came back is listed as both left and joined.
         """
@@ -44,7 +44,7 @@ class QuorumService(ServiceEngine):
             self._log_view("Sync left", left)
 
     def sync_activate(self) -> None:
-        """Activate the new view, and log the nodelist notification for tracking clients."""
+        """Make the new ring's members the current ones, and log the notification that clients would get."""
         self._activated = self._members
         size = NODELIST_EVENT_SIZE + 4 * (len(self._members) + self._changes)
         self._log(f"sending nodelist notification to (nil), length = {size}")

@@ -95,7 +95,10 @@ class SyncService:
         self.ring_id = NO_RING
 
     def deliver(self, source: int, message: ServiceMessage) -> None:
-        """Handle an ordered barrier or service build message from node `source`."""
+        """Handle a `SyncBarrier` or `SyncServiceBuild` message from the node with the ID `source`.
+
+        When such a message has arrived from every member, the sync moves on to its next step.
+        """
         if isinstance(message, SyncBarrier):
             self._handle_barrier(source, message)
         elif isinstance(message, SyncServiceBuild):

@@ -95,7 +95,7 @@ class QdeviceState:
         self.waiting_for_poll = False
 
     def deliver_registration(self, source: int, message: QdeviceRegister) -> None:
-        """Handle a message that corosync-qdevice has registered or unregistered on node `source`."""
+        """Handle a message that corosync-qdevice has registered or unregistered on the node with the ID `source`."""
         name = _decode_name(message.name)
         self._log(f"Received qdevice op {message.operation} req from node {source} [{name}]")
         if not message.operation:

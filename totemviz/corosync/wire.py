@@ -117,19 +117,22 @@ class _ProcessMessage(KnownServiceMessage, frozen=True):
 
 
 class ProcJoin(_ProcessMessage, frozen=True, tag="procjoin"):
-    """A CPG message that a process has joined a group. `reason` is 1."""
+    """A CPG message announcing that the process `pid` on the sending node has joined `group`. `reason` is 1."""
 
     message_id = make_message_id(CPG, 0)
 
 
 class ProcLeave(_ProcessMessage, frozen=True, tag="procleave"):
-    """A CPG message that a process has left a group. `reason` is 2 on request, or 5 on disconnect."""
+    """A CPG message announcing that the process `pid` on the sending node has left `group`.
+
+    `reason` is 2 if the process asked to leave, or 5 if its connection was closed.
+    """
 
     message_id = make_message_id(CPG, 1)
 
 
 class JoinEntry(msgspec.Struct, frozen=True):
-    """A process and its group in a CPG joinlist."""
+    """A process and the CPG group that it belongs to, as listed in a `JoinList` message."""
 
     group: bytes
     pid: int
@@ -255,7 +258,7 @@ class CpgPartialMcast(KnownServiceMessage, frozen=True, gc=False, tag="partial_m
 
 
 class SyncBarrier(KnownServiceMessage, frozen=True, gc=False, tag="barrier"):
-    """A sync message that the sender has finished processing the current service."""
+    """A sync message announcing that the sender has finished synchronizing the current service in this ring."""
 
     ring_id: RingId
 
@@ -318,7 +321,7 @@ class VotequorumReconfigure(KnownServiceMessage, frozen=True, gc=False, tag="rec
 class QdeviceRegister(KnownServiceMessage, frozen=True, tag="qdevice_reg"):
     """A votequorum message that registers (`operation` 1) or unregisters (0) a QDevice.
 
-    `name` holds the whole field, including its padding.
+    `name` is the QDevice's name, padded with zeros to 255 bytes.
     """
 
     operation: int
@@ -377,7 +380,7 @@ def align_to_8(size: int) -> int:
 
 
 class ShutdownMessage(KnownServiceMessage, frozen=True, tag="shutdown"):
-    """A cfg message that the sender is being stopped with `corosync-cfgtool -H`, as systemd does."""
+    """A cfg message announcing that the sender is being stopped with `corosync-cfgtool -H`, as systemd does."""
 
     message_id, layout = make_message_id(CFG, 2), _make_layout("")
 

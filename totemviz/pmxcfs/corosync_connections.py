@@ -47,7 +47,7 @@ class CorosyncConnection:
         """Whether the state machine is in a permanent error mode and a failed attempt has been logged."""
         return self.dfsm is not None and self.dfsm.mode in (DfsmMode.VERSION_ERROR, DfsmMode.ERROR) and self.errors > 0
 
-    def seconds_until_retry(self, wall_s: int) -> int:
+    def get_retry_delay_s(self, wall_s: int) -> int:
         """Return the seconds from Unix time `wall_s` until the next attempt. If 0 or less, it is due."""
         return 0 if self.attempted_s is None else self.attempted_s + RETRY_DELAY_S + 1 - wall_s
 
@@ -90,7 +90,7 @@ class CorosyncConnectionManager:
         if not waiting or self._starting:
             return
         now_ns = self._process.now_ns
-        left_s = min(service.seconds_until_retry(self._process.wall_s) for service in waiting)
+        left_s = min(service.get_retry_delay_s(self._process.wall_s) for service in waiting)
         ticks = (now_ns - self._first_ns) // TICK_NS + 1 + max(left_s - 1, 0)
         due_ns = max(self._first_ns, self._first_ns + ticks * TICK_NS)
         if self._armed_ns is None or due_ns < self._armed_ns:
@@ -113,7 +113,7 @@ class CorosyncConnectionManager:
         quorum_was_connected = self.quorum.initialized
         now_s = self._process.wall_s
         for service in self._in_order:
-            if service.initialized or service.seconds_until_retry(now_s) > 0:
+            if service.initialized or service.get_retry_delay_s(now_s) > 0:
                 continue
             service.attempted_s = now_s
             service.initialized = yield from service.initialize()

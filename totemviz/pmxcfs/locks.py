@@ -64,8 +64,8 @@ class LockTimers:
     def is_fresh(self, path: str, checksum: bytes, now_s: int) -> bool:
         """Return whether the lock at `path` has had this checksum for at most 120 seconds at the Unix time `now_s`.
 
-        `checksum` is the lock's `compute_entry_checksum`, which changes with each renewal. Without a matching timer,
-        this is False.
+        `checksum` comes from `compute_entry_checksum`, and changes with each renewal. If the lock has no timer for this
+        checksum, the result is False.
         """
         timer = self._timers.get(path)
         return timer is not None and timer.checksum == checksum and now_s - timer.since_s <= LOCK_TIMEOUT_S
@@ -73,8 +73,8 @@ class LockTimers:
     def check_expired(self, path: str, checksum: bytes, now_s: int) -> tuple[bool, bool]:
         """Check whether a lock has had `checksum` for more than 120 seconds (`memdb.c: memdb_lock_expired`).
 
-        `checksum` is the `compute_entry_checksum` of the lock at `path`, which changes with each renewal, and `now_s`
-        is a Unix time. If the lock has no timer for this checksum, a new timer is started.
+        `checksum` comes from `compute_entry_checksum`, and changes with each renewal of the lock at `path`. `now_s` is
+        a Unix time. If the lock has no timer for this checksum, a new timer is started.
 
         Returns:
             A tuple (whether the lock has expired, whether a timer for a different checksum was replaced).

@@ -196,7 +196,8 @@ class FuseMessage(msgspec.Struct, frozen=True, gc=False):
 class UnlockMessage(msgspec.Struct, frozen=True, gc=False):
     """The path and checksum of a lock directory, for UNLOCK_REQUEST and UNLOCK.
 
-    `checksum` is the directory's `compute_entry_checksum`, so a lock that was renewed in the meantime isn't removed.
+    `checksum` comes from `compute_entry_checksum`. It ensures that a lock that was renewed in the meantime isn't
+    removed.
     """
 
     path: str

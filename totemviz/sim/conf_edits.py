@@ -79,7 +79,7 @@ def edit_conf_text(text: str, key: str, value: str, *, increment_version: bool) 
     """
     tree = parse_tree(text, "corosync.conf").with_value(key, value)
     if increment_version:
-        entry = tree.effective_entry("totem", _VERSION_KEY)
+        entry = tree.get_effective_entry("totem", _VERSION_KEY)
         version = int(entry.value) if entry is not None and entry.value.isdecimal() else 0
         tree = tree.with_value(f"totem.{_VERSION_KEY}", str(version + 1))
     return format_tree(tree)

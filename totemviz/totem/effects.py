@@ -64,7 +64,7 @@ class Observation(msgspec.Struct, frozen=True):
 
 
 class SendPacket(msgspec.Struct, frozen=True, gc=False):
-    """An effect that sends a packet to node `target`, or to all nodes including the sender if it is 0."""
+    """An effect that sends a Totem packet to the node ID `target`, or to all nodes including the sender if it is 0."""
 
     target: int
     datagram: bytes
@@ -182,7 +182,7 @@ class TokenReceived(Observation, frozen=True, gc=False, tag="token_received"):
 
 
 class RetransmitChecked(Observation, frozen=True, gc=False, tag="retransmit_checked"):
-    """Stage 2 of a token visit (retransmit check): the node processed the token's rtr list.
+    """Stage 2 of a token visit (retransmit check): the node processed the token's retransmit requests (rtr).
 
     Attributes:
         resent: The sequence numbers of the messages that the node retransmitted.

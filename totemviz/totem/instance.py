@@ -131,13 +131,13 @@ class TotemInstance:
         queue = self.new_trans_queue if self.waiting_trans_ack else self.new_queue
         return max(0, self.send_queue_size - len(queue) - 2)
 
-    def active_send_queue(self) -> deque[QueuedPacket]:
+    def get_active_send_queue(self) -> deque[QueuedPacket]:
         """Return the queue that the next token visit multicasts from (`orf_token_mcast`)."""
         if self.state is RECOVERY:
             return self.retrans_queue
         return self.new_trans_queue if self.waiting_trans_ack else self.new_queue
 
-    def active_sort_queue(self) -> SortQueue:
+    def get_active_sort_queue(self) -> SortQueue:
         """Return the sort queue that holds the current ring's messages, which differs during RECOVERY."""
         return self.recovery if self.state is RECOVERY else self.regular
 
@@ -197,7 +197,7 @@ class TotemInstance:
         self.out.append(totem.TokenReleased(reason, self.last_sent.token_seq))
         self.out.append(SendPacket(self.last_sent_target, self.last_sent_bytes))
 
-    def successor(self) -> int:
+    def get_successor(self) -> int:
         """Return the ID of the next member of the newest ring, in ascending order with wraparound."""
         ring = self.new_members
         return ring[(ring.index(self.nodeid) + 1) % len(ring)]

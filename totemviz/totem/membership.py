@@ -21,7 +21,8 @@ from totemviz.units import MS
 def enter_gather(node: TotemInstance, reason: GatherReason) -> None:
     """Enter the GATHER state and send a join message (`memb_state_gather_enter`).
 
-    The proc and failed lists aren't reset. They only grow until a new ring is operational.
+    In GATHER, the nodes agree on a new membership. The lists of known and failed nodes aren't reset. They only grow
+    until a new ring is operational.
     """
     node.orf_token_discard = True
     node.originated_orf_token = False
@@ -194,7 +195,7 @@ def flush_after_pause(node: TotemInstance) -> bool:
 
 
 def handle_join_in_operational(node: TotemInstance, join: Join) -> None:
-    """Process a join unless it is stale or lists this node as failed (`ignore_join_under_operational`)."""
+    """Process a join message, unless it is stale or lists this node as failed (`ignore_join_under_operational`)."""
     stale = join.system_from in node.members and join.ring_seq < node.ring_id.seq
     if node.nodeid not in join.failed and not stale:
         process_join(node, join)
@@ -279,7 +280,7 @@ def _create_commit_token(node: TotemInstance) -> None:
 
 
 def handle_commit_token_in_gather(node: TotemInstance, token: CommitToken) -> None:
-    """Enter COMMIT if the token lists exactly this node's candidates and has a newer ring ID."""
+    """Enter COMMIT if the token lists exactly the members that this node has agreed on, and has a newer ring ID."""
     # A complete token has no entry left for this node. Corosync would write past its end.
     complete = token.memb_index >= len(token.addr)
     candidates = get_membership_candidates(node)

@@ -34,7 +34,7 @@ def enter_recovery(node: TotemInstance, token: CommitToken) -> None:
     start = node.config.seqno_start_msg
     node.recovery.reset(start)
     node.retrans_queue.clear()
-    send_commit_token(node, token, node.successor())
+    send_commit_token(node, token, node.get_successor())
     node.token_seq = (node.config.seqno_start_token - 1) & U32_MASK
     entries = dict(zip(token.addr, token.entries, strict=True))
     node.trans_members = tuple(

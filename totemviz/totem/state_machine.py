@@ -85,7 +85,7 @@ class TotemStateMachine(TotemInstance):
         """
         self.now_ns = now_ns
         length = sum(map(len, parts))
-        if self.packer.slots_needed(length) > self.send_queue_free:
+        if self.packer.count_slots_needed(length) > self.send_queue_free:
             raise OverflowError(f"send queue has no room for {length} bytes")
         token.send_hold_cancel(self)
         self.submitted += 1

@@ -105,7 +105,7 @@ def send_initial_token(node: TotemInstance) -> None:
     """Send the first ORF token of a new ring from its representative (`orf_token_send_initial`)."""
     node.log(LogLevel.DEBUG, "Sending initial ORF token")
     node.set_retrans_flg = bool(node.retrans_queue)
-    target = node.successor()
+    target = node.get_successor()
     start = node.config.seqno_start_msg
     token = Token(
         node.nodeid,
@@ -209,7 +209,7 @@ def _calculate_allowance(node: TotemInstance, token: Token) -> int:
     allowance = config.max_messages
     window_left = (config.window_size - token.fcc) & U32_MASK
     allowance = min(allowance, window_left)
-    node.cbl = len(node.active_send_queue()) + node.recorded_backlog
+    node.cbl = len(node.get_active_send_queue()) + node.recorded_backlog
     demand = (token.backlog + node.cbl - node.pbl) & U32_MASK
     if demand:
         share = config.window_size * node.pbl // demand
@@ -226,7 +226,7 @@ def _check_retransmits(node: TotemInstance, token: Token, allowance: int) -> tup
     Returns:
         A tuple (number of messages resent, remaining allowance).
     """
-    queue = node.active_sort_queue()
+    queue = node.get_active_sort_queue()
     aru = node.aru
     if not token.rtr and aru == token.seq:
         checked = _NOTHING_MISSING.get(allowance)
@@ -278,13 +278,13 @@ def _multicast(node: TotemInstance, token: Token, allowance: int) -> int:
 
     Source: `totemsrp.c: orf_token_mcast`.
     """
-    queue = node.active_send_queue()
+    queue = node.get_active_send_queue()
     if node.state is RECOVERY:
         node.set_timer(TotemTimer.TOKEN_RETRANSMIT)
     first_seq = (token.seq + 1) & U32_MASK
     count = 0
     if queue and allowance:
-        sort_queue = node.active_sort_queue()
+        sort_queue = node.get_active_sort_queue()
         while queue and count < allowance:
             packet = queue.popleft()
             token.seq = (token.seq + 1) & U32_MASK
@@ -342,7 +342,7 @@ def _update_aru(node: TotemInstance, token: Token, previous_aru: int) -> bool:
 
 def _pass_token(node: TotemInstance, token: Token, hold: bool) -> None:
     """Send the token to the next member, or only save it if `hold` is true (`token_send`)."""
-    target = node.successor()
+    target = node.get_successor()
     token.nodeid = node.nodeid
     token.target = target
     node.out.append(totem.TokenPassed(*get_token_event_fields(token), node.aru, target, hold))

@@ -111,7 +111,7 @@ class Packer:
         """The number of complete or partial messages that are waiting for the token."""
         return len(self._pieces)
 
-    def slots_needed(self, size: int) -> int:
+    def count_slots_needed(self, size: int) -> int:
         """Return how many send queue slots a message of `size` bytes needs (`totempg.c: byte_count_send_ok`)."""
         return size // (self._packet_size - 16) + 1
 

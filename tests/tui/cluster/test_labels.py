@@ -117,13 +117,13 @@ CHECKS: dict[str, Callable[[Any, Actual], bool]] = {
     "no_token token_timeout": is_waiting_for_token,
     "holds_token next_lap": lambda _, node: node.ring.is_rep,
     "has_token reads_token last_visit": lambda _, node: node.ring is not None,
-    "window_full": lambda _, node: bool(node.ring.packer.staged or node.ring.active_send_queue()),
+    "window_full": lambda _, node: bool(node.ring.packer.staged or node.ring.get_active_send_queue()),
     "sends resends": lambda seqs, node: all(has_message(node.ring, seq) for seq in seqs),
-    "passes": lambda successor, node: node.ring.successor() == successor,
+    "passes": lambda successor, node: node.ring.get_successor() == successor,
     "sees_gap": lambda aru, node: node.ring.aru >= aru,
     "missing packet_lost": lacks_messages,
     "send_queue awaits_token": lambda _, node: (
-        node.ring.state is not OPERATIONAL or bool(node.ring.packer.staged or node.ring.active_send_queue())
+        node.ring.state is not OPERATIONAL or bool(node.ring.packer.staged or node.ring.get_active_send_queue())
     ),
     "link_cut": is_cut_off,
     "link_lossy": lambda percent, node: any(

@@ -113,7 +113,7 @@ _TIMEOUT_KEYS = "token", "token_coefficient", "consensus"
 
 def _shorten_timeouts(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
     """Return the fewest edits that restore default timeouts so that a second attempt beats the watchdog."""
-    resets = [ConfEdit(f"totem.{key}") for key in ("token", "consensus") if conf.tree.effective_entry("totem", key)]
+    resets = [ConfEdit(f"totem.{key}") for key in ("token", "consensus") if conf.tree.get_effective_entry("totem", key)]
     resets.insert(0, ConfEdit("totem.token_coefficient", str(DEFAULT_TOKEN_COEFFICIENTS_MS[1])))
     for edits in (*([edit] for edit in resets), resets[1:], resets):
         if can_apply_edits(conf, *edits):
@@ -125,7 +125,7 @@ def _shorten_timeouts(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
 
 def _check_effective_token_timeout(conf: CorosyncConf) -> LintWarning | None:
     totem = conf.totem
-    entry = conf.tree.effective_entry("totem", "token")
+    entry = conf.tree.get_effective_entry("totem", "token")
     if entry is None or int(entry.value) == 0 or totem.token_ms == totem.token_base_ms:
         return None
     return make_warning(conf, "token", entry.line, given=entry.value, token_ms=totem.token_ms)
@@ -135,7 +135,9 @@ def _check_short_token(conf: CorosyncConf) -> LintWarning | None:
     token_ms = conf.totem.token_ms
     if token_ms >= 3000:
         return None
-    removals = [ConfEdit(f"totem.{key}") for key in ("token", "consensus") if conf.tree.effective_entry("totem", key)]
+    removals = [
+        ConfEdit(f"totem.{key}") for key in ("token", "consensus") if conf.tree.get_effective_entry("totem", key)
+    ]
     return make_warning(
         conf, "short_token", _find_totem_line(conf, "token"), *removals, token=_format_seconds(token_ms)
     )
@@ -144,7 +146,7 @@ def _check_short_token(conf: CorosyncConf) -> LintWarning | None:
 def _check_fixed_consensus(conf: CorosyncConf) -> LintWarning | None:
     totem = conf.totem
     usual_ms = get_default_consensus_ms(totem.token_ms)
-    entry = conf.tree.effective_entry("totem", "consensus")
+    entry = conf.tree.get_effective_entry("totem", "consensus")
     if entry is None or int(entry.value) == 0 or totem.consensus_ms == usual_ms:
         return None
     times = {"consensus_ms": totem.consensus_ms, "token_ms": totem.token_ms, "usual_ms": usual_ms}
@@ -206,7 +208,7 @@ def _check_encryption(conf: CorosyncConf) -> LintWarning | None:
     if conf.encrypted:
         return None
     keys = "secauth", "crypto_cipher", "crypto_hash", "transport"
-    configured = {key: entry.value for key in keys if (entry := conf.tree.effective_entry("totem", key))}
+    configured = {key: entry.value for key in keys if (entry := conf.tree.get_effective_entry("totem", key))}
     line = _find_totem_line(conf, "crypto_cipher", "secauth", "transport")
     is_knet, digest = conf.transport is Transport.KNET, configured.get("crypto_hash", "none")
     if is_knet and digest != "none":
@@ -288,7 +290,7 @@ GENERAL_RULES = (
 
 def _find_totem_line(conf: CorosyncConf, *keys: str) -> int:
     """Return the line number of the first of these totem keys that the file sets, or 0."""
-    return next((entry.line for key in keys if (entry := conf.tree.effective_entry("totem", key))), 0)
+    return next((entry.line for key in keys if (entry := conf.tree.get_effective_entry("totem", key))), 0)
 
 
 def _format_seconds(milliseconds: int) -> str:

@@ -44,13 +44,13 @@ def list_link_settings(conf: CorosyncConf) -> tuple[LinkSettings, ...]:
 
     With `link_mode: passive`, only one link is active: the one with the highest priority, and then the lowest number.
     """
-    preferred, mode = conf.best_link(conf.links), conf.tree.merged("totem").get_text("link_mode", "passive")
+    preferred, mode = conf.select_best_link(conf.links), conf.tree.merged("totem").get_text("link_mode", "passive")
     settings = []
     for index, link in enumerate(conf.links):
-        interface, addresses = conf.interface_section(link), tuple(node.addresses[index] for node in conf.nodes)
+        interface, addresses = conf.get_interface_section(link), tuple(node.addresses[index] for node in conf.nodes)
         is_sctp = conf.transport is Transport.KNET and interface.get_text("knet_transport") == "sctp"
         port, is_active = interface.get_int("mcastport", PORT + link), link == preferred or mode != "passive"
-        priority, protocol = conf.link_priority(link), "SCTP" if is_sctp else "UDP"
+        priority, protocol = conf.get_link_priority(link), "SCTP" if is_sctp else "UDP"
         settings.append(LinkSettings(link, port, priority, is_active, addresses, protocol))
     return tuple(settings)
 
@@ -71,7 +71,7 @@ def _check_link_priority(conf: CorosyncConf, links: tuple[LinkSettings, ...]) ->
     priorities = {settings.priority for settings in links}
     active = next(settings for settings in links if settings.is_active)
     if len(priorities) > 1 and not all(settings.is_active for settings in links):
-        line = conf.interface_section(active.link).get("knet_link_priority")
+        line = conf.get_interface_section(active.link).get("knet_link_priority")
         yield make_warning(conf, "link_priority", line.line if line else 0, link=active.link, priority=active.priority)
 
 
@@ -173,7 +173,9 @@ def _check_names_and_ids(conf: CorosyncConf) -> Iterator[LintWarning]:
 
 def _check_sctp(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator[LintWarning]:
     entries = (
-        conf.interface_section(settings.link).get("knet_transport") for settings in links if settings.protocol == "SCTP"
+        conf.get_interface_section(settings.link).get("knet_transport")
+        for settings in links
+        if settings.protocol == "SCTP"
     )
     if entry := next(entries, None):
         yield make_warning(conf, "sctp", entry.line)
@@ -182,7 +184,10 @@ def _check_sctp(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator
 def _check_corosync_2_keys(conf: CorosyncConf) -> Iterator[LintWarning]:
     """Check for keys of corosync 2, which is still in use and reads the same file differently."""
     interfaces = [section for totem in conf.tree.find_sections("totem") for section in totem.find_sections("interface")]
-    entries = [conf.tree.effective_entry("totem", "rrp_mode"), *(section.get("ringnumber") for section in interfaces)]
+    entries = [
+        conf.tree.get_effective_entry("totem", "rrp_mode"),
+        *(section.get("ringnumber") for section in interfaces),
+    ]
     if entry := next(filter(None, entries), None):
         older = "corosync 2 (Proxmox VE 4 and 5)" if is_proxmox(conf) else "corosync 2"
         yield make_warning(conf, "corosync_2", entry.line, key=entry.key, new=_COROSYNC_3_KEYS[entry.key], older=older)
@@ -190,9 +195,9 @@ def _check_corosync_2_keys(conf: CorosyncConf) -> Iterator[LintWarning]:
 
 def _check_ineffective_keys(conf: CorosyncConf) -> Iterator[LintWarning]:
     """Check for keys that corosync accepts but that have no effect in this configuration."""
-    if entry := conf.tree.effective_entry("totem", "nodeid"):
+    if entry := conf.tree.get_effective_entry("totem", "nodeid"):
         yield make_warning(conf, "nodeid", entry.line, ConfEdit("totem.nodeid"))
-    keys = {entry.key: entry for link in conf.links for entry in conf.interface_section(link).entries}
+    keys = {entry.key: entry for link in conf.links for entry in conf.get_interface_section(link).entries}
     if bind := keys.get("bindnetaddr"):
         yield make_warning(
             conf, "bindnetaddr", bind.line, *_remove_from_interfaces(conf, "bindnetaddr"), given=bind.value

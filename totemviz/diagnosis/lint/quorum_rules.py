@@ -90,7 +90,7 @@ def _check_two_node_cluster(conf: CorosyncConf) -> LintWarning | None:
 
 def _check_two_node_option(conf: CorosyncConf) -> LintWarning | None:
     options = conf.quorum
-    entry = conf.tree.effective_entry("quorum", "two_node")
+    entry = conf.tree.get_effective_entry("quorum", "two_node")
     if entry is not None and int(entry.value) and options.auto_tie_breaker:
         return make_warning(conf, "two_node.off", entry.line, _REMOVE_TWO_NODE)
     if not options.two_node or entry is None or len(conf.nodes) < 2:
@@ -129,7 +129,9 @@ def _add_qdevice(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
     """Return the edits that add a QDevice as `pvecm qdevice setup` does for an even number of nodes."""
     written = {"model": "net", "votes": "1", "net.host": "ADDRESS", "net.algorithm": "ffsplit"}
     removals = [
-        ConfEdit(f"quorum.{key}") for key in _KEYS_INCOMPATIBLE_WITH_QDEVICE if conf.tree.effective_entry("quorum", key)
+        ConfEdit(f"quorum.{key}")
+        for key in _KEYS_INCOMPATIBLE_WITH_QDEVICE
+        if conf.tree.get_effective_entry("quorum", key)
     ]
     return *removals, *(ConfEdit(f"{QDEVICE_SECTION}.{key}", value) for key, value in written.items())
 
@@ -160,7 +162,7 @@ def _check_even_votes(conf: CorosyncConf) -> LintWarning | None:
 
 
 def _check_expected_votes(conf: CorosyncConf) -> LintWarning | None:
-    entry = conf.tree.effective_entry("quorum", "expected_votes")
+    entry = conf.tree.get_effective_entry("quorum", "expected_votes")
     votes = calculate_votes(conf)
     if entry is None or conf.quorum.expected_votes in (None, votes.total):
         return None
@@ -173,14 +175,14 @@ def _check_expected_votes(conf: CorosyncConf) -> LintWarning | None:
 
 
 def _check_wait_for_all(conf: CorosyncConf) -> LintWarning | None:
-    entry = conf.tree.effective_entry("quorum", "wait_for_all")
+    entry = conf.tree.get_effective_entry("quorum", "wait_for_all")
     if entry is None or not conf.quorum.wait_for_all or len(conf.nodes) < 3:
         return None
     return make_warning(conf, "wait_for_all", entry.line)
 
 
 def _check_last_man_standing(conf: CorosyncConf) -> LintWarning | None:
-    entry = conf.tree.effective_entry("quorum", "last_man_standing")
+    entry = conf.tree.get_effective_entry("quorum", "last_man_standing")
     if entry is None or not conf.quorum.last_man_standing:
         return None
     if all(node.votes == 1 for node in conf.nodes):
@@ -230,7 +232,7 @@ def _describe_qdevice(conf: CorosyncConf) -> str:
 def _check_qdevice_algorithm(conf: CorosyncConf) -> LintWarning | None:
     """Check that the QDevice has the votes that its algorithm requires (`man corosync-qdevice`)."""
     section = _find_qdevice_section(conf)
-    line = (section.effective_entry("net", "algorithm") or section).line
+    line = (section.get_effective_entry("net", "algorithm") or section).line
     if edits := [ConfEdit(key, value) for key, value in conf.qdevice_fixes.items()]:
         return make_warning(conf, "device_votes", line, *edits)
     if conf.quorum.device_algorithm == "lms" and conf.quorum.device not in (None, len(conf.nodes) - 1):

@@ -176,13 +176,13 @@ def list_timeouts(conf: CorosyncConf) -> Iterator[tuple[str, int, str]]:
         "consensus": (totem.consensus_ms, f"1.2 x {token}"),
     }
     for key, (ms, formula) in computed.items():
-        entry = conf.tree.effective_entry("totem", key)
+        entry = conf.tree.get_effective_entry("totem", key)
         if entry is None or (int(entry.value) == 0 and TOTEM_KEYS[key].zero_is_default):
             yield key, ms, formula
         else:
             yield key, ms, f"{formula if key in _FORMULA_INPUT_KEYS else 'as set'} (line {entry.line})"
     for link in conf.links if conf.transport is Transport.KNET else ():
-        keys = {entry.key: entry for entry in conf.interface_section(link).entries if entry.value.strip("+0")}
+        keys = {entry.key: entry for entry in conf.get_interface_section(link).entries if entry.value.strip("+0")}
         pongs = int(keys["knet_pong_count"].value) if "knet_pong_count" in keys else DEFAULT_PONG_COUNT
         if entry := keys.get("knet_ping_timeout"):
             yield f"link {link} is down after", int(entry.value), f"as set (line {entry.line})"
@@ -197,7 +197,7 @@ def _calculate_recovery_times(conf: CorosyncConf, coefficient: int) -> dict[int,
 
     All other settings come from the file. Sizes that corosync would reject are left out.
     """
-    configured = {key: int(entry.value) for key in TOTEM_KEYS if (entry := conf.tree.effective_entry("totem", key))}
+    configured = {key: int(entry.value) for key in TOTEM_KEYS if (entry := conf.tree.get_effective_entry("totem", key))}
     times_ms = {}
     for nodes in range(3, 33):
         with suppress(ValueError):

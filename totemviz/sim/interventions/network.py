@@ -151,7 +151,7 @@ class FailSwitch(Intervention, frozen=True, kw_only=True, tag="fail_switch"):
         knet = world.knet if len(world.conf.links) > 1 else None
         _cut_temporarily(world, event, int(self.duration), lambda *pair: QNETD_ID in pair or knet is None)
         if knet is not None:
-            link = world.conf.best_link(world.conf.links)
+            link = world.conf.select_best_link(world.conf.links)
             knet.fail_switch(link, event)
             world.scheduler.after(int(self.duration), knet.repair_switches, event, event)
 

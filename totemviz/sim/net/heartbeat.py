@@ -50,7 +50,7 @@ def compute_ping_timers(conf: CorosyncConf, link: int) -> PingTimers:
 
     Unless corosync.conf sets the interval and the timeout, they are derived from the token timeout.
     """
-    section = conf.interface_section(link)
+    section = conf.get_interface_section(link)
     pong_count = section.get_int("knet_pong_count") or DEFAULT_PONG_COUNT
     timeout_ms = section.get_int("knet_ping_timeout") or conf.totem.token_ms // pong_count
     interval_ms = section.get_int("knet_ping_interval") or conf.totem.token_ms // (2 * pong_count)

@@ -181,7 +181,7 @@ class KnetLinkMonitor:
             round_trip_ns = self._heartbeats[node][host][best].route.round_trip_ns
             world.record(node, cause, HostLinkChanged(host, best, "best", round_trip_ns))
         logged = changed_link if best is None else best
-        line = f"host: host: {host} (passive) best link: {logged} (pri: {world.conf.link_priority(logged)})"
+        line = f"host: host: {host} (passive) best link: {logged} (pri: {world.conf.get_link_priority(logged)})"
         world.record(node, cause, Log(LogLevel.INFO, "KNET", line))
         if best is None:
             world.record(node, cause, Log(LogLevel.WARNING, "KNET", f"host: host: {host} has no active links"))
@@ -189,7 +189,7 @@ class KnetLinkMonitor:
     def _select_link(self, node: int, host: int) -> int | None:
         """Route traffic to a host over the best link that is up, and return its number, or None if none is up."""
         up_links = [link for link, heartbeat in self._heartbeats[node][host].items() if heartbeat.is_up]
-        best = self._world.conf.best_link(up_links) if up_links else None
+        best = self._world.conf.select_best_link(up_links) if up_links else None
         failures = (event for event, link in self._failed_switches.items() if link == best)
         self._world.network.links[node, host].switch_failure_event = next(failures, -1)
         return best
