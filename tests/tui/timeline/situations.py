@@ -100,4 +100,9 @@ SITUATIONS = tuple(_BUILDERS)
 
 @cache
 def get_scene(situation: str) -> Scene:
-    return _BUILDERS[situation]()
+    """Return one of the `SITUATIONS`, or a switch failure among hosts with long names if given `long-names`."""
+    if situation != "long-names":
+        return _BUILDERS[situation]()
+    history = simulate(16, do.CutLinks(at=seconds(6), nodes=(1, 2)), cluster=ClusterSpec(nodes=5))
+    history.data.names = {node: f"proxmox-frankfurt-{node:02}" for node in history.data.names}
+    return show(history)

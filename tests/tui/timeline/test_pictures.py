@@ -5,8 +5,9 @@ To review a changed snapshot, read the diff of its text file. Accept it with `py
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
-from itertools import pairwise
+from itertools import pairwise, product
 
 import pytest
 from rich.cells import cell_len
@@ -20,6 +21,7 @@ from totemviz.tui.cluster.canvas import Canvas
 from totemviz.tui.color_palette import Blend, create_palette
 from totemviz.tui.theme import DARK
 from totemviz.tui.timeline.picture import draw_timeline, render_timeline
+from totemviz.tui.timeline.scene import Scene
 from totemviz.tui.timeline.time_axis import Axis, fit_incident
 from totemviz.tui.timeline.viewport import Viewport
 from totemviz.units import SECOND
@@ -69,7 +71,7 @@ def test_a_wide_picture_has_a_card_for_each_domino_of_a_demo(number):
     history = run_demo(number)
     picture = draw_timeline(show(history), 200, 40)
     cards = {target.event_id for target in picture.targets if target.region.height == 3} - {-1}
-    assert len(cards) == min(9, len(history.dominoes))
+    assert len(cards) == len(history.dominoes)
     assert cards <= {domino.event_id for domino in history.dominoes}
 
 
@@ -81,7 +83,7 @@ def test_every_size_keeps_the_ruler_and_has_no_overlapping_cards(situation):
         assert all(cell_len(canvas.get_text(y)) == width for y in range(height))
         assert any(mark in get_text(canvas) for mark in "╵┬▲"), (width, height)
         assert {hotspot.term for hotspot in canvas.hotspots} <= GLOSSARY.keys()
-        cards = [target.region for target in picture.targets if target.axis_ns is not None and target.region.width > 1]
+        cards = [target.region for target in picture.targets if target.axis_ns is not None and target.region.width > 2]
         assert all(card.right <= width for card in cards)
         assert not any(one.overlaps(other) for one, other in pairwise(cards))
 
@@ -90,6 +92,80 @@ def test_every_size_keeps_the_ruler_and_has_no_overlapping_cards(situation):
 def test_a_tiny_size_is_no_error(size):
     for situation in ("two-models", "healthy", "logs-switch-outage"):
         assert draw_timeline(get_scene(situation), *size).canvas.height == size[1]
+
+
+def list_card_numbers(scene: Scene, width: int, height: int) -> dict[str, str]:
+    """Return the number of each card of the first run, by the card's text."""
+    picture = draw_timeline(scene, width, height)
+    cards = [target for target in picture.targets if target.region.height > 1 and target.event_id >= 0]
+    return {
+        card.tooltip.split("\n")[0]: picture.canvas.get_text(y)[card.region.x :].split()[0]
+        for card in cards
+        for y in [card.region.bottom - 1 if card.region.height == 3 else card.region.y]
+    }
+
+
+def test_a_domino_has_the_same_number_at_every_size_and_in_a_comparison():
+    both = get_scene("two-models")
+    alone = replace(both, runs=both.runs[:1])
+    numbers = list_card_numbers(alone, 200, 60)
+    assert list(numbers.values()) == list("123456789")
+    for scene, size in ((alone, SMALL), (alone, (60, 20)), (both, SMALL), (both, LARGE)):
+        shown = list_card_numbers(scene, *size)
+        assert shown["node C fenced"] == "9"
+        assert shown.items() <= numbers.items()
+
+
+@pytest.mark.parametrize("height", [15, 17, 20])
+def test_a_small_comparison_keeps_what_differs_between_the_runs(height):
+    scene = get_scene("two-models")
+    assert {"C pmxcfs blocked", "C corosync blocked"} <= list_card_numbers(scene, 80, height).keys()
+    text = get_text(draw_timeline(scene, 80, height).canvas)
+    assert len(re.findall(r"^ +watchdog .*counting", text, re.MULTILINE)) == 2
+    assert "corosync ─ running" in text
+
+
+def test_an_arrow_passes_over_cards_and_is_replaced_by_words_if_there_is_no_row_for_it():
+    picture = draw_timeline(get_scene("failover"), *LARGE)
+    cards = {target.tooltip.split("\n")[0]: target.region for target in picture.targets if target.region.height == 3}
+    row = picture.canvas.get_text(cards["node C loses power"].y - 1)
+    assert row.index("╭") in cards["node C loses power"].column_range
+    assert row.index("▼") in cards["C HA lock expires"].column_range
+    assert re.search(r" from .*\n.* 2 ▶ ", get_text(draw_timeline(get_scene("two-models"), 80, 15).canvas))
+
+
+def test_the_next_stop_always_has_a_selected_card():
+    for whole in (show(run_demo(4)), show(run_demo(7)), get_scene("logs-switch-outage")):
+        scene = replace(whole, cursor_ns=whole.runs[0].end_ns + 1)
+        visited = []
+        while stop := scene.find_next_stop(scene.cursor_ns, scene.cursor_event_id, backward=True):
+            scene = replace(scene, cursor_ns=stop[0], cursor_event_id=stop[1])
+            visited.append(scene.selected_domino)
+            cards = [target for target in draw_timeline(scene, *PHONE).targets if target.region.height > 1]
+            assert scene.selected_domino.event_id in {card.event_id for card in cards}
+        assert visited[::-1] == scene.runs[0].history.dominoes
+
+
+@pytest.mark.parametrize("situation", [*SITUATIONS, "long-names"])
+def test_no_text_touches_or_covers_other_text(situation, monkeypatch):
+    """Follow each word onto the canvas, and check that it arrives whole and with a gap on each side."""
+    pieces: list[tuple[Canvas, int, int, str]] = []
+    put = Canvas.put
+
+    def record(canvas: Canvas, x: int, y: int, text: str, *args, **kwargs) -> int:
+        pieces.extend((canvas, x + match.start(), y, match[0]) for match in re.finditer(r"[^\s─┄]*\w[^\s─┄]*", text))
+        return put(canvas, x, y, text, *args, **kwargs)
+
+    monkeypatch.setattr(Canvas, "put", record)
+    scene = get_scene(situation)
+    sizes = ((60, 16), (80, 15), SMALL, (97, 24), LARGE, (200, 56))
+    for size, share in product(sizes, (0.3, 0.8, 1)):
+        pieces.clear()
+        draw_timeline(replace(scene, cursor_ns=round(scene.cursor_ns * share)), *size)
+        for canvas, x, y, text in (piece for piece in pieces if piece[2] < size[1]):
+            row = f" {canvas.get_text(y)} "
+            assert row[x + 1 : x + 1 + len(text)] == text, f"{text!r} is covered in {row}"
+            assert not re.search(r"[\w│┊◂≈]", row[x] + row[x + 1 + len(text)]), f"{text!r} touches something in {row}"
 
 
 def test_a_run_that_has_not_started_has_an_axis():
@@ -101,8 +177,8 @@ def test_a_run_that_has_not_started_has_an_axis():
 
 def test_scrolling_reveals_the_lanes_that_dont_fit():
     scene = get_scene("hung-disk")
-    first = draw_timeline(scene, 80, 6)
-    last = draw_timeline(replace(scene, scroll=first.scroll_range[-1]), 80, 6)
+    first = draw_timeline(scene, 80, 5)
+    last = draw_timeline(replace(scene, scroll=first.scroll_range[-1] - 1), 80, 5)
     assert "membership" not in get_text(first.canvas)
     assert "membership" in get_text(last.canvas)
 

@@ -13,6 +13,7 @@ from totemviz.session.session import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import load_scenario
 from totemviz.tui.app import TotemvizApp
+from totemviz.tui.terminal.frame_throttle import FrameThrottle
 from totemviz.tui.timeline.time_axis import Axis
 from totemviz.tui.view_names import Page
 from totemviz.units import SECOND
@@ -40,6 +41,15 @@ async def test_selecting_a_domino_moves_the_cursor_and_the_cluster_view_shows_th
         assert session.history.data.chain.by_event[session.cursor.position].kind == "token_lost"
         await user.press("down", "enter")
         assert (user.simulator.page, session.cursor.position) == (Page.CLUSTER, timeout.event_id)
+
+
+async def test_a_burst_of_keys_moves_by_as_many_dominoes_even_if_no_frame_is_drawn(monkeypatch):
+    session = run_demo_session(3, 15)
+    async with drive(TotemvizApp(session)) as user:
+        await user.press("2", "home")
+        monkeypatch.setattr(FrameThrottle, "draw_when_ready", lambda self, redraw: None)  # A slow connection
+        await user.press("down", "down", "down")
+        assert session.cursor.position == session.history.dominoes[2].event_id
 
 
 async def test_the_mouse_seeks_and_zooms_and_the_keys_zoom_and_scroll():

@@ -15,7 +15,10 @@ from totemviz.analysis.history.lanes import HEALTHY_STATES, UNKNOWN_STATE, Compo
 from totemviz.analysis.history.time_series import CountSeries, LevelSeries, PeakSeries, WaitSeries
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import detect_recording_source
-from totemviz.units import MS
+from totemviz.units import MS, SECOND
+
+STARTUP_NS = 5 * SECOND
+"""For this long after corosync starts, it is normal to have no quorum."""
 
 Handlers: TypeAlias = dict[type, Callable[[ev.Event, Any], None]]
 """A tracker's methods by body type. Each takes the event and its body."""
@@ -63,6 +66,10 @@ class HistoryData:
         self.timeout_changes = [(0, self.start.timeouts_ms)]
         self.timers: list[tuple[int, int, Callable[[], None]]] = []
         self._timer_numbers = count()
+
+    def is_starting(self, time_ns: int) -> bool:
+        """Return whether a simulated cluster is still starting at a time, and no fault has been injected yet."""
+        return self.is_simulation and time_ns < STARTUP_NS and not self.chain.dominoes
 
     def get_timeout_ns(self, key: str, time_ns: int) -> int:
         """Return a timeout, such as `token`, at a time. The result is 0 if the timeout is unknown."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable
 from typing import Any
 
@@ -89,6 +89,11 @@ class History(IncrementalIndex):
     def has_problem(self) -> bool:
         """Whether anything has gone wrong."""
         return any(domino.type.role in (Role.PROBLEM, Role.WARNING, Role.MEMBERSHIP) for domino in self.dominoes)
+
+    def find_number(self, domino: Domino) -> int | None:
+        """Return the position of a domino in the whole run, counted from 1, or None if it isn't a step of the run."""
+        index = bisect_left(self.dominoes, domino.order, key=lambda other: other.order)
+        return index + 1 if self.dominoes[index : index + 1] == [domino] else None
 
     def find_deadline(self) -> Domino | None:
         """Return a domino that will fall unless something changes, or None if no deadline is running."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from totemviz.analysis.history.dominoes import Domino, Role
-from totemviz.analysis.history.history_data import Handlers, HistoryData, Source
+from totemviz.analysis.history.history_data import STARTUP_NS, Handlers, HistoryData, Source
 from totemviz.analysis.history.host_tracker import find_action
 from totemviz.analysis.history.lanes import (
     BRIEF_NS,
@@ -21,10 +21,6 @@ from totemviz.analysis.history.lanes import (
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
-from totemviz.units import SECOND
-
-STARTUP_NS = 5 * SECOND
-"""For this long after corosync starts, it is normal to have no quorum."""
 
 _RECOVERY_ROLES = (Role.ACTION, Role.SUCCESS, Role.NEUTRAL)
 _TEMPORARY_FAULTS = ("fail_switch", "flap_link", "pause", "stall_disk")
@@ -75,9 +71,7 @@ class MembershipTracker:
         self._memberships = {node: ring for node, ring in self._memberships.items() if members.isdisjoint(ring)}
         self._memberships |= dict.fromkeys(body.members, body.members)
         state = self._describe_memberships(set(self._memberships.values()))
-        # Memberships come and go while a cluster starts.
-        is_starting = data.is_simulation and event.time_ns < STARTUP_NS and not data.chain.dominoes
-        if not is_starting:
+        if not data.is_starting(event.time_ns):  # Memberships come and go while a cluster starts.
             self._add_membership_dominoes(event, body)
         elif state.is_problem:
             state = make_state(Severity.HEALTHY, "starting")

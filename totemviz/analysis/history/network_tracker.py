@@ -139,7 +139,8 @@ class NetworkTracker:
     def _describe_fault(self, node: int, isolated: set[int]) -> LaneState | None:
         if failed := self._failed_nics[node]:
             problem = "hangs" if "hung" in failed.values() else "is down"
-            return make_state(Severity.FAULT, f"NIC {', '.join(failed)} {problem}", f"NIC {problem}", "NIC")
+            names = f"NIC {problem} ({', '.join(failed)})".replace(" (?)", "")  # A log might not name the interface.
+            return make_state(Severity.FAULT, names, f"NIC {problem}", "NIC")
         if node in isolated:
             return make_state(Severity.FAULT, "isolated: no link works", "isolated")
         if cut := self._find_cut_peers(node) - isolated:

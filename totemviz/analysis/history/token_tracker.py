@@ -51,7 +51,8 @@ class TokenTracker:
         is_logged = not (self._data.is_simulation or event.inferred)  # A log shows only the requests.
         if resent := body.requested if is_logged else body.resent:
             self._data.messages_resent.add(event.time_ns, len(resent))
-            self._data.chain.add("messages_resent", event)
+            if not self._data.is_starting(event.time_ns):
+                self._data.chain.add("messages_resent", event)
 
     def _on_messages_multicast(self, event: ev.Event, body: totem.MessagesMulticast) -> None:
         if body.count > 0:

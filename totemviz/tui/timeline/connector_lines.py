@@ -7,9 +7,8 @@ from enum import IntFlag
 from itertools import pairwise
 from typing import NamedTuple
 
-from totemviz.tui.cluster.canvas import Canvas
 from totemviz.tui.color_palette import Tone
-from totemviz.tui.timeline.run_canvas import tint
+from totemviz.tui.timeline.run_canvas import RunCanvas, tint
 
 
 class Connector(NamedTuple):
@@ -35,8 +34,9 @@ _SIDES = {(0, 1): (_Side.DOWN, _Side.UP), (1, 0): (_Side.RIGHT, _Side.LEFT), (-1
 """For each step of a path, the side on which it leaves a cell and the side on which it enters the next."""
 
 
-def draw_connectors(canvas: Canvas, top: int, height: int, connectors: list[Connector]) -> None:
-    """Draw lines that bend within `height` rows, and that continue as dotted lines through empty cells."""
+def draw_connectors(surface: RunCanvas, top: int, height: int, connectors: list[Connector]) -> None:
+    """Draw lines that bend within the `height` rows from `top`, and continue as dotted lines through empty cells."""
+    canvas = surface.canvas
     sides: defaultdict[tuple[int, int], int] = defaultdict(int)
     tones: dict[tuple[int, int], Tone] = {}
     levels = _assign_levels(connectors, height)
@@ -51,16 +51,11 @@ def draw_connectors(canvas: Canvas, top: int, height: int, connectors: list[Conn
             sides[there] |= entering
             tones[there] = connector.tone
         for row in range(top + height, connector.badge_y):
-            if canvas.get_cell(end, row) == (" ", Tone.CARD) and not is_next_to_text(canvas, end, row):
+            if canvas.get_cell(end, row) == (" ", Tone.CARD) and surface.is_clear(end, row):
                 canvas.put(end, row, "┊", tint(connector.tone, 0.3))
     for (x, y), connected in sides.items():
         if top <= y < top + height:
             canvas.put(x, y, _BOX_CHARACTERS[connected], tint(tones[x, y], 0.55))
-
-
-def is_next_to_text(canvas: Canvas, x: int, y: int) -> bool:
-    """Return whether a cell is between two words, where a line would make the text hard to read."""
-    return all(canvas.get_cell(neighbor, y)[0] not in " ─╌┊█▒░" for neighbor in (x - 1, x + 1))
 
 
 def _assign_levels(connectors: list[Connector], height: int) -> dict[Connector, int]:

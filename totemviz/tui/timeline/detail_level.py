@@ -13,6 +13,9 @@ class Detail:
     """The parts of a run that are drawn, and their heights in rows. Stacked runs get the same level of detail.
 
     Attributes:
+        token_height: The rows of the token plot, or 0 to omit the plot.
+        show_arrow_row: If an arrow must pass over a card, add a row for such arrows above the cards.
+        show_membership: Show the membership and the QDevice if they have a problem.
         plot_count: The maximum number of plots other than that of the token.
         show_context: Show the healthy lanes that put a problem in context.
         show_healthy: Show a row for the healthy nodes.
@@ -24,9 +27,11 @@ class Detail:
 
     card_height: int = 1
     connector_height: int = 0
-    token_height: int = 1
+    token_height: int = 0
     plot_height: int = 1
     plot_count: int = 0
+    show_arrow_row: bool = False
+    show_membership: bool = False
     show_guests: bool = False
     show_context: bool = False
     show_healthy: bool = False
@@ -38,8 +43,11 @@ class Detail:
 
 
 _UPGRADES: tuple[dict[str, Any], ...] = (
+    {"token_height": 1},
+    {"show_membership": True},
     {"token_height": 2},
     {"card_height": 2},
+    {"show_arrow_row": True},
     {"token_height": 3},
     {"show_guests": True},
     {"show_cluster": True},
@@ -65,8 +73,13 @@ _UPGRADES: tuple[dict[str, Any], ...] = (
     {"plot_height": 4},
     {"token_height": 10},
     {"token_height": 12},
+    {"plot_height": 6},
+    {"token_height": 16},
 )
 """The improvements of the smallest picture, from the most to the least useful."""
+
+_COMPARISON_UPGRADES = (_UPGRADES.index({"card_height": 2}), _UPGRADES.index({"show_context": True}))
+"""The indexes of the upgrades that come first in a comparison, because they show where the runs differ."""
 
 COMFORTABLE_UPGRADES = _UPGRADES.index({"token_height": 8}) + 1
 """The number of upgrades after which more rows only add white space."""
@@ -77,13 +90,18 @@ def _apply_upgrade(detail: Detail, index: int) -> Detail:
     return replace(detail, **_UPGRADES[index])
 
 
-def choose_detail(measure: Callable[[Detail], int], height: int | None) -> Detail:
-    """Return the richest level of detail for which `measure` returns at most `height` rows.
+def choose_detail(measure: Callable[[Detail], int], height: int | None, *, is_comparison: bool = False) -> Detail:
+    """Return the richest level of detail that fits.
 
-    If `height` is None, return a level that shows everything.
+    Args:
+        measure: A function that returns the rows that the picture needs at a level of detail.
+        height: The available rows, or None for a level that shows everything.
+        is_comparison: Whether the picture shows more than one run.
     """
-    detail = Detail()
-    for index in range(COMFORTABLE_UPGRADES if height is None else len(_UPGRADES)):
+    if height is not None and measure(Detail()) > height:  # The lanes scroll anyway, so all of them can be included.
+        return Detail(show_membership=True, show_guests=True)
+    detail, count = Detail(), COMFORTABLE_UPGRADES if height is None else len(_UPGRADES)
+    for index in (*(_COMPARISON_UPGRADES if is_comparison else ()), *range(count)):
         candidate = _apply_upgrade(detail, index)
         if height is None or measure(candidate) <= height:
             detail = candidate

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from itertools import pairwise
 from typing import NamedTuple
 
+from rich.cells import cell_len
 from textual.geometry import Region
 
 from totemviz.analysis.history.ha_tracker import EXPIRY_NS, UPDATE_INTERVAL_NS
@@ -21,12 +21,18 @@ _GLOSSARY_TERMS = {Component.HOST: "fencing", Component.GUEST: "guests"}
 
 
 class _Label(NamedTuple):
-    """The text of a span, which is placed after the badges of the dominoes so that it can avoid them."""
+    """The text of a span, which is placed after the badges of the dominoes so that it can avoid them.
+
+    Attributes:
+        choices: The possible texts, from the longest to the shortest.
+        tone: The tone of the span's bar if the span is a problem, and otherwise None.
+    """
 
     span: Span
     y: int
     choices: tuple[str, ...]
     color: Paint
+    tone: Tone | None = None
 
 
 class LanePainter:
@@ -52,14 +58,14 @@ class LanePainter:
             canvas.explain(0, y, surface.left, _GLOSSARY_TERMS.get(component, component))
         self.positions |= dict.fromkeys(row.keys, y)
         self._row_count += 1
-        for index, span in enumerate(row.spans):
+        for span in row.spans:
             state = span.state
             if state.is_problem or state.mark is Mark.HOST_OFFLINE:
                 self._draw_bar(y, row, span)
                 if fill_above and state.mark is Mark.HOST_OFFLINE:
                     self._fill(y - 1, span, Tone.DIM, 0.16)
             elif state.severity is Severity.HEALTHY:
-                self._draw_line(y, row, span, row.spans[index - 1] if index else None)
+                self._draw_line(y, row, span)
             else:
                 self._labels.append(_Label(span, y, state.labels, Tone.FAINT))
             if state.labels and span.since_ns != BEGINNING_NS:
@@ -67,20 +73,12 @@ class LanePainter:
                 region = Region(surface.left + span.start, y, span.end - span.start, 1)
                 surface.targets.append(Target(region, f"{row.name}: {state.labels[0]}\nsince {since}"))
 
-    def _draw_line(self, y: int, row: Row, span: Span, previous: Span | None) -> None:
+    def _draw_line(self, y: int, row: Row, span: Span) -> None:
         surface = self._surface
         for start, end in surface.split_at_cursor(span.start, span.end):
             surface.put(start, y, "─" * (end - start), surface.shade(Tone.SUCCESS, 0.4, start))
         labels = ("running",) if span.state.mark is Mark.RUNNING and len(row.keys) > 1 else span.state.labels
         color: Paint = surface.shade(Tone.SUCCESS, 0.8, span.start)
-        if (
-            previous
-            and previous.state.is_problem
-            and not choose_label(previous.state.labels, previous.end - previous.start - 1)
-        ):
-            # The bar before this line is too short for its label.
-            labels = tuple(f"◂ {label}" for label in previous.state.labels if len(label) <= 16)
-            color = surface.shade(self._get_tone(row, previous), 1, previous.start)
         self._labels.append(_Label(span, y, labels, color))
 
     @staticmethod
@@ -107,7 +105,8 @@ class LanePainter:
         if state.severity is not Severity.INACTIVE or row.is_last:
             labels = tuple(f"≈ {label}" for label in state.labels) if state.inferred else state.labels
             color: Paint = Tone.HEAD if state.severity is Severity.FAULT else Blend(Tone.HEAD, tone, 0.45)
-            self._labels.append(_Label(span, y, labels, Tone.FAINT if span.start > surface.cursor_column else color))
+            color = Tone.FAINT if span.start > surface.cursor_column else color
+            self._labels.append(_Label(span, y, labels, color, tone if state.is_problem else None))
 
     def _fill(self, y: int, span: Span, tone: Tone, share: float) -> None:
         surface = self._surface
@@ -115,22 +114,30 @@ class LanePainter:
         for start, end in surface.split_at_cursor(span.start, span.end):
             surface.put(start, y, character * (end - start), tone, surface.shade(tone, share, start))
 
-    def draw_labels(self, badges: set[tuple[int, int]]) -> None:
-        """Draw each label in the widest part of its span that has no badge. Badges are (column, canvas row) pairs."""
+    def draw_labels(self) -> None:
+        """Draw each label in the widest free part of its span. Call this after the badges have been drawn."""
         surface, known = self._surface, len(self._surface.edges_ns) - 1
-        for span, y, choices, color in self._labels:
-            stops = sorted(column for column, row in badges if row == y and span.start < column < span.end)
-            start, end = max(pairwise([span.start, *stops, span.end]), key=lambda part: part[1] - part[0])
+        unlabeled: _Label | None = None
+        for label in self._labels:
+            span, y, choices, color, _ = label
             is_line = span.state.severity is Severity.HEALTHY
-            text = choose_label(choices, end - start - 3)
-            if text.startswith("◂"):
-                surface.put(start + ((start, y) in badges), y, f"{text} ", color)
-            elif text and (is_line or surface.canvas.flat):
-                surface.put(start + 1, y, f" {text} ", color)
-            elif text:
-                surface.put(start + 2, y, text, color)
-            elif span.end == known < surface.axis.width and not choose_label(choices, end - start - 1):
+            if is_line and unlabeled and unlabeled.tone and (unlabeled.y, unlabeled.span.end) == (y, span.start):
+                # The bar before this line is too short for its label.
+                choices = tuple(f"◂ {choice}" for choice in unlabeled.choices if len(choice) <= 16)
+                color = surface.shade(unlabeled.tone, 1, unlabeled.span.start)
+            room = surface.find_room(y, span.start + 1, span.end - 1)
+            text = choose_label(choices, len(room) - is_line)
+            if not text and span.end == known < surface.axis.width:
                 # The state has only just begun, so use the empty future.
-                surface.put(known + 1, y, choose_label(choices[-2:], surface.axis.width - known - 1), color)
-            elif not is_line:
-                surface.put(start + 1, y, choose_label(choices, end - start - 1), color)
+                room, is_line = surface.find_room(y, known + 1, surface.axis.width), False
+                text, color = choose_label(label.choices[-2:], len(room)), label.color
+            unlabeled = None if text else label
+            if not text:
+                continue
+            # A label keeps one more column of distance from the start of its span, unless it points there.
+            is_indented = room.start == span.start + 1 and len(room) > cell_len(text) and not text.startswith("◂")
+            column = room.start + is_indented
+            if is_line or surface.canvas.flat:
+                surface.put(column - 1, y, f" {text} ", color)
+            else:
+                surface.put(column, y, text, color)

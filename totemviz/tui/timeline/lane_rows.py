@@ -7,6 +7,8 @@ from dataclasses import dataclass, field, replace
 from itertools import groupby
 from typing import NamedTuple, TypeAlias
 
+from rich.cells import cell_len
+
 from totemviz.analysis.history.history_data import HistoryData, Source
 from totemviz.analysis.history.lanes import (
     BEGINNING_NS,
@@ -21,6 +23,7 @@ from totemviz.analysis.history.lanes import (
     make_state,
 )
 from totemviz.narration.formatting import format_count, format_guest
+from totemviz.tui.timeline.run_canvas import choose_label
 
 _STORAGE_STACK = frozenset({Component.DISK, Component.PMXCFS, Component.COROSYNC})
 """If one of these has a problem, it is instructive to see whether the others have one too."""
@@ -136,11 +139,20 @@ class LaneRows:
             if len(rows) > 1 and rows[-1].name == Component.HOST:  # The other rows show that the node is offline.
                 host = rows.pop()
                 rows[-1].keys = rows[-1].keys + host.keys
-            rows[0].owners, rows[-1].is_last = self._data.format_nodes(nodes, self._owner_width), True
+            rows[0].owners, rows[-1].is_last = self._format_owners(nodes, self._owner_width), True
             result += rows
         if healthy and (show_healthy or is_calm):
             result.append(self._summarize_healthy(healthy))
         return result
+
+    def _format_owners(self, nodes: list[int], width: int) -> str:
+        """Format nodes in at most `width` columns. A long name keeps its end, where host names usually differ."""
+        text = self._data.format_nodes(nodes, width)
+        if cell_len(text) <= width:
+            return text
+        if len(nodes) > 1:
+            return f"{len(nodes)}×"
+        return choose_label((f"…{text[start:]}" for start in range(len(text))), width)
 
     def _summarize_healthy(self, nodes: list[int]) -> Row:
         label = _HEALTHY_LABELS[self._data.source]
@@ -151,7 +163,7 @@ class LaneRows:
         lane = Lane()
         lane.append(0, make_state(Severity.HEALTHY, *labels))
         spans = [span._replace(since_ns=BEGINNING_NS) for span in sample_lane(lane, self._edges_ns)]
-        return Row([], spans, owners=self._data.format_nodes(nodes, self._owner_width + 8))
+        return Row([], spans, owners=self._format_owners(nodes, self._owner_width + 8))
 
     def list_cluster_rows(self, *, show_guests: bool, show_healthy: bool) -> list[Row]:
         """Return the rows of the membership, the QDevice, and the guests that have a problem."""

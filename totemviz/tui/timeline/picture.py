@@ -53,8 +53,8 @@ def _measure_owner_width(scene: Scene, width: int) -> int:
     if width < 70:
         return min(longest, 6)
     if longest > 1:
-        return min(max(longest, 9 if width >= 100 else 5), 16)
-    return 3 if width < 100 else 5 if len(names) <= 5 * len(scene.runs) else 8
+        return min(max(longest, 9 if width >= 100 else 7), 16)
+    return 5 if len(names) <= 3 * len(scene.runs) else 8
 
 
 def measure_axis_width(scene: Scene, width: int) -> int:
@@ -85,8 +85,10 @@ def draw_timeline(
         return sum(panel.measure(detail) + gap for panel in panels) - gap + ruler_height
 
     steps = wrap_steps(scene.explanation.steps, axis.width) if scene.explanation is not None else []
-    text_height = _reserve_text_rows(scene, len(steps), height, measure(Detail(card_height=3, token_height=2)))
-    detail = choose_detail(measure, None if height is None else height - text_height)
+    text_height = _reserve_text_rows(
+        scene, len(steps), height, measure(Detail(card_height=3, token_height=2, show_membership=True))
+    )
+    detail = choose_detail(measure, None if height is None else height - text_height, is_comparison=len(panels) > 1)
     height = measure(detail) + text_height if height is None else height
     canvas = Canvas(width, height, flat=flat)
     y, excess = 0, max(0, measure(detail) + text_height - height)

@@ -14,7 +14,7 @@ from totemviz.analysis.history.lanes import MEMBERSHIP_LANE, Lane, Severity
 from totemviz.analysis.history.time_series import CountSeries, PeakSeries
 from totemviz.narration.formatting import format_duration
 from totemviz.tui.color_palette import Blend, Paint, Tone
-from totemviz.tui.timeline.run_canvas import RunCanvas, choose_label, tint
+from totemviz.tui.timeline.run_canvas import RunCanvas, choose_label, find_longest_run, tint
 from totemviz.units import MS, SECOND
 
 SLOW_FSYNC_NS = 50 * MS
@@ -99,8 +99,8 @@ def choose_plots(surface: RunCanvas, dominoes: Sequence[Domino]) -> list[Plot]:
     return plots
 
 
-def draw_plot(surface: RunCanvas, top: int, height: int, plot: Plot) -> None:
-    """Draw a plot that is scaled to its highest visible value."""
+def draw_plot(surface: RunCanvas, top: int, height: int, plot: Plot) -> str:
+    """Draw a plot in the `height` rows from `top`, scaled to its highest visible value. Return that value's label."""
     series = plot.get_series(surface.data)
     values = [_summarize(series, start_ns, end_ns) for start_ns, end_ns in pairwise(surface.edges_ns)]
     peak = max(values, default=0) or 1
@@ -110,7 +110,11 @@ def draw_plot(surface: RunCanvas, top: int, height: int, plot: Plot) -> None:
     for y, name in enumerate(names, top + height - len(names)):
         surface.put_name(y, name)
         surface.canvas.explain(0, y, surface.left, plot.term)
-    label = f"max {plot.format_value(peak)}"
+    return f"max {plot.format_value(peak)}"
+
+
+def draw_scale(surface: RunCanvas, top: int, height: int, label: str) -> None:
+    """Draw the label that `draw_plot` returned: above the plot's name, or in the plot if that has too few rows."""
     if height > 2:
         surface.put_name(top, label, Tone.FAINT)
     else:
@@ -133,15 +137,10 @@ def _draw_bars(surface: RunCanvas, top: int, height: int, heights: list[float], 
 
 def _annotate(surface: RunCanvas, y: int, allowed: list[bool], labels: Sequence[str], color: Paint) -> None:
     """Write the first label that fits in the middle of the longest empty stretch of the allowed columns."""
-    free = [ok and surface.canvas.get_cell(surface.left + x, y)[0] in " ╌" for x, ok in enumerate(allowed)]
-    column, length, start = 0, 0, 0
-    for is_free, cells in groupby(free):
-        count = len(list(cells))
-        if is_free and count > length:
-            length, start = count, column
-        column += count
-    text = choose_label((f" {label} " for label in labels), length)
-    surface.put(start + (length - len(text)) // 2, y, text, color)
+    cells = (surface.canvas.get_cell(surface.left + x, y)[0] for x in range(len(allowed)))
+    room = find_longest_run(ok and cell in (" ", "╌") for ok, cell in zip(allowed, cells, strict=True))
+    text = choose_label((f" {label} " for label in labels), len(room))
+    surface.put(room.start + (len(room) - len(text)) // 2, y, text, color)
 
 
 class _Wait(StrEnum):
@@ -152,7 +151,7 @@ class _Wait(StrEnum):
     TIMED_OUT = "timed out"
 
 
-_WAIT_COLORS = {_Wait.NORMAL: (Tone.TOKEN, 0.3), _Wait.LATE: (Tone.TOKEN, 0.75), _Wait.TIMED_OUT: (Tone.PROBLEM, 0.7)}
+_WAIT_COLORS = {_Wait.NORMAL: (Tone.SUCCESS, 0.3), _Wait.LATE: (Tone.TOKEN, 0.75), _Wait.TIMED_OUT: (Tone.PROBLEM, 0.7)}
 
 
 class TokenPlot:
@@ -171,6 +170,8 @@ class TokenPlot:
         level = max(int(height * 0.45 - 0.5), 1 if height > 1 else 0)
         self._row_ns = self._timeout_ns / (level + 0.5)
         self._timeout_y = top + height - 1 - level
+        self._verdicts = self._judge_waits()
+        self._tone = Tone.DIM if all(verdict is _Wait.NORMAL for verdict in self._verdicts) else Tone.PROBLEM
 
     def find_y(self, column: int, *, is_timeout: bool) -> int:
         """Return the canvas row of the timeout, or of the top of the bar in a column."""
@@ -180,16 +181,19 @@ class TokenPlot:
         return max(self._top, self._top + self._height - 1 - int(wait_ns / self._row_ns))
 
     def draw(self) -> None:
-        surface, verdicts = self._surface, self._judge_waits()
-        is_calm = all(verdict is _Wait.NORMAL for verdict in verdicts)
-        tone = Tone.DIM if is_calm else Tone.PROBLEM
-        surface.put(0, self._timeout_y, "╌" * surface.axis.width, tint(tone, 0.55))
+        """Draw the bars, the line of the timeout, and the name of the plot."""
+        surface, verdicts = self._surface, self._verdicts
+        surface.put(0, self._timeout_y, "╌" * surface.axis.width, tint(self._tone, 0.55))
         colors = [surface.shade(*_WAIT_COLORS[verdict], column) for column, verdict in enumerate(verdicts)]
         _draw_bars(surface, self._top, self._height, [wait_ns / self._row_ns for wait_ns in self._waits_ns], colors)
         names = ("time since", "last token") if self._height > 1 else ("token wait",)
         for y, name in enumerate(names, min(self._timeout_y, self._top + self._height - len(names))):
             surface.put_name(y, name)
             surface.canvas.explain(0, y, surface.left, "token timeout")
+
+    def draw_labels(self) -> None:
+        """Write the explanations in the free parts of the plot. Call this after the badges have been drawn."""
+        surface, verdicts, tone = self._surface, self._verdicts, self._tone
         limit = f"{self._timeout_ns / SECOND:g} s"
         labels = (f"token timeout {limit}", f"timeout {limit}", "timeout")
         self._label_peak(verdicts)
@@ -239,7 +243,7 @@ class TokenPlot:
         longest_ns = max((wait_ns for wait_ns, ok in zip(self._waits_ns, whole, strict=True) if ok), default=0)
         text = "the token keeps circulating"
         labels = [f"{text}: no node waits longer than {format_duration(longest_ns)}", text]
-        _annotate(surface, y, whole, labels, tint(Tone.TOKEN, 0.8))
+        _annotate(surface, y, whole, labels, tint(Tone.SUCCESS, 0.8))
         reduced = [severity is Severity.WARNING for severity in severities]
         _annotate(surface, y, reduced, ["the new membership has its own token"], Tone.DIM)
         split = [severity is Severity.FAULT for severity in severities]

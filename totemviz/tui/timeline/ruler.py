@@ -35,10 +35,12 @@ def draw_ruler(surface: RunCanvas, y: int, height: int) -> None:
     for wait in axis.waits:
         start, end = max(0, axis.to_column(wait.start_ns)), min(axis.width, axis.to_column(wait.end_ns))
         if start < end:
-            label = choose_label([f" {format_round_duration(wait.end_ns - wait.start_ns)} "], end - start - 2)
+            duration = format_round_duration(wait.end_ns - wait.start_ns)
+            hides_label = not is_tall and start <= surface.cursor_column < end
+            label = "" if hides_label else choose_label([f" ({duration}) "], end - start - 2)
             surface.put(start, y, label.center(end - start, "┄"), Tone.DIM)
             surface.put_name(y, choose_label(["┄ compressed", "┄ skipped"], surface.left - 1), Tone.FAINT)
-            taken.update(() if is_tall else range(start + 1, end))
+            taken.update(() if is_tall else range(start, end))
     for column, label in _list_ticks(surface):
         if is_tall:
             surface.put(column, y, "┬", Tone.FAINT)
@@ -46,7 +48,8 @@ def draw_ruler(surface: RunCanvas, y: int, height: int) -> None:
         if claim(start, len(text)):
             surface.put(start, label_y, text, Tone.DIM)
     if is_cursor_visible:
-        surface.put(surface.cursor_column, y, "│" if is_tall else "▲", Tone.HEAD)
+        if not is_tall or surface.is_clear(surface.left + surface.cursor_column, y):
+            surface.put(surface.cursor_column, y, "│" if is_tall else "▲", Tone.HEAD)
         if is_tall:
             canvas.put(surface.left + chip_column, label_y, chip, Tone.INK, Tone.HEAD, bold=True)
 

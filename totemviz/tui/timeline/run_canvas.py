@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterable
+from itertools import groupby
 from typing import NamedTuple
 
 from rich.cells import cell_len
@@ -29,6 +30,9 @@ ROLE_TONES = {
     Role.NEUTRAL: Tone.DIM,
 }
 
+_NON_TEXT = frozenset(" ─╌┄┊│▏▁▂▃▄▅▆▇█▒░")
+"""The characters of lines and bars, which text can touch or cover."""
+
 
 class Target(NamedTuple):
     """An area that reacts to the mouse.
@@ -53,6 +57,17 @@ def tint(tone: Tone, share: float) -> Blend:
 def choose_label(labels: Iterable[str], width: int) -> str:
     """Return the first label that fits, or "" if none does."""
     return next((label for label in labels if cell_len(label) <= width), "")
+
+
+def find_longest_run(flags: Iterable[bool], start: int = 0) -> range:
+    """Return the positions of the first longest run of true values. The first flag has the position `start`."""
+    longest = range(start, start)
+    for flag, same in groupby(flags):
+        end = start + len(list(same))
+        if flag and end - start > len(longest):
+            longest = range(start, end)
+        start = end
+    return longest
 
 
 class RunCanvas:
@@ -91,6 +106,16 @@ class RunCanvas:
     def put_name(self, y: int, text: str, color: Paint = Tone.TEXT) -> None:
         """Draw the name of a row to the left of the axis."""
         self.canvas.put_right(self.left - 1, y, text, color)
+
+    def is_clear(self, x: int, y: int) -> bool:
+        """Return whether a cell of the canvas and its left and right neighbors are free of text and badges."""
+        get_cell = self.canvas.get_cell
+        return {get_cell(x - 1, y)[0], get_cell(x, y)[0], get_cell(x + 1, y)[0]} <= _NON_TEXT
+
+    def find_room(self, y: int, start: int, end: int) -> range:
+        """Return the longest stretch of the axis columns from `start` up to `end` where text would touch no text."""
+        is_text = [self.canvas.get_cell(self.left + x, y)[0] not in _NON_TEXT for x in range(start - 1, end + 1)]
+        return find_longest_run([not any(is_text[x : x + 3]) for x in range(end - start)], start)
 
     def split_at_cursor(self, start: int, end: int) -> list[tuple[int, int]]:
         """Split a range of columns into the part up to the cursor and the part after it."""

@@ -9,14 +9,15 @@ from textual.geometry import Region
 
 from totemviz.analysis.history.dominoes import Domino
 from totemviz.analysis.history.history_data import Source
-from totemviz.analysis.history.lanes import Component
+from totemviz.analysis.history.lanes import NODE_COMPONENTS, Component
 from totemviz.tui.color_palette import Tone
-from totemviz.tui.timeline.connector_lines import Connector, draw_connectors, is_next_to_text
+from totemviz.tui.timeline.card_layout import Card, arrange_cards, has_side_chains
+from totemviz.tui.timeline.connector_lines import Connector, draw_connectors
 from totemviz.tui.timeline.detail_level import Detail
-from totemviz.tui.timeline.domino_cards import Card, arrange_cards, draw_badge, draw_cards
+from totemviz.tui.timeline.domino_cards import draw_badge, draw_cards
 from totemviz.tui.timeline.lane_painter import LanePainter
 from totemviz.tui.timeline.lane_rows import LaneRows, Row
-from totemviz.tui.timeline.plots import Plot, TokenPlot, choose_plots, draw_plot
+from totemviz.tui.timeline.plots import Plot, TokenPlot, choose_plots, draw_plot, draw_scale
 from totemviz.tui.timeline.run_canvas import RunCanvas, choose_label
 from totemviz.units import SECOND
 
@@ -46,6 +47,8 @@ class RunPanel:
         self._painter = LanePainter(surface)
         self._token_plot: TokenPlot | None = None
         self._plot_rows: dict[str, int] = {}
+        self._scale_labels: dict[int, str] = {}
+        self._has_side_chains = has_side_chains(dominoes)
 
     def _list_rows(self, detail: Detail) -> tuple[list[Row], list[Row]]:
         """Return the rows above the plots and the rows below them."""
@@ -55,7 +58,12 @@ class RunPanel:
                 self._rows.list_node_rows(show_context=detail.show_context, show_healthy=detail.show_healthy),
                 self._rows.list_cluster_rows(show_guests=detail.show_guests, show_healthy=detail.show_cluster),
             )
-        return self._row_cache[key]
+        above, below = self._row_cache[key]
+        return above, below if detail.show_membership else []
+
+    def _measure_padding(self, detail: Detail) -> int:
+        """Return the rows above the cards, which also hold the arrows that pass over a card."""
+        return max(detail.top_padding, detail.show_arrow_row and self._has_side_chains)
 
     def _list_plots(self, detail: Detail) -> list[Plot]:
         return self._plots[: detail.plot_count]
@@ -68,7 +76,7 @@ class RunPanel:
         (above, below), plot_count = self._list_rows(detail), len(self._list_plots(detail))
         heights = [detail.token_height] * self._has_token_plot + [detail.plot_height] * plot_count
         sections = sum(bool(row.owners) for row in above) + len(heights) + bool(below) + self._has_legend(detail)
-        height = len(above) + len(below) + sum(heights) + detail.top_padding
+        height = len(above) + len(below) + sum(heights) + self._measure_padding(detail)
         height += detail.section_gap * max(0, sections - 1)
         height += detail.lane_gap * (sum(not row.owners for row in above) + max(0, len(below) - 1))
         if self._dominoes:
@@ -76,7 +84,8 @@ class RunPanel:
         return height + (not self.surface.scene.is_compact) + self._has_legend(detail)
 
     def _has_legend(self, detail: Detail) -> bool:
-        return detail.show_legend and not self.surface.data.is_simulation and not self.surface.scene.is_compact
+        has_content = bool(self._dominoes) or not self.surface.data.is_simulation
+        return detail.show_legend and has_content and not self.surface.scene.is_compact
 
     def draw(self, top: int, height: int, detail: Detail) -> None:
         """Draw the panel in some rows. If it needs more of them, some lanes are scrolled out of view."""
@@ -84,17 +93,22 @@ class RunPanel:
         surface.canvas.fill(Region(0, top, surface.canvas.width, height), Tone.CARD)
         if not surface.scene.is_compact:
             self._draw_title(top)
-        cards_top = top + (not surface.scene.is_compact) + detail.top_padding
-        cards = arrange_cards(surface, self._dominoes, detail.card_height) if self._dominoes else []
+        padding, cards = self._measure_padding(detail), []
+        cards_top = top + (not surface.scene.is_compact) + padding
+        if self._dominoes:
+            cards = arrange_cards(surface, self._dominoes, detail.card_height, has_arrow_row=padding > 0)
         lanes_top = cards_top + (detail.card_height + detail.connector_height if self._dominoes else 0)
         above, below = self._scroll_rows(*self._list_rows(detail), self.measure(detail) - height)
         y = self._draw_rows(lanes_top, above, detail)
         y = self._draw_plots(y + (detail.section_gap if above else 0), detail)
         self._draw_rows(y, below, detail)
         if self._has_legend(detail):
-            self._draw_legend(bottom - 1)
+            self._draw_legend(bottom - 1, cards)
         draw_cards(surface, cards_top, detail.card_height, cards)
-        self._mark_dominoes(cards, cards_top + detail.card_height, detail.connector_height)
+        connectors = self._draw_badges(cards)
+        self._draw_labels(detail)
+        if detail.connector_height:
+            draw_connectors(surface, cards_top + detail.card_height, detail.connector_height, connectors)
         self._draw_cursor(lanes_top, bottom)
 
     def _scroll_rows(self, above: list[Row], below: list[Row], excess: int) -> tuple[list[Row], list[Row]]:
@@ -115,12 +129,12 @@ class RunPanel:
         return y
 
     def _draw_plots(self, y: int, detail: Detail) -> int:
-        if self._has_token_plot:
+        if self._has_token_plot and detail.token_height:
             self._token_plot = TokenPlot(self.surface, y, detail.token_height)
             self._token_plot.draw()
             y += detail.token_height + detail.section_gap
         for plot in self._list_plots(detail):
-            draw_plot(self.surface, y, detail.plot_height, plot)
+            self._scale_labels[y] = draw_plot(self.surface, y, detail.plot_height, plot)
             self._plot_rows[plot.place] = y + detail.plot_height - 1
             y += detail.plot_height + detail.section_gap
         return y
@@ -157,12 +171,18 @@ class RunPanel:
             return ["Nothing has gone wrong"]
         return [" · ".join(outcomes[:1] + outcomes[1:][-1:]), *outcomes[:1]]
 
-    def _draw_legend(self, y: int) -> None:
-        data = self.surface.data
+    def _draw_legend(self, y: int, cards: list[Card]) -> None:
+        data, parts = self.surface.data, []
+        hidden_count = len(set(self._dominoes) - {card.domino for card in cards})
+        if hidden_count:
+            parts.append("1 more card doesn't fit." if hidden_count == 1 else f"{hidden_count} more cards don't fit.")
         unknown = [component for component in _EXPECTED_COMPONENTS if component not in self._rows.components]
-        parts = [f"Not recorded: {', '.join(unknown)}."] if unknown else []
+        if unknown and not data.is_simulation:
+            parts.append(f"Not recorded: {', '.join(unknown)}.")
         if data.source is Source.LOG:
             parts.append("≈ means inferred.")
+        if any(card.causes for card in cards) and self.surface.run is self.surface.scene.runs[-1]:
+            parts.append("Each arrow leads from a cause to its effect.")
         texts = ("  ".join(parts[:count]) for count in range(len(parts), 0, -1))
         self.surface.canvas.put(1, y, choose_label(texts, self.surface.canvas.width - 2), Tone.FAINT)
 
@@ -176,7 +196,7 @@ class RunPanel:
         if place in ("token", "tokens_resent") and self._token_plot is not None:
             return self._token_plot.find_y(column, is_timeout=domino.kind == "token_timeout")
         owners = {*domino.guests} if place == Component.GUEST else {*domino.nodes}
-        places = (domino.process or place, place, Component.HOST if domino.nodes and place else "")
+        places = (domino.process or place, place, Component.HOST if domino.nodes and place in NODE_COMPONENTS else "")
         return next(
             (
                 y
@@ -187,26 +207,29 @@ class RunPanel:
             None,
         )
 
-    def _mark_dominoes(self, cards: list[Card], connectors_top: int, connector_height: int) -> None:
-        """Put the number of each card in its lane, and connect the two with a line."""
-        surface = self.surface
-        badges: dict[tuple[int, int], Card] = {}
-        connectors = []
+    def _draw_badges(self, cards: list[Card]) -> list[Connector]:
+        """Put the number of each card in its lane, and return the lines that connect the two."""
+        surface, connectors = self.surface, []
         for card in cards:
             column = surface.to_column(card.domino.time_ns)
             if not 0 <= column < surface.axis.width or card.domino.kind == "no_timeout":
                 continue
             y, time_x = self._find_row(card.domino, column), surface.left + column
             connectors.append(Connector(min(max(time_x, card.x), card.x + card.width - 1), time_x, y or 0, card.tone))
-            if y is not None:
-                while (column, y) in badges:
-                    column += 1
-                badges[column, y] = card
-        self._painter.draw_labels(set(badges))
-        if connector_height:
-            draw_connectors(surface.canvas, connectors_top, connector_height, connectors)
-        for (column, y), card in badges.items():
-            draw_badge(surface, surface.left + column, y, card)
+            if y is not None:  # Badges of simultaneous dominoes keep a distance, so that 1 and 2 don't read as 12.
+                for x in range(time_x, surface.canvas.width - len(card.badge) + 1):
+                    if all(surface.is_clear(x + offset, y) for offset in range(len(card.badge))):
+                        draw_badge(surface, x, y, card)
+                        break
+        return connectors
+
+    def _draw_labels(self, detail: Detail) -> None:
+        """Draw the text in the lanes and plots, which gives way to the badges."""
+        self._painter.draw_labels()
+        if self._token_plot is not None:
+            self._token_plot.draw_labels()
+        for top, label in self._scale_labels.items():
+            draw_scale(self.surface, top, detail.plot_height, label)
 
     def _draw_cursor(self, top: int, bottom: int) -> None:
         """Draw a vertical line that gives way to text."""
@@ -215,6 +238,5 @@ class RunPanel:
             return
         x = surface.left + surface.cursor_column
         for y in range(top, bottom):
-            character = canvas.get_cell(x, y)[0]
-            if character in "─╌┊▏▁▂▒░" or (character == " " and not is_next_to_text(canvas, x, y)):
+            if canvas.get_cell(x, y)[0] in " ─╌┊▏▁▂▒░" and surface.is_clear(x, y):
                 canvas.put(x, y, "│", Tone.HEAD)

@@ -98,6 +98,16 @@ class Scene:
         return tuple(found) if self.explanation is None else (self.explanation.dominoes, *found[1:])
 
     @cached_property
+    def selected_domino(self) -> Domino | None:
+        """The domino that the cursor is on, or None. Of simultaneous dominoes, it is the one at the cursor's event."""
+        first_run, *other_runs = (
+            [domino for domino in dominoes if domino.event_id >= 0 and domino.time_ns - run.origin_ns == self.cursor_ns]
+            for run, dominoes in zip(self.runs, self.dominoes, strict=True)
+        )
+        reached = [domino for domino in first_run if domino.event_id <= self.cursor_event_id]
+        return next(iter([*reached[::-1], *first_run, *(domino for run in other_runs for domino in run)]), None)
+
+    @cached_property
     def fault_ns(self) -> int:
         """The time on the axis of the first domino in any run, from which the cards count."""
         firsts = zip(self.runs, self.dominoes, strict=True)
@@ -111,6 +121,27 @@ class Scene:
     @property
     def has_date(self) -> bool:
         return bool(self.runs[0].history.data.start.epoch_ns)
+
+    def find_next_stop(self, axis_ns: int, event_id: int, *, backward: bool) -> tuple[int, int] | None:
+        """Return the time on the axis and the event ID of the next domino in any run, or None if there is none.
+
+        Args:
+            axis_ns: The time to start from.
+            event_id: The event of the first run to start from, which tells simultaneous dominoes apart.
+            backward: Whether to find the previous domino instead.
+
+        The returned ID is -1 unless the domino belongs to the first run and fell at the very time of its event.
+        """
+        first_run, direction = self.runs[0], -1 if backward else 1
+        stops = []
+        for run in self.runs:
+            for domino in run.history.dominoes:
+                time_ns = domino.time_ns - run.origin_ns
+                has_event = run is first_run and run.history.timeline[domino.event_id].time_ns == domino.time_ns
+                distance = time_ns - axis_ns or (domino.event_id - event_id if has_event else 0)
+                if distance * direction > 0 and 0 <= time_ns + first_run.origin_ns <= first_run.history.end_ns:
+                    stops.append((time_ns, domino.event_id if has_event else -1))
+        return min(stops, key=lambda stop: (stop[0] * direction, stop[1] < 0, stop[1] * direction), default=None)
 
     def format_time(self, axis_ns: int, decimals: int = 1) -> str:
         """Format a time on the axis like the clock of the first run, as `03:04:05` or as `12.5 s`."""

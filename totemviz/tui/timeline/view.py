@@ -201,20 +201,15 @@ class TimelineView(RowWidget, Navigable):
         """Move the cursor to the next domino, or to the previous one if `rows` is negative."""
         if self.picture is None or (scene := self._scene) is None or (context := self.render_context) is None:
             return
+        # On a slow connection, keys arrive faster than frames are drawn, so the scene's cursor can be out of date.
+        cursor_ns, position = context.session.cursor_time_ns, context.session.cursor.position
         if scene.explanation is not None:
             stops = self._list_stops(scene.explanation)[:: 1 if rows > 0 else -1]
-            if (event_id := next((stop for stop in stops if (stop - context.position) * rows > 0), None)) is not None:
+            if (event_id := next((stop for stop in stops if (stop - position) * rows > 0), None)) is not None:
                 self._scrolled_rows = 0
                 self.post_message(SeekToEvent(event_id))
-            return
-        falls = [
-            (domino.time_ns - run.origin_ns, domino.event_id if run is scene.runs[0] else -1)
-            for run in scene.runs
-            for domino in run.history.dominoes
-        ]
-        ahead = [fall for fall in falls if (fall[0] - scene.cursor_ns) * rows > 0 and fall[0] <= scene.runs[0].end_ns]
-        if ahead:
-            self._seek(*min(ahead, key=lambda fall: (fall[0] * rows, -fall[1])))
+        elif (stop := scene.find_next_stop(cursor_ns, position, backward=rows < 0)) is not None:
+            self._seek(*stop)
 
     def move_page(self, pages: int) -> None:
         """Scroll through the lanes or steps that don't fit. If all of them fit, scroll the axis."""
