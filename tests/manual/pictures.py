@@ -22,7 +22,7 @@ from totemviz.session.session import Session, Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import build_node_infos
-from totemviz.tui.svg.headless_recorder import Recorder, record
+from totemviz.tui.svg.headless_recorder import ScreenRecorder, record_app
 from totemviz.units import SECOND
 from totemviz.web.manual import NARROW_SUFFIX
 
@@ -45,13 +45,13 @@ def start_qdevice_cluster() -> Simulation:
     return start_cluster(Scenario(cluster=ClusterSpec(conf_text=build_conf(2, "ffsplit"))))
 
 
-def get_simulation(recorder: Recorder) -> Simulation:
+def get_simulation(recorder: ScreenRecorder) -> Simulation:
     session = recorder.app.workspace.session
     assert isinstance(session, Simulation)
     return session
 
 
-async def intervene(recorder: Recorder, *interventions: do.Intervention, duration_s: float = 2.0) -> None:
+async def intervene(recorder: ScreenRecorder, *interventions: do.Intervention, duration_s: float = 2.0) -> None:
     """Apply interventions, and add a frame."""
     for intervention in interventions:
         get_simulation(recorder).intervene(intervention)
@@ -59,7 +59,7 @@ async def intervene(recorder: Recorder, *interventions: do.Intervention, duratio
     recorder.capture(duration_s)
 
 
-async def run_until(recorder: Recorder, condition: str, duration_s: float = 2.5) -> None:
+async def run_until(recorder: ScreenRecorder, condition: str, duration_s: float = 2.5) -> None:
     """Run the simulation until a condition is true, and add a frame."""
     simulation = get_simulation(recorder)
     compiled = compile_condition(condition, build_node_infos(simulation.world.conf))
@@ -69,7 +69,7 @@ async def run_until(recorder: Recorder, condition: str, duration_s: float = 2.5)
 
 
 async def step_until(
-    recorder: Recorder, condition: str, size: StepSize = StepSize.STAGE, duration_s: float = 1.8
+    recorder: ScreenRecorder, condition: str, size: StepSize = StepSize.STAGE, duration_s: float = 1.8
 ) -> None:
     """Add a frame for each step until a condition is true."""
     simulation = get_simulation(recorder)
@@ -83,32 +83,32 @@ async def step_until(
     raise AssertionError(f"{condition} didn't become true")
 
 
-async def show_write(recorder: Recorder, duration_s: float = 1.8) -> None:
+async def show_write(recorder: ScreenRecorder, duration_s: float = 1.8) -> None:
     await intervene(recorder, do.WriteFile(node=1))
     await step_until(recorder, "write(1).done and write(1).applied == 3", duration_s=duration_s)
 
 
-async def show_overview(recorder: Recorder) -> None:
+async def show_overview(recorder: ScreenRecorder) -> None:
     await show_write(recorder, duration_s=0.6)
     await intervene(recorder, do.InjectDiskFault(node=3, fault="stuck"))
     await recorder.play(60 * SECOND, frame_count=12, duration_s=0.7)
     await run_until(recorder, "node_fenced")
 
 
-async def show_token(recorder: Recorder) -> None:
+async def show_token(recorder: ScreenRecorder) -> None:
     for _ in range(6):
         get_simulation(recorder).step(StepSize.HOP)
         await recorder.refresh()
         recorder.capture(1.5)
 
 
-async def show_four_stages(recorder: Recorder) -> None:
+async def show_four_stages(recorder: ScreenRecorder) -> None:
     get_simulation(recorder).intervene(do.WriteFile(node=2))
     await run_until(recorder, "happened(token_received, B)")
     await step_until(recorder, "token.node == C", duration_s=2.5)
 
 
-async def show_lost_packet(recorder: Recorder) -> None:
+async def show_lost_packet(recorder: ScreenRecorder) -> None:
     get_simulation(recorder).intervene(do.DropMessage(target=3))
     get_simulation(recorder).intervene(do.WriteFile(node=1))
     await run_until(recorder, "happened(datagram_dropped, C)")
@@ -117,7 +117,7 @@ async def show_lost_packet(recorder: Recorder) -> None:
     await step_until(recorder, "write(1).applied == 3", duration_s=2.2)
 
 
-async def show_membership(recorder: Recorder) -> None:
+async def show_membership(recorder: ScreenRecorder) -> None:
     await intervene(recorder, do.CutPower(node=3))
     await recorder.play(2 * SECOND, frame_count=4, duration_s=0.8)
     await run_until(recorder, "some(GATHER)")
@@ -127,50 +127,50 @@ async def show_membership(recorder: Recorder) -> None:
     await recorder.play(SECOND)
 
 
-async def show_partition(recorder: Recorder) -> None:
+async def show_partition(recorder: ScreenRecorder) -> None:
     await intervene(recorder, do.CutLinks(nodes=(3,)))
     await recorder.play(10 * SECOND, frame_count=8, duration_s=0.9)
 
 
-async def show_qdevice(recorder: Recorder) -> None:
+async def show_qdevice(recorder: ScreenRecorder) -> None:
     recorder.capture(2.0)
     await intervene(recorder, do.CutPower(node=2))
     await recorder.play(16 * SECOND, frame_count=8, duration_s=0.9)
 
 
-async def show_fencing(recorder: Recorder) -> None:
+async def show_fencing(recorder: ScreenRecorder) -> None:
     await intervene(recorder, do.CutLinks(nodes=(3,)))
     await recorder.play(60 * SECOND, frame_count=15, duration_s=0.8)
     await run_until(recorder, "node_fenced")
 
 
-async def show_failover(recorder: Recorder) -> None:
+async def show_failover(recorder: ScreenRecorder) -> None:
     get_simulation(recorder).intervene(do.CutLinks(nodes=(3,)))
     await recorder.press("2")
     await recorder.play(160 * SECOND, frame_count=16, duration_s=0.7)
 
 
-async def show_hung_disk_timeline(recorder: Recorder) -> None:
+async def show_hung_disk_timeline(recorder: ScreenRecorder) -> None:
     simulation = get_simulation(recorder)
     simulation.intervene(do.InjectDiskFault(node=3, fault="stuck"))
     simulation.advance(85 * SECOND)
     await recorder.press("2")
 
 
-async def show_two_models(recorder: Recorder) -> None:
+async def show_two_models(recorder: ScreenRecorder) -> None:
     await show_hung_disk_timeline(recorder)
     await recorder.press("c")
 
 
-async def show_recording(recorder: Recorder) -> None:
+async def show_recording(recorder: ScreenRecorder) -> None:
     await recorder.press("end", "2", "c")
 
 
-async def show_lesson(recorder: Recorder) -> None:
+async def show_lesson(recorder: ScreenRecorder) -> None:
     await recorder.refresh()
 
 
-async def show_disks(recorder: Recorder) -> None:
+async def show_disks(recorder: ScreenRecorder) -> None:
     await recorder.run_command("disks")
     comparison = recorder.app.screen.comparison
     while comparison.advance_trials() or comparison.advance_loops(SECOND // 3):
@@ -183,7 +183,7 @@ class Picture(NamedTuple):
 
     title: str
     open_source: Callable[[], Session | Lesson | None]
-    show: Callable[[Recorder], Awaitable[None]]
+    show: Callable[[ScreenRecorder], Awaitable[None]]
     size: tuple[int, int] = (100, 26)
     still_index: int = -1
 
@@ -213,7 +213,7 @@ PICTURES = {
 
 
 async def render_picture(picture: Picture, size: tuple[int, int]) -> str:
-    async with record(picture.open_source(), size) as recorder:
+    async with record_app(picture.open_source(), size) as recorder:
         await picture.show(recorder)
         return recorder.render(picture.title, still_index=picture.still_index)
 

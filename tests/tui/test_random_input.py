@@ -18,14 +18,16 @@ from totemviz.lessons.catalog import find_lesson
 from totemviz.session.session import Session
 from totemviz.tui import workspace
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.commands import COMMANDS, Group
+from totemviz.tui.commands import COMMANDS, CommandGroup
 from totemviz.tui.screens import dialogs
 from totemviz.tui.widget_messages import CommandRequested
 
 IS_DEEP = os.environ.get("TOTEMVIZ_SEARCH") == "deep"
 SEED_COUNT, INPUT_COUNT = (5, 500) if IS_DEEP else (1, 60)
 USABLE_COMMANDS = [command for command in COMMANDS if command.id not in ("quit", "suspend")]
-COMMAND_WEIGHTS = [1 if each.group is Group.OPEN or each.id.startswith("export") else 10 for each in USABLE_COMMANDS]
+COMMAND_WEIGHTS = [
+    1 if each.group is CommandGroup.OPEN or each.id.startswith("export") else 10 for each in USABLE_COMMANDS
+]
 """The commands that start a new simulation take seconds, so they are chosen less often."""
 KEYS = [
     *(name for command in USABLE_COMMANDS for name in command.key_names),

@@ -22,7 +22,7 @@ from totemviz.tui.tabs.sequence_diagram import (
     ZOOM_ROTATIONS,
     SequenceDiagramPanel,
 )
-from totemviz.tui.tabs.sequence_diagram_model import DiagramRow, LifelineIndex, RowBuilder, collapse_repeats
+from totemviz.tui.tabs.sequence_diagram_model import DiagramRow, DiagramRowBuilder, LifelineIndex, collapse_repeats
 from totemviz.units import MS, SECOND
 
 WIDTH = 100
@@ -40,7 +40,7 @@ def panel_at(
 
 
 def rows_of(timeline: Timeline, nodes: int = 3, *, every: bool = False) -> list[DiagramRow]:
-    rows = RowBuilder(range(1, nodes + 1), all_packets=every)
+    rows = DiagramRowBuilder(range(1, nodes + 1), all_packets=every)
     rows.add_events(timeline[:])
     return rows.rows
 

@@ -14,8 +14,8 @@ from totemviz.lessons.catalog import find_lesson
 from totemviz.session.session import Simulation
 from totemviz.sim.interventions import WriteFile
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.svg.frame_capture import MAX_FRAMES, choose_moments
-from totemviz.tui.svg.headless_recorder import record
+from totemviz.tui.svg.frame_capture import MAX_FRAMES, choose_keyframes
+from totemviz.tui.svg.headless_recorder import record_app
 from totemviz.tui.view_names import Page
 from totemviz.units import MS, SECOND
 
@@ -38,7 +38,7 @@ def simulate_write(duration_ns: int) -> tuple[Simulation, range]:
 @pytest.mark.parametrize("duration_ns", [MS // 10, MS, 5 * SECOND])
 def test_moments_cover_the_range_in_order(duration_ns: int) -> None:
     session, events = simulate_write(duration_ns)
-    moments = choose_moments(session.timeline, events)
+    moments = choose_keyframes(session.timeline, events)
     assert (moments[0].position, moments[-1].position) == (events[0], events[-1])
     assert 3 <= len(moments) <= MAX_FRAMES
     assert [moment[:2] for moment in moments] == sorted({moment[:2] for moment in moments})
@@ -47,10 +47,10 @@ def test_moments_cover_the_range_in_order(duration_ns: int) -> None:
 
 async def test_replayed_frame_equals_the_screen_after_seeking() -> None:
     session, events = simulate_write(MS)
-    async with record(session) as recorder:
+    async with record_app(session) as recorder:
         recorder.replay(events)
         assert session.cursor.position == events[-1]
-        session.seek(*choose_moments(session.timeline, events)[5][:2])
+        session.seek(*choose_keyframes(session.timeline, events)[5][:2])
         await recorder.refresh()
         recorder.capture()
     assert recorder.frames[5].rows == recorder.frames[-1].rows != recorder.frames[4].rows
@@ -59,7 +59,7 @@ async def test_replayed_frame_equals_the_screen_after_seeking() -> None:
 async def test_time_lapse_advances_the_clock_in_each_frame() -> None:
     session = started()
     start_ns = session.cursor_time_ns
-    async with record(session) as recorder:
+    async with record_app(session) as recorder:
         await recorder.play(3 * SECOND, frame_count=3)
     assert session.cursor_time_ns == start_ns + 3 * SECOND
     assert len({"".join(segment.text for segment in frame.rows[0]) for frame in recorder.frames}) == 3
@@ -67,7 +67,7 @@ async def test_time_lapse_advances_the_clock_in_each_frame() -> None:
 
 async def test_recording_a_lesson_leaves_no_progress() -> None:
     lesson = find_lesson("token")
-    async with record(lesson) as recorder:
+    async with record_app(lesson) as recorder:
         recorder.capture()
         await recorder.step("right", count=2)
         recorder.app.workspace.save_all()

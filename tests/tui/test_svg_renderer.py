@@ -7,7 +7,7 @@ import pytest
 from rich.segment import Segment
 from rich.style import Style
 
-from totemviz.tui.svg.glyphs import trace_glyph
+from totemviz.tui.svg.glyphs import build_glyph_paths
 from totemviz.tui.svg.renderer import Frame, render_svg
 
 SVG = "{http://www.w3.org/2000/svg}"
@@ -71,5 +71,5 @@ def test_reverse_video_swaps_the_colors() -> None:
 
 def test_graphic_characters_need_no_font() -> None:
     characters = "".join(map(chr, (*range(0x2500, 0x2550), *range(0x2574, 0x25A0), *range(0x2801, 0x2900)))) + "╭╮╯╰"
-    assert all(trace_glyph(character) for character in characters)
+    assert all(build_glyph_paths(character) for character in characters)
     assert read_visible_text(render_svg([create_frame(characters)], "test")) == []

@@ -128,11 +128,11 @@ def write_figures(timeline: Timeline, options: FigureOptions, events: range, sta
 
 async def _record_animation(timeline: Timeline, events: range, view: str, size: tuple[int, int]) -> str:
     from totemviz.session.session import Session
-    from totemviz.tui.svg.headless_recorder import record
+    from totemviz.tui.svg.headless_recorder import record_app
 
     session = Session(timeline)
     session.cursor.move_to(events.start)
-    async with record(session, size) as recorder:
+    async with record_app(session, size) as recorder:
         recorder.app.simulator.action_show(view)
         await recorder.refresh()
         recorder.replay(events)

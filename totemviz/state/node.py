@@ -277,13 +277,13 @@ class NodeSnapshot(msgspec.Struct):
             self.watchdog_fed_ns = self.ha_lock_renewed_ns = -1
 
     def on_watchdog_fed(self, event: ev.Event, body: ev.WatchdogFed) -> None:
-        """Record that the LRM has renewed its HA lock and updated the watchdog, which restarts the countdown."""
+        """Record that the LRM has renewed its HA lock and updated the watchdog."""
         self.watchdog_fed_ns = self.ha_lock_renewed_ns = event.time_ns
         self.clock_ahead_at_feed_ns = self.clock_ahead_ns
         self.reset_is_certain = False
 
     def on_watchdog_expired(self, event: ev.Event, body: ev.WatchdogExpired) -> None:
-        """Record that the node's watchdog has expired, so that the reset is certain and its final countdown begins.
+        """Record that the watchdog has expired, so that the reset is certain and its final countdown begins.
 
         This also applies if the watchdog expired early because the LRM was killed.
         """

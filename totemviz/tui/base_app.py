@@ -38,7 +38,11 @@ _ORDERED_EVENTS = (events.Key, events.Paste, events.MouseDown, events.MouseUp)
 
 
 class BaseApp(App[None]):
-    """A Textual app that applies the user's settings, and is safe on slow, limited, or hostile terminals."""
+    """A Textual app that applies the user's settings, and is safe on slow, limited, or hostile terminals.
+
+    It delivers input in order, escapes control characters in all output, and skips frames if the terminal can't keep
+    up. The constructor takes the user's `Settings`.
+    """
 
     # Textual's text selection crashes on a click at a widget that has just been removed, such as an expired
     # notification. Users can select text with their terminal instead.
@@ -66,7 +70,10 @@ class BaseApp(App[None]):
         self.stylesheet.set_variables(self._colors)
 
     def refresh_css(self, animate: bool = True) -> None:
-        """Reapply the stylesheet, but only if a theme color has changed."""
+        """Reapply the stylesheet, but only if a theme color has changed.
+
+        This overrides Textual's method, and passes `animate` on to it.
+        """
         colors = self.get_css_variables()
         if colors != self._colors:
             self._colors = colors
@@ -77,12 +84,12 @@ class BaseApp(App[None]):
         return {"frame": "#5a6472", "frame-title": "#9aa5b3" if self.current_theme.dark else "#555d68"}
 
     def create_palette(self) -> Palette:
-        """Return the colors for drawings, given the theme and what the terminal can show."""
+        """Return the color palette for drawings, based on the current theme and on the colors that the terminal has."""
         has_few_colors = not self.is_headless and self.console.color_system in ("standard", "windows")
         return create_palette(self.current_theme, flat=has_few_colors, monochrome=self.no_color)
 
     def action_save_svg(self) -> None:
-        """Save a screenshot in the current directory."""
+        """Save a screenshot as `totemviz-DATE-TIME.svg` in the current directory, and notify the user of the result."""
         from totemviz.tui.svg.frame_capture import capture_screen  # noqa: PLC0415 - not needed for the first frame
         from totemviz.tui.svg.renderer import Frame, render_svg  # noqa: PLC0415
 
@@ -147,7 +154,10 @@ class BaseApp(App[None]):
     # Exiting
 
     def exit(self, *result: Any, **options: Any) -> None:
-        """Exit the app after any pending cursor position report has arrived."""
+        """Exit the app, after waiting briefly for any terminal reply that would otherwise appear at the shell prompt.
+
+        The arguments are those of Textual's `App.exit`.
+        """
         self.throttle.exit_when_idle(partial(super().exit, *result, **options))
 
     def suspend_to_shell(self) -> None:

@@ -16,7 +16,12 @@ from textual.theme import Theme
 
 
 class Tone(StrEnum):
-    """A color role. `INK` is the color of text on a solid field, and `LINE` is too faint for text."""
+    """The role of a color in a drawing, which a `Palette` turns into an actual color.
+
+    `PAGE`, `CARD`, and `BLOCK` are backgrounds. `HEAD`, `TEXT`, `DIM`, and `FAINT` are text colors, from the strongest
+    to the weakest. `LINE` is for lines and is too faint for text, and `INK` is for text on a colored background. The
+    other tones are hues with the meaning that their name gives.
+    """
 
     PAGE = "page"
     CARD = "card"
@@ -42,7 +47,7 @@ TINT = 0.15
 
 
 class Blend(NamedTuple):
-    """A mix of two tones, where `share` (0 to 1) is the amount of `tint`."""
+    """A mix of two color roles: `base` with a fraction `share` (0 to 1) of `tint`."""
 
     base: Tone
     tint: Tone
@@ -53,11 +58,12 @@ Paint: TypeAlias = Tone | Blend
 
 
 class Palette:
-    """The colors of all tones in one theme.
+    """The actual colors of the color roles (`Tone`) in one theme. Use `create_palette` to get an instance.
 
-    Attributes:
-        flat: Whether the terminal can't show shaded backgrounds. Drawings then use borders, and solid fields are
-            reversed.
+    Args:
+        colors: The color of each role.
+        flat: Whether the terminal can't show shaded backgrounds. Drawings then use borders instead, and text on a
+            colored background is shown in reverse video.
     """
 
     def __init__(self, colors: Mapping[Tone, Color], *, flat: bool) -> None:
@@ -66,7 +72,7 @@ class Palette:
         self._styles: dict[tuple[Paint, Paint, bool], Style] = {}
 
     def color(self, paint: Paint) -> Color:
-        """Return the color of a tone or a blend."""
+        """Return the color of a `Tone` or a `Blend`. In a flat palette, a blend has the color of its tint."""
         if not isinstance(paint, Blend):
             return self._colors[paint]
         tint = self._colors[paint.tint]

@@ -11,7 +11,14 @@ from textual.content import Content
 
 
 class PaletteEntry(NamedTuple):
-    """A row of the command palette. `key` is the label of its key, or ""."""
+    """A row of the command palette.
+
+    Attributes:
+        title: The name of the command.
+        run: Called when the user selects the row.
+        description: The dimmed text after the title, which is also searched.
+        key: The label of the command's key, or "".
+    """
 
     title: str
     run: Callable[[], object]
@@ -19,11 +26,12 @@ class PaletteEntry(NamedTuple):
     key: str = ""
 
     def draw(self, title: Content) -> Content:
+        """Return the styled row, which consists of `title`, the key, and the description."""
         return Content.assemble(title, (f"  {self.key}", "bold $secondary"), (f"  {self.description}", "not bold dim"))
 
 
-class EntryProvider(Provider):
-    """Provides the entries of the `Palette` that is being shown."""
+class PaletteEntryProvider(Provider):
+    """A provider for Textual's command palette that searches the list in its class attribute `entries`."""
 
     entries: Sequence[PaletteEntry] = ()
 
@@ -42,10 +50,15 @@ class EntryProvider(Provider):
 
 
 class SearchPalette(CommandPalette):
-    """Textual's command palette with a fixed list of entries."""
+    """Textual's command palette, restricted to a fixed list of entries.
+
+    Args:
+        entries: The rows to offer, in the order in which they are shown before the user types.
+        placeholder: The text in the empty search field.
+    """
 
     def __init__(self, entries: Sequence[PaletteEntry], placeholder: str) -> None:
-        class BoundProvider(EntryProvider):  # Textual creates the providers itself, from their classes.
+        class BoundProvider(PaletteEntryProvider):  # Textual creates the providers itself, from their classes.
             pass
 
         BoundProvider.entries = entries

@@ -15,8 +15,8 @@ from textual.binding import Binding
 from totemviz.lessons.tracks import TRACKS
 
 
-class Group(StrEnum):
-    """A section of the help."""
+class CommandGroup(StrEnum):
+    """The section of the help in which a command is listed. The values are the headings."""
 
     TIME = "Move in time"
     LOOK = "Look around"
@@ -45,7 +45,7 @@ class Command(NamedTuple):
     keys: str = ""
     caption: str = ""
     description: str = ""
-    group: Group = Group.GENERAL
+    group: CommandGroup = CommandGroup.GENERAL
 
     @property
     def is_global(self) -> bool:
@@ -54,6 +54,7 @@ class Command(NamedTuple):
 
     @property
     def key_names(self) -> list[str]:
+        """The Textual names of the command's keys, or an empty list if it has none."""
         return [name.strip() for name in self.keys.split(",")] if self.keys else []
 
     @property
@@ -86,17 +87,17 @@ _KEY_LABELS = {
 
 
 def format_key(name: str) -> str:
-    """Return the short label of a Textual key name."""
+    """Return the short label of a Textual key name, such as "→" for `right` or "^p" for `ctrl+p`."""
     return _KEY_LABELS.get(name, name.replace("ctrl+", "^"))
 
 
-def _group(group: Group, *commands: Command) -> Iterator[Command]:
+def _group(group: CommandGroup, *commands: Command) -> Iterator[Command]:
     return (command._replace(group=group) for command in commands)
 
 
 COMMANDS = (
     *_group(
-        Group.TIME,
+        CommandGroup.TIME,
         Command("step.next", "Step forward", "step", "right", "step"),
         Command("step.back", "Step back", "step(True)", "left", "step"),
         Command("step.size", "Choose the step size", "choose_step_size", "s", "step size"),
@@ -112,7 +113,7 @@ COMMANDS = (
         Command("breakpoints", "Breakpoints", "breakpoints", description="Pause when a condition becomes true"),
     ),
     *_group(
-        Group.LOOK,
+        CommandGroup.LOOK,
         Command("view.cluster", "Cluster view", "show('cluster')", "1"),
         Command("view.timeline", "Timeline view", "show('timeline')", "2"),
         Command("view.sequence", "Sequence view", "show('sequence')", "3"),
@@ -139,7 +140,7 @@ COMMANDS = (
         Command("report", "Show the diagnosis", "show_report", description="What the logs or the capture reveal"),
     ),
     *_group(
-        Group.CHANGE,
+        CommandGroup.CHANGE,
         Command("write", "Write to /etc/pve", "write", "w", "write"),
         Command("fault", "Inject a fault", "inject_fault", "x", "fault"),
         Command("undo", "Undo", "undo", "u", "undo"),
@@ -154,15 +155,15 @@ COMMANDS = (
             description="Measured model or article model",
         ),
     ),
-    Command("links", "Links", "links", description="Packet loss, delay, and link status", group=Group.LOOK),
+    Command("links", "Links", "links", description="Packet loss, delay, and link status", group=CommandGroup.LOOK),
     *_group(
-        Group.LESSON,
+        CommandGroup.LESSON,
         Command("lesson.next", "Continue", "confirm", "enter", "continue"),
         Command("lesson.hint", "Show a hint", "hint", "h", "hint"),
         Command("lesson.free", "Free play", "toggle_free_play", "", "free play", "Leave the lesson, or return to it"),
     ),
     *_group(
-        Group.GENERAL,
+        CommandGroup.GENERAL,
         Command("back", "Close or go back", "back", "escape", "menu"),
         Command("menu", "Go to the start screen", "app.show_start_screen", caption="menu"),
         Command("palette", "Search all commands", "app.command_palette", "ctrl+p", "commands"),
@@ -182,7 +183,7 @@ COMMANDS = (
         Command("theme", "Change the theme", "app.change_theme", description="Dark, light, or color-blind safe"),
     ),
     *_group(
-        Group.OPEN,
+        CommandGroup.OPEN,
         *(
             Command(f"track.{name}", track.title, f"app.choose_lesson('{name}')", description=track.summary)
             for name, track in TRACKS.items()
@@ -236,12 +237,18 @@ _RENAMED_IDS = {
 
 
 def resolve_command_id(name: str) -> str:
-    """Return the current ID of a command that a settings file or a lesson might call by an earlier name."""
+    """Return the current ID of a command that was renamed, or `name` itself if it isn't a former ID.
+
+    Settings files and lessons can still use the former IDs.
+    """
     return _RENAMED_IDS.get(name, name)
 
 
 class Keymap(dict[str, Command]):
-    """All commands by ID, with the user's own keys in place of the default keys."""
+    """All commands by ID, with the user's own keys in place of the default keys.
+
+    The constructor takes the custom keys by command ID. Each value has Textual key names that are separated by commas.
+    """
 
     def __init__(self, custom_keys: Mapping[str, str] | None = None) -> None:
         keys = custom_keys or {}
@@ -250,13 +257,17 @@ class Keymap(dict[str, Command]):
         )
 
     def describe(self, command_id: str) -> str:
-        """Return how to run a command, to follow the word "Press": its key, or its place in the command palette."""
+        """Return the text that follows the word "Press" in an instruction to run a command.
+
+        This is the command's key, such as "Ctrl+Z", or its place in the command palette, such as "Ctrl+P ▸ Redo". An
+        unknown ID raises `KeyError`.
+        """
         command = self[command_id]
         return command.prose_label or f"{self['palette'].prose_label} ▸ {command.title}"
 
 
 def build_bindings(*, is_global: bool) -> list[Binding]:
-    """Return the default key bindings of the app, or of the simulator screen."""
+    """Return the default key bindings of the app if `is_global` is true, and otherwise of the simulator screen."""
     return [
         Binding(command.keys, command.action, command.title, show=False, id=command.id)
         for command in COMMANDS

@@ -21,7 +21,7 @@ from totemviz.sim.scenario import convert_to_toml_table
 from totemviz.sim.strict_toml import decode_duration, parse_validation_error
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.token import InFlightPacket
-from totemviz.tui.render.glyphs import node_letter
+from totemviz.tui.render.glyphs import get_node_letter
 
 VALUE_ALIASES = {"here": HOST_PATH}
 """Abbreviations that the user can type in place of a field value."""
@@ -33,7 +33,7 @@ class FaultInputError(UserError):
     """Invalid input in a fault prompt. The one-line message includes the fix."""
 
 
-def find_node(text: str, nodes: list[NodeSnapshot]) -> int:
+def find_node_id(text: str, nodes: list[NodeSnapshot]) -> int:
     """Return the ID of the node that `text` names by letter, name, or ID, optionally after "node".
 
     Raises:
@@ -41,13 +41,22 @@ def find_node(text: str, nodes: list[NodeSnapshot]) -> int:
     """
     for candidate in (text.lower(), text.lower().removeprefix("node").strip()):
         for node in nodes:
-            if candidate in (node_letter(node).lower(), node.info.name.lower(), str(node.info.nodeid)):
+            if candidate in (get_node_letter(node).lower(), node.info.name.lower(), str(node.info.nodeid)):
                 return node.info.nodeid
-    raise FaultInputError(f"There is no node “{text}”. Enter one of these: {', '.join(map(node_letter, nodes))}.")
+    raise FaultInputError(f"There is no node “{text}”. Enter one of these: {', '.join(map(get_node_letter, nodes))}.")
 
 
 def parse_write(nodes: list[NodeSnapshot], node: str, path: str, content: str) -> tuple[WriteFile]:
-    """Build a `WriteFile` intervention from the three fields of the write prompt.
+    """Build the intervention that writes a file to /etc/pve, from the three fields of the write prompt.
+
+    Args:
+        nodes: All nodes of the cluster.
+        node: The letter, name, or ID of the node on which to write.
+        path: The path of the file, with or without the prefix /etc/pve.
+        content: The content. A backslash followed by `n` starts a new line.
+
+    Returns:
+        A tuple with the one intervention, as `InterventionController.apply` expects.
 
     Raises:
         FaultInputError: The node or the path is invalid.
@@ -57,7 +66,7 @@ def parse_write(nodes: list[NodeSnapshot], node: str, path: str, content: str) -
         raise FaultInputError("Enter a path, such as qemu-server/100.conf.")
     if any(part in ("", ".", "..") for part in path.split("/")):
         raise FaultInputError(f"“{path}” isn't a valid path. Remove any “//”, “.”, or “..” from it.")
-    return (WriteFile(node=find_node(node, nodes), path=path, content=content.replace(r"\n", "\n")),)
+    return (WriteFile(node=find_node_id(node, nodes), path=path, content=content.replace(r"\n", "\n")),)
 
 
 def parse_intervention(
@@ -128,22 +137,25 @@ def _assign_fields(
 
 def _convert_value(field: str, word: str, nodes: list[NodeSnapshot]) -> object:
     if field in ("node", "source", "target") and word != "0":
-        return find_node(word, nodes)
+        return find_node_id(word, nodes)
     if field == "nodes":
         names = re.findall(r"[^\s,]+", re.sub(r"\b(nodes?|and)\s", "", word))
-        side = tuple(dict.fromkeys(find_node(name, nodes) for name in names))
+        side = tuple(dict.fromkeys(find_node_id(name, nodes) for name in names))
         if len(side) == len(nodes):
             raise FaultInputError("A partition needs nodes on both sides. Remove at least one node from the list.")
         return side
     # The HA manager accepts only real node names.
     if field == "command" and (match := _HA_COMMAND_WITH_NODE.fullmatch(word)):
-        nodeid = find_node(match[2], nodes)
+        nodeid = find_node_id(match[2], nodes)
         return match[1] + next(node.info.name for node in nodes if node.info.nodeid == nodeid)
     return word.removesuffix("%" if field.endswith("percent") else "")
 
 
-def has_terms(text: str, terms: Iterable[str]) -> bool:
-    """Return whether each search term begins a word of `text`, so that "hang" doesn't find "change"."""
+def contains_search_terms(text: str, terms: Iterable[str]) -> bool:
+    """Return whether each search term is the start of a word in `text`, ignoring case.
+
+    For example, "hang" matches "hangs" but not "change". The placeholder `{node}` in `text` is ignored.
+    """
     return all(re.search(rf"(?<!\w){re.escape(term)}", text.replace("{node}", ""), re.IGNORECASE) for term in terms)
 
 
@@ -172,14 +184,15 @@ class Fault(NamedTuple):
 
     @property
     def needs_node(self) -> bool:
+        """Whether the user has to choose a node for this fault."""
         return "{node}" in self.label
 
     def contains(self, terms: Iterable[str], group: str) -> bool:
-        """Return whether the label, the keywords, and the name of the group contain all search terms."""
-        return has_terms(f"{self.label} {self.keywords} {group}", terms)
+        """Return whether each search term starts a word in the label, the keywords, or the group name `group`."""
+        return contains_search_terms(f"{self.label} {self.keywords} {group}", terms)
 
     def matches(self, intervention: Intervention) -> bool:
-        """Return whether this entry can produce `intervention`."""
+        """Return whether this menu entry can produce `intervention`, judging by its type and fixed fields."""
         has_fixed_fields = all(
             getattr(intervention, field, None) == value for field, value in self.fixed_fields.items()
         )
@@ -187,16 +200,23 @@ class Fault(NamedTuple):
         return self.kind is type(intervention) and has_fixed_fields and has_same_process
 
     def format_parameters(self, intervention: Intervention) -> str:
-        """Return the text to type at the prompt to get `intervention`, or "" unless that text is one plain value."""
+        """Return the text that the user would type at this entry's prompt to get `intervention`, such as `3s`.
+
+        Return "" if the intervention has no parameter to type, or more than one, or if the parameter isn't a simple
+        value.
+        """
         preset = {"action", *Intervention.__struct_fields__, *self.fixed_fields, self.node_field}
         values = [value for field, value in convert_to_toml_table(intervention).items() if field not in preset]
         return str(values[0]) if len(values) == 1 and isinstance(values[0], str | int | float) else ""
 
     def build_intervention(self, node: int, text: str, nodes: list[NodeSnapshot]) -> Intervention:
-        """Build this entry's intervention for `node` from the text that the user typed.
+        """Build this menu entry's intervention from the parameters that the user typed.
 
-        A number without a unit takes the unit of the default value. The text can start with `command`,
-        because users often paste whole command lines.
+        Args:
+            node: The ID of the selected node. It is ignored unless the entry needs a node.
+            text: The parameters, or "". A number without a unit takes the unit of the default value. The text can start
+                with the entry's `command`, because users often paste whole command lines.
+            nodes: All nodes of the cluster, which the text can refer to by letter, name, or ID.
 
         Raises:
             FaultInputError: The text is invalid.
@@ -210,7 +230,7 @@ class Fault(NamedTuple):
 
 
 def list_packet_faults(packet: InFlightPacket) -> tuple[Fault, ...]:
-    """Return the faults for a packet in flight."""
+    """Return the fault menu entries that drop, delay, reorder, or duplicate a packet in flight."""
     fields = {"sent_event": packet.send_event_id, "target": packet.target, "kind": packet.kind}
     return (
         Fault("Drop the packet", do.DropPacket, fixed_fields=fields),
@@ -221,7 +241,13 @@ def list_packet_faults(packet: InFlightPacket) -> tuple[Fault, ...]:
 
 
 def list_link_faults(source: int, target: int, link_name: str) -> tuple[Fault, ...]:
-    """Return the faults for the links from `source` to `target`, where 0 means any node."""
+    """Return the fault menu entries that cut, repair, or degrade the links from one node to another.
+
+    Args:
+        source: The ID of the sending node, or 0 for any node.
+        target: The ID of the receiving node, or 0 for any node. A cut is offered only if neither ID is 0.
+        link_name: The phrase for the links in the labels, such as "the link A → B".
+    """
     fields = {"source": source, "target": target}
     return (
         *((Fault(f"Cut {link_name}", do.CutLinkOneWay, fixed_fields=fields),) if source and target else ()),

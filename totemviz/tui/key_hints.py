@@ -26,15 +26,30 @@ def _describe_play_key(context: RenderContext) -> str:
     return "pause" if context.playing else "run"
 
 
-def choose_lesson_hints(context: RenderContext, page: Page, command_ids: Iterable[str]) -> tuple[KeyHint, ...]:
-    """Return the keys for a step of a lesson, beginning with the commands that the step needs."""
+def choose_lesson_footer_hints(context: RenderContext, page: Page, command_ids: Iterable[str]) -> tuple[KeyHint, ...]:
+    """Return the keys that the footer shows during a lesson.
+
+    Args:
+        context: The current frame, which says whether playback is running.
+        page: The visible view or page, whose own keys are added.
+        command_ids: The commands that the lesson's step needs, which come first.
+    """
     hints = [KeyHint(each, _describe_play_key(context) if each == "play" else "") for each in command_ids]
     hints += _PAGE_KEYS.get(page, _DEFAULT_PAGE_KEYS) if page is not Page.CLUSTER else ()
     return tuple({hint.command_ids: hint for hint in (*hints, KeyHint("back"))}.values())
 
 
-def choose_hints(context: RenderContext, page: Page, step_size: StepSize, *, has_lesson: bool) -> tuple[KeyHint, ...]:
-    """Return the keys for a simulation or a recording. `has_lesson` means that the user can return to a lesson."""
+def choose_footer_hints(
+    context: RenderContext, page: Page, step_size: StepSize, *, has_lesson: bool
+) -> tuple[KeyHint, ...]:
+    """Return the keys that the footer shows outside of a guided lesson, in order.
+
+    Args:
+        context: The current frame, with the session and the playback state.
+        page: The visible view or page, whose own keys are included.
+        step_size: The current step size, which a caption shows.
+        has_lesson: Whether the user is in free play and can return to a lesson.
+    """
     session, page_keys = context.session, _PAGE_KEYS.get(page, _DEFAULT_PAGE_KEYS)
     hints = [KeyHint("lesson.next", "lesson", priority=1)] if has_lesson else []
     if session.is_live and not session.is_following:

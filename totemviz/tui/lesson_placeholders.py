@@ -44,7 +44,10 @@ _TAB_NUMBER = re.compile(r"\btabs?\s+`?\d")
 
 
 def get_fault_labels() -> dict[str, str]:
-    """Map each action name to its first label in the fault menu, such as "Stall the disk of …"."""
+    """Return the label in the fault menu, such as "Stall the disk of …", for each action name that scenarios use.
+
+    If an action has several menu entries, the first one is used.
+    """
     labels: dict[str, str] = {}
     for fault in ALL_FAULTS:
         if fault.kind is not None:
@@ -62,18 +65,22 @@ def _list_key_names(text: str) -> list[str]:
     return [name for kind, name in PLACEHOLDER_PATTERN.findall(text) if kind == "key"]
 
 
-def find_commands(text: str) -> list[str]:
-    """Return the IDs of the commands whose keys a lesson text mentions."""
+def find_mentioned_commands(text: str) -> list[str]:
+    """Return the IDs of the commands that a lesson text's `{key:NAME}` placeholders name, without duplicates."""
     return [*dict.fromkeys(map(_resolve_key, _list_key_names(text)))]
 
 
 def find_step_size(text: str) -> StepSize | None:
-    """Return the size of the first step key that a lesson text mentions, or None."""
+    """Return the step size of a lesson text's first placeholder such as `{key:hop.next}`, or None if it has none."""
     return next((STEP_KEYS[name][1] for name in _list_key_names(text) if name in STEP_KEYS), None)
 
 
 def fill_ui_placeholders(text: str, keymap: Keymap) -> str:
-    """Replace the `{key:...}`, `{fault:...}`, and `{see:...}` placeholders in a lesson text."""
+    """Replace the `{key:...}`, `{fault:...}`, and `{see:...}` placeholders in a lesson text.
+
+    A key becomes the user's key for that command in backticks, a fault becomes its label in the fault menu, and
+    `{see:TEXT}` becomes TEXT. Other placeholders are left unchanged.
+    """
 
     def substitute(match: re.Match[str]) -> str:
         kind, name = match.groups()

@@ -18,7 +18,7 @@ GLYPH_WRONG = "✗"
 
 
 class Paragraph(NamedTuple):
-    """A paragraph or a list item.
+    """A paragraph or a list item in the lesson panel.
 
     Attributes:
         text: The text, which can contain Markdown bold, italic, and code spans.
@@ -54,7 +54,13 @@ class LessonText(NamedTuple):
 
 
 def build_lesson_text(run: LessonRun, keymap: Keymap, next_lesson: Lesson | None = None) -> LessonText:
-    """Return the text for the current phase of a lesson. `next_lesson` is suggested when the lesson is finished."""
+    """Return the content of the lesson panel for the current phase of a lesson, with all placeholders filled in.
+
+    Args:
+        run: The lesson in progress.
+        keymap: The user's keys, which the instructions name.
+        next_lesson: The lesson to suggest when this one is finished, or None to offer the course summary.
+    """
 
     def fill(paragraphs: Iterator[Paragraph], *, spaced: bool) -> tuple[Paragraph, ...]:
         filled = (each._replace(text=fill_ui_placeholders(run.render_text(each.text), keymap)) for each in paragraphs)

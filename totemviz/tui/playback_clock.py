@@ -24,6 +24,8 @@ MAX_CHUNK_NS = SECOND
 class PlaybackClock:
     """A clock that advances a session at a selectable speed.
 
+    Call `start`, and then call `advance_frame` once per frame.
+
     Args:
         now_s: Returns the real time in seconds.
         speed: Virtual seconds per real second. It is rounded to the nearest value in `SPEEDS`.
@@ -44,9 +46,11 @@ class PlaybackClock:
         return SPEEDS[self.speed_index]
 
     def set_speed(self, speed: float) -> None:
+        """Set the speed to the value in `SPEEDS` that is nearest to `speed`, in virtual seconds per real second."""
         self.speed_index = min(range(len(SPEEDS)), key=lambda index: abs(math.log(SPEEDS[index] / speed)))
 
     def change_speed(self, steps: int) -> None:
+        """Move up `steps` entries in `SPEEDS`, or down if `steps` is negative, and stop at either end."""
         self.speed_index = max(0, min(len(SPEEDS) - 1, self.speed_index + steps))
 
     def start(self, time_ns: int, *, backward: bool = False) -> None:

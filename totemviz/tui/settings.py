@@ -138,7 +138,10 @@ def _check_custom_key(keys: Mapping[str, Any], command_id: str) -> str:
 
 
 def format_settings(settings: Settings, prefix: str = "") -> str:
-    """Format the settings as a commented TOML file, with `prefix` in front of each setting."""
+    """Format the settings and all key bindings as a TOML file, with a comment that describes each line.
+
+    `prefix` goes in front of each setting. Pass "# " to comment all settings out.
+    """
 
     def format_line(name: str, value: object, description: str) -> str:
         return f"{prefix}{f'{name} = {msgspec.json.encode(value).decode()}':<46} # {description}"

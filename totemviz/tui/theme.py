@@ -50,7 +50,11 @@ _style_cache: dict[tuple[str, str], Style] = {}
 
 
 def get_role_style(role: str, theme: Theme) -> Style:
-    """Return the Rich style for a span role, which can include a background, as in `token@cursor`."""
+    """Return the Rich style for a text role in a theme.
+
+    `role` is one of the roles in `render.spans`, such as `dim` or `token`. It can end with a background, as in
+    `token@cursor`. An unknown role raises `KeyError`.
+    """
     style = _style_cache.get((theme.name, role))
     if style is None:
         styles = _build_styles(theme)

@@ -24,7 +24,7 @@ class Page(StrEnum):
 
     @property
     def view(self) -> str:
-        """The name of the view that the page belongs to."""
+        """The name of the view that the page belongs to: `cluster`, `timeline`, `sequence`, or `details`."""
         if self is Page.WHY:
             return Page.TIMELINE.value
         return "details" if self in DETAILS_PAGES else self.value

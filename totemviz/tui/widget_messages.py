@@ -9,38 +9,42 @@ from textual.message import Message
 
 @dataclass
 class SeekToEvent(Message):
-    """Move the cursor to an event."""
+    """A message that asks the screen to move the cursor to the event with the ID `event_id`."""
 
     event_id: int
 
 
 @dataclass
 class SeekToTime(Message):
-    """Move the cursor to the last event at or before a virtual time."""
+    """A message that asks the screen to move the cursor to the last event at or before the virtual time `time_ns`."""
 
     time_ns: int
 
 
 @dataclass
 class NodeClicked(Message):
-    """Select a node, or clear the selection if the node is already selected."""
+    """A message that asks the screen to select the node with the ID `nodeid`, or to deselect it if it is selected."""
 
     nodeid: int
 
 
 @dataclass
 class CommandRequested(Message):
-    """Run a command from `totemviz.tui.commands`."""
+    """A message that asks the app to run the command with the ID `command_id` from `totemviz.tui.commands`."""
 
     command_id: str
 
 
 @dataclass
-class Answered(Message):
-    """The user has answered a question. `number` is the index of the choice, or a duration in nanoseconds."""
+class QuestionAnswered(Message):
+    """A message that the user has answered a lesson's question.
+
+    Attributes:
+        number: The zero-based index of the choice or, if the question asks for a time, the duration in nanoseconds.
+    """
 
     number: int
 
 
 class LessonResized(Message):
-    """The lesson text has started or stopped needing a scrollbar."""
+    """A message that the lesson text has started or stopped needing a scrollbar."""

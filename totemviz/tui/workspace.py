@@ -51,9 +51,11 @@ DEMO_BREAKPOINTS = (
 
 
 class Workspace:
-    """The session on the screen, and everything that belongs to it.
+    """The state that all controllers share: the open session, its lesson, playback, and autosave.
 
     Call `refresh` or `show_notice` after any change. The workspace then posts `Changed` to its screen.
+
+    The constructor takes the screen that displays the workspace, the initial session, and the user's settings.
 
     Attributes:
         session: The session on the screen.
@@ -107,13 +109,13 @@ class Workspace:
 
     @property
     def simulation(self) -> Simulation:
-        """The session, for commands that are available only in a simulation."""
+        """The session as a `Simulation`. Use this only if `session.can_intervene` is true."""
         assert isinstance(self.session, Simulation)
         return self.session
 
     @property
     def guiding_lesson(self) -> LessonRun | None:
-        """The lesson, or None if there is none or the user has switched to free play."""
+        """The lesson that is guiding the user, or None if there is none or the user has left it for free play."""
         return self.lesson if self.lesson is not None and not self.lesson.in_free_play else None
 
     @property
@@ -123,6 +125,7 @@ class Workspace:
 
     @property
     def is_booting(self) -> bool:
+        """Whether a new simulation is still running through its startup, in slices between frames."""
         return self._boot_job is not None
 
     @cached_property
@@ -135,7 +138,13 @@ class Workspace:
     # Opening and saving
 
     def open(self, session: Session, lesson: LessonRun | None = None, *, boot: bool = True) -> None:
-        """Close all dialogs and show another session. With `boot`, a new cluster boots on the screen."""
+        """Save the current work, close all dialogs, and show another session.
+
+        Args:
+            session: The session to show.
+            lesson: The lesson that the session belongs to, or None. A session in a lesson isn't autosaved.
+            boot: Whether a simulation that hasn't started runs until its cluster is up, while the user watches.
+        """
         self.pause()
         self.save_all()
         while not self._screen.is_active:
@@ -188,7 +197,10 @@ class Workspace:
             self.play()
 
     def start_demo(self, end_ns: int) -> None:
-        """Play the session fast from now on, and pause at each key event and at `end_ns`."""
+        """Prepare the session to be watched as a demo, and tell the user how to start playback.
+
+        This sets a fast speed, and adds breakpoints for the key events and for the virtual time `end_ns`.
+        """
         self._demo_end_ns = end_ns
         for condition in (*DEMO_BREAKPOINTS, f"time >= {end_ns // MS}ms"):
             self.session.add_breakpoint(condition)
@@ -198,7 +210,7 @@ class Workspace:
         self.show_notice(f"Press {self.keymap.describe('play')} to run. The simulation pauses at each key event.")
 
     def set_autosave(self, enabled: bool) -> None:
-        """Finish the current autosave. If `enabled` is true and the session is a simulation, start a new autosave."""
+        """Save the session one last time. If `enabled` is true and it is a simulation, then continue to autosave it."""
         self._save_session()
         self.autosaver = None
         if enabled and isinstance(self.session, Simulation):
@@ -240,15 +252,16 @@ class Workspace:
         self._screen.post_message(self.Changed())
 
     def show_notice(self, text: str) -> None:
-        """Replace the notice, or clear it if `text` is empty, and redraw."""
+        """Replace the one-line message to the user, or clear it if `text` is empty, and redraw the screen."""
         self.notice = text
         self.refresh()
 
     def show_error(self, error: Exception) -> None:
+        """Show an exception's message as the notice, with node letters in place of node IDs."""
         self.show_notice(format_sentence(replace_node_ids(str(error), self.nodes)))
 
     def show_page(self, name: str) -> None:
-        """Switch to a view or to a page of the Details view."""
+        """Ask the screen to show a view or a page of the Details view. `name` is a `Page` value or `details`."""
         self._screen.post_message(self.PageRequested(name))
 
     def show_dialog(self, dialog: Screen[T | None], on_result: Callable[[T], object] | None = None) -> None:
@@ -261,7 +274,7 @@ class Workspace:
         self._screen.app.push_screen(dialog, on_close)
 
     def show_report(self) -> None:
-        """Show the diagnosis of the session, if it has one."""
+        """Open a dialog with the `totemviz explain` report of the session. If the session has no report, do nothing."""
         if self.session.format_report is not None:
             self.show_dialog(TextDialog("Diagnosis", self.session.format_report(self.text_width)))
 
@@ -274,7 +287,7 @@ class Workspace:
         return max(24, min(MAX_TEXT_WIDTH, self._screen.size.width - TextDialog.CHROME_WIDTH))
 
     def describe_pause(self) -> str:
-        """Return why a lesson, a demo, or a breakpoint paused the session, or "" if there is nothing to say."""
+        """Return a notice that says why a lesson, demo, or breakpoint paused the session, or "" if none is needed."""
         reason, describe = self.session.pause_reason, self.keymap.describe
         if reason is None or (self.lesson is not None and self.lesson.is_paused):
             return ""
@@ -326,7 +339,7 @@ class Workspace:
     # Playback
 
     def play(self, *, backward: bool = False) -> None:
-        """Start playback, unless the cursor is at the end of a recording."""
+        """Start playback, forward or backward. At the end of a recording, forward playback only shows a notice."""
         self.pause()
         session = self.session
         if not backward:
@@ -349,6 +362,7 @@ class Workspace:
             self._frame_timer = None
 
     def cancel_boot(self) -> None:
+        """Stop running a new simulation through its startup, and leave the cursor where it is."""
         self._boot_job = None
 
     def _play_frame(self) -> None:

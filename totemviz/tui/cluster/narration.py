@@ -17,7 +17,7 @@ from totemviz.tui.cluster.scene_builder import is_too_fast_to_follow
 from totemviz.tui.color_palette import Palette, Tone, create_palette
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.theme import DARK
-from totemviz.tui.widgets.fast_render_widget import RowWidget
+from totemviz.tui.widgets.fast_render_widget import FastRenderWidget
 
 _MIN_INDENTED_WIDTH = 60
 
@@ -55,7 +55,7 @@ def fit_sentences(sentences: Sequence[str], width: int, height: int) -> list[tup
     return [*((line, True) for line in first), *((line, False) for line in rest)]
 
 
-class NarrationBar(RowWidget):
+class NarrationBar(FastRenderWidget):
     """Says what is happening at the cursor.
 
     Attributes:

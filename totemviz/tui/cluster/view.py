@@ -21,12 +21,12 @@ from totemviz.tui.cluster.scene_renderer import draw_scene
 from totemviz.tui.color_palette import Palette, create_palette
 from totemviz.tui.render.context import RenderContext
 from totemviz.tui.theme import DARK
-from totemviz.tui.widgets.fast_render_widget import RowWidget
+from totemviz.tui.widgets.fast_render_widget import FastRenderWidget
 
 _RIGHT_BUTTON = 3
 
 
-class ClusterView(RowWidget):
+class ClusterView(FastRenderWidget):
     """Shows every node as a card with its layers, and the ring that runs through the cards.
 
     The widget has no timer and repaints only the rows that change, so it costs nothing while the simulation is paused.

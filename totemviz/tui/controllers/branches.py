@@ -14,7 +14,7 @@ from totemviz.narration.event_text import describe_event, describe_intervention
 from totemviz.session.branches import Branch
 from totemviz.sim.host.threads import HostModel
 from totemviz.state.node import NodeSnapshot
-from totemviz.tui.render.glyphs import node_letter, replace_node_ids
+from totemviz.tui.render.glyphs import get_node_letter, replace_node_ids
 from totemviz.tui.render.spans import fit_text, wrap_text
 from totemviz.tui.screens.dialogs import MenuChoice, MenuDialog, MenuItem, TextDialog
 from totemviz.tui.workspace import Workspace
@@ -32,7 +32,10 @@ MAX_CELL_ROWS = 4
 
 
 class BranchController:
-    """Creates, switches, and compares the branches of the workspace's simulation."""
+    """The controller for undo, redo, and the commands that create, switch, and compare the branches of a simulation.
+
+    The constructor takes the workspace to operate on. Results and errors are shown to the user.
+    """
 
     def __init__(self, workspace: Workspace) -> None:
         self.workspace = workspace
@@ -41,7 +44,7 @@ class BranchController:
         return replace_node_ids(branch.name, self.workspace.nodes)
 
     def undo(self) -> None:
-        """Remove the last intervention, and return to the point in time before it."""
+        """Undo the user's last intervention by switching to a branch without it, and show the result as a notice."""
         workspace = self.workspace
         workspace.pause()
         if workspace.lesson is not None:
@@ -52,7 +55,7 @@ class BranchController:
         )
 
     def redo(self) -> None:
-        """Return to the state before the last undo."""
+        """Return to the state before the last undo, or show a notice if there is nothing to redo."""
         self.workspace.pause()
         try:
             self.workspace.simulation.redo()
@@ -62,7 +65,10 @@ class BranchController:
             self.workspace.show_notice("Your change has been restored.")
 
     def branch_without_cause(self) -> None:
-        """Rerun the simulation without the intervention that caused the current event, and compare the runs."""
+        """Rerun the simulation without the intervention that caused the current event, and compare the runs.
+
+        The rerun becomes the current branch. If no intervention caused the event, a notice says so.
+        """
         workspace, session = self.workspace, self.workspace.simulation
         workspace.pause()
         event = find_focus_event(session.timeline, workspace.state, workspace.picked_event_id)
@@ -99,6 +105,7 @@ class BranchController:
         workspace.run_job(session.switch_host_model_job(other), on_branched)
 
     def show_branch_menu(self) -> None:
+        """Pause playback, and open a menu in which the user can switch to, compare, or delete a branch."""
         session = self.workspace.simulation
         self.workspace.pause()
         items = []
@@ -129,7 +136,11 @@ class BranchController:
             self._compare_branches(session.branch, branch)
 
     def choose_comparison(self, nodeid: int) -> None:
-        """Let the user compare the current branch with another branch, or a node with another node."""
+        """Open a menu of possible comparisons, and show the chosen comparison as a table.
+
+        The user can compare the current branch with another branch, or the node with the ID `nodeid` with another node.
+        If `nodeid` is 0, the first node is used.
+        """
         session, nodes = self.workspace.session, self.workspace.nodes
         items: list[MenuItem[Callable[[], None]]] = []
         if (current := session.branch) is not None:
@@ -143,7 +154,8 @@ class BranchController:
         first = self.workspace.state.nodes.get(nodeid, nodes[0])
         items += [
             MenuItem(
-                partial(self._compare_nodes, first, node), f"Node {node_letter(first)} and node {node_letter(node)}"
+                partial(self._compare_nodes, first, node),
+                f"Node {get_node_letter(first)} and node {get_node_letter(node)}",
             )
             for node in nodes
             if node is not first
@@ -157,7 +169,9 @@ class BranchController:
 
     def _compare_nodes(self, first: NodeSnapshot, second: NodeSnapshot) -> None:
         rows = compare_nodes(self.workspace.state, first.info.nodeid, second.info.nodeid)
-        lines = format_comparison_table(rows, node_letter(first), node_letter(second), self.workspace.text_width)
+        lines = format_comparison_table(
+            rows, get_node_letter(first), get_node_letter(second), self.workspace.text_width
+        )
         self.workspace.show_dialog(TextDialog("Comparison of two nodes", lines))
 
     def _compare_branches(
@@ -181,7 +195,7 @@ class BranchController:
 
 
 def format_comparison_table(rows: tuple[DiffRow, ...], first: str, second: str, width: int) -> list[str]:
-    """Format a table with a label column and two value columns, titled `first` and `second`.
+    """Return the lines of a table that is `width` cells wide, with the value columns titled `first` and `second`.
 
     Rows that differ are marked with ≠. Long cells wrap onto the following lines.
     """

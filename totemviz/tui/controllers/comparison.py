@@ -40,7 +40,10 @@ class _Option(NamedTuple):
 
 
 class ComparisonController:
-    """Chooses a second run, and keeps it in step with the workspace's session."""
+    """The controller for the second run that the Timeline view shows below the session, for comparison.
+
+    The constructor takes the workspace to operate on. Call `update` before each frame.
+    """
 
     def __init__(self, workspace: Workspace) -> None:
         self.workspace = workspace
@@ -51,7 +54,7 @@ class ComparisonController:
 
     @property
     def run(self) -> Run | None:
-        """The second run, or None."""
+        """The second run as the Timeline view draws it, or None if no comparison is active."""
         if self._comparison is None:
             return None
         label = replace_node_ids(self._comparison.label, self.workspace.nodes)
@@ -59,10 +62,15 @@ class ComparisonController:
 
     @property
     def note(self) -> tuple[str, int] | None:
+        """The (description, virtual time in ns) of an example recording's fault while it is being compared, or None."""
         return None if self._option is None else self._option.note
 
     def update(self) -> bool:
-        """Run the second simulation for one time slice, and return whether it has caught up with the session."""
+        """Simulate the second run for a fraction of a second, and return whether it has caught up with the session.
+
+        Without a comparison, the result is True. The second run restarts if the user has changed the session's run, and
+        ends if another session was opened.
+        """
         session = self.workspace.session
         if session is not self._session:
             self._start(None)
@@ -110,11 +118,14 @@ class ComparisonController:
         return [_Option("A simulation of the same fault", create, (example.fault, fault_ns))]
 
     def set_visible(self, visible: bool) -> None:
-        """Start the most useful comparison, or end the comparison, without changing the page."""
+        """Start the most useful comparison if `visible` is true, or else end it, without changing the page."""
         self._start(next(iter(self._list_options()), None) if visible else None)
 
     def show_next(self) -> None:
-        """Switch to the next comparison, or end the comparison after the last one."""
+        """Show the next available second run in the Timeline view, or end the comparison after the last one.
+
+        If the session has no ready-made comparisons, this opens the menu of `choose`.
+        """
         self.update()
         options = self._list_options()
         titles = [option.title for option in options]

@@ -14,8 +14,8 @@ from totemviz.fileio.atomic import write_atomic
 from totemviz.trace.events import Intervened
 from totemviz.tui.color_palette import Palette
 from totemviz.tui.controllers.sharing import find_unused_filename, validate_new_filename
-from totemviz.tui.screens.dialogs import Field, PromptDialog
-from totemviz.tui.svg.frame_capture import choose_moments, record_moments_job
+from totemviz.tui.screens.dialogs import PromptDialog, PromptField
+from totemviz.tui.svg.frame_capture import capture_keyframes_job, choose_keyframes
 from totemviz.tui.svg.renderer import Frame, render_svg
 from totemviz.tui.svg.timeline import build_incident_scene, render_timeline_svg
 from totemviz.tui.timeline.view import TimelineView
@@ -26,10 +26,13 @@ DEFAULT_TIMELINE_WIDTH = 120
 
 
 def export_timeline(workspace: Workspace, view: TimelineView | None, palette: Palette) -> None:
-    """Ask for a file name, and write the timeline to that file.
+    """Ask the user for a file name, and write the Timeline view to that file as an SVG image.
 
-    If `view` is the visible Timeline view, the image has its zoom and its second run. If it is None, the image shows
-    the incident at the cursor.
+    Args:
+        workspace: The workspace with the session. The result or an error is shown as its notice.
+        view: The visible Timeline view, whose zoom and second run the image keeps, or None to draw the incident at the
+            cursor.
+        palette: The colors of the image.
     """
 
     def save(name: str) -> None:
@@ -40,12 +43,12 @@ def export_timeline(workspace: Workspace, view: TimelineView | None, palette: Pa
             svg = render_timeline_svg(scene, DEFAULT_TIMELINE_WIDTH, palette)
         _write_svg(workspace, name, svg)
 
-    field = Field("File name", find_unused_filename("timeline", ".svg"))
+    field = PromptField("File name", find_unused_filename("timeline", ".svg"))
     workspace.show_dialog(PromptDialog("Export the timeline", [field], validate_new_filename, "export"), save)
 
 
 def export_animation(workspace: Workspace, screen: Screen[Any], redraw: Callable[[], None]) -> None:
-    """Ask for a time range and a file name, and write an animation of the screen during that range.
+    """Ask the user for a time range and a file name, and write an animated SVG of the screen during that range.
 
     `redraw` must update the widgets of the screen immediately.
     """
@@ -70,14 +73,14 @@ def export_animation(workspace: Workspace, screen: Screen[Any], redraw: Callable
             )
 
         workspace.notice = ""
-        job = record_moments_job(screen, session, choose_moments(session.timeline, choice[0]), redraw)
+        job = capture_keyframes_job(screen, session, choose_keyframes(session.timeline, choice[0]), redraw)
         workspace.run_job(job, save, "Recording the animation")
 
     workspace.pause()
     fields = [
-        Field("From (a time such as 4.7s or 00:51:38, or a condition)", start_text),
-        Field("Until", end_text),
-        Field("File name", find_unused_filename("animation", ".svg")),
+        PromptField("From (a time such as 4.7s or 00:51:38, or a condition)", start_text),
+        PromptField("Until", end_text),
+        PromptField("File name", find_unused_filename("animation", ".svg")),
     ]
     workspace.show_dialog(PromptDialog("Export an animation of this view", fields, parse, "export"), record)
 

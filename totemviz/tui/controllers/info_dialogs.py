@@ -12,7 +12,10 @@ from totemviz.tui.workspace import Workspace
 
 
 def show_origins(workspace: Workspace, nodeid: int) -> None:
-    """List the values of a node and of the cluster. Choosing a value goes to the event that set it."""
+    """Pause playback, and open a menu of the current values of a node and of the cluster.
+
+    Choosing a value moves the cursor to the event that set it, and shows the causes of that event.
+    """
     session, state = workspace.session, workspace.state
     workspace.pause()
     workspace.refresh()
@@ -42,7 +45,10 @@ def show_origins(workspace: Workspace, nodeid: int) -> None:
 
 
 def format_link_status(state: ClusterState, now_ns: int) -> list[str]:
-    """Return a line for each knet link in a recording, with its round-trip time or how long it has been down."""
+    """Return the lines of a dialog that lists a recording's knet links, with their round-trip time or downtime.
+
+    `now_ns` is the current virtual time. If the recording has no link data, the only line says so.
+    """
     lines, remarks = [], []
     for (nodeid, host, link), event in sorted(state.host_links.items()):
         assert isinstance(event.body, HostLinkChanged)

@@ -31,8 +31,8 @@ from totemviz.tui.faults import (
     list_packet_faults,
     parse_write,
 )
-from totemviz.tui.render.glyphs import node_letter, replace_node_ids
-from totemviz.tui.screens.dialogs import Field, MenuDialog, MenuItem, PromptDialog
+from totemviz.tui.render.glyphs import get_node_letter, replace_node_ids
+from totemviz.tui.screens.dialogs import MenuDialog, MenuItem, PromptDialog, PromptField
 from totemviz.tui.screens.fault_menu import FaultMenu
 from totemviz.tui.workspace import Workspace
 from totemviz.units import SECOND
@@ -41,14 +41,20 @@ DEFAULT_FILE_CONTENT = r"cores: 2\nmemory: 2048\n"
 
 
 class InterventionController:
-    """Prompts for interventions and applies them to the workspace's simulation."""
+    """The controller that prompts the user for writes and faults, and applies them to the simulation.
+
+    The constructor takes the workspace to operate on.
+    """
 
     def __init__(self, workspace: Workspace) -> None:
         self.workspace = workspace
         self._last_nodeid = 0
 
     def apply(self, interventions: Sequence[AnyIntervention]) -> None:
-        """Apply interventions at the cursor, as one change that can be undone."""
+        """Apply one or more interventions at the cursor, as one change that can be undone, and show a notice.
+
+        If the cursor is in the past, this creates a new branch.
+        """
         workspace, session = self.workspace, self.workspace.session
         if workspace.lesson is not None:
             workspace.lesson.seek_for_intervention()
@@ -90,7 +96,7 @@ class InterventionController:
 
     def _find_node_in_task(self, command_id: str) -> int:
         """Return the ID of the first node that the lesson's open tasks mention, or 0."""
-        nodeids = {node_letter(node): node.info.nodeid for node in self.workspace.nodes}
+        nodeids = {get_node_letter(node): node.info.nodeid for node in self.workspace.nodes}
         words = re.findall(r"\w+", " ".join(self._get_task_texts(command_id)))
         return next((nodeids[word] for word in words if word in nodeids), 0)
 
@@ -102,15 +108,19 @@ class InterventionController:
         return next((each for each in run.pending_interventions if not isinstance(each, WriteFile)), None)
 
     def prompt_for_write(self, nodeid: int) -> None:
-        """Prompt for a file to write on a node. The default VMID is unused, because pmxcfs rejects duplicates."""
+        """Open a dialog in which the user describes a write to /etc/pve, and then apply that write.
+
+        `nodeid` is the node to suggest. If it is 0, the node in the lesson's task or the first node is suggested. The
+        suggested file has an unused VMID, because pmxcfs rejects duplicates.
+        """
         nodes, nodeid = self.workspace.nodes, nodeid or self._find_node_in_task("write")
         used_names = {write.path.rsplit("/", 1)[-1] for write in self.workspace.state.writes.values()}
         name = next(f"{vmid}.conf" for vmid in count(100) if f"{vmid}.conf" not in used_names)
-        default_node = next((node_letter(node) for node in nodes if nodeid in (0, node.info.nodeid)), "")
+        default_node = next((get_node_letter(node) for node in nodes if nodeid in (0, node.info.nodeid)), "")
         fields = (
-            Field(f"Node ({', '.join(map(node_letter, nodes))})", default_node),
-            Field("Path in /etc/pve", f"qemu-server/{name}"),
-            Field(r"Content (\n starts a new line)", DEFAULT_FILE_CONTENT),
+            PromptField(f"Node ({', '.join(map(get_node_letter, nodes))})", default_node),
+            PromptField("Path in /etc/pve", f"qemu-server/{name}"),
+            PromptField(r"Content (\n starts a new line)", DEFAULT_FILE_CONTENT),
         )
         self.workspace.show_dialog(
             PromptDialog("Write to /etc/pve", fields, partial(parse_write, nodes), "write"), self.apply
@@ -198,7 +208,7 @@ class InterventionController:
         )
 
     def show_link_menu(self, source: int, target: int) -> None:
-        """Open the faults for the links from `source` to `target`, where 0 means any node."""
+        """Open the menu of faults for the links from the node ID `source` to the node ID `target`. 0 means any node."""
         self._show_menu("Links", {"": list_link_faults(source, target, self._describe_link(source, target))})
 
     def _describe_link(self, source: int, target: int) -> str:
@@ -210,9 +220,11 @@ class InterventionController:
         return "all links"
 
     def choose_packet(self, event_id: int | None = None) -> None:
-        """Open the faults for a packet in flight, and ask which packet if there are several.
+        """Open the menu of faults for a packet in flight, after asking which packet if there are several.
 
         `event_id` restricts the choice to the packets that one event sent.
+
+        If no packet is in flight, a notice says so.
         """
         in_flight = self.workspace.state.packets_in_flight.values()
         packets = [packet for packet in in_flight if event_id in (None, packet.send_event_id)]

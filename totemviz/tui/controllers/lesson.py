@@ -22,14 +22,17 @@ from totemviz.session.session import Simulation
 from totemviz.sim.interventions import Intervention, WriteFile
 from totemviz.sim.scenario import build_cluster_conf, make_default_scenario
 from totemviz.tui.cluster.layers import Layer, resolve_layers
-from totemviz.tui.lesson_placeholders import find_commands, find_step_size, validate_ui_references
+from totemviz.tui.lesson_placeholders import find_mentioned_commands, find_step_size, validate_ui_references
 from totemviz.tui.lesson_text import LessonText, build_lesson_text
 from totemviz.tui.screens.dialogs import TextDialog
 from totemviz.tui.workspace import Workspace
 
 
 class LessonController:
-    """Starts lessons, handles answers and hints, and decides what the lesson shows and allows."""
+    """Starts lessons, handles answers and hints, and decides what the lesson shows and allows.
+
+    The constructor takes the workspace to operate on. Most members require a lesson in `workspace.lesson`.
+    """
 
     def __init__(self, workspace: Workspace) -> None:
         self.workspace = workspace
@@ -43,7 +46,7 @@ class LessonController:
 
     @property
     def run(self) -> LessonRun:
-        """The lesson in progress."""
+        """The lesson in progress. Use this only while the workspace has a lesson."""
         assert self.workspace.lesson is not None
         return self.workspace.lesson
 
@@ -74,7 +77,10 @@ class LessonController:
             self.workspace.show_notice(warning)
 
     def find_next_lesson(self) -> Lesson | None:
-        """Return the first unfinished lesson from the current or most recent lesson on, wrapping around, or None."""
+        """Return the first unfinished lesson, or None if the user has finished all lessons.
+
+        The search starts at the current or most recent lesson, and wraps around at the end of the course.
+        """
         progress = self.workspace.progress
         last = self.run.lesson.name if self.workspace.lesson is not None else next(reversed(progress.records), "")
         start = COURSE_ORDER.index(last) if last in COURSE_ORDER else 0
@@ -82,7 +88,7 @@ class LessonController:
         return next((self.lessons[name] for name in names if name not in progress.finished_names), None)
 
     def continue_course(self) -> None:
-        """Start the lesson that `find_next_lesson` returns, or show the course summary if there is none."""
+        """Save the progress, and start the next unfinished lesson. If all are finished, show the course summary."""
         self.workspace.save_progress()
         if (lesson := self.find_next_lesson()) is not None:
             self.start(lesson)
@@ -106,7 +112,7 @@ class LessonController:
 
     @property
     def shown_names(self) -> tuple[str, ...]:
-        """The layers and pages that the current step lists in `show`."""
+        """The names of the Cluster view's layers and of the pages that the lesson's current step makes visible."""
         return self.run.lesson.get_visible_panels(min(self.run.index, len(self.run.lesson.steps) - 1))
 
     @property
@@ -132,7 +138,7 @@ class LessonController:
 
     @property
     def step_size(self) -> StepSize:
-        """The step size that the current instruction needs."""
+        """The size of an arrow key's step that suits the lesson's current instruction."""
         layers = resolve_layers(self.shown_names)
         size = find_step_size(" ".join(self._list_instructions()))
         if size is None:
@@ -144,7 +150,7 @@ class LessonController:
         run = self.run
         if self.can_advance:
             return ["lesson.next"]
-        mentioned = find_commands(" ".join(self._list_instructions()))
+        mentioned = find_mentioned_commands(" ".join(self._list_instructions()))
         if run.step is None or run.is_paused:
             return mentioned
         interventions = [action for action in run.step.solution if isinstance(action, Intervention)]
@@ -160,11 +166,12 @@ class LessonController:
 
     @property
     def allows_what_if(self) -> bool:
+        """Whether the user can run the "What if" command, because the step needs it or the lesson is finished."""
         step = self.run.step
         return step is None or any(isinstance(action, WhatIfAction) for action in step.solution)
 
     def get_freeze_reason(self, direction: int | None = None) -> str:
-        """Return why the lesson has frozen the cluster, or "" if it hasn't.
+        """Return a message that says why the lesson currently blocks an action, or "" if the action is allowed.
 
         `direction` is 1 for a move forward in time, -1 for a move backward, and None for a change to the cluster. After
         a task, the user can still move through the past.
@@ -182,7 +189,11 @@ class LessonController:
     # Commands
 
     def answer(self, number: int) -> None:
-        """Answer the question with the index of a choice, or with a duration in nanoseconds."""
+        """Answer the lesson's open question, and save the progress. If no question is open, do nothing.
+
+        `number` is the zero-based index of a choice or, if the question asks for a time, a duration in nanoseconds. An
+        invalid answer only shows a notice.
+        """
         run = self.run
         if run.question is None:
             return
@@ -199,7 +210,7 @@ class LessonController:
             self.workspace.show_notice("")
 
     def advance(self) -> None:
-        """Continue to the next step, host model, or lesson, or say what the user still has to do."""
+        """Continue to the next step or the next lesson. If a task or a question is open, show a reminder instead."""
         workspace, run = self.workspace, self.run
         if not self.can_advance:
             advice = f"Follow the instruction marked ▸. For a hint, press {workspace.keymap.describe('lesson.hint')}."
@@ -231,7 +242,7 @@ class LessonController:
         self.workspace.start_demo(end_ns)
 
     def show_hint(self) -> None:
-        """Show the next hint. After the last hint, perform the solution."""
+        """Show the next hint for the lesson's task. If all hints have been shown, perform the task for the user."""
         workspace, run = self.workspace, self.run
         if run.finished or run.is_paused:
             workspace.show_notice(self.get_freeze_reason())
@@ -242,7 +253,10 @@ class LessonController:
             workspace.run_job(solve_task_job(run), lambda _: workspace.show_notice(""), "Doing the task")
 
     def toggle_free_play(self) -> None:
-        """Switch to free play, or return to the lesson with the cluster as it was before."""
+        """Leave the lesson to experiment with its cluster (free play), or return to the lesson where it was left.
+
+        The experiments are kept as a branch.
+        """
         workspace, run = self.workspace, self.run
         workspace.pause()
         if run.in_free_play:

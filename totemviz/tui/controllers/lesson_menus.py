@@ -13,8 +13,12 @@ from totemviz.tui.controllers.lesson import LessonController
 from totemviz.tui.screens.dialogs import MenuChoice, MenuDialog, MenuItem
 
 
-def add_progress(entry: Command, finished: Collection[str]) -> Command:
-    """Add the user's progress to an entry of the start menu, if the entry opens a track or the challenges."""
+def add_progress_to_title(entry: Command, finished: Collection[str]) -> Command:
+    """Return an entry of the start menu with the user's progress added to its title, such as "(3/8)".
+
+    `finished` has the names of the finished lessons and challenges. An entry that opens neither lessons nor challenges
+    is returned unchanged.
+    """
     if (track := TRACKS.get(entry.id.removeprefix("track."))) is not None:
         count = f"{sum(name in finished for name in track.lessons)}/{len(track.lessons)}"
         return entry._replace(title=f"{entry.title} ({count})")
@@ -26,7 +30,10 @@ def add_progress(entry: Command, finished: Collection[str]) -> Command:
 
 
 def choose_lesson(controller: LessonController, tracks: Sequence[Track]) -> None:
-    """List the lessons of some tracks with the user's progress, and start the chosen lesson."""
+    """Open a menu of the lessons in `tracks`, with the user's progress, and start the chosen lesson.
+
+    A track is a part of the course. `tracks` must not be empty.
+    """
     workspace, progress = controller.workspace, controller.workspace.progress
     workspace.save_progress()
     progress.reload()
@@ -51,7 +58,7 @@ def choose_lesson(controller: LessonController, tracks: Sequence[Track]) -> None
 
 
 def choose_challenge(controller: LessonController) -> None:
-    """List all challenges, beginning at the first unsolved challenge, and start the chosen one."""
+    """Open a menu of all challenges, with the first unsolved challenge highlighted, and start the chosen one."""
     challenges = list_challenges(controller.lessons[CHALLENGE_LESSON])
     solved = controller.workspace.progress.finished_names
     unsolved = [challenge for challenge in challenges if challenge.name not in solved]

@@ -8,7 +8,7 @@ from functools import partial
 
 from totemviz.debugger.step_sizes import StepSize
 from totemviz.session.jobs import Job
-from totemviz.tui.screens.dialogs import Field, MenuChoice, MenuDialog, MenuItem, PromptDialog
+from totemviz.tui.screens.dialogs import MenuChoice, MenuDialog, MenuItem, PromptDialog, PromptField
 from totemviz.tui.workspace import Workspace
 from totemviz.units import TIME_OF_DAY_PATTERN, Duration, parse_time_of_day
 
@@ -26,12 +26,16 @@ Pause when this condition becomes true. Examples:
 
 
 class PlaybackController:
-    """Moves the cursor of the workspace's session."""
+    """The controller that moves the cursor through time, by stepping, playing, or seeking, and edits breakpoints.
+
+    The constructor takes the workspace to operate on.
+    """
 
     def __init__(self, workspace: Workspace) -> None:
         self.workspace = workspace
 
     def toggle_play(self, *, backward: bool = False) -> None:
+        """Pause playback if it is running, and otherwise start it, forward or backward."""
         if self.workspace.clock.playing:
             self.workspace.pause()
             self.workspace.refresh()
@@ -43,7 +47,13 @@ class PlaybackController:
         self.workspace.refresh()
 
     def step(self, size: StepSize, *, backward: bool = False, follow_writes: bool = True) -> None:
-        """Take one step. See `Session.step_job`."""
+        """Pause playback, and move the cursor by one step. If there is no further step, a notice says so.
+
+        Args:
+            size: How far to move.
+            backward: Whether to move toward the beginning.
+            follow_writes: Whether the size `STAGE` also stops at each stage of a write to /etc/pve.
+        """
         workspace = self.workspace
 
         def on_done(has_moved: bool) -> None:
@@ -71,14 +81,17 @@ class PlaybackController:
         self.workspace.run_job(job, on_done, "Running the simulation", on_cancel=on_cancel)
 
     def seek_to_time(self, time_ns: int) -> None:
-        """Move to `time_ns`, or to the end of the timeline if that is earlier."""
+        """Pause playback, and move the cursor to the virtual time `time_ns`, but not beyond the last event."""
         self.workspace.pause()
         session = self.workspace.session
         session.seek(session.timeline.position_at(time_ns), min(time_ns, session.now_ns))
         self.workspace.show_notice("")
 
     def seek_to_event(self, event_id: int, *, picked: bool = True) -> None:
-        """Move to an event. If `picked` is true, the Timeline view can explain that event."""
+        """Pause playback, and move the cursor to an event.
+
+        If `picked` is true, the event also becomes the one whose causes the "Explain why" command shows.
+        """
         self.workspace.pause()
         self.workspace.picked_event_id = event_id if picked else -1
         self.workspace.session.cursor.move_to(event_id)
@@ -91,7 +104,12 @@ class PlaybackController:
             self.workspace.play()
 
     def seek_to_problem(self, times_ns: Iterable[int], direction: int) -> None:
-        """Move to the nearest of `times_ns` after the cursor (`direction` is 1) or before the cursor (-1)."""
+        """Move the cursor to the next or previous problem, or show a notice if there is none.
+
+        Args:
+            times_ns: The virtual times at which problems begin, in any order.
+            direction: 1 to search after the cursor, or -1 to search before it.
+        """
         now_ns = self.workspace.session.cursor_time_ns
         if candidates := [time_ns for time_ns in times_ns if (time_ns - now_ns) * direction > 0]:
             self.seek_to_time(min(candidates) if direction > 0 else max(candidates))
@@ -111,10 +129,16 @@ class PlaybackController:
             workspace.show_notice("")
 
     def prompt_for_target(self) -> None:
-        self.workspace.show_dialog(PromptDialog("Go to", [Field(GO_TO_HELP)], self.parse_target, "go"), lambda go: go())
+        """Ask the user for a time, an offset, an event number, or search words, and move the cursor there."""
+        self.workspace.show_dialog(
+            PromptDialog("Go to", [PromptField(GO_TO_HELP)], self.parse_target, "go"), lambda go: go()
+        )
 
     def parse_target(self, target: str) -> Callable[[], None]:
-        """Parse the input that `GO_TO_HELP` describes, and return a function that moves the cursor there.
+        """Parse the text of the "Go to" prompt, and return a function that moves the cursor there.
+
+        `target` is a time (`12.3s` or `00:51:38`), an offset (`+2s`), an event number (`#1204`), or words to search
+        for. A minus sign in front of the words searches backward.
 
         Raises:
             ValueError: The target is invalid, or no event matches it.
@@ -142,6 +166,7 @@ class PlaybackController:
         return partial(self.seek_to_event, event_id)
 
     def show_breakpoints(self) -> None:
+        """Open a menu in which the user can add and delete breakpoints."""
         items = [
             MenuItem("", "Add a breakpoint"),
             *(MenuItem(text, text) for text in self.workspace.session.breakpoints),
@@ -161,5 +186,5 @@ class PlaybackController:
             session.breakpoints.pop(choice.value, None)
             self.show_breakpoints()
         else:
-            prompt = PromptDialog("Add a breakpoint", [Field(BREAKPOINT_HELP, choice.value)], add, "add")
+            prompt = PromptDialog("Add a breakpoint", [PromptField(BREAKPOINT_HELP, choice.value)], add, "add")
             self.workspace.show_dialog(prompt, lambda _: self.show_breakpoints())

@@ -1,4 +1,4 @@
-"""The controller that opens things: lessons, demos, challenges, the sandbox, autosaves, and the user's own files."""
+"""The controller that opens sessions: demos, the sandbox, autosaves, and the user's own files."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from totemviz.sim.scenario import Scenario, build_cluster_conf, load_scenario, m
 from totemviz.state.node import NodeSnapshot
 from totemviz.tui.controllers.example_recordings import introduce_recording
 from totemviz.tui.render.glyphs import replace_node_ids
-from totemviz.tui.screens.dialogs import Field, MenuChoice, MenuDialog, MenuItem, PromptDialog, TextDialog
+from totemviz.tui.screens.dialogs import MenuChoice, MenuDialog, MenuItem, PromptDialog, PromptField, TextDialog
 from totemviz.tui.view_names import Page
 from totemviz.tui.workspace import Workspace
 
@@ -37,7 +37,10 @@ OPEN_FILES_HELP = """\
 
 
 class SessionOpener:
-    """Opens simulations and recordings in the workspace."""
+    """The controller that opens demos, the sandbox, autosaved sessions, and the user's own files.
+
+    The constructor takes the workspace in which to show them.
+    """
 
     def __init__(self, workspace: Workspace) -> None:
         self.workspace = workspace
@@ -53,7 +56,7 @@ class SessionOpener:
         Args:
             session: The session to show.
             restore_job: For a saved run, the job that replays it.
-            on_error: Called if the saved run is inconsistent. By default, a dialog shows the error.
+            on_error: Called with the exception if the saved run is inconsistent. By default, a dialog shows the error.
         """
         workspace = self.workspace
         if restore_job is not None:
@@ -115,6 +118,7 @@ class SessionOpener:
         self.workspace.open(Simulation(scenario, build_cluster_conf(scenario)))
 
     def choose_demo(self) -> None:
+        """Open a menu of the bundled demo scenarios, and open the chosen demo."""
         from totemviz.lessons.catalog import list_demo_paths  # noqa: PLC0415 - the lesson schema is slow to import
 
         demos = [load_scenario(path) for path in list_demo_paths()]
@@ -123,7 +127,10 @@ class SessionOpener:
         self.workspace.show_dialog(menu, lambda choice: self.open_demo(*choice.value))
 
     def open_demo(self, scenario: Scenario, conf: CorosyncConf | None = None) -> None:
-        """Open a scenario that pauses at each key event. By default, the configuration comes from the scenario."""
+        """Open a scenario as a demo, which plays fast and pauses at each key event.
+
+        `conf` is its corosync.conf, which by default is built from the scenario.
+        """
         conf = conf or build_cluster_conf(scenario)
         scripted = tuple(
             msgspec.structs.replace(intervention, scripted=True) for intervention in scenario.interventions
@@ -150,10 +157,13 @@ class SessionOpener:
             self.open_session(session, job)
 
     def prompt_for_files(self, open_lesson: Callable[[Path], None]) -> None:
-        """Explain how to collect files from a real cluster, and open them. `open_lesson` opens a lesson file."""
+        """Ask the user for the paths of files from a real cluster, or for pasted text, and then open that input.
+
+        If the user enters a lesson file, `open_lesson` is called with its path instead.
+        """
         from totemviz.replay.logs.line_reader import JOURNALCTL_COMMAND  # noqa: PLC0415 - most users never open a file
 
-        field = Field(OPEN_FILES_HELP.format(command=JOURNALCTL_COMMAND))
+        field = PromptField(OPEN_FILES_HELP.format(command=JOURNALCTL_COMMAND))
         parse = partial(self._read_files, open_lesson)
         prompt = PromptDialog("Open my own files", [field], parse, "open", accepts_multiline=True)
         self.workspace.show_dialog(prompt, lambda show: show())

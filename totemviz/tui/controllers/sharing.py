@@ -12,14 +12,17 @@ from totemviz.session.live_capture import LiveSession
 from totemviz.session.serialize import SHARE_URL_FRAGMENT, describe_private_data, encode_share_string, serialize_session
 from totemviz.session.session import Simulation
 from totemviz.sim.scenario import Scenario, dump_scenario
-from totemviz.tui.screens.dialogs import Field, PromptDialog
+from totemviz.tui.screens.dialogs import PromptDialog, PromptField
 from totemviz.tui.workspace import Workspace
 
 MAX_PREVIEW_CHARS = 300
 
 
 class SharingController:
-    """Saves and shares the workspace's session."""
+    """The controller that saves the open session to a file, or shares it as a string or a link.
+
+    The constructor takes the workspace to operate on.
+    """
 
     def __init__(self, workspace: Workspace) -> None:
         self.workspace = workspace
@@ -44,7 +47,7 @@ class SharingController:
             workspace.refresh()
             scenario = serialize_session(session)
             if private := describe_private_data(scenario):
-                field = Field(
+                field = PromptField(
                     f"This run contains {private}, which anyone who receives it can read. Type yes to continue."
                 )
                 prompt = PromptDialog("Share your own files?", [field], _require_yes, "continue")
@@ -60,7 +63,7 @@ class SharingController:
             self.workspace.run_job(job, lambda _: self._report_saved(name), "Saving the capture")
 
         label = "File name. The file will contain all traffic so far, without encryption."
-        field = Field(label, find_unused_filename("capture", ".jsonl.gz"))
+        field = PromptField(label, find_unused_filename("capture", ".jsonl.gz"))
         self.workspace.show_dialog(PromptDialog("Save the capture", [field], validate_new_filename, "save"), save)
 
     def _share(self, scenario: Scenario) -> None:
@@ -76,7 +79,7 @@ class SharingController:
             f"{instructions}\n\n{preview}\n\n"
             "It has been copied to the clipboard, if your terminal allows that. You can also save the run to a file:"
         )
-        field = Field(label, self._saved_path or find_unused_filename("session", ".toml"))
+        field = PromptField(label, self._saved_path or find_unused_filename("session", ".toml"))
         prompt = PromptDialog("Save or share this run", [field], partial(self._save, scenario), "save")
         self.workspace.show_dialog(prompt, self._report_saved)
 
@@ -112,7 +115,10 @@ def _require_yes(text: str) -> bool:
 
 
 def find_unused_filename(stem: str, suffix: str) -> str:
-    """Return a file name that doesn't exist yet, such as `session.toml` or `session-2.toml`."""
+    """Return a file name that doesn't exist in the current directory, such as `session.toml` or `session-2.toml`.
+
+    `suffix` includes the dot.
+    """
     names = chain([stem + suffix], (f"{stem}-{number}{suffix}" for number in count(2)))
     return next(name for name in names if not Path(name).exists())
 

@@ -27,7 +27,7 @@ from totemviz.tui.cluster.canvas import Canvas
 from totemviz.tui.color_palette import Palette, create_palette
 from totemviz.tui.disks.picture import draw_comparison, place_cards
 from totemviz.tui.disks.text import ADVICE, HEADLINE, METHOD, describe_selection
-from totemviz.tui.screens.dialogs import Field, KeyButton, PromptDialog
+from totemviz.tui.screens.dialogs import KeyButton, PromptDialog, PromptField
 from totemviz.tui.theme import DARK
 from totemviz.units import MS
 
@@ -182,7 +182,7 @@ class DiskScreen(Screen[Scenario | None]):
                 self.comparison.set_custom_disk(profile)
                 self._restart()
 
-        field = Field("Run pveperf on your node, and enter the FSYNCS/SECOND figure that it reports.")
+        field = PromptField("Run pveperf on your node, and enter the FSYNCS/SECOND figure that it reports.")
         self.app.push_screen(PromptDialog("Add your disk", [field], _parse_rate, "add"), add_disk)
 
     def action_run_cluster(self) -> None:

@@ -24,7 +24,8 @@ class RenderContext(msgspec.Struct, frozen=True):
         playing: Whether playback is running.
         speed: The playback speed, in virtual seconds per real second.
         is_lagging: Whether this computer is too slow for the playback speed.
-        hides_cause: A lesson asks what happened, so only the logs and status output can be shown.
+        hides_cause: Whether a lesson asks the user to diagnose an outage, so that only logs and status output can be
+            shown.
         in_lesson: Whether a lesson is guiding the user, which hides branches and takes over Enter.
         event_filter: The predicate for the user's event filter, or None.
         picked_event_id: The event that the user explicitly jumped to, or -1.
@@ -75,5 +76,8 @@ class RenderContext(msgspec.Struct, frozen=True):
 
 
 def choose_displayed_node(selected_node: int, state: ClusterState) -> int:
-    """Return the ID of the selected node, or else the token holder, or else the first node, or 0."""
+    """Return the ID of the node whose details to show, or 0 if the cluster has no nodes.
+
+    This is `selected_node` unless that is 0. The fallback is the token holder, and then the node with the lowest ID.
+    """
     return selected_node or state.token.node or min(state.nodes, default=0)

@@ -39,19 +39,19 @@ EVENT_GLYPHS: dict[EventGlyph, Span] = {
 """The glyph and role for each category of event. An empty role means the role of the event's text."""
 
 
-def node_letter(node: NodeSnapshot) -> str:
+def get_node_letter(node: NodeSnapshot) -> str:
     """Return the letter that labels a node, or its name if it has no letter."""
     return node.info.letter or node.info.name
 
 
 def replace_node_ids(text: str, nodes: Iterable[NodeSnapshot]) -> str:
     """Replace phrases such as "node 3" in `text` with the letter of that node."""
-    letters = {str(node.info.nodeid): node_letter(node) for node in nodes}
+    letters = {str(node.info.nodeid): get_node_letter(node) for node in nodes}
     return re.sub(r"\bnode (\d+)\b", lambda match: letters.get(match[1], match[0]), text)
 
 
-def state_glyph(node: NodeSnapshot) -> Span:
-    """Return the span for a node's state: ○ operational, ✖ down, ? unknown, or ◌ for any other."""
+def draw_state_glyph(node: NodeSnapshot) -> Span:
+    """Return the (glyph, style role) for a node's state: ○ operational, ✖ down, ? unknown, or ◌ for any other."""
     if node.state == "OPERATIONAL":
         return OPERATIONAL_GLYPH, PLAIN
     if node.state == "DOWN":
@@ -62,20 +62,23 @@ def state_glyph(node: NodeSnapshot) -> Span:
 
 
 def draw_node_label(state: ClusterState, node: NodeSnapshot, selected_node: int) -> Span:
-    """Return a span with the node's letter, emphasized if the node is selected or holds the token."""
+    """Return the (text, style role) of a node's letter, emphasized if the node is selected or holds the token.
+
+    `selected_node` is the ID of the selected node, or 0.
+    """
     nodeid = node.info.nodeid
-    return node_letter(node), SELECTED if nodeid == selected_node else TOKEN if state.has_token(nodeid) else HEADING
+    return get_node_letter(node), SELECTED if nodeid == selected_node else TOKEN if state.has_token(nodeid) else HEADING
 
 
 def draw_status_glyphs(state: ClusterState, node: NodeSnapshot) -> Line:
-    """Return ◆ if the node holds the token or else its state glyph, followed by ⏳ if it is blocked."""
-    line: Line = [(TOKEN_GLYPH, TOKEN) if state.has_token(node.info.nodeid) else state_glyph(node)]
+    """Return (glyph, style role) spans: ◆ if the node has the token or else its state, and then ⏳ if it is blocked."""
+    line: Line = [(TOKEN_GLYPH, TOKEN) if state.has_token(node.info.nodeid) else draw_state_glyph(node)]
     if node.is_blocked:
         line.append((BLOCKED_GLYPH, ERROR))
     return line
 
 
 def draw_state_name(node: NodeSnapshot) -> Span:
-    """Return a span with the name of the node's state, dimmed if it is operational or unknown."""
+    """Return the (text, style role) of the name of a node's state, which is dimmed if it is operational or unknown."""
     name = format_node_state(node)
     return name, DIM if name in ("operational", "?") else ERROR if name in ("gather", "silent", "down") else PLAIN

@@ -33,8 +33,12 @@ UNKNOWN_GLYPH = "?"
 class ClickRegion(NamedTuple):
     """A clickable part of one line in a drawing.
 
-    `kind` gives the meaning of `value`: "node" (a node ID), "event" (an event ID), or "item" (an index that only the
-    panel itself can interpret).
+    Attributes:
+        x: The first column, relative to the panel.
+        y: The row, relative to the panel.
+        width: The number of cells.
+        kind: The meaning of `value`.
+        value: A node ID for "node", an event ID for "event", or for "item" an index that only the panel can interpret.
     """
 
     x: int
@@ -45,7 +49,7 @@ class ClickRegion(NamedTuple):
 
 
 class Drawing(NamedTuple):
-    """The lines that a panel shows, and their clickable regions."""
+    """The output of a panel: its `lines`, each a list of (text, style role) spans, and their clickable `regions`."""
 
     lines: list[Line]
     regions: tuple[ClickRegion, ...] = ()
@@ -71,7 +75,7 @@ def fit_text(text: str, width: int) -> str:
     return text + " " * (width - cells)
 
 
-def line_width(line: Iterable[Span]) -> int:
+def measure_line_width(line: Iterable[Span]) -> int:
     """Return the width of a line in terminal cells."""
     return sum([escape_and_measure(text)[1] for text, _ in line])
 
@@ -94,7 +98,7 @@ def clip_line(line: Line, width: int) -> Line:
 def fit_line(spans: Line, width: int) -> Line:
     """Truncate or pad a line to exactly `width` cells."""
     clipped = clip_line(spans, width)
-    padding = width - line_width(clipped)
+    padding = width - measure_line_width(clipped)
     return [*clipped, (" " * padding, PLAIN)] if padding > 0 else clipped
 
 
@@ -126,7 +130,10 @@ def wrap_text(text: str, width: int, rows: int) -> list[str]:
 
 
 def draw_countdown_bar(fraction: float, width: int) -> Line:
-    """Draw a bar that is filled to `fraction` (0 to 1), in the error style below one quarter."""
+    """Return the spans of a bar that is `width` cells wide and filled to `fraction` (0 to 1).
+
+    Below one quarter, the bar has the error style.
+    """
     full = round(max(0.0, min(1.0, fraction)) * width)
     return [("█" * full, ERROR if fraction < 0.25 else DIM), ("░" * (width - full), FAINT)]
 

@@ -33,7 +33,12 @@ JOB_SLICES_PER_SECOND = 20
 
 
 class KeyButton(Static):
-    """A key and what it does. A click presses the key."""
+    """A button in a dialog that shows a key and what it does. A click presses the key.
+
+    Args:
+        key: The Textual name of the key, such as `escape`.
+        caption: The text after the key, such as "cancel".
+    """
 
     def __init__(self, key: str, caption: str) -> None:
         super().__init__(Content.assemble((format_key(key), "bold $foreground"), f" {caption}"))
@@ -45,6 +50,8 @@ class KeyButton(Static):
 
 class Dialog(ModalScreen[ScreenResultType]):
     """A modal box with a title above its content and key buttons below. Escape closes it with the result None.
+
+    Subclasses implement `compose_content`.
 
     Args:
         heading: The title of the box.
@@ -77,35 +84,38 @@ class Dialog(ModalScreen[ScreenResultType]):
         return super().dismiss(result) if self.is_active else AwaitComplete()
 
     def on_resize(self) -> None:
-        """Limit the scrolling part, so that the box fits the screen. In CSS, an automatic height would ignore that."""
+        """Limit the height of the scrolling part, so that the dialog fits on the screen.
+
+        CSS can't do this for a box with an automatic height.
+        """
         self.query(".scrolling").set_styles(max_height=max(1, self.size.height - self.CHROME_HEIGHT))
 
     def action_cancel(self) -> None:
         self.dismiss(None)
 
     def on_click(self, event: events.Click) -> None:
-        """Close the dialog after a click outside the box, unless that is the rest of a double click."""
+        """Cancel the dialog after a single click outside its box, if `CLOSES_ON_OUTSIDE_CLICK` is set."""
         if self.CLOSES_ON_OUTSIDE_CLICK and event.widget is self and event.chain == 1:
             self.action_cancel()
 
 
-class Field(NamedTuple):
-    """The label and the initial text of a text field."""
+class PromptField(NamedTuple):
+    """A text field in a `PromptDialog`, with the `label` above it and its initial text, `value`."""
 
     label: str
     value: str = ""
 
 
 class PromptDialog(Dialog[T | None]):
-    """A dialog with one or more text fields. Its result is the parsed input.
+    """A dialog with one or more text fields. Its result is the parsed input, or None if the user cancels.
 
     Args:
         heading: The title of the dialog.
         fields: The text fields.
-        parse: Converts the texts of all fields to the result. If it raises `ValueError`, the dialog shows the message
-            and stays open.
-        verb: What Enter does.
-        accepts_multiline: Submit a multiline paste immediately and unchanged.
+        parse: Receives the text of each field as a separate argument, and returns the result. If it raises
+            `ValueError`, the dialog shows the message and stays open.
+        verb: The caption of the Enter key, such as "save".
+        accepts_multiline: Whether a paste of several lines is submitted immediately, with its line breaks.
     """
 
     AUTO_FOCUS = "Input"
@@ -114,7 +124,7 @@ class PromptDialog(Dialog[T | None]):
     def __init__(
         self,
         heading: str,
-        fields: Sequence[Field],
+        fields: Sequence[PromptField],
         parse: Callable[..., T],
         verb: str = "OK",
         *,
@@ -135,7 +145,7 @@ class PromptDialog(Dialog[T | None]):
         self.submit(*(field.value for field in self.query(Input)))
 
     def submit(self, *values: str) -> None:
-        """Parse one value per field, and then close the dialog or show the error."""
+        """Parse one text per field, and close the dialog with the result. If the input is invalid, show the error."""
         try:
             result = self._parse(*(value.strip() for value in values))
         except ValueError as error:
@@ -147,15 +157,24 @@ class PromptDialog(Dialog[T | None]):
 
 
 class MenuItem(NamedTuple, Generic[T]):
-    """A row of a menu, with a label and a dimmed detail. An item whose value is None is a heading."""
+    """A row of a menu.
+
+    Attributes:
+        value: The result if the user chooses this row, or None if the row is a heading.
+        label: The text of the row.
+        detail: Additional dimmed text, or "".
+    """
 
     value: T | None
     label: str
     detail: str = ""
 
 
-def build_options(items: Sequence[MenuItem[T]], width: int) -> list[Option]:
-    """Convert menu items to options. The details form a second column if it fits in `width`, or else a second line."""
+def build_menu_options(items: Sequence[MenuItem[T]], width: int) -> list[Option]:
+    """Convert menu items to the options of a Textual `OptionList` that is `width` cells wide.
+
+    The details form a second column if there is room, and otherwise a second line. Headings become disabled options.
+    """
     column = max((cell_len(item.label) for item in items if item.detail), default=0) + 2
     has_columns = width - column >= MIN_DETAIL_WIDTH
     options = []
@@ -172,20 +191,20 @@ def build_options(items: Sequence[MenuItem[T]], width: int) -> list[Option]:
 
 
 class MenuChoice(NamedTuple, Generic[T]):
-    """The value of the chosen menu item, and the key that chose it."""
+    """The result of a `MenuDialog`: the `value` of the chosen item, and the Textual name of the `key` that chose it."""
 
     value: T
     key: str
 
 
 class MenuDialog(Dialog[MenuChoice[T] | None]):
-    """A list of items to choose from.
+    """A dialog with a list of items. Its result is a `MenuChoice`, or None if the user cancels.
 
     Args:
         heading: The title of the dialog.
         items: The rows of the menu.
-        keys: The keys that choose the highlighted item, including "enter", and what each key does.
         initial: The value of the item to highlight first.
+        keys: The caption for each key that chooses the highlighted item, by Textual key name. It must include "enter".
     """
 
     AUTO_FOCUS = "OptionList"
@@ -200,7 +219,7 @@ class MenuDialog(Dialog[MenuChoice[T] | None]):
         self._items, self._keys, self._initial = items, keys, initial
 
     def compose_content(self) -> ComposeResult:
-        options = build_options(self._items, min(self.MAX_WIDTH, self.size.width) - self.CHROME_WIDTH)
+        options = build_menu_options(self._items, min(self.MAX_WIDTH, self.size.width) - self.CHROME_WIDTH)
         menu = OptionList(*options, compact=True, classes="scrolling")
         values = [item.value for item in self._items]
         if self._initial is not None and self._initial in values:
@@ -227,7 +246,12 @@ class MenuDialog(Dialog[MenuChoice[T] | None]):
 
 
 class TextDialog(Dialog[None]):
-    """A dialog that shows scrollable, read-only lines of text."""
+    """A dialog that shows scrollable, read-only lines of text.
+
+    Args:
+        heading: The title of the dialog.
+        lines: The lines, as plain text. The dialog is as wide as the longest line.
+    """
 
     AUTO_FOCUS = "VerticalScroll"
     BINDINGS: ClassVar[list[BindingType]] = [Binding("enter,space", "cancel", "Close", show=False)]
@@ -247,7 +271,9 @@ class TextDialog(Dialog[None]):
 
 
 class JobRunner:
-    """A runner that advances a job in time slices and records its outcome.
+    """Runs a job, which is a generator that yields its progress, in time slices, and records its outcome.
+
+    The constructor takes the job. Call `run_for` until it returns True.
 
     Attributes:
         job: The job to run.
@@ -278,7 +304,14 @@ class JobRunner:
 
 
 class ProgressDialog(Dialog[bool]):
-    """A dialog that runs a job between frames and shows its progress. Its result is True if the job has ended."""
+    """A dialog that runs a job between frames and shows its progress.
+
+    Its result is True if the job has finished or failed, or None if the user canceled it.
+
+    Args:
+        heading: The title of the dialog.
+        runner: The runner of the job, which afterward has the job's result or error.
+    """
 
     CLOSES_ON_OUTSIDE_CLICK = False
 

@@ -20,16 +20,21 @@ from textual.widgets import Input, Label, OptionList, Static
 from totemviz.sim.interventions import Intervention
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES
 from totemviz.state.node import NodeSnapshot
-from totemviz.tui.faults import Fault, FaultInputError, has_terms
-from totemviz.tui.render.glyphs import node_letter
-from totemviz.tui.screens.dialogs import Dialog, Field, MenuItem, PromptDialog, build_options
+from totemviz.tui.faults import Fault, FaultInputError, contains_search_terms
+from totemviz.tui.render.glyphs import get_node_letter
+from totemviz.tui.screens.dialogs import Dialog, MenuItem, PromptDialog, PromptField, build_menu_options
 
 ALL_NODES = 0
 """The node ID that selects all nodes in the menu."""
 
 
 class NodeButton(Static):
-    """A node that the fault can apply to."""
+    """A button in the fault menu that chooses the node to which the fault applies. A click posts `Pressed`.
+
+    Args:
+        nodeid: The ID of the node, or 0 for all nodes.
+        label: The text on the button.
+    """
 
     @dataclass
     class Pressed(Message):
@@ -92,7 +97,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
             {"enter": "choose", **({"right": "next node"} if self._has_node_choice else {}), "escape": "cancel"},
         )
         self._groups, self._cluster_nodes, self._check, self._task_text = groups, nodes, check, task_text
-        self._labels = {node.info.nodeid: node_letter(node) for node in nodes}
+        self._labels = {node.info.nodeid: get_node_letter(node) for node in nodes}
         self._chosen_nodeid = nodeid if nodeid in self._labels else nodes[0].info.nodeid
         self._requested, self._search = requested, search
         self._items: list[MenuItem[Fault]] = []
@@ -133,24 +138,24 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         names = {
             name.lower(): node.info.nodeid
             for node in self._cluster_nodes
-            for name in (node_letter(node), node.info.name)
+            for name in (get_node_letter(node), node.info.name)
         }
         words = self._search.lower().split()
         terms = [word for word in words if word not in names]
         self._items = []
         for name, group in self._groups.items():
             matches = [fault for fault in group if fault.contains(terms, name)]
-            matches.sort(key=lambda fault: not has_terms(fault.label, terms))
+            matches.sort(key=lambda fault: not contains_search_terms(fault.label, terms))
             if matches and name:
                 self._items.append(MenuItem(None, name))
             self._items += [MenuItem(fault, fault.label) for fault in matches]
         self.nodeid = next((names[word] for word in reversed(words) if word in names), self._chosen_nodeid)
         labels = ((index, item.label) for index, item in enumerate(self._items) if item.value is not None)
-        self._fill_list(next((index for index, label in labels if has_terms(label, terms)), None))
+        self._fill_list(next((index for index, label in labels if contains_search_terms(label, terms)), None))
 
     def _fill_list(self, highlighted: int | None) -> None:
         items = [item._replace(label=self._format_label(item.value)) if item.value else item for item in self._items]
-        self._list.set_options(build_options(items or [MenuItem(None, "No fault matches your search.")], 0))
+        self._list.set_options(build_menu_options(items or [MenuItem(None, "No fault matches your search.")], 0))
         self._list.highlighted = highlighted
         if highlighted is None:
             self._list.action_first()
@@ -179,7 +184,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
 
     @on(OptionList.OptionSelected)
     def choose_fault(self, event: OptionList.OptionSelected) -> None:
-        """Ask for the fault's parameters if it has any, and then close the menu with the result."""
+        """Ask for the chosen fault's parameters if it has any, and then close the menu with the interventions."""
         fault = self._items[event.option_index].value if event.option_index < len(self._items) else None
         if fault is None or not self.is_active:
             return
@@ -189,7 +194,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         quoted = fault.command and re.search(rf"`{re.escape(fault.command)} ([^`]+)`", self._task_text)
         half = " ".join([*self._labels.values()][: max(1, len(self._labels) // 2)])
         offered = fault.format_parameters(self._requested) if self._requested and self._is_requested(fault) else ""
-        field = Field(
+        field = PromptField(
             fault.prompt.format(disks=", ".join(DISK_PROFILES)),
             quoted[1] if quoted else offered or fault.default.format(half=half),
         )

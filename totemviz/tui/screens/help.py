@@ -15,7 +15,7 @@ from textual.content import Content
 from textual.widgets import Input, Static
 
 from totemviz.narration.glossary import GLOSSARY
-from totemviz.tui.commands import Group, Keymap
+from totemviz.tui.commands import CommandGroup, Keymap
 from totemviz.tui.screens.dialogs import Dialog
 
 MOUSE_ACTIONS = (
@@ -39,14 +39,14 @@ MIN_TERM_WIDTH = 6
 MAX_WIDTH = 84
 
 
-class Section(NamedTuple):
-    """A heading and its (term, explanation) entries."""
+class HelpSection(NamedTuple):
+    """A section of the help dialog, with its `heading` and its `entries`, which are (term, explanation) pairs."""
 
     heading: str
     entries: Sequence[tuple[str, str]]
 
 
-def _draw_section(section: Section, width: int) -> Iterator[Content]:
+def _draw_section(section: HelpSection, width: int) -> Iterator[Content]:
     """Yield the lines of a section. The terms form a column, or headings if the screen is narrow."""
     yield Content.styled(section.heading, "bold $accent")
     indent = min(max(MIN_TERM_WIDTH, *(cell_len(term) for term, _ in section.entries)), width // 4) + 2
@@ -62,7 +62,7 @@ def _draw_section(section: Section, width: int) -> Iterator[Content]:
 
 
 class HelpDialog(Dialog[None]):
-    """The searchable help.
+    """The searchable help dialog, which lists the keys, the mouse actions, the symbols, and the glossary.
 
     Args:
         keymap: The commands and their keys.
@@ -87,15 +87,15 @@ class HelpDialog(Dialog[None]):
                 for command in keymap.values()
                 if command.keys and command.group is group
             ]
-            for group in Group
+            for group in CommandGroup
         }
-        keys[Group.LESSON].append(("a to f", "Answer a question"))
-        self._key_sections = [Section(group.value, entries) for group, entries in keys.items() if entries]
+        keys[CommandGroup.LESSON].append(("a to f", "Answer a question"))
+        self._key_sections = [HelpSection(group.value, entries) for group, entries in keys.items() if entries]
         self._text_sections = [
-            *([Section("This view", [view_help])] if view_help else []),
-            Section("Mouse", MOUSE_ACTIONS),
-            Section("Legend", SYMBOLS),
-            Section("Glossary", sorted(GLOSSARY.items(), key=lambda entry: entry[0].lower())),
+            *([HelpSection("This view", [view_help])] if view_help else []),
+            HelpSection("Mouse", MOUSE_ACTIONS),
+            HelpSection("Legend", SYMBOLS),
+            HelpSection("Glossary", sorted(GLOSSARY.items(), key=lambda entry: entry[0].lower())),
         ]
         self._search = search.lower()
         self._text = Static()
@@ -119,13 +119,13 @@ class HelpDialog(Dialog[None]):
         self._draw()
         self.query_one(VerticalScroll).scroll_home(animate=False)
 
-    def _filter(self, sections: list[Section]) -> list[Section]:
+    def _filter(self, sections: list[HelpSection]) -> list[HelpSection]:
         """Return the matching entries, beginning with those whose term matches."""
         found = []
         for heading, entries in sections:
             matches = [entry for entry in entries if self._search in " ".join(entry).lower()]
             matches.sort(key=lambda entry: (entry[0].lower() != self._search, self._search not in entry[0].lower()))
-            found += [Section(heading, matches)] if matches else []
+            found += [HelpSection(heading, matches)] if matches else []
         return found
 
     def _draw(self) -> None:

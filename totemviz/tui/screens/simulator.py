@@ -25,14 +25,21 @@ from totemviz.tui.cluster.view import ClusterView
 from totemviz.tui.color_palette import Palette, create_palette
 from totemviz.tui.commands import build_bindings
 from totemviz.tui.controllers.playback import PlaybackController
-from totemviz.tui.key_hints import choose_hints, choose_lesson_hints
+from totemviz.tui.key_hints import choose_footer_hints, choose_lesson_footer_hints
 from totemviz.tui.render.context import RenderContext, choose_displayed_node
 from totemviz.tui.screens.dialogs import MenuChoice, MenuDialog, MenuItem, TextDialog
 from totemviz.tui.settings import Settings
 from totemviz.tui.terminal.frame_throttle import FrameThrottle
 from totemviz.tui.theme import DARK
 from totemviz.tui.view_names import CHALLENGE_PAGES, DETAILS_PAGES, PAGES_BY_NAME, Page
-from totemviz.tui.widget_messages import Answered, CommandRequested, LessonResized, NodeClicked, SeekToEvent, SeekToTime
+from totemviz.tui.widget_messages import (
+    CommandRequested,
+    LessonResized,
+    NodeClicked,
+    QuestionAnswered,
+    SeekToEvent,
+    SeekToTime,
+)
 from totemviz.tui.widgets.base import Navigable
 from totemviz.tui.widgets.footer import KeyFooter, KeyHint
 from totemviz.tui.widgets.header import Header, PageTabs
@@ -53,7 +60,15 @@ ANSWER_KEYS = "abcdef"
 
 
 class SimulatorScreen(Screen[None]):
-    """Shows the workspace: the header, the narration, one view, the lesson, the time bar, and the footer."""
+    """The main screen, with the header, the narration, one view, the lesson, the time bar, and the footer.
+
+    It has an `action_*` method for each command.
+
+    Args:
+        session: The initial session.
+        settings: The user's settings.
+        throttle: Delays redraws until the terminal has displayed the previous frame.
+    """
 
     AUTO_FOCUS = ""
     BLANK = True
@@ -135,6 +150,7 @@ class SimulatorScreen(Screen[None]):
 
     @property
     def hides_cause(self) -> bool:
+        """Whether a lesson asks the user to diagnose an outage, so that only logs and status output can be shown."""
         return self.workspace.lesson is not None and self.workspace.lesson.hides_cause
 
     @property
@@ -181,7 +197,7 @@ class SimulatorScreen(Screen[None]):
             self.step_size = self._lesson_step_size = size
 
     def redraw(self) -> None:
-        """Take a new snapshot of the workspace, as soon as the terminal has displayed the previous frame."""
+        """Update all visible widgets from the workspace, as soon as the terminal has displayed the previous frame."""
         self._throttle.draw_when_ready(self.redraw_now)
 
     watch_selected_node = watch_step_size = watch_event_filter = watch_palette = redraw
@@ -193,7 +209,7 @@ class SimulatorScreen(Screen[None]):
         self.redraw()
 
     def redraw_now(self) -> None:
-        """Take a new snapshot of the workspace immediately."""
+        """Update all visible widgets from the workspace immediately, without waiting for the terminal."""
         workspace, clock = self.workspace, self.workspace.clock
         self.render_context = RenderContext(
             workspace.session,
@@ -233,14 +249,17 @@ class SimulatorScreen(Screen[None]):
 
     def _choose_key_hints(self, context: RenderContext) -> tuple[KeyHint, ...]:
         if not context.in_lesson:
-            return choose_hints(context, self.page, self.step_size, has_lesson=self.workspace.lesson is not None)
+            return choose_footer_hints(context, self.page, self.step_size, has_lesson=self.workspace.lesson is not None)
         scroll_keys = ["page.down"] if self.lesson_panel is not None and self.lesson_panel.can_scroll else []
-        return choose_lesson_hints(context, self.page, (*scroll_keys, *self.lessons.list_useful_commands()))
+        return choose_lesson_footer_hints(context, self.page, (*scroll_keys, *self.lessons.list_useful_commands()))
 
     # What is allowed now
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
-        """Let the letters answer only while a multiple-choice question is open."""
+        """Return whether an action is enabled. Only `answer` can be disabled, if no multiple-choice question is open.
+
+        Textual calls this before it runs a key's action. Without a question, the letters keep their other bindings.
+        """
         if action != "answer":
             return True
         run = self.workspace.lesson
@@ -347,13 +366,17 @@ class SimulatorScreen(Screen[None]):
         self.action_show(message.name)
 
     def action_show(self, name: str) -> None:
-        """Switch to a view, or to a page of the Details view."""
+        """Switch to a view or to a page of the Details view, unless that would give away the answer to a challenge.
+
+        `name` is a `Page` value, or `details` for the page of the Details view that was shown last.
+        """
         page = self._details_page if name == "details" else Page(name)
         if not self.hides_cause or page in CHALLENGE_PAGES or self._can_inspect():
             self.page = page
             self.workspace.session.panel = "" if page is Page.CLUSTER else page.value
 
     def action_cycle_page(self, step: int) -> None:
+        """Show the next (`step` is 1) or previous (-1) page of the Details view, or first switch to that view."""
         pages = CHALLENGE_PAGES if self.hides_cause else DETAILS_PAGES
         self.action_show(pages[(pages.index(self.page) + step) % len(pages)] if self.page in pages else "details")
 
@@ -365,6 +388,7 @@ class SimulatorScreen(Screen[None]):
         self.selected_node = nodeids[((nodeids.index(current) if current in nodeids else 0) + step) % len(nodeids)]
 
     def action_move(self, rows: int) -> None:
+        """Move down by `rows` in the current view, or up if negative. A view without rows selects another node."""
         if isinstance(view := self.views.current, Navigable):
             view.move(rows)
         else:
@@ -404,7 +428,10 @@ class SimulatorScreen(Screen[None]):
             self.set_focus(None)
 
     def action_back(self) -> None:
-        """Close the filter, the explanation, or the selection. If there is none, go to the start screen."""
+        """Handle Escape: close the event filter, leave the "why" page, or deselect the node, whichever applies first.
+
+        If none of these applies, go to the start screen.
+        """
         if self._filter.display:
             self._clear_filter()
         elif self.page is Page.WHY and self.workspace.guiding_lesson is None:
@@ -508,7 +535,7 @@ class SimulatorScreen(Screen[None]):
     # Lessons
 
     def action_confirm(self) -> None:
-        """Continue the lesson, or act on the current row of the view."""
+        """Handle Enter: continue the lesson, return to it from free play, or activate the current row of the view."""
         view, run = self.views.current, self.workspace.lesson
         is_guided = run is not None and not run.in_free_play
         # Activating the Timeline view would leave the page that the step is about.
@@ -523,8 +550,8 @@ class SimulatorScreen(Screen[None]):
     def action_answer(self, number: int) -> None:
         self.lessons.answer(number)
 
-    @on(Answered)
-    def answer(self, message: Answered) -> None:
+    @on(QuestionAnswered)
+    def answer(self, message: QuestionAnswered) -> None:
         if self.workspace.lesson is not None:
             self.lessons.answer(message.number)
 

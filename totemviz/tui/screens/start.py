@@ -24,7 +24,7 @@ from totemviz.tui.cluster.view import ClusterView
 from totemviz.tui.color_palette import Palette
 from totemviz.tui.commands import Command, Keymap
 from totemviz.tui.render.context import RenderContext
-from totemviz.tui.screens.dialogs import JobRunner, MenuItem, build_options
+from totemviz.tui.screens.dialogs import JobRunner, MenuItem, build_menu_options
 from totemviz.tui.widget_messages import CommandRequested
 from totemviz.tui.widgets.footer import KeyFooter, KeyHint
 from totemviz.units import MS
@@ -76,7 +76,7 @@ def _record_write() -> Job[tuple[Simulation, list[int]]]:
 
 
 class StartScreen(Screen[None]):
-    """The first screen, to which Escape returns.
+    """The first screen, with the logo, an animated cluster, and the main menu. Choosing an entry runs its command.
 
     Args:
         keymap: The commands and their keys.
@@ -125,7 +125,7 @@ class StartScreen(Screen[None]):
         is_wide = self.size.width >= MIN_WIDTH_FOR_DESCRIPTIONS
         items = [MenuItem(entry, entry.title, entry.description if is_wide else "") for entry in self._entries]
         highlighted = self._menu.highlighted or 0
-        self._menu.set_options(build_options(items, self.size.width))
+        self._menu.set_options(build_menu_options(items, self.size.width))
         self._menu.highlighted = highlighted
 
     def _prepare_picture(self, runner: JobRunner) -> None:

@@ -21,8 +21,14 @@ STEP_DURATION_S, TIME_LAPSE_DURATION_S, FINAL_DURATION_S = 1.2, 0.4, 4.0
 """How long an animation shows a step, a frame of a time lapse, and its last frame."""
 
 
-class Moment(NamedTuple):
-    """A cursor position and a time, and how long an animation shows them."""
+class Keyframe(NamedTuple):
+    """A point in a timeline that becomes one frame of an animation.
+
+    Attributes:
+        position: The ID of the event at the cursor.
+        time_ns: The virtual time, which can be later than that event.
+        duration_s: How long the animation shows the frame, in real seconds.
+    """
 
     position: int
     time_ns: int
@@ -30,7 +36,10 @@ class Moment(NamedTuple):
 
 
 def capture_screen(screen: Screen[Any]) -> list[list[Segment]]:
-    """Return the rows of a screen. Below a dialog, they include the screen that shows through its backdrop."""
+    """Return the current content of a screen, as one list of Rich segments per row.
+
+    For a dialog, the rows include the screen that shows through its backdrop.
+    """
     # Textual's only public way to get the cells of a screen is its own SVG export, which uses the same private calls.
     app = screen.app
     behind = app._background_screens if screen is app.screen else []
@@ -39,45 +48,56 @@ def capture_screen(screen: Screen[Any]) -> list[list[Segment]]:
     return [list(Segment.simplify(Segment.filter_control(row))) for row in rows]
 
 
-def choose_moments(timeline: Timeline, events: range, max_frames: int = MAX_FRAMES) -> list[Moment]:
-    """Return the moments that an animation of a range of events shows, which must not be empty.
+def choose_keyframes(timeline: Timeline, events: range, max_frames: int = MAX_FRAMES) -> list[Keyframe]:
+    """Return the points in a timeline that become the frames of an animation.
 
-    A short range is shown step by step. If that would take more than `max_frames`, it becomes a time lapse.
+    Args:
+        timeline: The timeline to animate.
+        events: The IDs of the events to cover. The range must not be empty.
+        max_frames: The maximum number of frames. A short range is shown step by step. If that would take more frames,
+            the animation becomes a time lapse.
     """
-    moments = (
+    keyframes = (
         _list_steps(timeline, events, StepSize.STAGE, max_frames)
         or _list_steps(timeline, events, StepSize.ACTIVITY, max_frames)
         or _list_even_times(timeline, events, max_frames)
     )
-    return [*moments, Moment(events[-1], timeline[events[-1]].time_ns, FINAL_DURATION_S)][len(events) == 1 :]
+    return [*keyframes, Keyframe(events[-1], timeline[events[-1]].time_ns, FINAL_DURATION_S)][len(events) == 1 :]
 
 
-def _list_steps(timeline: Timeline, events: range, size: StepSize, max_frames: int) -> list[Moment]:
+def _list_steps(timeline: Timeline, events: range, size: StepSize, max_frames: int) -> list[Keyframe]:
     """Return the start of the range and each step before its end, or nothing if there are too many steps."""
-    session, moments = Session(timeline), list[Moment]()
+    session, keyframes = Session(timeline), list[Keyframe]()
     session.cursor.move_to(events.start)
-    while len(moments) < max_frames - 1:
-        moments.append(Moment(session.cursor.position, session.cursor_time_ns, STEP_DURATION_S))
+    while len(keyframes) < max_frames - 1:
+        keyframes.append(Keyframe(session.cursor.position, session.cursor_time_ns, STEP_DURATION_S))
         if not run_job(session.step_job(size)) or session.cursor.position >= events[-1]:
             # Activity steps would skip a long wait, and with it the timers that run out during that wait.
-            is_long = timeline[events[-1]].time_ns - moments[0].time_ns > MAX_STEPPED_NS
-            return [] if size is StepSize.ACTIVITY and is_long else moments
+            is_long = timeline[events[-1]].time_ns - keyframes[0].time_ns > MAX_STEPPED_NS
+            return [] if size is StepSize.ACTIVITY and is_long else keyframes
     return []
 
 
-def _list_even_times(timeline: Timeline, events: range, max_frames: int) -> list[Moment]:
+def _list_even_times(timeline: Timeline, events: range, max_frames: int) -> list[Keyframe]:
     start_ns, end_ns = timeline[events.start].time_ns, timeline[events[-1]].time_ns
     times_ns = (start_ns + (end_ns - start_ns) * index // (max_frames - 1) for index in range(1, max_frames - 1))
-    later = (Moment(timeline.position_at(time_ns), time_ns, TIME_LAPSE_DURATION_S) for time_ns in times_ns)
-    return [Moment(events.start, start_ns, STEP_DURATION_S), *later]
+    later = (Keyframe(timeline.position_at(time_ns), time_ns, TIME_LAPSE_DURATION_S) for time_ns in times_ns)
+    return [Keyframe(events.start, start_ns, STEP_DURATION_S), *later]
 
 
-def record_moments_job(
-    screen: Screen[Any], session: Session, moments: list[Moment], redraw: Callable[[], None]
+def capture_keyframes_job(
+    screen: Screen[Any], session: Session, keyframes: list[Keyframe], redraw: Callable[[], None]
 ) -> Job[list[Frame]]:
-    """Return a job that captures a screen at each moment, and then puts the cursor back.
+    """Return a job that captures a frame of a screen at each of several points in time, and then restores the cursor.
 
-    `redraw` must update the widgets of the screen immediately.
+    Args:
+        screen: The screen that displays the session.
+        session: The session whose cursor is moved.
+        redraw: Updates the widgets of the screen immediately.
+        keyframes: The points in time, in the order of the frames.
+
+    Yields:
+        The progress, from 0 to 1. The work happens only while the job is iterated.
     """
     origin, frames = (session.cursor.position, session.cursor_time_ns), list[Frame]()
 
@@ -90,10 +110,10 @@ def record_moments_job(
     while not session.history.update(session.now_ns, EVENTS_PER_CHUNK):
         yield 0.0
     try:
-        for moment in moments:
-            yield len(frames) / len(moments)
-            show(moment.position, moment.time_ns)
-            frames.append(Frame(capture_screen(screen), moment.duration_s))
+        for keyframe in keyframes:
+            yield len(frames) / len(keyframes)
+            show(keyframe.position, keyframe.time_ns)
+            frames.append(Frame(capture_screen(screen), keyframe.duration_s))
     finally:
         show(*origin)
     return frames

@@ -22,7 +22,7 @@ _STROKE_WIDTHS_PX = {"LIGHT": 1, "HEAVY": 3}
 
 
 class GlyphPath(NamedTuple):
-    """A part of a character's outline.
+    """One SVG path of a character that is drawn as graphics instead of with a font.
 
     Attributes:
         paint: The SVG attributes, with `{color}` as a placeholder.
@@ -37,15 +37,22 @@ class GlyphPath(NamedTuple):
     commands: str
 
 
-def trace_rectangle(x: float, y: float, width: float, height: float, paint: str = 'fill="{color}"') -> GlyphPath:
-    """Return a filled rectangle. The position and size are in cells."""
+def build_rectangle_path(x: float, y: float, width: float, height: float, paint: str = 'fill="{color}"') -> GlyphPath:
+    """Return the SVG path of a rectangle.
+
+    The position and size are in cells, relative to the top left corner of a cell. `paint` has the SVG attributes, with
+    `{color}` as a placeholder.
+    """
     width_px, height_px = width * CELL_WIDTH_PX, height * CELL_HEIGHT_PX
     return GlyphPath(paint, x * CELL_WIDTH_PX, y * CELL_HEIGHT_PX, f"h{width_px:g}v{height_px:g}h-{width_px:g}z")
 
 
 @cache
-def trace_glyph(character: str, count: int = 1) -> tuple[GlyphPath, ...] | None:
-    """Return the paths for `count` repetitions of a character, or None if a font must draw the character."""
+def build_glyph_paths(character: str, count: int = 1) -> tuple[GlyphPath, ...] | None:
+    """Return the SVG paths that draw a block, box-drawing, or braille character `count` times in a row.
+
+    Return None for any other character, which a font must draw.
+    """
     if "▀" <= character <= "▟":
         return _trace_block(character, count)
     if "⠀" <= character <= "⣿":
@@ -61,19 +68,19 @@ def _repeat(paths: list[GlyphPath], count: int) -> tuple[GlyphPath, ...]:
 
 def _trace_block(character: str, count: int) -> tuple[GlyphPath, ...]:
     if character in _SHADE_OPACITIES:
-        return (trace_rectangle(0, 0, count, 1, f'fill="{{color}}" opacity="{_SHADE_OPACITIES[character]}"'),)
+        return (build_rectangle_path(0, 0, count, 1, f'fill="{{color}}" opacity="{_SHADE_OPACITIES[character]}"'),)
     if "▁" <= character <= "█":
         height = (ord(character) - ord("▀")) / 8
-        return (trace_rectangle(0, 1 - height, count, height),)
+        return (build_rectangle_path(0, 1 - height, count, height),)
     if character in "▀▔":
-        return (trace_rectangle(0, 0, count, 1 / 2 if character == "▀" else 1 / 8),)
+        return (build_rectangle_path(0, 0, count, 1 / 2 if character == "▀" else 1 / 8),)
     if "▉" <= character <= "▏":
-        return _repeat([trace_rectangle(0, 0, (ord("▐") - ord(character)) / 8, 1)], count)
+        return _repeat([build_rectangle_path(0, 0, (ord("▐") - ord(character)) / 8, 1)], count)
     if character in "▐▕":
         width = 1 / 2 if character == "▐" else 1 / 8
-        return _repeat([trace_rectangle(1 - width, 0, width, 1)], count)
+        return _repeat([build_rectangle_path(1 - width, 0, width, 1)], count)
     name = unicodedata.name(character)  # For example, QUADRANT UPPER LEFT AND LOWER RIGHT.
-    return _repeat([trace_rectangle(x, y, 0.5, 0.5) for part, (x, y) in _QUADRANTS.items() if part in name], count)
+    return _repeat([build_rectangle_path(x, y, 0.5, 0.5) for part, (x, y) in _QUADRANTS.items() if part in name], count)
 
 
 def _trace_braille(character: str, count: int) -> tuple[GlyphPath, ...]:

@@ -1,7 +1,7 @@
 """Runs the app without a terminal, and records its screen as an SVG image.
 
 Example:
-    async with record(restore_session(*load_scenario(path)), size=(100, 30)) as recorder:
+    async with record_app(restore_session(*load_scenario(path)), size=(100, 30)) as recorder:
         await recorder.press("w", "enter")
         await recorder.step("right", count=12)
         svg = recorder.render("A write travels to all nodes")
@@ -27,9 +27,9 @@ from totemviz.tui.svg.frame_capture import (
     FINAL_DURATION_S,
     MAX_FRAMES,
     STEP_DURATION_S,
+    capture_keyframes_job,
     capture_screen,
-    choose_moments,
-    record_moments_job,
+    choose_keyframes,
 )
 from totemviz.tui.svg.renderer import Frame, render_svg
 
@@ -37,8 +37,10 @@ if TYPE_CHECKING:
     from totemviz.lessons.schema import Lesson
 
 
-class Recorder:
-    """Operates an app and collects frames. Each coroutine returns when the screen is up to date.
+class ScreenRecorder:
+    """Operates an app that runs without a terminal, and collects screenshots as the frames of an SVG image.
+
+    Use `record_app` to get an instance. Each coroutine returns when the screen is up to date.
 
     Attributes:
         app: The running app. After changing its session directly, call `refresh`.
@@ -51,7 +53,7 @@ class Recorder:
         self._pilot = pilot
 
     def capture(self, duration_s: float = STEP_DURATION_S) -> None:
-        """Add the current screen as a frame."""
+        """Add the current screen as a frame that the animation shows for `duration_s` seconds."""
         self.frames.append(Frame(capture_screen(self.app.screen), duration_s))
 
     async def refresh(self) -> None:
@@ -71,13 +73,16 @@ class Recorder:
         await wait_until_settled(self.app)
 
     async def step(self, key: str = "right", count: int = 1, duration_s: float = STEP_DURATION_S) -> None:
-        """Press a key `count` times, and add a frame after each press."""
+        """Press a key `count` times, and after each press add a frame that is shown for `duration_s` seconds."""
         for _ in range(count):
             await self.press(key)
             self.capture(duration_s)
 
     async def play(self, duration_ns: int, frame_count: int = 1, duration_s: float = STEP_DURATION_S) -> None:
-        """Advance by `duration_ns` of virtual time in equal parts, and add a frame after each part."""
+        """Advance by `duration_ns` of virtual time in `frame_count` equal parts, and add a frame after each part.
+
+        The animation shows each frame for `duration_s` seconds.
+        """
         for _ in range(frame_count):
             self.app.workspace.session.advance(duration_ns // frame_count)
             self.app.workspace.show_notice("")
@@ -85,15 +90,20 @@ class Recorder:
             self.capture(duration_s)
 
     def replay(self, events: range, max_frames: int = MAX_FRAMES) -> None:
-        """Add frames for a range of existing event IDs: one for each step if it is short, or else a time lapse."""
+        """Add up to `max_frames` frames that show the existing events with the IDs in `events`.
+
+        A short range gets one frame per step, and a long range becomes a time lapse. The cursor is restored afterward.
+        """
         screen, session = self.app.simulator, self.app.workspace.session
-        moments = choose_moments(session.timeline, events, max_frames)
-        self.frames += run_job(record_moments_job(screen, session, moments, screen.redraw_now))
+        keyframes = choose_keyframes(session.timeline, events, max_frames)
+        self.frames += run_job(capture_keyframes_job(screen, session, keyframes, screen.redraw_now))
 
     def render(self, title: str, *, still_index: int = -1) -> str:
-        """Return the frames as an SVG image that pauses at its end. Without frames, it shows the current screen.
+        """Return the frames as an animated SVG image that pauses at its end, or the current screen if there are none.
 
-        `still_index` selects the frame for viewers that don't animate.
+        Args:
+            title: The description for screen readers.
+            still_index: The index of the frame to show in viewers that don't animate.
         """
         *frames, last = self.frames or [Frame(capture_screen(self.app.screen))]
         frames.append(last._replace(duration_s=max(last.duration_s, FINAL_DURATION_S)))
@@ -101,12 +111,17 @@ class Recorder:
 
 
 @asynccontextmanager
-async def record(
+async def record_app(
     source: Session | Lesson | None, size: tuple[int, int] = (100, 30), settings: Settings | None = None
-) -> AsyncIterator[Recorder]:
-    """Open a session, a lesson, or the start screen (None) at a size in cells, and yield a recorder for it.
+) -> AsyncIterator[ScreenRecorder]:
+    """Return an async context manager that runs the app without a terminal, and provides a recorder for its screen.
 
     The user's lesson progress and autosaves are neither read nor changed.
+
+    Args:
+        source: The session or the lesson to open, or None for the start screen.
+        size: The (columns, rows) of the screen.
+        settings: The settings, or None for the defaults.
     """
     with TemporaryDirectory(prefix="totemviz-") as directory, patch.dict(os.environ, TOTEMVIZ_STATE_DIR=directory):
         if source is None or isinstance(source, Session):
@@ -116,4 +131,4 @@ async def record(
         app.animation_level = "none"
         async with app.run_test(size=size) as pilot:
             await wait_until_settled(app)
-            yield Recorder(app, pilot)
+            yield ScreenRecorder(app, pilot)

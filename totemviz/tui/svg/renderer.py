@@ -22,7 +22,7 @@ from rich.style import Style
 from rich.terminal_theme import SVG_EXPORT_THEME, TerminalTheme
 
 from totemviz.sanitize import escape_controls
-from totemviz.tui.svg.glyphs import CELL_HEIGHT_PX, CELL_WIDTH_PX, GlyphPath, trace_glyph, trace_rectangle
+from totemviz.tui.svg.glyphs import CELL_HEIGHT_PX, CELL_WIDTH_PX, GlyphPath, build_glyph_paths, build_rectangle_path
 
 FONT_FAMILY = "DejaVu Sans Mono,Menlo,Consolas,Liberation Mono,monospace"
 FONT_SIZE_PX, BASELINE_PX = 15, 14
@@ -35,7 +35,12 @@ Rows: TypeAlias = Sequence[Iterable[Segment]]
 
 
 class Frame(NamedTuple):
-    """The rows of a terminal screen, and the time for which an animation shows them."""
+    """One frame of an SVG image.
+
+    Attributes:
+        rows: The rows of a terminal screen, each as Rich segments.
+        duration_s: How long an animation shows the frame.
+    """
 
     rows: Rows
     duration_s: float = 1.0
@@ -129,12 +134,12 @@ def _draw_runs(runs: list[_Run], page: str) -> Iterator[_Shape]:
     for (row, background), group in groupby(runs, lambda run: (run.row, run.background)):
         if background != page:
             adjacent = list(group)
-            rectangle = trace_rectangle(0, 0, sum(cell_len(run.text) for run in adjacent), 1)
+            rectangle = build_rectangle_path(0, 0, sum(cell_len(run.text) for run in adjacent), 1)
             yield _place_path(_Layer.BACKGROUND, rectangle, adjacent[0].column, row, background)
     for run in runs:
         for match in _RUN.finditer(run.text):
             text, column = match[0], run.column + cell_len(run.text[: match.start()])
-            if (paths := trace_glyph(text[0], len(text))) is not None:
+            if (paths := build_glyph_paths(text[0], len(text))) is not None:
                 yield from (_place_path(_Layer.GRAPHICS, path, column, run.row, run.color) for path in paths)
                 continue
             # The viewer's font might be wider or narrower than the grid.

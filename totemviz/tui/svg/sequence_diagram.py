@@ -1,7 +1,7 @@
-"""Export of the space-time diagram as an SVG figure for papers and slides.
+"""Export of the sequence diagram as an SVG figure for papers and slides.
 
-The figure has the same rows as the space-time tab, but with slanted arrows, as in textbooks. It uses no style sheets,
-markers, or unusual fonts, so any application can import it.
+The figure has the same rows as the Sequence view, but with slanted arrows, as in a textbook's space-time diagram. It
+uses no style sheets, markers, or unusual fonts, so any application can import it.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ from totemviz.tui.tabs.sequence_diagram_model import (
     TOKEN_KINDS,
     DiagramPacket,
     DiagramRow,
+    DiagramRowBuilder,
     LifelineIndex,
-    RowBuilder,
     collapse_repeats,
     describe_row,
     has_arrived,
@@ -53,7 +53,7 @@ STATE_COLORS = {"GATHER": "#f8dedb", "COMMIT": "#dbe8f5", "RECOVERY": "#dbe8f5"}
 
 
 class SequenceDiagramFigure:
-    """A space-time diagram of part of a timeline, for export as SVG.
+    """A sequence diagram of the packets in part of a timeline. Call `render_svg` to get the image.
 
     Args:
         timeline: The events to draw.
@@ -69,8 +69,8 @@ class SequenceDiagramFigure:
         cursor, event_ids = select_event_range(timeline, begin, until)
         self.end = event_ids.stop
         self.nodes = [node for _, node in sorted(cursor.state.nodes.items())]
-        self.names = {node.info.nodeid: glyphs.node_letter(node) for node in self.nodes}
-        builder = RowBuilder(self.names, event_ids.start)
+        self.names = {node.info.nodeid: glyphs.get_node_letter(node) for node in self.nodes}
+        builder = DiagramRowBuilder(self.names, event_ids.start)
         builder.add_events(timeline[event_ids.start : self.end])
         self.rows = [*collapse_repeats(builder.rows)][-last_rows:]
         if not 0 < len(self.rows) <= MAX_ROWS:

@@ -14,7 +14,10 @@ from totemviz.tui.timeline.time_axis import Axis
 
 
 def build_incident_scene(timeline: Timeline, start_ns: int = 0) -> Scene:
-    """Return a scene with the cursor at the end of the incident around `start_ns`, or else at the end of the run."""
+    """Return what the Timeline view needs to draw the incident around the virtual time `start_ns`.
+
+    The scene's cursor is at the end of that incident, or at the end of the run if there is no incident.
+    """
     history = History(timeline)
     history.update()
     incident = history.find_incident(start_ns)
@@ -22,7 +25,10 @@ def build_incident_scene(timeline: Timeline, start_ns: int = 0) -> Scene:
 
 
 def render_timeline_svg(scene: Scene, width: int, palette: Palette, axis: Axis | None = None) -> str:
-    """Return the SVG image of a scene that is `width` cells wide. By default, the axis fits the incident."""
+    """Return an SVG image of the Timeline view that is `width` cells wide and tall enough for the whole scene.
+
+    `axis` maps times to columns. By default, it is fitted to the incident.
+    """
     canvas = draw_timeline(replace(scene, scroll=0), width, None, flat=palette.flat, axis=axis).canvas
     rows = [canvas.render_row(y, palette) for y in range(canvas.height)]
     return render_svg([Frame(rows)], f"Timeline: {scene.runs[0].history.data.start.title}")

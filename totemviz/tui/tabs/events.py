@@ -1,4 +1,4 @@
-"""The event list tab, which draws only the visible rows and so handles runs of any length."""
+"""The Events page of the Details view, which draws only the visible rows and so handles runs of any length."""
 
 from __future__ import annotations
 
@@ -37,6 +37,8 @@ class FilteredEventIndex(IncrementalIndex):
     """A mapping between row numbers and the IDs of the events that match a predicate.
 
     A predicate of None matches all events.
+
+    Call `sync` with a timeline to update the index. Its length is the number of matching events so far.
     """
 
     def __init__(self, predicate: Callable[[Event], bool] | None = None) -> None:
@@ -61,6 +63,7 @@ class FilteredEventIndex(IncrementalIndex):
         return event_id < self._processed_count
 
     def get_event_id(self, row: int) -> int:
+        """Return the ID of the event in a zero-based row, which must be less than the length of the index."""
         return row if self._predicate is None else self._ids[row]
 
     def find_row(self, event_id: int) -> int:
@@ -80,7 +83,7 @@ FULL_TEXT_ROWS = 2
 
 
 def measure_name_column(context: RenderContext) -> int:
-    """Return the width of the node name column, in cells."""
+    """Return the width of the event list's column of node names, in cells, including its padding."""
     return (
         min(MAX_NAME_WIDTH, max((len(format_node(context.state, nodeid)) for nodeid in context.state.nodes), default=1))
         + 2
@@ -88,9 +91,11 @@ def measure_name_column(context: RenderContext) -> int:
 
 
 class EventListPanel(ScrollablePanel):
-    """A list of events that follows the cursor.
+    """A panel with a list of events that scrolls to follow the cursor.
 
     The arrow keys browse without moving the cursor, and Enter seeks to the browsed event.
+
+    `predicate` selects the events to list, and None lists all events.
     """
 
     help_text = "Each line is one event. Select a line without moving in time, and then press Enter to go to its event."
@@ -104,15 +109,18 @@ class EventListPanel(ScrollablePanel):
     # Methods for subclasses
 
     def format_event(self, event: Event, state: ClusterState) -> str:
-        """Return the text of an event's row."""
+        """Return the description in an event's row. Subclasses can override this."""
         return describe_event(event, state)
 
     def format_timestamp(self, event: Event, context: RenderContext) -> str:
-        """Return the time of an event, formatted to 13 cells."""
+        """Return the text in the time column of an event's row, 13 cells wide. Subclasses can override this."""
         return f"{format_virtual_time(event.time_ns):>13}"
 
     def choose_initial_row(self, context: RenderContext) -> int | None:
-        """Return the row to browse after the cursor has moved, or None to follow the cursor."""
+        """Return the index of the row to highlight after the cursor has moved, or None to stay at the cursor's event.
+
+        Subclasses can override this. The default is None.
+        """
         return None
 
     def format_empty_message(self) -> str:
@@ -183,7 +191,7 @@ class EventListPanel(ScrollablePanel):
         self.redraw()
 
     def activate(self) -> None:
-        """Seek to the browsed event, or to the last listed event at or before the cursor."""
+        """Move the cursor to the event in the highlighted row, or else to the last listed event up to the cursor."""
         position = self.render_context.position if self.render_context is not None else -1
         row = self.index.find_row(position) if self.browsed_row is None else self.browsed_row
         if 0 <= row < len(self.index):

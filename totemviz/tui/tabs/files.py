@@ -1,4 +1,4 @@
-"""The files tab, which shows /etc/pve on one node and compares it with another node."""
+"""The Files page of the Details view, which shows /etc/pve on one node and compares it with another node."""
 
 from __future__ import annotations
 
@@ -47,7 +47,10 @@ def compare_trees(tree: FileTree, peer_tree: FileTree) -> dict[str, str]:
 
 
 class FilesPanel(ScrollablePanel):
-    """A directory tree on the left, and the content or diff of the selected entry on the right."""
+    """The Files page, which shows the selected node's /etc/pve as a tree, compared with that of another node.
+
+    The right side shows the content of the selected file, or its differences from the other node's file.
+    """
 
     help_text = (
         "/etc/pve on the selected node, compared with another node. An entry can differ (≠), exist only on this node "
@@ -135,12 +138,16 @@ def _draw_heading(
     context: RenderContext, nodeid: int, peer_id: int, tree: FileTree, peer_tree: FileTree | None, marks: dict[str, str]
 ) -> Line:
     node = context.state.nodes[nodeid]
-    line: Line = [(f" {glyphs.node_letter(node)} ", SELECTED if context.selected_node == nodeid else HEADING)]
+    line: Line = [(f" {glyphs.get_node_letter(node)} ", SELECTED if context.selected_node == nodeid else HEADING)]
     line.append((f" /etc/pve, version {node.version}, {len(tree)} entries", PLAIN))
     if peer_id and peer_tree is not None:
         peer = context.state.nodes[peer_id]
         different = sum(mark != SAME for mark in marks.values())
-        line += [("   compared with ", DIM), (glyphs.node_letter(peer), HEADING), (f" (version {peer.version}): ", DIM)]
+        line += [
+            ("   compared with ", DIM),
+            (glyphs.get_node_letter(peer), HEADING),
+            (f" (version {peer.version}): ", DIM),
+        ]
         line.append(
             (f"{different} differ{'s' if different == 1 else ''}", ERROR) if different else ("identical", SUCCESS)
         )

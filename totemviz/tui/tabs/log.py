@@ -1,4 +1,4 @@
-"""The log tab, which shows the daemons' log messages and explains the current message."""
+"""The Log page of the Details view, which shows the daemons' log messages and explains the current message."""
 
 from __future__ import annotations
 
@@ -10,7 +10,17 @@ from totemviz.totem.effects import LogLevel
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
 from totemviz.tui.render.context import RenderContext
-from totemviz.tui.render.spans import DIM, FAINT, HEADING, PLAIN, Drawing, Line, clip_line, line_width, wrap_text
+from totemviz.tui.render.spans import (
+    DIM,
+    FAINT,
+    HEADING,
+    PLAIN,
+    Drawing,
+    Line,
+    clip_line,
+    measure_line_width,
+    wrap_text,
+)
 from totemviz.tui.tabs.events import EventListPanel, FilteredEventIndex
 
 MIN_HEIGHT_FOR_EXPLANATION = 7
@@ -18,7 +28,7 @@ EXPLANATION_ROWS = 2
 
 
 class LogPanel(EventListPanel):
-    """The log messages of the selected node, or of all nodes if none is selected."""
+    """The Log page, which lists the log messages of the selected node, or of all nodes if none is selected."""
 
     help_text = (
         "The log from the selected node, or from all nodes. The bottom rows explain the current line, and name the "
@@ -48,7 +58,7 @@ class LogPanel(EventListPanel):
         return f" {format_wall_time(context.state, event.time_ns + self._get_clock_offset_ns(event))}"
 
     def choose_initial_row(self, context: RenderContext) -> int | None:
-        """Start at the first message during a challenge. Otherwise, follow the cursor."""
+        """Return row 0 during a challenge, so that the log is read from its start, or None to follow the cursor."""
         return 0 if context.hides_cause else None
 
     def _is_log(self, event: Event) -> bool:
@@ -100,7 +110,10 @@ class LogPanel(EventListPanel):
 
 
 def draw_log_explanation(event: Event, context: RenderContext, width: int) -> list[Line]:
-    """Draw the meaning, source function, and cause of a log message in `EXPLANATION_ROWS` + 2 rows."""
+    """Return `EXPLANATION_ROWS` + 2 lines with the upstream source, the meaning, and the cause of a log message.
+
+    `event` must be a `Log` event, and `width` is in cells. During a challenge, the line with the cause is empty.
+    """
     body = event.body
     assert isinstance(body, totem.Log)
     from totemviz.logcatalog.matcher import find_template  # noqa: PLC0415 - the catalog is slow to load
@@ -108,7 +121,7 @@ def draw_log_explanation(event: Event, context: RenderContext, width: int) -> li
     meaning = find_template(body)
     explanation = meaning.text if meaning is not None else "There is no explanation for this line."
     heading: Line = [("─ ", FAINT), (meaning.source if meaning is not None else "Unknown source", HEADING), (" ", DIM)]
-    heading.append(("─" * max(0, width - line_width(heading)), FAINT))
+    heading.append(("─" * max(0, width - measure_line_width(heading)), FAINT))
     texts = wrap_text(explanation, width - 2, EXPLANATION_ROWS)
     lines = [clip_line(heading, width), *([(f" {text}", PLAIN)] for text in texts)]
     lines += [[] for _ in range(EXPLANATION_ROWS - len(texts))]

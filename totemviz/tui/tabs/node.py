@@ -1,4 +1,4 @@
-"""The node tab, which shows the details of the selected node, the token holder, or the first node."""
+"""The Node page of the Details view, which shows the selected node, the token holder, or the first node."""
 
 from __future__ import annotations
 
@@ -54,7 +54,10 @@ MIN_WIDTH_FOR_TWO_COLUMNS = 110
 
 
 class NodeDetailsPanel(TextPanel):
-    """The details of one node. During a challenge, it shows the output of status commands instead."""
+    """The Node page, which shows one node's Totem state, timers, quorum, and disk.
+
+    During a challenge, it shows the output of `ha-manager status` and `pvecm status` instead.
+    """
 
     help_text = "The state, timers, quorum, and disk of the selected node."
 
@@ -74,7 +77,7 @@ class NodeDetailsPanel(TextPanel):
             return Drawing(draw_status_commands(context, nodeid, self._trees))
         if not self._relevant_events.sync(context.timeline):
             self.set_timer(0.02, self.redraw)
-        head: Line = [(f" {glyphs.node_letter(node)} ", HEADING), (f"{node.info.name}, node ID {nodeid}", PLAIN)]
+        head: Line = [(f" {glyphs.get_node_letter(node)} ", HEADING), (f"{node.info.name}, node ID {nodeid}", PLAIN)]
         head += [(f", {format_count(node.info.votes, 'vote')}", DIM)]
         recent_events = self._list_recent_events(context, nodeid)
         totem_lines = _draw_totem_state(node, context)
@@ -207,7 +210,7 @@ def _draw_quorum_and_pmxcfs(node: NodeSnapshot, context: RenderContext) -> list[
     else:
         status = (" ✓", SUCCESS) if node.quorate else (" ✖ /etc/pve is read-only", ERROR)
         members = [context.state.nodes[nodeid] for nodeid in node.members if nodeid in context.state.nodes]
-        parts = [(glyphs.node_letter(member), member.info.votes) for member in members]
+        parts = [(glyphs.get_node_letter(member), member.info.votes) for member in members]
         parts += [("QDevice", node.qdevice_votes)] if node.qdevice_votes else []
         is_sum = len(parts) > 1 and sum(count for _, count in parts) == node.votes
         summed = f"{' + '.join(f'{name} {count}' for name, count in parts)} = " if is_sum else ""
@@ -259,7 +262,10 @@ def _draw_disk(node: NodeSnapshot, now_ns: int) -> list[Line]:
 
 
 def draw_status_commands(context: RenderContext, nodeid: int, trees: FileTreeIndex) -> list[Line]:
-    """Draw the output of `ha-manager status` and `pvecm status` on a node at the cursor."""
+    """Return the styled lines that `ha-manager status` and `pvecm status` would print on a node at the cursor.
+
+    `trees` supplies the node's /etc/pve, and must already be synchronized with the timeline.
+    """
     from totemviz.narration.status_commands import render_ha_manager_status, render_pvecm_status  # noqa: PLC0415 - needed only in challenges
 
     node = context.state.nodes[nodeid]

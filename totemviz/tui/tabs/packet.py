@@ -1,4 +1,4 @@
-"""The packet tab, which shows the bytes, name, and value of each field of the current packet."""
+"""The Packet page of the Details view, which shows the bytes, name, and value of each field of a packet."""
 
 from __future__ import annotations
 
@@ -74,7 +74,10 @@ def dissect_packet(data: bytes) -> Iterator[PacketField]:
 
 
 def find_related_packet(timeline: Timeline, position: int) -> Event | None:
-    """Return the nearest `DatagramSent` event in the chain of causes from `position`, or None."""
+    """Return the `DatagramSent` event of the packet that most directly caused the event with the ID `position`.
+
+    This can be that event itself. Return None if no packet caused it.
+    """
     for _ in range(MAX_CAUSE_DEPTH):
         if not 0 <= position < len(timeline):
             return None
@@ -90,7 +93,7 @@ def find_related_packet(timeline: Timeline, position: int) -> Event | None:
 
 
 class PacketPanel(TextPanel):
-    """A table of the offset, bytes, name, and value of each field in the current packet."""
+    """The Packet page, which lists the offset, bytes, name, and value of each field of the current event's packet."""
 
     help_text = "The fields and bytes of the packet that caused the current event."
 

@@ -1,4 +1,4 @@
-"""The space-time diagram tab, with one column per node and time running downward.
+"""The Sequence view, a diagram with one column per node and time running downward.
 
 Node states are shaded, and labels beside each row describe its events. Clicking a row seeks to its event. Events after
 the cursor are drawn faintly. `sequence_diagram_model` groups the events into rows.
@@ -15,8 +15,8 @@ from totemviz.narration.formatting import format_duration
 from totemviz.totem import effects as totem
 from totemviz.trace.events import Event
 from totemviz.tui.render import glyphs
-from totemviz.tui.render.braille_canvas import Canvas
 from totemviz.tui.render.context import RenderContext
+from totemviz.tui.render.line_canvas import LineCanvas
 from totemviz.tui.render.spans import (
     CURSOR,
     DIM,
@@ -44,8 +44,8 @@ from totemviz.tui.tabs.sequence_diagram_model import (
     TOKEN_KINDS,
     DiagramPacket,
     DiagramRow,
+    DiagramRowBuilder,
     LifelineIndex,
-    RowBuilder,
     collapse_repeats,
     describe_row,
     get_event_label,
@@ -85,7 +85,10 @@ LIFELINE_STYLES = {
 
 
 class SequenceDiagramPanel(ScrollablePanel):
-    """A space-time diagram that follows the cursor. The arrow keys step by row."""
+    """The Sequence view, which draws the packets around the cursor, with one column per node and time running down.
+
+    The arrow keys move the cursor by one row.
+    """
 
     help_text = (
         "Time runs from top to bottom, and each node has a column. The thick line is the path of the token ◆. "
@@ -97,18 +100,18 @@ class SequenceDiagramPanel(ScrollablePanel):
         self.zoom_level = ZOOM_ROTATIONS
         self._lifelines = LifelineIndex()
         self._notable_events = FilteredEventIndex(lambda event: get_event_label(event) is not None)
-        self._builders: dict[int, tuple[tuple[Any, ...], RowBuilder]] = {}
+        self._builders: dict[int, tuple[tuple[Any, ...], DiagramRowBuilder]] = {}
         self._line_cache: tuple[tuple[Any, ...], dict[tuple[int, ...], Line]] = ((), {})
         self._last_event_ids: list[int] = []
         self._current = 0
 
-    def _build_rows(self, context: RenderContext, scale: int) -> RowBuilder:
+    def _build_rows(self, context: RenderContext, scale: int) -> DiagramRowBuilder:
         """Build the rows around the cursor. They are cached per chunk, so that stepping is cheap."""
         timeline, nodes = context.timeline, tuple(node.info.nodeid for node in context.nodes)
         if self.zoom_level == ZOOM_NOTABLE_EVENTS:
             if not self._notable_events.sync(timeline):
                 self.set_timer(INDEXING_REDRAW_DELAY_S, self.redraw)
-            current, builder = self._notable_events.find_row(context.position), RowBuilder(nodes)
+            current, builder = self._notable_events.find_row(context.position), DiagramRowBuilder(nodes)
             window = range(
                 max(0, current - NOTABLE_EVENT_WINDOW), min(len(self._notable_events), current + NOTABLE_EVENT_WINDOW)
             )
@@ -121,7 +124,9 @@ class SequenceDiagramPanel(ScrollablePanel):
             if scale not in self._builders or self._builders[scale][0] != cache_key:
                 self._builders[scale] = (
                     cache_key,
-                    RowBuilder(nodes, max(0, number - 2) * chunk, all_packets=self.zoom_level == ZOOM_ALL_PACKETS),
+                    DiagramRowBuilder(
+                        nodes, max(0, number - 2) * chunk, all_packets=self.zoom_level == ZOOM_ALL_PACKETS
+                    ),
                 )
             builder = self._builders[scale][1]
             events = timeline[builder.end : (number + 2) * chunk]
@@ -183,7 +188,7 @@ class SequenceDiagramPanel(ScrollablePanel):
             context.event_filter,
             self.zoom_level,
             width,
-            tuple(glyphs.node_letter(node) for node in context.nodes),
+            tuple(glyphs.get_node_letter(node) for node in context.nodes),
         )
         if self._line_cache[0] != cache_key:
             self._line_cache = cache_key, {}
@@ -226,16 +231,16 @@ class _DiagramRenderer:
         self.width, self.cache = width, cache
         self.rows, self.current, self.render_context, self.lifelines = rows, current, context, lifelines
         self.position = context.position
-        self.names = {node.info.nodeid: glyphs.node_letter(node) for node in context.nodes}
+        self.names = {node.info.nodeid: glyphs.get_node_letter(node) for node in context.nodes}
         self.column_spacing = max(
             MIN_COLUMN_SPACING, min(MAX_COLUMN_SPACING, (width * 6 // 10 - TIME_COLUMN_WIDTH) // len(self.names))
         )
         self.columns = {nodeid: TIME_COLUMN_WIDTH + 1 + i * self.column_spacing for i, nodeid in enumerate(self.names)}
-        self.canvas = Canvas(width, 1)
+        self.canvas = LineCanvas(width)
 
     def draw_heading(self) -> Line:
         """Draw the line that labels the node columns."""
-        canvas = Canvas(self.width, 1)
+        canvas = LineCanvas(self.width)
         for node in self.render_context.nodes:
             x, (name, role) = (
                 self.columns[node.info.nodeid],
@@ -248,8 +253,8 @@ class _DiagramRenderer:
                 (hostname, DIM),
             ):
                 if x + (width := escape_and_measure(text)[1]) < self.columns[node.info.nodeid] + self.column_spacing:
-                    x = canvas.text(x, 0, text, text_role) + width
-        return canvas.lines()[0]
+                    x = canvas.write(x, text, text_role) + width
+        return canvas.to_line()
 
     def draw_rows(self) -> Iterator[Line]:
         """Yield one line per row, with its time, lifelines, packets, and labels."""
@@ -270,9 +275,9 @@ class _DiagramRenderer:
             )
 
     def _draw_row(self, row: DiagramRow, last_id: int, previous_ns: int, *, is_current: bool) -> Line:
-        self.canvas, time_ns = Canvas(self.width, 1), row.first.time_ns
+        self.canvas, time_ns = LineCanvas(self.width), row.first.time_ns
         if is_current:
-            self.canvas.shade(0, 0, self.width, ON_CURSOR)
+            self.canvas.shade(0, self.width, ON_CURSOR)
             text, role = (
                 f"▸{format_virtual_time(max(time_ns, self.render_context.state.time_ns)):>{TIME_COLUMN_WIDTH - 2}}",
                 CURSOR,
@@ -282,13 +287,13 @@ class _DiagramRenderer:
         else:
             text = f"+{format_duration(time_ns - previous_ns)}" if time_ns > previous_ns else ""
             role = PLAIN if time_ns - previous_ns >= ROW_GAP_NS else DIM
-        self.canvas.text(0, 0, f"{text:>{TIME_COLUMN_WIDTH - 1}}", self._fade_if_future(row.first, role))
+        self.canvas.write(0, f"{text:>{TIME_COLUMN_WIDTH - 1}}", self._fade_if_future(row.first, role))
         self._draw_lifelines(row.first, last_id)
         markers = [self._draw_packet(row.kind, packet, is_current=is_current) for packet in row.packets]
         for x, glyph, role in sorted(chain(*markers), key=lambda glyph: glyph[1] == SENDER_GLYPH):
-            self.canvas.text(x, 0, glyph, role)
+            self.canvas.write(x, glyph, role)
         self._draw_labels(row)
-        return self.canvas.lines()[0]
+        return self.canvas.to_line()
 
     def _fade_if_future(self, event: Event, role: str) -> str:
         return role if event.id <= self.position else FAINT
@@ -301,9 +306,9 @@ class _DiagramRenderer:
             if lifeline.blocked and lifeline.state != "DOWN":
                 glyph, background = "▒", ON_BLOCKED
             if background and not is_future:
-                self.canvas.shade(x - 1, 0, 3, background)
-            self.canvas.text(
-                x, 0, glyph, self._fade_if_future(first, ERROR if background in (ON_ERROR, ON_BLOCKED) else DIM)
+                self.canvas.shade(x - 1, 3, background)
+            self.canvas.write(
+                x, glyph, self._fade_if_future(first, ERROR if background in (ON_ERROR, ON_BLOCKED) else DIM)
             )
 
     def _draw_packet(self, kind: str, packet: DiagramPacket, *, is_current: bool) -> Iterator[tuple[int, str, str]]:
@@ -337,7 +342,7 @@ class _DiagramRenderer:
                 is_accepted = isinstance(end.body, totem.TokenReceived) and not wraps
                 yield target_x, TOKEN_GLYPH if is_accepted else "▸" if target_x > x else "◂", role
         for glyph, reached in (("┄", dotted), (line, solid)):
-            self.canvas.text(min(reached), 0, glyph * (max(reached) - min(reached)), role)
+            self.canvas.write(min(reached), glyph * (max(reached) - min(reached)), role)
         yield x, TOKEN_GLYPH if is_token else SENDER_GLYPH, role
 
     def _draw_labels(self, row: DiagramRow) -> None:
@@ -350,7 +355,7 @@ class _DiagramRenderer:
                 (f"{text}   ", FAINT if is_future else role),
             ]
         for text, role in clip_line(line, self.width - x):
-            x = self.canvas.text(x, 0, text, role) + escape_and_measure(text)[1] if text else x
+            x = self.canvas.write(x, text, role) + escape_and_measure(text)[1] if text else x
 
     def iter_click_regions(self) -> Iterator[ClickRegion]:
         """Yield the click regions. A lifeline seeks to that node's event, and the rest to the row's end."""

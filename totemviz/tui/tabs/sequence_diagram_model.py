@@ -1,4 +1,4 @@
-"""The model of the space-time diagram, which groups events into rows.
+"""The model of the sequence diagram, which groups events into rows.
 
 A linear time axis wouldn't work, because a token hop takes 50 µs and a token loss takes three seconds. Instead, the
 token acts as the clock. It moves from left to right through a row, and wraps from the last node to the first node of
@@ -64,7 +64,7 @@ In a multicast message, `seq` is at `_TOKEN_SEQ`.
 
 
 class DiagramPacket(NamedTuple):
-    """A sent packet and its outcome at each receiver.
+    """A packet in the sequence diagram, and what happened to it at each receiver.
 
     Attributes:
         sent: The `DatagramSent` event.
@@ -76,12 +76,15 @@ class DiagramPacket(NamedTuple):
 
 
 def has_arrived(outcome: Event | None) -> bool:
-    """Return whether a packet is known to have reached a node, given its outcome at that node."""
+    """Return whether a packet is known to have reached a node.
+
+    `outcome` is the node's entry in `DiagramPacket.outcomes`, or None if it has none.
+    """
     return outcome is not None and type(outcome.body) is not ev.DatagramDropped
 
 
 class DiagramRow(msgspec.Struct, eq=False):
-    """One row of the space-time diagram.
+    """One row of the sequence diagram.
 
     Attributes:
         first: The first event in the row.
@@ -106,8 +109,10 @@ class DiagramRow(msgspec.Struct, eq=False):
     open_mask: int = 0
 
 
-class RowBuilder:
-    """An incremental builder that arranges events into diagram rows.
+class DiagramRowBuilder:
+    """An incremental builder that arranges events into the rows of the sequence diagram.
+
+    Call `add_events` with consecutive events, and read the result from `rows`.
 
     Args:
         nodes: The node IDs, in column order.
@@ -238,7 +243,11 @@ class RowBuilder:
 
 
 def collapse_repeats(rows: Iterable[DiagramRow], keep_separate: Collection[DiagramRow] = ()) -> Iterator[DiagramRow]:
-    """Yield the rows with each run of repetitions collapsed into one, except for `keep_separate`."""
+    """Yield the rows of a sequence diagram, with consecutive routine rows of the same kind merged into one row.
+
+    A merged row has the number of repetitions in `repeat_count`. Notable rows and those in `keep_separate` are never
+    merged.
+    """
     for (kind, is_separate), group in groupby(rows, lambda row: (row.kind, row.is_notable or row in keep_separate)):
         run = [*group]
         if is_separate or len(run) == 1:
@@ -254,9 +263,16 @@ def collapse_repeats(rows: Iterable[DiagramRow], keep_separate: Collection[Diagr
 
 
 def describe_row(row: DiagramRow, names: Mapping[int, str], position: int) -> Iterator[tuple[str, str, str, bool]]:
-    """Yield (node names, text, role, is after `position`) for each label of a row.
+    """Yield the labels that are drawn beside a row of the sequence diagram.
 
-    Nodes with the same label are listed together. The names are "" if they repeat those of the previous label.
+    Args:
+        row: The row to describe.
+        names: The label of each node, by node ID.
+        position: The ID of the event at the cursor.
+
+    Yields:
+        (node names, text, style role, whether the event is after the cursor) for each label. Nodes with the same label
+        are listed together. The names are "" if they repeat those of the previous label.
     """
     if row.kind == "orf_token" and row.repeat_count > 1:
         yield "", f"{row.repeat_count} similar laps", DIM, row.first.id > position
@@ -299,7 +315,7 @@ def _extract_encapsulated(data: bytes) -> bytes | None:
 
 
 def get_event_label(event: Event) -> Span | None:
-    """Return the short label for an event in the diagram, or None if the event isn't labeled."""
+    """Return the (text, style role) that labels an event in the sequence diagram, or None if it gets no label."""
     label = _LABELS.get(type(event.body))
     return label(event.body) if label is not None else None
 
@@ -347,9 +363,12 @@ _RELEVANT_TYPES = (
 
 
 class LifelineState(NamedTuple):
-    """The state of a node at one point on its lifeline.
+    """The state of a node at one point in its column of the sequence diagram.
 
-    `state` is "DOWN", "STARTING", one of the four Totem states, or "" if it is unknown.
+    Attributes:
+        state: `DOWN`, `STARTING`, one of the four Totem states, or "" if it is unknown.
+        blocked: Whether a process on the node is blocked.
+        ring_id: The ring that the node installed last, or None if it is unknown.
     """
 
     state: str = ""
@@ -358,7 +377,10 @@ class LifelineState(NamedTuple):
 
 
 class LifelineIndex(IncrementalIndex):
-    """An index of the state changes of every node."""
+    """An index of each node's state after any event, from which the sequence diagram draws the node columns.
+
+    Call `sync` with a timeline to update the index, and then call `get_state`.
+    """
 
     kinds = frozenset(
         {
@@ -377,15 +399,17 @@ class LifelineIndex(IncrementalIndex):
         self._states: dict[int, list[LifelineState]] = {}
 
     def get_state(self, node: int, event_id: int) -> LifelineState:
-        """Return the state of a node just after an event."""
+        """Return the state of the node with the ID `node` just after an event. If it is unknown, its `state` is ""."""
         index = bisect_right(self._ids.get(node, ()), event_id)
         return self._states[node][index - 1] if index else LifelineState()
 
     def is_recipient(self, node: int, packet: DiagramPacket, kind: str) -> bool:
-        """Return whether a multicast packet should be drawn to `node`.
+        """Return whether the arrow of a multicast packet should reach the node with the ID `node`.
 
         Join messages go to all nodes. Other packets go only to running nodes, and regular messages only within the
         sender's ring.
+
+        `kind` is the Totem message type, such as `mcast` or `memb_join`.
         """
         sender, receiver = (self.get_state(nodeid, packet.sent.id) for nodeid in (packet.sent.node, node))
         in_other_ring = (

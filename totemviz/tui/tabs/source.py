@@ -1,6 +1,6 @@
-"""The source tab, which shows the function that emitted the current event and its upstream equivalent.
+"""The Source page of the Details view, which shows the function that emitted an event and its upstream equivalent.
 
-Nothing is recorded for this tab during a run. The function is found by searching the source code for the place that
+Nothing is recorded for this page during a run. The function is found by searching the source code for the place that
 constructs the event's class or, for a log message, for its text.
 """
 
@@ -30,16 +30,21 @@ from totemviz.tui.render.spans import (
     USER,
     Drawing,
     Line,
-    line_width,
+    measure_line_width,
 )
 from totemviz.tui.widgets.base import TextPanel
 
 PACKAGE_ROOT = Path(totemviz.__file__).parent
 SOURCE_PACKAGES = ("totem", "corosync", "pmxcfs", "ha", "sim")
-UPSTREAM_FILES = {"totem": "totemsrp.c", "cpg": "cpg.c", "votequorum": "votequorum.c", "dfsm": "dfsm.c"}
+UPSTREAM_FILES = {
+    "totem": "totemsrp.c",
+    "cpg": "cpg.c",
+    "votequorum": "votequorum.c",
+    "dfsm": "dfsm.c",
+    "dcdb": "dcdb.c",
+    "corosync_conf": "dcdb.c",
+}
 """The upstream file for docstrings that cite only a function name, by totemviz package or module."""
-UPSTREAM_FILES |= dict.fromkeys(("dcdb", "corosync_conf"), "dcdb.c")
-"""Where the real function is that a docstring names alone, by our room or module."""
 
 CITATION_PATTERN = r"`((?:[\w/]+/)?[\w-]+\.(?:c|pm|h): [\w, ]+)`|(?:\(|Source: |See )`(\w+_\w+)`"
 """Matches a reference to the upstream source in a docstring, with or without the file name."""
@@ -75,6 +80,7 @@ class SourceFunction(NamedTuple):
     marked: tuple[int, ...] = ()
 
     def read_lines(self) -> list[str]:
+        """Return the source lines of the function, without line endings."""
         return _read_source_lines(self.path)[self.first - 1 : self.last]
 
     @property
@@ -135,9 +141,14 @@ def _find_enclosing_functions(locations: list[tuple[str, int]]) -> tuple[SourceF
 
 @lru_cache(maxsize=256)
 def find_callers(name: str, package: str = "") -> tuple[SourceFunction, ...]:
-    """Return the functions that call `name`, a regular expression for a class or function name.
+    """Search the source code of the simulated daemons, and return the functions that call a class or a function.
 
-    `package` restricts the search to paths with that prefix.
+    Args:
+        name: A regular expression for the name that is called.
+        package: A path prefix such as `totem/` that restricts the search, or "" for all of `SOURCE_PACKAGES`.
+
+    Returns:
+        The functions, each with the lines of its calls in `marked`.
     """
     call_pattern = re.compile(rf"^(?!\s*(?:class|def|case)\b).*\b{name}\(")
     paths = (path for path in _list_source_files() if path.startswith(package) and path != "totem/wire.py")
@@ -179,7 +190,7 @@ def _list_log_literals() -> tuple[tuple[tuple[str, int], tuple[str, ...]], ...]:
 
 @lru_cache(maxsize=256)
 def find_log_source(text: str) -> tuple[SourceFunction, ...]:
-    """Return the function whose string literal best matches a log message, or an empty tuple.
+    """Return the totemviz function whose string literal best matches a log message, in a tuple that is empty if none.
 
     Literals that match the start of the message are preferred, and then longer ones.
     """
@@ -196,7 +207,10 @@ def find_log_source(text: str) -> tuple[SourceFunction, ...]:
 
 
 def find_event_sources(event: Event) -> tuple[SourceFunction, ...]:
-    """Return the functions that could have emitted an event. Usually, there is only one."""
+    """Return the functions in totemviz's source code that could have emitted an event.
+
+    There is usually one. The result is empty if the search finds none.
+    """
     body = event.body
     match body:
         case totem.Log():
@@ -210,7 +224,11 @@ def find_event_sources(event: Event) -> tuple[SourceFunction, ...]:
 
 
 def find_upstream_reference(event: Event, function: SourceFunction) -> str:
-    """Return the upstream equivalent of `function`, or the upstream function that logs the message."""
+    """Return the upstream code that corresponds to an event, as `file.c: function`, or "" if there is none.
+
+    For a known log message, this is the function that logs it. Otherwise, it is the one that the docstring of
+    `function` cites.
+    """
     if isinstance(event.body, totem.Log):
         from totemviz.logcatalog.matcher import find_template  # noqa: PLC0415 - the catalog is slow to load
 
@@ -222,10 +240,15 @@ def find_upstream_reference(event: Event, function: SourceFunction) -> str:
 MAX_FUNCTIONS = 4
 MIN_CONTEXT_LINES = 3
 
-SYNTAX_ROLES = {"Comment": DIM, "Literal.String": SUCCESS, "Keyword": USER, "Operator.Word": USER}
+SYNTAX_ROLES = {
+    "Comment": DIM,
+    "Literal.String": SUCCESS,
+    "Keyword": USER,
+    "Operator.Word": USER,
+    "Name.Function": HEADING,
+    "Name.Class": HEADING,
+}
 """The span role for each Pygments token type."""
-SYNTAX_ROLES |= {"Name.Function": HEADING, "Name.Class": HEADING}
-"""By Pygments' names of tokens."""
 
 
 @lru_cache(maxsize=64)
@@ -248,7 +271,7 @@ def highlight_syntax(function: SourceFunction) -> tuple[Line, ...]:
 
 
 class SourcePanel(TextPanel):
-    """The source code of the functions that could have emitted the current event."""
+    """The Source page, which shows the code of the totemviz functions that could have emitted the current event."""
 
     help_text = "The function in totemviz that produced the current event, and its counterpart in corosync or pmxcfs."
 
@@ -268,7 +291,7 @@ class SourcePanel(TextPanel):
         return Drawing(lines)
 
     def choose_top_row(self, context: RenderContext, lines: list[Line], height: int) -> int:
-        """Scroll so that the first highlighted line is visible."""
+        """Return the index of the line to scroll to, so that the first highlighted line is within `height` rows."""
         marked_row = next((row for row, line in enumerate(lines) if any(ON_CURSOR in role for _, role in line)), 0)
         return marked_row - max(MIN_CONTEXT_LINES, height // 2) if marked_row >= height - 1 else 0
 
@@ -283,13 +306,13 @@ def _draw_function(function: SourceFunction, upstream_reference: str, note: str,
     if note:
         head.append((f"  {note}", DIM))
     head.append((" ", DIM))
-    head.append(("─" * max(0, width - line_width(head)), FAINT))
+    head.append(("─" * max(0, width - measure_line_width(head)), FAINT))
     lines: list[Line] = [head]
     for number, source in enumerate(highlight_syntax(function), start=function.first):
         is_marked = number in function.marked
         line: Line = [(f"{'▸' if is_marked else ' '}{number:>4} ", TOKEN if is_marked else FAINT), *source]
         if is_marked:
-            padding = max(0, width - line_width(line))
+            padding = max(0, width - measure_line_width(line))
             line = [(text, role + ON_CURSOR) for text, role in [*line, (" " * padding, PLAIN)]]
         lines.append(line)
     return lines

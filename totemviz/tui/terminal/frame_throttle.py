@@ -22,7 +22,11 @@ EXIT_TIMEOUT_S = 1.0
 
 
 class FrameThrottle:
-    """A gate that delays each frame until the terminal has acknowledged the previous one."""
+    """Delays each redraw of an app until the terminal has acknowledged the previous frame.
+
+    This prevents frames from piling up on a slow connection. The constructor takes the app, which must call
+    `handle_ack` for each cursor position report.
+    """
 
     def __init__(self, app: App[Any]) -> None:
         self.app = app
@@ -63,7 +67,7 @@ class FrameThrottle:
             self.app._driver.write(CURSOR_POSITION_REQUEST)
 
     def handle_ack(self) -> None:
-        """Handle the terminal's reply by running any exit or redraw that was deferred."""
+        """Record that the terminal has acknowledged a frame, and run any exit or redraw that was waiting for that."""
         self._terminal_replies, self._requested_at_s = True, 0.0
         if self._pending_exit is not None:
             self._pending_exit()
@@ -71,7 +75,7 @@ class FrameThrottle:
             self.draw_when_ready(self._deferred_redraw)
 
     def exit_when_idle(self, exit_app: Callable[[], None]) -> None:
-        """Call `exit_app` as soon as no reply is pending, or after `EXIT_TIMEOUT_S`."""
+        """Call `exit_app` as soon as the terminal has acknowledged the last frame, or after `EXIT_TIMEOUT_S`."""
         if self._pending_exit is not None:
             return
         if self._is_awaiting_reply:

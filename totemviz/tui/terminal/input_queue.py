@@ -20,7 +20,11 @@ MAX_SETTLE_ROUNDS = 10
 
 
 class InputQueue:
-    """A gate that admits one input event at a time. It holds all input until `open` is called."""
+    """Holds back each key or click until the previous one has taken effect, so that it reaches the right widget.
+
+    The constructor takes the app, which must pass each input event to `admit`. All input is held until `open` is
+    called.
+    """
 
     def __init__(self, app: App[Any]) -> None:
         self._app = app

@@ -22,7 +22,7 @@ from totemviz.tui.timeline.scene import Explanation, Run, Scene, Step
 from totemviz.tui.timeline.viewport import Viewport
 from totemviz.tui.widget_messages import CommandRequested, SeekToEvent, SeekToTime
 from totemviz.tui.widgets.base import Navigable
-from totemviz.tui.widgets.fast_render_widget import RowWidget
+from totemviz.tui.widgets.fast_render_widget import FastRenderWidget
 
 EVENTS_PER_FRAME = 40_000
 """The number of events that one frame indexes. A large recording appears from left to right, and keys keep working."""
@@ -35,7 +35,7 @@ WHEEL_ZOOM_FACTOR = 1.5
 WHEEL_SCROLL_COLUMNS = 8
 
 
-class TimelineView(RowWidget, Navigable):
+class TimelineView(FastRenderWidget, Navigable):
     """Shows the session's run as dominoes, lanes, and plots, optionally with a second run on the same axis.
 
     The widget draws only when Textual paints it. It posts `SeekToEvent` and `SeekToTime` to move the cursor.

@@ -16,27 +16,30 @@ from totemviz.tui.render.context import RenderContext
 from totemviz.tui.render.spans import DIM, ClickRegion, Drawing, Line, clip_line, escape_and_measure
 from totemviz.tui.theme import get_role_style
 from totemviz.tui.widget_messages import NodeClicked, SeekToEvent
-from totemviz.tui.widgets.fast_render_widget import RowWidget
+from totemviz.tui.widgets.fast_render_widget import FastRenderWidget
 
 
 class Navigable:
     """A mixin for views that respond to the navigation keys. Views have no focus, so the screen calls these methods."""
 
     def move(self, rows: int) -> None:
-        """Move down by `rows`, or up if `rows` is negative."""
+        """Move the selection or the scroll position down by `rows`, or up if negative. The default does nothing."""
 
     def move_page(self, pages: int) -> None:
-        """Move down by `pages`, or up if `pages` is negative."""
+        """Move down by `pages` screenfuls, or up if `pages` is negative. The default does nothing."""
 
     def activate(self) -> None:
-        """Act on the current row, because the user pressed Enter."""
+        """Act on the current row, because the user pressed Enter. The default does nothing."""
 
     def zoom(self) -> None:
-        """Switch to the next level of detail."""
+        """Switch to the view's next level of detail. The default does nothing."""
 
 
-class Panel(RowWidget):
-    """A widget that draws a `RenderContext`. Subclasses implement `draw`."""
+class Panel(FastRenderWidget):
+    """The base class for widgets that draw the session as lines of styled text, and repaint only changed rows.
+
+    Subclasses implement `draw`. Assigning a `RenderContext` to `render_context` redraws the panel.
+    """
 
     help_text: ClassVar[str] = ""
     """A description of the panel, which the help shows while the panel is visible."""
@@ -53,7 +56,10 @@ class Panel(RowWidget):
     # Methods for subclasses
 
     def draw(self, context: RenderContext, width: int, height: int) -> Drawing:
-        """Return the panel's content as at most `height` lines of `width` cells."""
+        """Return the panel's content as at most `height` lines of `width` cells.
+
+        Subclasses must implement this.
+        """
         raise NotImplementedError
 
     # Rendering
@@ -131,7 +137,7 @@ class Panel(RowWidget):
                 return
 
     def handle_click(self, region: ClickRegion) -> None:
-        """Post the message for a clicked region.
+        """Handle a click on a region of the drawing, by posting `NodeClicked` for a node and otherwise `SeekToEvent`.
 
         Override this method instead of `on_click`, because Textual calls the `on_click` of every base class.
         """
@@ -169,7 +175,10 @@ class TextPanel(ScrollablePanel):
         raise NotImplementedError
 
     def choose_top_row(self, context: RenderContext, lines: list[Line], height: int) -> int:
-        """Return the index of the line to scroll to after the cursor has moved."""
+        """Return the index in `lines` of the first line to show after the cursor has moved. The default is 0.
+
+        `height` is the number of visible rows. Subclasses can override this.
+        """
         return 0
 
     def draw(self, context: RenderContext, width: int, height: int) -> Drawing:

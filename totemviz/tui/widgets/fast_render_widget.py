@@ -10,11 +10,12 @@ from textual.widget import Widget
 from totemviz.tui.terminal.line_filters import SanitizingFilter
 
 
-class RowWidget(Widget):
-    """A widget whose `render_line` returns finished rows: escaped, as wide as the widget, and with a background.
+class FastRenderWidget(Widget):
+    """A base class for widgets that are redrawn at every step, which skips Textual's styling of each row.
 
-    Textual's own rendering adds borders, padding, and opacity to each row, which takes a fifth of the time of a step.
-    This class skips that work, so the widget can't have those styles.
+    A subclass's `render_line` must return finished rows: with control characters escaped, as wide as the widget, and
+    with a background. The widget can't have borders, padding, or opacity. Applying those takes a fifth of the time of a
+    step.
     """
 
     def render_lines(self, crop: Region) -> list[Strip]:

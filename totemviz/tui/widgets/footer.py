@@ -33,14 +33,16 @@ class KeyHint(NamedTuple):
 
     @property
     def command_ids(self) -> tuple[str, ...]:
-        """The command, together with its opposite if it has one."""
+        """The ID of the command, or both IDs if it shares its caption with its opposite, as `up` and `down` do."""
         return next((pair for pair in _PAIRS if self.command_id in pair), (self.command_id,))
 
 
 class KeyFooter(Widget):
-    """Shows as many keys as fit, followed by the palette, help, and quit keys. A click runs the command.
+    """The footer, which shows as many keys as fit, and then the palette, help, and quit keys. A click runs a command.
 
     Textual's own footer can't drop the less useful keys on a narrow screen.
+
+    The constructor takes the user's keymap. Assign the keys to show to `hints`.
     """
 
     hints: reactive[tuple[KeyHint, ...]] = reactive(())
@@ -52,6 +54,7 @@ class KeyFooter(Widget):
         self._click_targets: list[tuple[range, str]] = []
 
     def get_caption(self, hint: KeyHint) -> str:
+        """Return the text after a hint's key: its own caption, or else the caption or title of its command."""
         command = self._keymap[hint.command_id]
         return hint.caption or command.caption or command.title.lower()
 

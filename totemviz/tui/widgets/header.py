@@ -7,7 +7,7 @@ from textual.reactive import var
 from totemviz.narration.formatting import format_duration, format_thousands, format_wall_time
 from totemviz.tui.commands import Keymap
 from totemviz.tui.render.context import RenderContext
-from totemviz.tui.render.glyphs import node_letter
+from totemviz.tui.render.glyphs import get_node_letter
 from totemviz.tui.render.spans import (
     DIM,
     HEADING,
@@ -20,7 +20,7 @@ from totemviz.tui.render.spans import (
     Drawing,
     Line,
     clip_line,
-    line_width,
+    measure_line_width,
 )
 from totemviz.tui.view_names import CHALLENGE_PAGES, DETAILS_PAGES, VIEWS, Page
 from totemviz.tui.widget_messages import CommandRequested, NodeClicked
@@ -34,8 +34,8 @@ NODE_PAGES = (Page.LOG, Page.FILES, Page.NODE)
 
 def _join_ends(left: Line, right: Line, width: int) -> Line:
     """Return a line with one part at each end. The left part is truncated if both don't fit."""
-    left = clip_line(left, width - line_width(right))
-    return [*left, (" " * (width - line_width(left) - line_width(right)), PLAIN), *right]
+    left = clip_line(left, width - measure_line_width(right))
+    return [*left, (" " * (width - measure_line_width(left) - measure_line_width(right)), PLAIN), *right]
 
 
 def _draw_clock(context: RenderContext) -> Line:
@@ -63,7 +63,10 @@ def _describe_run(context: RenderContext) -> tuple[str, str]:
 
 
 class Header(Panel):
-    """The top line: the four views or the title of the lesson, the name of the run, and the clock."""
+    """The top line of the screen, with the four views or the lesson's title, the name of the run, and the clock.
+
+    The constructor takes the user's keymap, which supplies the keys of the views.
+    """
 
     page = var(Page.CLUSTER, init=False)
     lesson_title = var("", init=False)
@@ -82,13 +85,13 @@ class Header(Panel):
             for index, view in enumerate(VIEWS):
                 key, is_current = self._keymap[f"view.{view}"].key_label, view == self.page.view
                 name = f"{view.title()} " if is_wide or is_current else ""
-                regions.append(ClickRegion(line_width(left), 0, len(key) + len(name) + 2, "item", index))
+                regions.append(ClickRegion(measure_line_width(left), 0, len(key) + len(name) + 2, "item", index))
                 left += [(f" {key} {name}", SELECTED)] if is_current else [(f" {key} ", HEADING), (name, DIM)]
         right = _draw_clock(context)
         title, kind = _describe_run(context)
-        if line_width([*left, *right]) + len(kind) + 3 <= width:
+        if measure_line_width([*left, *right]) + len(kind) + 3 <= width:
             right.insert(0, (f"  {kind} ", DIM))
-        if title and (room := width - line_width([*left, *right]) - 2) >= MIN_TITLE_WIDTH:
+        if title and (room := width - measure_line_width([*left, *right]) - 2) >= MIN_TITLE_WIDTH:
             right[:0] = clip_line([(title, USER if context.branch_name else DIM)], room)
         return Drawing([_join_ends(left, right, width)], tuple(regions))
 
@@ -97,7 +100,10 @@ class Header(Panel):
 
 
 class PageTabs(Panel):
-    """The pages of the Details view, followed by the nodes to choose from or the number of the current event."""
+    """The row of clickable tabs for the pages of the Details view.
+
+    Its right end has a button for each node or, on pages that don't show a node, the number of the current event.
+    """
 
     page = var(Page.EVENTS, init=False)
 
@@ -108,20 +114,20 @@ class PageTabs(Panel):
         for page in CHALLENGE_PAGES if context.hides_cause else DETAILS_PAGES:
             name = "Status" if context.hides_cause and page is Page.NODE else page.title()
             text = f" {name} " if page is self.page else f" {name}{gap}"
-            regions.append(ClickRegion(line_width(line), 0, len(text), "item", DETAILS_PAGES.index(page)))
+            regions.append(ClickRegion(measure_line_width(line), 0, len(text), "item", DETAILS_PAGES.index(page)))
             line.append((text, SELECTED if page is self.page else DIM))
         if self.page in NODE_PAGES:
-            buttons = [(node.info.nodeid, f" {node_letter(node)} ") for node in context.nodes]
+            buttons = [(node.info.nodeid, f" {get_node_letter(node)} ") for node in context.nodes]
             right: Line = [("Node ", DIM)]
-            start = width - 1 - line_width(right) - sum(len(text) for _, text in buttons)
-            if start > line_width(line):
+            start = width - 1 - measure_line_width(right) - sum(len(text) for _, text in buttons)
+            if start > measure_line_width(line):
                 for nodeid, text in buttons:
-                    regions.append(ClickRegion(start + line_width(right), 0, len(text), "node", nodeid))
+                    regions.append(ClickRegion(start + measure_line_width(right), 0, len(text), "node", nodeid))
                     right.append((text, SELECTED if nodeid == context.selected_node else HEADING))
                 line = _join_ends(line, right, width - 1)
         else:
             position = f"event {format_thousands(context.position + 1)} of {format_thousands(len(context.timeline))} "
-            if line_width(line) + len(position) < width:
+            if measure_line_width(line) + len(position) < width:
                 line = _join_ends(line, [(position, DIM)], width)
         return Drawing([line], tuple(regions))
 

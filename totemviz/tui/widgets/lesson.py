@@ -18,7 +18,7 @@ from totemviz.lessons.quiz import CHOICE_KEYS, parse_typed_duration
 from totemviz.narration.formatting import format_sentence
 from totemviz.narration.glossary import GLOSSARY
 from totemviz.tui.lesson_text import LessonText, Paragraph
-from totemviz.tui.widget_messages import Answered, CommandRequested, LessonResized
+from totemviz.tui.widget_messages import CommandRequested, LessonResized, QuestionAnswered
 
 CODE_STYLE = "bold $secondary"
 _INLINE_MARKUP = re.compile(r"\*\*(.+?)\*\*|\*(.+?)\*|`(.+?)`")
@@ -46,10 +46,13 @@ def render_inline_markup(text: str) -> Content:
     return Content.assemble(*parts, text[end:])
 
 
-class Paragraphs(Widget):
-    """Wrapped paragraphs whose marks hang in the margin. A click chooses an answer or runs a paragraph's command."""
+class ParagraphList(Widget):
+    """A widget that shows the lesson text that is assigned to `paragraphs`, with each mark hanging in the margin.
 
-    DEFAULT_CSS = "Paragraphs { height: auto; }"
+    A click chooses an answer, runs a paragraph's command, or opens a glossary entry.
+    """
+
+    DEFAULT_CSS = "ParagraphList { height: auto; }"
 
     paragraphs: reactive[tuple[Paragraph, ...]] = reactive((), layout=True)
 
@@ -79,7 +82,7 @@ class Paragraphs(Widget):
         lines = self._wrap(self.size.width)
         paragraph = lines[event.y][1] if 0 <= event.y < len(lines) else None
         if paragraph is not None and paragraph.kind == "choice":
-            self.post_message(Answered(CHOICE_KEYS.index(paragraph.mark)))
+            self.post_message(QuestionAnswered(CHOICE_KEYS.index(paragraph.mark)))
         elif paragraph is not None and paragraph.command_id:
             self.post_message(CommandRequested(paragraph.command_id))
         elif term := event.style.meta.get("term"):
@@ -87,7 +90,7 @@ class Paragraphs(Widget):
 
 
 class LessonHeading(Widget):
-    """The title and the position of the step."""
+    """A widget that shows the title of the lesson's step and its position, such as "step 1 of 4", from `text`."""
 
     text: reactive[LessonText | None] = reactive(None)
 
@@ -98,13 +101,16 @@ class LessonHeading(Widget):
 
 
 class LessonPanel(Container):
-    """Shows the current step of a lesson."""
+    """The panel that shows a lesson's current step, with its explanation and its tasks or question.
+
+    Assign a `LessonText` to `text` to update it. The panel posts `QuestionAnswered` when the user answers with it.
+    """
 
     text: var[LessonText | None] = var(None, init=False)
 
     def __init__(self) -> None:
         super().__init__()
-        self._heading, self._body, self._prompt = LessonHeading(), Paragraphs(), Paragraphs()
+        self._heading, self._body, self._prompt = LessonHeading(), ParagraphList(), ParagraphList()
         self._scroller = VerticalScroll(self._body, id="lesson-body", can_focus=False)
         self.time_input = Input(placeholder="For example, 5 s or 20 ms", id="time", compact=True)
 
@@ -141,6 +147,7 @@ class LessonPanel(Container):
         return self.display and self._scroller.max_scroll_y > 0
 
     def scroll_text(self, pages: int) -> None:
+        """Scroll the explanation down by `pages` screenfuls, or up if `pages` is negative."""
         rows = pages * max(1, self._scroller.size.height - 1)
         self._scroller.scroll_relative(y=rows, animate=False, immediate=True)
 
@@ -148,6 +155,6 @@ class LessonPanel(Container):
     def submit_time(self, event: Input.Submitted) -> None:
         event.stop()
         try:
-            self.post_message(Answered(parse_typed_duration(event.value)))
+            self.post_message(QuestionAnswered(parse_typed_duration(event.value)))
         except ValueError as error:
             self.notify(format_sentence(str(error)), markup=False)

@@ -54,7 +54,10 @@ def get_tick_glyph(event: Event) -> str:
 
 
 def round_up_time_scale(time_ns: int) -> int:
-    """Round a time up to 1, 2, or 5 times a power of ten, so that a growing run rarely rescales."""
+    """Round a time up to 1, 2, or 5 times a power of ten, and to at least 100 ms. The result is in nanoseconds.
+
+    The time bar ends at this time, so that it rarely has to rescale while a run grows.
+    """
     unit = SECOND // 10
     while True:
         for factor in (1, 2, 5):
@@ -64,7 +67,12 @@ def round_up_time_scale(time_ns: int) -> int:
 
 
 class TickIndex(IncrementalIndex):
-    """An index of the times of the marks on the time bar, by glyph."""
+    """An index of the events that are marked on the time bar. Call `sync` with a timeline to update it.
+
+    Attributes:
+        times: The virtual times in nanoseconds, in ascending order, for each glyph: ▲ (the user's action), ✖ (a
+            failure), ■ (a recovered guest), and ╂ (a new membership).
+    """
 
     routine = False
 
@@ -83,14 +91,17 @@ class TickIndex(IncrementalIndex):
             self.times[mark].append(event.time_ns)
 
     def list_anomaly_times(self) -> list[int]:
-        """Return the start time of each fault or membership change, merging marks less than 1 s apart."""
+        """Return the virtual time in ns of each fault or membership change, merging those less than 1 s apart."""
         times = sorted((*self.times["✖"], *self.times["╂"]))
         return [
             current for previous, current in pairwise([-ANOMALY_GAP_NS, *times]) if current - previous >= ANOMALY_GAP_NS
         ]
 
     def find_mark(self, start_ns: int, end_ns: int) -> str:
-        """Return the most important mark in `start_ns <= time < end_ns` (▲, ✖, ■, then ╂), or ""."""
+        """Return the glyph of the most important event in `start_ns <= time < end_ns`, or "" if none is marked.
+
+        The order of importance is ▲, ✖, ■, and ╂.
+        """
         for mark in MARK_ROLES:
             times = self.times[mark]
             index = bisect_left(times, start_ns)
@@ -138,7 +149,7 @@ class Scrubber(Panel):
         return Drawing([[*joined, (end, DIM)]])
 
     def list_problem_times(self, timeline: Timeline) -> list[int]:
-        """Return the start time of each fault or membership change in a timeline."""
+        """Return the virtual time in ns at which each fault or membership change in a timeline starts, in order."""
         self.ticks.sync(timeline, len(timeline))
         return self.ticks.list_anomaly_times()
 
