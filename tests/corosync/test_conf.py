@@ -287,17 +287,17 @@ def test_qdevice_votes_default_to_node_count_minus_one() -> None:
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        (conf_with_qdevice(options="two_node: 1"), "quorum.two_node and a quorum device exclude each other"),
-        (conf_with_qdevice(options="last_man_standing: 1"), "quorum.last_man_standing and a quorum device exclude"),
-        (conf_with_qdevice(options="auto_tie_breaker: 1"), "quorum.auto_tie_breaker and a quorum device exclude"),
-        (conf_with_qdevice(options="expected_votes: 3"), "quorum.expected_votes needs the device's votes"),
+        (conf_with_qdevice(options="two_node: 1"), "quorum.two_node can't be combined with a QDevice"),
+        (conf_with_qdevice(options="last_man_standing: 1"), "quorum.last_man_standing can't be combined"),
+        (conf_with_qdevice(options="auto_tie_breaker: 1"), "quorum.auto_tie_breaker can't be combined"),
+        (conf_with_qdevice(options="expected_votes: 3"), "expected_votes is set, but the QDevice's votes aren't"),
         (
             conf_with_qdevice("votes: 2", options="expected_votes: 3"),
-            "the device's votes 2 leave too few of the 3 expected; use 0 to 1",
+            "the QDevice can't have 2 of the 3 expected votes; use 0 to 1",
         ),
         (
             conf_with_qdevice().replace("nodeid: 2", "nodeid: 2\n        quorum_votes: 2"),
-            "beside nodes with uneven votes",
+            "not every node has exactly one vote",
         ),
     ],
 )

@@ -156,7 +156,7 @@ def test_nodes_without_an_id_are_counted_twice() -> None:
 def test_error_on_several_lines_keeps_its_full_hint() -> None:
     nodes = "node {\nring0_addr: a\n}\n" * 2
     conf, errors = parse_leniently(f"totem {{\nversion: 2\n}}\nnodelist {{\n{nodes}}}", "c")
-    assert "lines 5, 8: node without nodeid; add 'nodeid: N', different for every node" in render_report(conf, errors)
+    assert "lines 5, 8: this node has no nodeid; add 'nodeid: N' with a unique number" in render_report(conf, errors)
 
 
 @pytest.mark.parametrize(

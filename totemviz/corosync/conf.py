@@ -472,9 +472,7 @@ class _ConfValidator:
             if nodeid > KNET_NODEID_MAX and transport is Transport.KNET:
                 self.errors.add_error(entry, f"nodeid {nodeid} is too large for knet; use 1 to {KNET_NODEID_MAX}")
             elif not nodeid and not is_generated:
-                self.errors.add_error(
-                    entry or section, "node without nodeid; add 'nodeid: N', different for every node"
-                )
+                self.errors.add_error(entry or section, "this node has no nodeid; add 'nodeid: N' with a unique number")
             elif other := next((node for node in nodes if nodeid and node.nodeid == nodeid), None):
                 message = f"duplicate nodeid {nodeid} (also in line {other.line}); give every node its own"
                 self.errors.add_error(entry, message)

@@ -244,18 +244,18 @@ def _read_line(line: str, number: int, stack: list[_OpenSection]) -> str | None:
         return _read_key(line, number, stack[-1])
     if "}" in line:
         return _close_section(line, stack)
-    return "neither 'section {', '}' nor 'key: value'; a key needs a colon"
+    return "this line isn't valid; write 'key: value', 'section {', or '}'"
 
 
 def _open_section(line: str, number: int, stack: list[_OpenSection]) -> str | None:
     before, after = line.split("{", 1)
     name, parent = before.rstrip(WHITESPACE + ":{"), stack[-1]
     if not name:
-        return "missing section name before '{'; write for example 'totem {'"
+        return "missing section name before '{'; add a name, as in 'totem {'"
     if after.strip(WHITESPACE):
-        return "text after '{'; put it on a line of its own"
+        return "unexpected text after '{'; put it on a line of its own"
     if _INVISIBLE_CHARACTER.search(name):  # Corosync reports this error at the first key inside the section.
-        return f"{name!r} is not a name; use letters"
+        return f"{name!r} isn't a valid name; use letters"
     if _is_path_too_long(parent, name):
         return f"the path of {name[:20]}… is too long; keep it to {PATH_BYTES_MAX} characters"
     stack.append(_OpenSection(name, number, f"{parent.path}.{name}" if parent.path else name))
@@ -268,7 +268,7 @@ def _read_key(line: str, number: int, parent: _OpenSection) -> str | None:
     if not key:
         return "missing key before ':'; write 'key: value'"
     if not _NAME.match(key):
-        return f"{key!r} is not a name; use letters, digits and . _ - / :"
+        return f"{key!r} isn't a valid name; use letters, digits, and . _ - / :"
     if _is_path_too_long(parent, key):
         return f"the path of {key[:20]}… is too long; keep it to {PATH_BYTES_MAX} characters"
     parent.entries.append(ConfEntry(key, after.strip(WHITESPACE), number))
@@ -281,7 +281,7 @@ def _is_path_too_long(parent: _OpenSection, name: str) -> bool:
 
 def _close_section(line: str, stack: list[_OpenSection]) -> str | None:
     if line != "}":
-        return "text beside '}'; put the brace on a line of its own"
+        return "unexpected text next to '}'; put the brace on a line of its own"
     if len(stack) == 1:
         return "'}' without an open section; remove it"
     closed = stack.pop()

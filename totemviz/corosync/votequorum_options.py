@@ -69,7 +69,7 @@ def read_quorum_options(section: ConfSection, votes: list[int], errors: ErrorCol
         for key in keys:
             if has_device and flags[key]:
                 entry = section.get(key)
-                errors.add_error(entry, f"quorum.{key} and a quorum device exclude each other; remove {key}")
+                errors.add_error(entry, f"quorum.{key} can't be combined with a QDevice; remove {key}")
                 flags[key] = False
 
     reject_with_qdevice("two_node")
@@ -105,15 +105,15 @@ def _read_tie_breaker_node(section: ConfSection, flags: dict[str, bool], errors:
     if entry is None or entry.value in ("lowest", "highest"):
         return "lowest" if entry is None else entry.value
     if not flags["auto_tie_breaker"]:
-        errors.warn(entry, "auto_tie_breaker_node means nothing without auto_tie_breaker: 1")
+        errors.warn(entry, "auto_tie_breaker_node has no effect without 'auto_tie_breaker: 1'")
         return "lowest"
     listed = list(takewhile(int, re.split(r"[^0-9\s]", entry.value)[0].split()))
     if not listed:
         flags["auto_tie_breaker"] = False
-        errors.warn(entry, "auto_tie_breaker_node is 'lowest', 'highest' or node ids; disabled")
+        errors.warn(entry, "the tie breaker is disabled; set auto_tie_breaker_node to lowest, highest, or node IDs")
         return "lowest"
     if listed != entry.value.split():
-        errors.warn(entry, f"auto_tie_breaker_node: the list ends behind {listed[-1]}; write ids with blanks between")
+        errors.warn(entry, f"auto_tie_breaker_node is ignored after {listed[-1]}; separate node IDs with spaces")
     return " ".join(listed)
 
 
@@ -123,28 +123,29 @@ def _resolve_tie_breaker_conflicts(
     if flags["two_node"]:
         flags["two_node"] = False
         errors.warn(
-            section.get("two_node") or section, "two_node and auto_tie_breaker exclude each other; two_node is disabled"
+            section.get("two_node") or section,
+            "two_node is ignored, because auto_tie_breaker is set; remove one of them",
         )
     if votes % 2 and not flags["wait_for_all"]:
         location = section.get("auto_tie_breaker") or section
         if flags["last_man_standing"]:
-            errors.add_error(location, "auto_tie_breaker with last_man_standing and odd votes; add 'wait_for_all: 1'")
+            errors.add_error(location, "auto_tie_breaker can't be used with an odd vote count; add 'wait_for_all: 1'")
             flags["wait_for_all"] = True
         else:
             flags["auto_tie_breaker"] = False
-            errors.warn(location, "auto_tie_breaker with odd votes needs wait_for_all; disabled")
+            errors.warn(location, "auto_tie_breaker is disabled, because the vote count is odd; add 'wait_for_all: 1'")
 
 
 def _read_device_votes(section: ConfSection, device: ConfSection, node_votes: list[int], errors: ErrorCollector) -> int:
     expected, entry = section.get_int("expected_votes"), device.get("votes")
     if entry is None:
         if expected:
-            errors.fail(device, "quorum.expected_votes needs the device's votes; add 'votes: N' to the device")
+            errors.fail(device, "expected_votes is set, but the QDevice's votes aren't; add 'votes: N' to the device")
         if any(votes != 1 for votes in node_votes):
-            errors.fail(device, "a quorum device beside nodes with uneven votes; add 'votes: N' to the device")
+            errors.fail(device, "not every node has exactly one vote; add 'votes: N' to the device")
         return len(node_votes) - 1
     votes = int(entry.value)
     if expected and votes and expected - votes < 2:
         max_votes = max(expected - 2, 0)
-        errors.fail(entry, f"the device's votes {votes} leave too few of the {expected} expected; use 0 to {max_votes}")
+        errors.fail(entry, f"the QDevice can't have {votes} of the {expected} expected votes; use 0 to {max_votes}")
     return votes

@@ -79,7 +79,7 @@ class KnownServiceMessage(msgspec.Struct, frozen=True):
 
 def _check_sizes(consistent: bool) -> None:
     if not consistent:
-        raise ValueError("sizes that contradict each other")
+        raise ValueError("the length fields are inconsistent")
 
 
 def _trim_name(length: int, field: bytes) -> bytes:
@@ -445,7 +445,7 @@ def decode_message(message: bytes) -> tuple[bytes, ServiceMessage]:
         return GROUP_SERVICES, decode(message[len(PREFIX_SERVICES) :])
     if message.startswith(PREFIX_SYNC):
         return GROUP_SYNC, decode_sync(message[len(PREFIX_SYNC) :])
-    raise ValueError("not for a group of corosync")
+    raise ValueError("the message isn't addressed to a corosync group")
 
 
 def _decode(body: bytes, kinds: Mapping[int, type[KnownServiceMessage]]) -> ServiceMessage:

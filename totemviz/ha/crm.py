@@ -183,11 +183,11 @@ class ClusterResourceManager(HaDaemon):
 
     STATES: ClassVar[Mapping[str, DaemonStateSpec]] = {
         WAITING: DaemonStateSpec(
-            "no quorum, or nothing for a master to do", (SLAVE, MASTER), _decide_waiting, _work_waiting
+            "the node has no quorum, or there are no HA-managed guests", (SLAVE, MASTER), _decide_waiting, _work_waiting
         ),
-        SLAVE: DaemonStateSpec("another node is master", (MASTER, WAITING), _decide_slave, _work_slave),
+        SLAVE: DaemonStateSpec("another node is the master", (MASTER, WAITING), _decide_slave, _work_slave),
         MASTER: DaemonStateSpec(
-            "it holds the manager's lock and decides", (LOST, WAITING), _decide_master, _work_master
+            "the CRM holds the manager lock and decides where guests run", (LOST, WAITING), _decide_master, _work_master
         ),
-        LOST: DaemonStateSpec("its lock was not renewed; left at once", (WAITING,), None, _work_lost),
+        LOST: DaemonStateSpec("the lock wasn't renewed, so the CRM steps down", (WAITING,), None, _work_lost),
     }

@@ -404,10 +404,14 @@ class LocalResourceManager(HaDaemon):
         return not ended
 
     STATES: ClassVar[Mapping[str, DaemonStateSpec]] = {
-        WAITING: DaemonStateSpec("nothing here to protect, no watchdog", (ACTIVE,), _decide_waiting, _work_waiting),
-        ACTIVE: DaemonStateSpec("it holds the node's lock", (LOST, MAINTENANCE, WAITING), _decide_active, _work_active),
-        LOST: DaemonStateSpec("its lock was not renewed: the watchdog runs down", (ACTIVE,), _try_lock, _work_lost),
+        WAITING: DaemonStateSpec(
+            "the LRM has no lock and doesn't use the watchdog", (ACTIVE,), _decide_waiting, _work_waiting
+        ),
+        ACTIVE: DaemonStateSpec(
+            "the LRM holds the node's lock", (LOST, MAINTENANCE, WAITING), _decide_active, _work_active
+        ),
+        LOST: DaemonStateSpec("the lock wasn't renewed, so the watchdog counts down", (ACTIVE,), _try_lock, _work_lost),
         MAINTENANCE: DaemonStateSpec(
-            "its guests move away", (ACTIVE, LOST, WAITING), _decide_maintenance, _work_maintenance
+            "the guests are migrated to other nodes", (ACTIVE, LOST, WAITING), _decide_maintenance, _work_maintenance
         ),
     }

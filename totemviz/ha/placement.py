@@ -18,9 +18,9 @@ class NodePreference(Enum):
     nodes on which the guest has failed to start.
     """
 
-    STAY = "the node it is on, if that is among the best"
+    STAY = "the current node, if it is among the best"
     BEST = "the best node"
-    NEXT = "another node than those where it failed"
+    NEXT = "a node on which the guest hasn't failed"
 
 
 class PlacementScheduler:

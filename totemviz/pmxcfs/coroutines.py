@@ -76,7 +76,7 @@ class CoroutineThread:
     def _step(self, result: CpgError | None) -> None:
         """Run the current task until it blocks or finishes."""
         running = self._running
-        assert running is not None, "a thread that does not wait was resumed"
+        assert running is not None, "a thread was resumed although it wasn't waiting"
         try:
             request = next(running) if result is None else running.send(result)
         except StopIteration:

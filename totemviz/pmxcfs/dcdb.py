@@ -321,7 +321,7 @@ class Dcdb(DfsmCallbacks):
         """
         updates, self._updates = self._updates, []
         self._notice(f"update complete - trying to commit (got {len(updates)} inode updates)")
-        assert self._own_index is not None, "a commit follows the states"
+        assert self._own_index is not None, "the states must arrive before the commit"
         try:
             entries = self._database.commit_update(self._leader_index, self._own_index, updates)
             self._emit_io()
@@ -364,7 +364,7 @@ def log_database_failure(process: ProcessContext, error: DatabaseError | Duplica
 
 
 def _require_state(member: SyncMember) -> bytes:
-    assert member.state is not None, "states are processed when all are there"
+    assert member.state is not None, "all states must arrive before they are processed"
     return member.state
 
 

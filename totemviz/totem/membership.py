@@ -315,7 +315,7 @@ def enter_commit(node: TotemInstance) -> None:
     node.set_timer(TotemTimer.TOKEN_LOSS)
     node.set_timer(TotemTimer.TOKEN_WARNING)
     node.trc = node.pbl = node.cbl = 0
-    node.emit_state_entered(COMMIT, -1, "agreed; the commit token collects what everybody holds")
+    node.emit_state_entered(COMMIT, -1, "the nodes agree, and the commit token collects their state")
 
 
 def send_commit_token(node: TotemInstance, token: CommitToken, target: int) -> None:

@@ -67,7 +67,7 @@ def enter_recovery(node: TotemInstance, token: CommitToken) -> None:
     node.set_timer(TotemTimer.TOKEN_WARNING)
     node.set_timer(TotemTimer.TOKEN_RETRANSMIT)
     node.state = RECOVERY
-    node.emit_state_entered(RECOVERY, -1, "exchanging what members still lack of the old ring")
+    node.emit_state_entered(RECOVERY, -1, "the members exchange missing messages from the old ring")
 
 
 def _queue_old_messages(node: TotemInstance, arus: list[int]) -> None:
