@@ -137,11 +137,11 @@ def test_reading_in_small_steps_gives_the_same_history():
     }
 
 
-def test_the_announced_deadline_is_when_the_watchdog_expires():
+def test_the_announced_deadline_is_when_the_node_is_fenced():
     deadline = run_demo(1, 45).find_deadline()
-    expired = next(domino for domino in run_demo(1).dominoes if domino.kind == "watchdog_expired")
+    fenced = next(domino for domino in run_demo(1).dominoes if domino.kind == "fenced")
     assert deadline.nodes == [3]
-    assert abs(deadline.time_ns - expired.time_ns) < SECOND // 10
+    assert abs(deadline.time_ns - fenced.time_ns) < SECOND // 10
 
 
 def test_a_node_boots_only_when_its_system_disk_responds():

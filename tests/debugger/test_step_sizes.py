@@ -6,13 +6,15 @@ from itertools import pairwise
 
 import pytest
 
-from tests.tui.cluster.situations import CUT, DROP, simulate, start_write
+from tests.tui.cluster.situations import CUT, DROP, HANG, simulate, start_write
 from totemviz.debugger.step_sizes import STEP_DESCRIPTIONS, StepSize
 from totemviz.narration.headline import render_headline
 from totemviz.session.session import Session
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import WriteFile
 from totemviz.state.writes import WriteStage
 from totemviz.totem import effects as totem
+from totemviz.units import SECOND
 
 
 def walk(session: Session, size: StepSize, count: int, **options: bool) -> list[tuple[int, str]]:
@@ -34,6 +36,27 @@ def test_activity_follows_a_write_until_it_is_durable_on_every_node():
     for_each_message = [("queued", 1), ("sent", 1), *on_each_node]
     once = [("called", 1), ("finished", 1), ("durable", 1), ("durable", 2), ("durable", 3)]
     assert sorted(stages) == sorted(2 * for_each_message + once)
+
+
+@pytest.mark.parametrize("options", [{}, {"ha": True}, {"host_model": HostModel.ARTICLE}], ids=["plain", "ha", "fsync"])
+def test_stage_follows_a_write_until_it_is_safe_and_then_shows_the_token_again(options):
+    session = simulate(5, **options)
+    session.intervene(WriteFile(node=1))
+    session.advance(0)
+    stops = walk(session, StepSize.STAGE, 42)
+    last = next(index for index, (_, text) in enumerate(stops) if "is now safe on every node" in text)
+    assert not any("has nothing to" in text for _, text in stops[:last])
+    assert sum("A receives the token" in text for _, text in stops[:last]) == 2
+    assert any("has nothing to send" in text for _, text in stops[last:] + walk(session, StepSize.STAGE, 4))
+    session.cursor.move_to(stops[-1][0])
+    assert walk(session, StepSize.STAGE, len(stops) - 1, backward=True) == stops[-2::-1]
+
+
+def test_stage_shows_the_token_again_while_a_write_is_stuck():
+    session = simulate(8, HANG, ha=True)
+    session.intervene(WriteFile(node=3))
+    assert any("has nothing to send" in text for _, text in walk(session, StepSize.STAGE, 20))
+    assert session.cursor_time_ns < 11 * SECOND
 
 
 @pytest.mark.parametrize("size", [StepSize.STAGE, StepSize.ACTIVITY])

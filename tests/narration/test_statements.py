@@ -208,6 +208,13 @@ def check_write_succeeded(statement: writes.WriteSucceeded, truth: GroundTruth) 
     return truth.host(statement.node).pmxcfs.memdb.version >= statement.version
 
 
+def check_write_safe(statement: writes.WriteSafe, truth: GroundTruth) -> bool:
+    """Check that every running pmxcfs has the change."""
+    step = truth.view.write_step
+    version = truth.view.writes[step.write].changes[step.change].version
+    return all(host.pmxcfs is None or host.pmxcfs.memdb.version >= version for host in truth.world.hosts.values())
+
+
 def check_write_pending(statement: writes.WritePending, truth: GroundTruth) -> bool:
     """Check that the send queue isn't empty, or that some disk has data that isn't durable."""
     if statement.queued_on:
@@ -403,6 +410,7 @@ CHECKS: dict[type[Statement], Callable[[Any, GroundTruth], bool]] = {
     ),
     writes.WriteAdvanced: check_write_stage,
     writes.WriteSucceeded: check_write_succeeded,
+    writes.WriteSafe: check_write_safe,
     writes.WriteFailed: lambda statement, truth: (
         statement.is_pmxcfs_running or statement.result is None or truth.host(statement.node).pmxcfs is None
     ),

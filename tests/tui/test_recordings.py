@@ -14,9 +14,12 @@ async def test_recording_is_two_selections_from_the_start_screen() -> None:
         await user.click_text(recording.title)
         await user.wait_until(lambda: user.workspace.has_session)
         await user.settle()
+        assert user.app.screen is user.simulator, "no dialog covers the picture"
+        assert recording.look_for in user.text
+        assert "About this recording" in " ".join(user.text.split())
+        await user.command("about")
         assert "HA isn't running." in user.text
         await user.press("escape")
-        assert user.app.screen is user.simulator
         assert "18:52:17." in user.lines[0], "the cursor is just before the first write"
 
 
@@ -24,8 +27,8 @@ async def test_one_key_stacks_the_recording_and_its_simulation(tmp_path, monkeyp
     monkeypatch.chdir(tmp_path)
     session = find_recording("corosync-paused").open_session()
     async with drive(TotemvizApp(on_start=lambda app: app.session_opener.open_session(session))) as user:
-        assert "press c." in " ".join(user.text.replace("│", " ").split())
-        await user.press("escape", "c")
+        assert "c compare" in user.lines[-1]
+        await user.press("c")
         await user.wait_until(user.simulator.comparison.update)
         await user.command("export.timeline")
         await user.press("enter")

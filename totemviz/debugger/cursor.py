@@ -8,20 +8,27 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from enum import StrEnum
-from functools import partial
 
 from totemviz.corosync.effects import DaemonExited
 from totemviz.debugger.conditions import Condition
 from totemviz.debugger.delivery_index import DeliveryIndex
 from totemviz.state.cluster import ClusterState
+from totemviz.state.writes import WriteProgress
 from totemviz.totem import effects as totem
 from totemviz.totem.states import GATHER, OPERATIONAL, RECOVERY, GatherReason
 from totemviz.trace import events as ev
 from totemviz.trace.events import Event
 from totemviz.trace.timeline import Timeline
+from totemviz.units import SECOND
 
 COARSE_CHECKPOINT_INTERVAL = 20_000
 FINE_CHECKPOINT_INTERVAL = 1_000
+
+MAX_CALL_WAIT_NS, MAX_FLUSH_WAIT_NS = SECOND, 40 * SECOND
+"""How long steps skip idle token visits while a client waits, and while a write waits for Linux to flush it.
+
+A write that takes longer is stuck, so steps show the token again.
+"""
 
 
 class StepUnit(StrEnum):
@@ -30,7 +37,8 @@ class StepUnit(StrEnum):
     Attributes:
         EVENT: Any event.
         STAGE: One of the four stages of a token visit, or a node's next phase in a membership change.
-        WRITE_STAGE: The same as `STAGE`, and also each stage of a write to /etc/pve.
+        WRITE_STAGE: The same as `STAGE`, and also each stage of a write to /etc/pve. Until the write is safe, token
+            visits in which nothing happens are skipped.
         HOP: The arrival of the token at the next node.
         ROTATION: The return of the token to the same node.
         DELIVERED: The delivery of a message on the last member that lacked it.
@@ -169,12 +177,7 @@ class Cursor:
         if step is StepUnit.DELIVERED:
             return self._is_delivered
         if step in (StepUnit.WRITE_STAGE, StepUnit.EVENTFUL):
-            advances_write = self._make_write_predicate(backward=backward)
-            if step is StepUnit.WRITE_STAGE:
-                ends_other_step = self.make_step_predicate(StepUnit.STAGE, backward=backward)
-            else:
-                ends_other_step = partial(_is_activity, is_simulated=self.state.is_simulated)
-            return lambda event: advances_write(event) | ends_other_step(event)  # Both must see every event.
+            return self._make_write_predicate(step, backward=backward)
         if step not in _MEMBERSHIP_STEP_ENDS:
             return _STEP_ENDS[step]
         visit = self.state.visit
@@ -197,24 +200,56 @@ class Cursor:
             ends_step(self.event)
         return ends_step
 
-    def _make_write_predicate(self, *, backward: bool) -> Callable[[Event], bool]:
-        """Return a stateful predicate that tests whether an event takes a write to its next stage."""
-        if backward:
-            step = self.state.write_tracker.last_step
-            return lambda event: step is not None and event.id in (step.event_id, step.previous_id)
-        state = self.state.copy()
+    def _make_write_predicate(self, step: StepUnit, *, backward: bool) -> Callable[[Event], bool]:
+        """Return the stateful predicate of a unit that stops at the stages of writes."""
+        ends_stage = self.make_step_predicate(StepUnit.STAGE, backward=backward)
+        state = self.state if backward else self.state.copy()
 
-        def advances_write(event: Event) -> bool:
-            state.apply(event)
-            return state.write_step is not None
+        def ends_step(event: Event) -> bool:
+            is_stage_end = ends_stage(event)  # This predicate must see every event.
+            if not backward:
+                state.apply(event)
+            write_step = state.write_tracker.last_step
+            if write_step is not None and event.id in (write_step.event_id, write_step.previous_id):
+                return True
+            if step is StepUnit.EVENTFUL:
+                return _is_activity(event, is_simulated=state.is_simulated)
+            if (write := _find_followed_write(state, event.time_ns)) is None:
+                return is_stage_end
+            return _is_sending_visit(event, write) or _is_activity(event, is_simulated=state.is_simulated)
 
-        return advances_write
+        return ends_step
 
     def _is_delivered(self, event: Event) -> bool:
         if not isinstance(event.body, totem.PacketDelivered):
             return False
         self._deliveries.sync(self.timeline, len(self.timeline))
         return self._deliveries.includes(event.id)
+
+
+def _find_followed_write(state: ClusterState, time_ns: int) -> WriteProgress | None:
+    """Return the write that is on its way to the disks at a time up to that of `state`, unless it is stuck."""
+    write = next((write for write in reversed(state.writes.values()) if write.started_ns <= time_ns), None)
+    if write is None:
+        return None
+    if not 0 <= write.finished_ns <= time_ns:
+        return write if time_ns - write.started_ns < MAX_CALL_WAIT_NS else None
+    if write.failed or not write.changes or time_ns - write.finished_ns >= MAX_FLUSH_WAIT_NS:
+        return None
+    change = write.changes[-1]
+    members = (state.nodes[nodeid] for nodeid in state.nodes[write.node].members if nodeid not in change.lost)
+    is_awaited = any(node.pmxcfs_alive and node.info.nodeid not in change.durable for node in members)
+    return write if is_awaited or time_ns < max(change.durable.values(), default=0) else None
+
+
+def _is_sending_visit(event: Event, write: WriteProgress) -> bool:
+    """Return whether an event begins or ends the token visit for which a change of the write has waited."""
+    if event.node != write.node or not isinstance(event.body, totem.TokenReceived | totem.TokenPassed):
+        return False
+    return any(
+        0 <= change.submitted_ns < event.time_ns and not 0 <= change.ordered_ns < event.time_ns
+        for change in write.changes
+    )
 
 
 def _is_phase_change(event: Event) -> bool:

@@ -24,7 +24,7 @@ class StepSize(StrEnum):
 
 STEP_DESCRIPTIONS = {
     StepSize.EVENT: "The next event, however small",
-    StepSize.STAGE: "The next stage of a token visit, a write, or a membership change",
+    StepSize.STAGE: "The next stage of a write, a token visit, or a membership change",
     StepSize.HOP: "Until the token reaches the next node",
     StepSize.LAP: "Until the token returns to the same node",
     StepSize.MESSAGE: "Until the next message is delivered on all nodes",

@@ -75,7 +75,9 @@ def _summarize_autosave(path: Path, scenario: Scenario) -> Autosave:
     descriptions = tuple(text for _, text in sorted(done, key=lambda entry: int(entry[0])))[::-1]
     nodes = build_node_infos(build_cluster_conf(scenario))
     content = _strip_positions(scenario)
-    return Autosave(path, path.stat().st_mtime, scenario.title, until_ns, descriptions, len(branches), nodes, content)
+    return Autosave(
+        path, path.stat().st_mtime, scenario.display_title, until_ns, descriptions, len(branches), nodes, content
+    )
 
 
 class Autosaver:

@@ -46,6 +46,7 @@ class ChangeProgress(msgspec.Struct):
     call_id: int
     operation: str
     queued_ns: int = -1
+    submitted_ns: int = -1
     seq: int = -1
     ordered_ns: int = -1
     version: int = -1
@@ -222,6 +223,8 @@ class WriteTracker:
     def on_message_submitted(self, event: ev.Event, body: totem.MessageSubmitted) -> None:
         """Record that an operation's message is queued in Totem and waits for the token."""
         self._set_refs(self._refs.pop(("event", event.cause), ()), "number", event.node, body.number)
+        for change in self._iter_mutable_changes("number", event.node, body.number):
+            change.submitted_ns = event.time_ns
         self._record_stage(event, WriteStage.QUEUED, self._refs.get(("number", event.node, body.number)))
 
     def record_ordered(self, event: ev.Event, body: totem.MessageOrdered, ring_id: totem.RingId | None) -> None:

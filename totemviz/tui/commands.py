@@ -138,6 +138,12 @@ COMMANDS = (
         Command("compare.choose", "Choose a run to compare with", "compare_runs(True)"),
         Command("compare", "Compare two nodes or branches", "compare"),
         Command("report", "Show the diagnosis", "show_report", description="What the logs or the capture reveal"),
+        Command(
+            "about",
+            "About this recording",
+            "describe_recording",
+            description="What to look for, and how it differs from production",
+        ),
     ),
     *_group(
         CommandGroup.CHANGE,

@@ -5,6 +5,7 @@ To review a changed snapshot, read the diff of its text file. Accept it with `py
 
 from __future__ import annotations
 
+import re
 from functools import cache
 from itertools import product
 
@@ -126,10 +127,23 @@ def test_token_of_an_idle_ring_keeps_turning_during_playback():
     assert not any(node.stop for node in scenes[0].nodes.values()), "no card claims a token that is only symbolic"
 
 
+@pytest.mark.parametrize(("situation", "size"), [("idle", LARGE), ("idle", SMALL), ("partition", SMALL)])
+def test_token_never_hides_the_captions_of_its_ring(situation, size):
+    session = get_context(situation).session
+    context = RenderContext(session, session.cursor_time_ns, playing=True)
+    captions = set()
+    for phase in range(50):
+        canvas = draw_scene(build_scene(context, phase=phase / 20), *size)
+        lines = [canvas.get_text(y) for y in range(canvas.height)]
+        assert any("◆" in line for line in lines)
+        captions.add(tuple(re.findall(r"\w+", next(line for line in lines if "lap " in line and "◀" in line))))
+    assert len(captions) == 1
+
+
 def test_cards_of_a_first_lesson_take_turns_during_playback():
     session = get_context("idle").session
     context = RenderContext(session, session.cursor_time_ns, playing=True)
-    canvases = [draw_scene(build_scene(context, frozenset(), phase), *LESSON) for phase in (0.2, 0.6, 1.0)]
+    canvases = [draw_scene(build_scene(context, frozenset(), phase), *LESSON) for phase in (0.2, 0.7, 1.1)]
     columns = [
         line.index("can send") for c in canvases for y in range(c.height) if "can send" in (line := c.get_text(y))
     ]

@@ -129,7 +129,6 @@ async def test_why_shows_only_the_causes_of_the_event_and_keeps_them_while_stepp
 async def test_a_recording_opens_on_the_timeline_if_something_went_wrong(name, page):
     session = find_recording(name).open_session()
     async with drive(TotemvizApp(None, on_start=lambda app: app.session_opener.open_session(session))) as user:
-        await user.press("escape")  # Close the diagnosis.
         assert user.simulator.page is page
         await user.press("c")
         run = user.simulator.comparison.run

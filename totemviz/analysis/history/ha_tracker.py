@@ -17,6 +17,7 @@ from totemviz.analysis.history.lanes import (
 )
 from totemviz.ha.watchdog_mux import CLIENT_TIMEOUT_S, DEVICE_TIMEOUT_S
 from totemviz.pmxcfs.effects import LockExpired
+from totemviz.state.watchdog_countdown import WATCHDOG_RESET_NS
 from totemviz.trace import events as ev
 from totemviz.units import SECOND
 
@@ -61,11 +62,12 @@ class HaTracker:
         }
 
     def find_deadline(self) -> Domino | None:
-        """Return the next expiry of a watchdog that is already counting down, or None."""
+        """Return the next reset by a watchdog that is already counting down, or None."""
         nodes = [node for node in self._expiry_ns if self._is_counting_down(node)]
         if not nodes:
             return None
-        return Domino("watchdog_due", min(self._expiry_ns[node] for node in nodes), nodes=nodes)
+        expiry_ns = min(self._expiry_ns[node] for node in nodes)
+        return Domino("watchdog_due", expiry_ns + WATCHDOG_RESET_NS - EXPIRY_NS, nodes=nodes)
 
     # Watchdogs
 

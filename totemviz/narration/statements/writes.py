@@ -27,6 +27,7 @@ class WriteAdvanced(Statement, frozen=True):
         is_rejected: Whether the operation failed.
         is_journal_header: Whether an fsync covers only the header of a new SQLite journal.
         is_flushed_by_kernel: Whether the data reached the disk through the kernel's writeback instead of an fsync.
+        not_durable: The nodes that have applied the change, but have it only in RAM.
     """
 
     stage: WriteStage
@@ -41,6 +42,7 @@ class WriteAdvanced(Statement, frozen=True):
     is_rejected: bool
     is_journal_header: bool
     is_flushed_by_kernel: bool
+    not_durable: tuple[int, ...]
 
 
 class WriteSucceeded(Statement, frozen=True):
@@ -59,6 +61,15 @@ class WriteSucceeded(Statement, frozen=True):
     version: int
     not_applied: tuple[int, ...]
     is_durable: bool
+    is_safe_everywhere: bool
+
+
+class WriteSafe(Statement, frozen=True):
+    """A completed write has just become durable on all nodes. `node` was the last one."""
+
+    node: int
+    file: str
+    age_ns: int
 
 
 class WriteFailed(Statement, frozen=True):
@@ -127,9 +138,14 @@ def report_write_step(state: ClusterState) -> Iterator[Statement]:
         return
     change = write.changes[step.change]
     age_ns = state.time_ns - write.started_ns
+    is_on_every_disk = change.durable.keys() >= state.nodes.keys()
     if step.stage is WriteStage.FINISHED:
         not_applied = tuple(nodeid for nodeid in node.members if nodeid not in change.applied)
-        yield WriteSucceeded(step.node, age_ns, change.version, not_applied, bool(change.durable))
+        yield WriteSucceeded(step.node, age_ns, change.version, not_applied, bool(change.durable), is_on_every_disk)
+        return
+    is_complete = write.finished_ns >= 0 and not write.failed and change is write.changes[-1]
+    if step.stage is WriteStage.DURABLE and is_complete and is_on_every_disk:
+        yield WriteSafe(step.node, _get_file_name(write), age_ns)
         return
     yield WriteAdvanced(
         stage=step.stage,
@@ -144,6 +160,7 @@ def report_write_step(state: ClusterState) -> Iterator[Statement]:
         is_rejected=(change.result or 0) < 0,
         is_journal_header=node.only_wal_header_written,
         is_flushed_by_kernel=isinstance(event.body, ev.DiskWrittenBack),
+        not_durable=tuple(sorted(change.applied.keys() - change.durable.keys())),
     )
     if step.stage is WriteStage.SENT and node.queue > 0:
         yield SendWindowFull(step.node, node.queue)

@@ -225,7 +225,8 @@ class _CardPainter:
         """Draw the HA lock and the client, which both reach pmxcfs through FUSE."""
         lock, (client, file, _), fuse = self._node.lock, self._node.client, self._node.fuse
         if Row.LOCK_DETAIL in self._rows:
-            left, right = self._split_in_two()
+            (x, width), right = self._split_in_two()
+            left = x, width + 1  # No arrow needs the gap here, and the age of the lock needs the column.
             summary = {"lock_overdue": "at risk", "lock_renewed": "held"}.get(lock.kind, "")
             self._draw_header(Row.LOCK, "HA lock", lock._replace(wordings=(summary, "")), left)
             self._draw_line(Row.LOCK_DETAIL, lock, lock, "HA lock", left)

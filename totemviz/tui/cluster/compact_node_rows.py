@@ -54,7 +54,7 @@ def draw_rows(canvas: Canvas, scene: Scene, selected: int) -> None:
     plan = plan_single_card(scene, card_width, 0, canvas.height) if card_width else None
     right = canvas.width - card_width - 5 if plan else canvas.width
     painter = _RowPainter(canvas, scene, right, focus)
-    bottom = painter.draw()
+    bottom = rows_bottom = painter.draw()
     if plan:
         x = canvas.width - card_width - 2
         top = max(0, min(painter.focus_y, max(bottom, plan.bottom) - plan.bottom))
@@ -67,8 +67,12 @@ def draw_rows(canvas: Canvas, scene: Scene, selected: int) -> None:
         _draw_focus_card(canvas, scene, scene.nodes[focus], x, plan, focus == selected)
         bottom = max(bottom, plan.bottom)
     table_height = len(scene.nodes) + 2
-    if scene.layers & {Layer.ORDER, Layer.CHECKLIST} and bottom + table_height < canvas.height:
+    if not scene.layers & {Layer.ORDER, Layer.CHECKLIST}:
+        return
+    if bottom + table_height < canvas.height:
         draw_tables(canvas, scene, Region(2, bottom + 1, canvas.width - 4, table_height))
+    elif right < canvas.width and rows_bottom + table_height < canvas.height:  # The tables fit beside the card.
+        draw_tables(canvas, scene, Region(2, rows_bottom + 1, right - 3, table_height))
 
 
 def _choose_focus(scene: Scene) -> int:

@@ -138,11 +138,12 @@ class HostLabels:
         if self._node.ha_lock_renewed_ns < 0:
             return create_label("lock_free", Tone.FAINT, "not held")
         age_ns = self._now_ns - self._node.ha_lock_renewed_ns
-        age = format_countdown(age_ns)
+        age = f"{age_ns // SECOND} s"
         if self._threat:
             wordings = [f"last renewed {age} ago", f"renewed {age} ago", f"{age} old"]
             return create_label("lock_overdue", Tone.PROBLEM, *wordings, value=age_ns)
-        return create_label("lock_renewed", Tone.FAINT, f"renewed {age} ago", f"{age} old", value=age_ns)
+        wordings = [f"renewed {age} ago", f"{age} old"] if age_ns >= SECOND else ["just renewed", "renewed"]
+        return create_label("lock_renewed", Tone.FAINT, *wordings, value=age_ns)
 
     def label_client(self) -> Block:
         """Describe the program that writes to /etc/pve on the node."""

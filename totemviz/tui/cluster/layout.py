@@ -226,9 +226,13 @@ def lay_out_cards(scene: Scene, width: int, height: int) -> Layout | None:
     return Layout(_create_plan(selected, card_width, spare_rows * 2 // 5), columns)
 
 
-def measure_ideal_height(scene: Scene, width: int) -> int:
-    """Return the height from which only explanations and white space are dropped."""
-    card_width = _measure_card_width(scene, width) if scene.nodes else MAX_CARD_WIDTH
-    rows = _list_all_rows(scene, card_width) if card_width else _list_card_rows(scene, FULL_CARD_WIDTH)
-    height = sum(row.height for row in rows if row.priority <= IMPORTANT_PRIORITY)
-    return height if card_width else max(height, len(scene.nodes) + 3)
+def measure_ideal_height(scene: Scene, width: int, *, is_complete: bool = False) -> int:
+    """Return the height from which only explanations and white space are dropped, or nothing if `is_complete`."""
+    count = len(scene.nodes)
+    if card_width := _measure_card_width(scene, width) if count else MAX_CARD_WIDTH:
+        rows = _list_all_rows(scene, card_width)
+        return sum(row.height for row in rows if is_complete or row.priority <= IMPORTANT_PRIORITY)
+    card_height = sum(
+        row.height for row in _list_card_rows(scene, FULL_CARD_WIDTH) if row.priority <= IMPORTANT_PRIORITY
+    )
+    return max(card_height, count + 3) + (count + 3 if is_complete else 0)

@@ -153,13 +153,31 @@ def _trace_ring(scene: Scene, ring: RingScene, layout: Layout) -> list[PathCell]
     return trace_loop(left, plan.rows[Row.RING], right, plan.rows[Row.RETURN])
 
 
+def _place_captions(ring: RingScene, path: Sequence[PathCell]) -> tuple[list[tuple[Label, str]], range]:
+    """Return the captions that fit on the lower side of a loop, and the columns that they take."""
+    left, right = path[0].x, path[len(path) // 2].x
+    captions = fit_labels(ring.captions, right - left - 1, 4)
+    width = sum(len(text) + 4 for _, text in captions) - 2
+    start = (left + right + 1 - width) // 2
+    return captions, range(start, start + width)
+
+
+def _move_along(ring: RingScene, path: Sequence[PathCell], start: int, length: int, progress: float) -> int:
+    """Return the index of a point on a stretch of the path. The token jumps over the captions to keep them legible."""
+    bottom, (_, columns) = path[len(path) // 2].y, _place_captions(ring, path)
+    covered = range(columns.start - 2, columns.stop + 2)  # The token is three columns wide.
+    indexes = (index % len(path) for index in range(start, start + length + 1))
+    free = [index for index in indexes if path[index].y != bottom or path[index].x not in covered]
+    return free[round(progress * (len(free) - 1))]
+
+
 def find_circled_nodes(scene: Scene, layout: Layout) -> set[int]:
     """Return the nodes through whose cards a circling token is passing."""
     nodeids = set()
     for ring in scene.rings:
         if ring.token and ring.token.motion is TokenMotion.CIRCLING:
             path = _trace_ring(scene, ring, layout)
-            x, y, _ = path[int(ring.token.progress * len(path))]
+            x, y, _ = path[_move_along(ring, path, 0, len(path), ring.token.progress)]
             if y == path[0].y:
                 nodeids |= {nodeid for nodeid in ring.nodeids if 0 <= x - layout.columns[nodeid] < layout.plan.width}
     return nodeids
@@ -170,7 +188,7 @@ def draw_ring(canvas: Canvas, scene: Scene, ring: RingScene, layout: Layout) -> 
     plan, columns, first = layout.plan, layout.columns, ring.nodeids[0]
     path = _trace_ring(scene, ring, layout)
     (left, top, _), (right, bottom, _) = path[0], path[len(path) // 2]
-    index = _find_token_index(scene, ring, layout, left, len(path))
+    index = _find_token_index(scene, ring, layout, path)
     draw_path(canvas, ring, path, index)
     color = choose_ring_color(ring)
     for nodeid in ring.nodeids:
@@ -178,9 +196,11 @@ def draw_ring(canvas: Canvas, scene: Scene, ring: RingScene, layout: Layout) -> 
         canvas.put(columns[nodeid] - 2, top, "" if nodeid == first else "▶", color)
     for x in (left + 2, right - 2):
         canvas.put(x, bottom, "◀", color)
-    captions = fit_labels(ring.captions, right - left - 1, 4)
-    width = sum(len(text) + 4 for _, text in captions) - 2
-    draw_captions(canvas, captions, (left + right + 1 - width) // 2, bottom)
+    if bottom - top > 3:
+        canvas.put(left, (top + bottom) // 2, "▲", color)
+        canvas.put(right, (top + bottom) // 2, "▼", color)
+    captions, caption_columns = _place_captions(ring, path)
+    draw_captions(canvas, captions, caption_columns.start, bottom)
     if ring.token is None or index is None:
         return
     cell = path[index]
@@ -193,13 +213,13 @@ def draw_ring(canvas: Canvas, scene: Scene, ring: RingScene, layout: Layout) -> 
         draw_tags(canvas, ring.token, cell.x, plan.rows[Row.TAGS], *bounds)
 
 
-def _find_token_index(scene: Scene, ring: RingScene, layout: Layout, left: int, path_length: int) -> int | None:
-    """Return the token's position on the path, which starts at column `left` with the row through the cards."""
-    token, width = ring.token, layout.plan.width
+def _find_token_index(scene: Scene, ring: RingScene, layout: Layout, path: Sequence[PathCell]) -> int | None:
+    """Return the token's position on the path, which starts with the row through the cards."""
+    token, width, left = ring.token, layout.plan.width, path[0].x
     if token is None or token.node not in ring.nodeids:
         return None
     if token.motion is TokenMotion.CIRCLING:
-        return int(token.progress * path_length) % path_length
+        return _move_along(ring, path, 0, len(path), token.progress)
     x = layout.columns[token.node]
     if token.motion is TokenMotion.LOST:
         return (x + width if token.progress else x + width // 2) - left
@@ -208,4 +228,4 @@ def _find_token_index(scene: Scene, ring: RingScene, layout: Layout, left: int, 
     successor = ring.nodeids[(ring.nodeids.index(token.node) + 1) % len(ring.nodeids)]
     start = place_stops(scene, scene.nodes[token.node], x, width)[-1].x + 3 - left
     end = place_stops(scene, scene.nodes[successor], layout.columns[successor], width)[0].x - 3 - left
-    return (start + round(token.progress * ((end - start) % path_length))) % path_length
+    return _move_along(ring, path, start, (end - start) % len(path), token.progress)

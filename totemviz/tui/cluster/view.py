@@ -92,9 +92,9 @@ class ClusterView(FastRenderWidget):
             self._scene = build_scene(self.render_context, self.revealed, self.phase)
         return self._scene
 
-    def ideal_height(self, width: int) -> int:
-        """Return the height from which the picture drops only explanations and white space."""
-        return measure_ideal_height(self.scene, width) if self.scene else 0
+    def ideal_height(self, width: int, *, is_complete: bool = False) -> int:
+        """Return the height from which the picture drops only explanations and white space, or nothing at all."""
+        return measure_ideal_height(self.scene, width, is_complete=is_complete) if self.scene else 0
 
     def watch_render_context(self) -> None:
         self._scene = None

@@ -38,12 +38,17 @@ def _load_recording(workspace: Workspace, recording: ExampleRecording, open_sess
 
 
 def introduce_recording(workspace: Workspace) -> None:
-    """Say what to look for in the example recording that has just been opened, and what isn't real about it."""
+    """Say what to look for in the example recording that has just been opened, without covering the picture."""
     session = workspace.session
     recording = find_recording(session.example_name)
     if session.cursor.position <= 0:  # Nothing went wrong, so skip the idle seconds at the start.
         session.cursor.seek_time(recording.get_fault_time_ns(session.timeline))
-        workspace.refresh()
+    workspace.show_notice(f"{recording.look_for} For caveats, press {workspace.keymap.describe('about')}.")
+
+
+def describe_recording(workspace: Workspace) -> None:
+    """Show what to look for in the open example recording, and what isn't real about it."""
+    recording = find_recording(workspace.session.example_name)
     width, describe = min(MAX_TEXT_WIDTH, workspace.text_width), workspace.keymap.describe
     introduction = (
         f"{recording.look_for} The action starts at {recording.fault_time:%H:%M:%S} (“{recording.fault}”). "

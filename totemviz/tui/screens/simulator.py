@@ -464,6 +464,12 @@ class SimulatorScreen(Screen[None]):
         if self._allow("" if self.workspace.session.format_report else "Only logs and captures can be diagnosed."):
             self.workspace.show_report()
 
+    def action_describe_recording(self) -> None:
+        from totemviz.tui.controllers.example_recordings import describe_recording
+
+        if self._allow("" if self.workspace.session.example_name else "Only example recordings have a description."):
+            describe_recording(self.workspace)
+
     def action_links(self) -> None:
         from totemviz.tui.controllers.info_dialogs import format_link_status
 

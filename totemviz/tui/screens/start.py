@@ -40,12 +40,12 @@ MIN_WIDTH_FOR_DESCRIPTIONS = 72
 FRAME_INTERVAL_S, BOOT_SLICE_S = 0.7, 0.03
 MAX_FRAMES = 40
 
-LAYERS_BY_HEIGHT = (
-    (20, resolve_layers(["stages", "client", "disk"])),
-    (13, resolve_layers(["stages", "client"])),
-    (0, resolve_layers([])),
+LAYERS_BY_SIZE = (
+    ((115, 13), resolve_layers(["stages", "client", "disk"])),
+    ((0, 13), resolve_layers(["stages", "client"])),
+    ((0, 0), resolve_layers([])),
 )
-"""The layers of the picture, by the number of rows that they need."""
+"""The layers of the picture, by the columns and rows that they need."""
 
 
 def _draw_logo(rows: Sequence[tuple[str, str]]) -> Content:
@@ -147,7 +147,8 @@ class StartScreen(Screen[None]):
             return
         session.cursor.move_to(self._frames[self._frame_count % len(self._frames)])
         context = RenderContext(session, session.cursor_time_ns)
-        layers = next(layers for rows, layers in LAYERS_BY_HEIGHT if self._picture.size.height >= rows)
+        width, height = self._picture.size
+        layers = next(layers for (columns, rows), layers in LAYERS_BY_SIZE if width >= columns and height >= rows)
         self._picture.revealed, self._picture.render_context = layers, context
         self._caption.update(Content(next(iter(narrate(context, layers)), "")), layout=False)
 

@@ -14,6 +14,7 @@ from rich.cells import cell_len
 from totemviz.analysis.history.domino_graph import link_dominoes
 from totemviz.analysis.history.dominoes import Domino
 from totemviz.analysis.history.history_data import Source
+from totemviz.tui.cluster.scene import format_countdown
 from totemviz.tui.color_palette import Tone
 from totemviz.tui.timeline.run_canvas import ROLE_TONES, RunCanvas
 
@@ -153,6 +154,9 @@ def _make_card(surface: RunCanvas, domino: Domino, height: int) -> Card:
     time = scene.format_domino_time(domino.time_ns - surface.run.origin_ns)
     if domino.kind == "no_timeout":
         time = "so far" if scene.can_grow else ""
+    elif domino.kind == "watchdog_due":  # The narration and the Cluster view show the same countdown.
+        time = f"in {format_countdown(domino.time_ns - surface.cursor_ns)}"
+        verb += f" {time}" if height < 3 else ""
     elif domino.kind == "note":
         time = "not recorded"
     elif domino.kind in ("fenced", "powered_off") and history.timeline[domino.event_id].inferred:

@@ -88,5 +88,5 @@ def _draw_gap(surface: RunCanvas, top: int, height: int, previous: Card, card: C
         if room > len(delay) + 5:
             canvas.put_centered(start + room // 2, y, delay, color)
     elif room > 4 and not card.causes and (card.domino.kind == "watchdog_due" or not surface.data.is_simulation):
-        labels = (" if it isn't updated ",) if card.domino.kind == "watchdog_due" else (" later ",)
+        labels = (" without a watchdog update ",) if card.domino.kind == "watchdog_due" else (" later ",)
         canvas.put(start + 1, y, choose_label(labels, room - 6).center(room - 2, "·"), Tone.FAINT)

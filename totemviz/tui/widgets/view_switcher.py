@@ -9,6 +9,7 @@ from textual.containers import Container, Vertical
 from textual.reactive import var
 from textual.widget import Widget
 
+from totemviz.session.session import Session
 from totemviz.tui.cluster.layers import ALL_LAYERS, Layer
 from totemviz.tui.cluster.view import ClusterView
 from totemviz.tui.color_palette import Palette
@@ -19,11 +20,16 @@ from totemviz.tui.widgets.base import Panel
 if TYPE_CHECKING:
     from totemviz.tui.timeline.view import TimelineView
 
-MIN_STRIP_HEIGHT, MAX_STRIP_HEIGHT = 6, 12
+MIN_STRIP_HEIGHT, GOOD_STRIP_HEIGHT, MAX_STRIP_HEIGHT = 6, 10, 12
+MAX_EVENTS_PER_CHECK = 40_000
 
 
 class ClusterPage(Vertical):
-    """The first view: the cluster, and below it the history strip if there is room."""
+    """The first view: the cluster, and below it the history strip if there is room.
+
+    As long as nothing has happened to the cluster, the strip has little to show. It then gets only the rows that the
+    picture can't use for its explanations and for the checklist of a write.
+    """
 
     BLANK = True
 
@@ -49,14 +55,20 @@ class ClusterPage(Vertical):
     def on_resize(self) -> None:
         self._update_strip()
 
+    def _measure_strip(self, is_eventful: bool) -> int:
+        """Return the height of the strip, including the blank row above a strip that can afford one."""
+        spare = self.size.height - self.cluster.ideal_height(self.size.width, is_complete=not is_eventful)
+        return min(spare, max(GOOD_STRIP_HEIGHT + 1, spare - 2), MAX_STRIP_HEIGHT + 1)
+
     def _update_strip(self) -> None:
         context = self.cluster.render_context
         if context is not None:
             # The cards need more or fewer rows from one step to the next, and the strip must not follow that.
-            key = self.size, len(context.state.nodes), bool(context.state.guests), context.in_lesson
+            is_eventful = not context.in_lesson and _is_eventful(context.session)
+            key = self.size, len(context.state.nodes), bool(context.state.guests), context.in_lesson, is_eventful
             if key != self._layout_key:
-                spare = 0 if context.in_lesson else self.size.height - self.cluster.ideal_height(self.size.width)
-                self._layout_key, self._strip_height = key, min(spare, MAX_STRIP_HEIGHT)
+                self._layout_key = key
+                self._strip_height = 0 if context.in_lesson else self._measure_strip(is_eventful)
         is_shown = context is not None and self._strip_height >= MIN_STRIP_HEIGHT
         if self.strip is None and is_shown:
             self.strip = _create_timeline(compact=True)
@@ -64,8 +76,22 @@ class ClusterPage(Vertical):
         if self.strip is not None:
             if (is_shown, self._strip_height) != self._applied_layout:
                 self._applied_layout = is_shown, self._strip_height
-                self.strip.display, self.strip.styles.height = is_shown, max(0, self._strip_height)
+                gap = int(self._strip_height > GOOD_STRIP_HEIGHT)
+                self.strip.display, self.strip.styles.height = is_shown, max(0, self._strip_height - gap)
+                self.strip.styles.margin = (gap, 0, 0, 0)
             self.strip.palette, self.strip.render_context = self.cluster.palette, context
+
+
+def _is_eventful(session: Session) -> bool:
+    """Return whether a session is a recording, or a simulation with a problem or with a fault that a lane shows."""
+    if not session.can_intervene:
+        return True
+    from totemviz.analysis.history.dominoes import Role
+
+    history = session.history
+    if not history.update(session.now_ns, MAX_EVENTS_PER_CHECK) or history.has_problem:
+        return True
+    return any(domino.type.role is Role.ACTION and domino.type.place for domino in history.dominoes)
 
 
 def _create_timeline(*, compact: bool = False, explains: bool = False) -> TimelineView:

@@ -1,0 +1,44 @@
+"""The Cluster view inside the app, as a beginner uses it."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from tests.tui.cluster.situations import HANG, SITUATIONS, simulate
+from tests.tui.harness import drive
+from tests.tui.sessions import started
+from totemviz.sim.scenario import make_default_scenario
+from totemviz.tui.app import TotemvizApp
+
+
+@pytest.mark.parametrize("size", [(120, 40), (80, 24)], ids=["120x40", "80x24"])
+async def test_write_in_the_sandbox_is_visible_at_once_and_ends_with_a_safe_headline(size) -> None:
+    async with drive(TotemvizApp(started(make_default_scenario())), size) as user:
+        await user.press("w", "enter")
+        scene = user.simulator.views.current.cluster.scene
+        assert scene.nodes[1].client.state.solid
+        assert any("100.conf" in line for line in user.lines[4:]), "the card names the file"
+        assert ("durable" in user.text) == (size[1] == 40), "the checklist appears if there is room"
+        await user.press(*["right"] * 31)
+        assert "The write to 100.conf is now safe on every node." in user.text
+
+
+async def test_history_strip_appears_with_the_first_fault() -> None:
+    async with drive(TotemvizApp(simulate(4.5, HANG, ha=True))) as user:
+        assert "last token" not in user.text
+        await user.press("g")
+        await user.submit("5.1s")
+        assert "last token" in user.text
+
+
+async def test_all_countdowns_to_a_fence_agree() -> None:
+    async with drive(TotemvizApp(SITUATIONS["hung-disk"]())) as user:
+        assert "will be fenced" in user.text
+        assert re.findall(r" in (\d+) s\b", user.text) == ["30", "30", "30"]
+
+
+async def test_header_does_not_call_five_nodes_three() -> None:
+    async with drive(TotemvizApp(simulate(0.001, nodes=5))) as user:
+        assert "5 nodes" in user.lines[0]
