@@ -168,3 +168,15 @@ async def test_what_if_and_host_model_rerun_the_simulation() -> None:
         await user.command("whatif")
         assert not list_applied(session)
         assert "≠" in user.text
+
+
+async def test_fault_on_all_nodes_in_the_past_skips_a_node_on_which_it_has_no_effect() -> None:
+    session = started()
+    session.intervene(do.KillProcess(node=2))
+    session.advance(SECOND)
+    session.rewind(SECOND // 2)
+    async with drive(TotemvizApp(session)) as user:
+        user.simulator.interventions.apply([do.KillProcess(node=nodeid) for nodeid in (1, 2, 3)])
+        await user.settle()
+        assert not any(node.corosync_alive for node in session.cursor.state.nodes.values())
+        assert "A and C" in user.workspace.notice

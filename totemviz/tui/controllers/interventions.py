@@ -62,11 +62,14 @@ class InterventionController:
         old_branch = session.branch
 
         def on_applied(_: None) -> None:
+            applied = [interventions[0]]
             for other in interventions[1:]:  # The first intervention has already created a branch, if one was needed.
-                session.intervene(msgspec.structs.replace(other, with_previous=True))
+                if not session.find_intervention_error(other):  # In the past, the menu couldn't check each node.
+                    session.intervene(msgspec.structs.replace(other, with_previous=True))
+                    applied.append(other)
             session.advance(0)  # Show the immediate effects.
             # The narration already describes the first stage of a write.
-            sentences = [] if session.cursor.state.write_step else [f"Done: {self._describe(interventions)}."]
+            sentences = [] if session.cursor.state.write_step else [f"Done: {self._describe(applied)}."]
             if session.branch is not old_branch:
                 sentences.append("This is a new branch.")
             if workspace.clock.playing:

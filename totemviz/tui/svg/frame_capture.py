@@ -72,9 +72,9 @@ def _list_steps(timeline: Timeline, events: range, size: StepSize, max_frames: i
     while len(keyframes) < max_frames - 1:
         keyframes.append(Keyframe(session.cursor.position, session.cursor_time_ns, STEP_DURATION_S))
         if not run_job(session.step_job(size)) or session.cursor.position >= events[-1]:
-            # Activity steps would skip a long wait, and with it the timers that run out during that wait.
+            # Steps can skip a long wait, and with it the timers that run out during that wait.
             is_long = timeline[events[-1]].time_ns - keyframes[0].time_ns > MAX_STEPPED_NS
-            return [] if size is StepSize.ACTIVITY and is_long else keyframes
+            return [] if is_long else keyframes
     return []
 
 
