@@ -43,9 +43,9 @@ def test_stage_follows_a_write_until_it_is_safe_and_then_shows_the_token_again(o
     session = simulate(5, **options)
     session.intervene(WriteFile(node=1))
     session.advance(0)
-    stops = walk(session, StepSize.STAGE, 42)
+    stops = walk(session, StepSize.STAGE, 44)
     last = next(index for index, (_, text) in enumerate(stops) if "is now safe on every node" in text)
-    assert not any("has nothing to" in text for _, text in stops[:last])
+    assert not any("has nothing to send" in text for _, text in stops[:last])
     assert sum("A receives the token" in text for _, text in stops[:last]) == 2
     assert any("has nothing to send" in text for _, text in stops[last:] + walk(session, StepSize.STAGE, 4))
     session.cursor.move_to(stops[-1][0])

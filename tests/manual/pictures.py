@@ -105,7 +105,10 @@ async def show_token(recorder: ScreenRecorder) -> None:
 async def show_four_stages(recorder: ScreenRecorder) -> None:
     get_simulation(recorder).intervene(do.WriteFile(node=2))
     await run_until(recorder, "happened(token_received, B)")
-    await step_until(recorder, "token.node == C", duration_s=2.5)
+    for _ in range(4):
+        get_simulation(recorder).step(StepSize.STAGE, follow_writes=False)
+        await recorder.refresh()
+        recorder.capture(2.5)
 
 
 async def show_lost_packet(recorder: ScreenRecorder) -> None:

@@ -243,8 +243,8 @@ def _find_followed_write(state: ClusterState, time_ns: int) -> WriteProgress | N
 
 
 def _is_sending_visit(event: Event, write: WriteProgress) -> bool:
-    """Return whether an event begins or ends the token visit for which a change of the write has waited."""
-    if event.node != write.node or not isinstance(event.body, totem.TokenReceived | totem.TokenPassed):
+    """Return whether an event is a stage of the token visit for which a change of the write has waited."""
+    if event.node != write.node or not isinstance(event.body, STAGE_END_TYPES):
         return False
     return any(
         0 <= change.submitted_ns < event.time_ns and not 0 <= change.ordered_ns < event.time_ns

@@ -272,7 +272,7 @@ class NodeSnapshot(msgspec.Struct):
         self.lrm_state = body.new
 
     def on_log(self, event: ev.Event, body: totem.Log) -> None:
-        """Mark the watchdog as disarmed if this log message says that the LRM closed it. No other event reports this."""
+        """Mark the watchdog as disarmed if this log message says that the LRM closed it. No event reports this."""
         if body.subsystem == "pve-ha-lrm" and body.text == WATCHDOG_CLOSED:
             self.watchdog_fed_ns = self.ha_lock_renewed_ns = -1
 

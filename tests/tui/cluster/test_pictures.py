@@ -143,12 +143,12 @@ def test_token_never_hides_the_captions_of_its_ring(situation, size):
 def test_cards_of_a_first_lesson_take_turns_during_playback():
     session = get_context("idle").session
     context = RenderContext(session, session.cursor_time_ns, playing=True)
-    canvases = [draw_scene(build_scene(context, frozenset(), phase), *LESSON) for phase in (0.2, 0.55, 0.9)]
+    canvases = [draw_scene(build_scene(context, frozenset(), phase / 10), *LESSON) for phase in range(20)]
     columns = [
         line.index("can send") for c in canvases for y in range(c.height) if "can send" in (line := c.get_text(y))
     ]
-    assert len(columns) == 3
-    assert columns[0] < columns[1] < columns[2]
+    assert len(set(columns)) == 3
+    assert columns == sorted(columns)
 
 
 def test_stalled_token_does_not_turn_during_playback():
