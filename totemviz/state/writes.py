@@ -33,6 +33,7 @@ class ChangeProgress(msgspec.Struct):
         call_id: The ID of the system call on the client's node.
         operation: The name of the operation, such as `write` or `rename`.
         queued_ns: When pmxcfs queued the operation's message.
+        submitted_ns: When the message entered Totem's send queue.
         seq: The Totem sequence number of the message.
         ordered_ns: When the message got that sequence number.
         version: The version of /etc/pve after the operation.

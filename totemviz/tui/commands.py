@@ -141,7 +141,7 @@ COMMANDS = (
         Command(
             "about",
             "About this recording",
-            "describe_recording",
+            "show_recording_description",
             description="What to look for, and how it differs from production",
         ),
     ),

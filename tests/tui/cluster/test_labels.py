@@ -30,7 +30,7 @@ from totemviz.totem.state_machine import TotemStateMachine
 from totemviz.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY
 from totemviz.tui import cluster
 from totemviz.tui.cluster.corosync_labels import MAX_MESSAGE_COLUMNS
-from totemviz.tui.cluster.scene import NodeScene, Receipt
+from totemviz.tui.cluster.scene import MessageStatus, NodeScene
 from totemviz.tui.cluster.scene_builder import build_scene
 from totemviz.tui.cluster.scene_renderer import draw_scene
 from totemviz.tui.render.context import RenderContext
@@ -162,7 +162,7 @@ def find_false_labels(scene_node: NodeScene, node: Actual, seen: Counter[str], i
                 yield label.wordings[0]
     if not is_mid_step and node.is_in(OPERATIONAL) and not node.is_blocked("corosync"):
         for seq, receipt in scene_node.messages.select(MAX_MESSAGE_COLUMNS):
-            if has_message(node.ring, seq) != (receipt not in (Receipt.MISSING, Receipt.PENDING)):
+            if has_message(node.ring, seq) != (receipt not in (MessageStatus.MISSING, MessageStatus.PENDING)):
                 yield f"message {seq} is {receipt.name}"
 
 

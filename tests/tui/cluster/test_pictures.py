@@ -13,7 +13,7 @@ import pytest
 from rich.cells import cell_len
 from syrupy.extensions.single_file import SingleFileSnapshotExtension, WriteMode
 
-from tests.tui.cluster.situations import CUT, SITUATIONS, seek, simulate, start_write
+from tests.tui.cluster.situations import CUT, SITUATIONS, at, seek, simulate, start_write
 from tests.tui.synthetic import Story
 from totemviz.narration.glossary import GLOSSARY
 from totemviz.session.session import Session
@@ -190,3 +190,10 @@ def test_node_names_cannot_control_the_terminal_or_shift_the_picture():
     lines = [canvas.get_text(y) for y in range(canvas.height)]
     assert all("\x1b" not in line and cell_len(line) == canvas.width for line in lines)
     assert any("ノード二" in line for line in lines)
+
+
+def test_failed_write_shows_the_linux_error_message_on_any_host(monkeypatch):
+    session = simulate(15, CUT, do.WriteFile(at=at(14), node=3))
+    monkeypatch.setattr("os.strerror", lambda number: f"Unknown error: {number}")
+    scene = build_scene(RenderContext(session, session.cursor_time_ns))
+    assert scene.nodes[3].client.state.wordings[0] == "✕ Permission denied"

@@ -54,6 +54,7 @@ class WriteSucceeded(Statement, frozen=True):
         version: The version of /etc/pve after the write.
         not_applied: The IDs of the members that haven't applied the write's last change yet.
         is_durable: Whether that change is on at least one node's disk.
+        is_safe_everywhere: Whether that change is on the disks of all nodes.
     """
 
     node: int
@@ -65,7 +66,13 @@ class WriteSucceeded(Statement, frozen=True):
 
 
 class WriteSafe(Statement, frozen=True):
-    """A completed write has just become durable on all nodes. `node` was the last one."""
+    """A statement that a completed write to /etc/pve has just become durable on all nodes.
+
+    Attributes:
+        node: The ID of the last node to have the write on disk.
+        file: The name of the file, without its directory.
+        age_ns: The time since the write started.
+    """
 
     node: int
     file: str

@@ -15,13 +15,14 @@ from totemviz.tui.color_palette import Blend, Paint, Palette, Tone
 
 
 class Hotspot(NamedTuple):
-    """An area of the picture, and what it stands for.
+    """An area of a drawing that shows a tooltip or reacts to a click.
 
     Attributes:
+        region: The cells that the area covers.
         term: The glossary entry that explains the area, or an empty string.
         nodeid: The node that a click selects, or 0.
-        link: The source and target of a faulty link.
-        event_id: The event that sent a packet, or -1.
+        link: The (source, target) node IDs of the faulty link that a click opens, or None.
+        event_id: The ID of the event that sent the packet that a click opens, or -1.
     """
 
     region: Region
@@ -32,11 +33,13 @@ class Hotspot(NamedTuple):
 
 
 class Canvas:
-    """A grid of cells. Whatever is drawn outside the grid is clipped.
+    """A grid of `width` × `height` colored characters to draw on. Whatever is drawn outside the grid is clipped.
+
+    Positions are a zero-based column `x` and row `y`. Colors are roles, which `render_row` resolves with a palette.
 
     Attributes:
-        flat: Whether backgrounds are invisible, so that cards need borders.
         hotspots: The areas that react to the mouse. Later ones cover earlier ones.
+        flat: Whether the terminal can't show shaded backgrounds, so that boxes need borders.
     """
 
     def __init__(self, width: int, height: int, *, flat: bool = False) -> None:
@@ -50,7 +53,10 @@ class Canvas:
     def put(
         self, x: int, y: int, text: str, color: Paint = Tone.TEXT, background: Paint | None = None, bold: bool = False
     ) -> int:
-        """Draw text and return the column after it. Without `background`, the cells keep their background."""
+        """Draw text at column `x` of row `y`, and return the column after it.
+
+        Without `background`, the cells keep their background. Control characters are escaped.
+        """
         cells = _split_into_cells(text)
         end = x + len(cells)
         start, stop = x if x > 0 else 0, end if end < self.width else self.width  # Faster than max() and min().
@@ -64,19 +70,25 @@ class Canvas:
         return end
 
     def put_right(self, end: int, y: int, text: str, color: Paint = Tone.TEXT, bold: bool = False) -> None:
-        """Draw text so that it ends before the column `end`."""
+        """Draw text right-aligned in row `y`, so that its last cell is just before the column `end`."""
         self.put(end - cell_len(text), y, text, color, bold=bold)
 
     def put_centered(self, middle: int, y: int, text: str, color: Paint = Tone.TEXT, bold: bool = False) -> None:
-        """Draw text around the column `middle`."""
+        """Draw text in row `y`, centered on the column `middle`."""
         self.put(middle - cell_len(text) // 2, y, text, color, bold=bold)
 
     def put_chip(self, x: int, y: int, text: str, tone: Tone) -> int:
-        """Draw text on a solid field with one column of padding on each side, and return the column after it."""
+        """Draw bold text on a background of the color `tone`, padded by one space on each side, starting at (`x`, `y`).
+
+        Return the column after it.
+        """
         return self.put(x, y, f" {text} ", Tone.INK, tone, bold=True)
 
     def put_bar(self, x: int, y: int, width: int, share: float, tone: Tone, *, thin: bool = False) -> None:
-        """Draw a progress bar of which `share` (0 to 1) is filled."""
+        """Draw a progress bar that starts at (`x`, `y`), is `width` cells long, and is filled to `share` (0 to 1).
+
+        With `thin`, the bar is a line instead of full blocks.
+        """
         filled = round(width * min(1.0, max(0.0, share)))
         end = self.put(x, y, ("━" if thin else "█") * filled, tone)
         if thin:
@@ -92,15 +104,15 @@ class Canvas:
             self.put(x, y, blank, Tone.TEXT, background)
 
     def explain(self, x: int, y: int, width: int, term: str) -> None:
-        """Attach a glossary entry to a part of a row."""
+        """Make the glossary entry `term` the tooltip of the `width` cells that start at column `x` of row `y`."""
         self.hotspots.append(Hotspot(Region(x, y, width, 1), term))
 
     def find_hotspots(self, x: int, y: int) -> list[Hotspot]:
-        """Return the hotspots at a position, with the topmost one first."""
+        """Return the mouse-sensitive areas that contain column `x` of row `y`, with the topmost one first."""
         return [hotspot for hotspot in reversed(self.hotspots) if hotspot.region.contains(x, y)]
 
     def get_cell(self, x: int, y: int) -> tuple[str, Paint]:
-        """Return the character and the background of a cell. Cells outside the grid are empty."""
+        """Return the (character, background color) at column `x` of row `y`. Cells outside the grid are blank."""
         if 0 <= x < self.width and 0 <= y < self.height:
             return self._characters[y][x], self._backgrounds[y][x]
         return " ", Tone.PAGE

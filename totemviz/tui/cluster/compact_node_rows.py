@@ -14,23 +14,32 @@ from textual.geometry import Region
 
 from totemviz.state.rings import RingStatus
 from totemviz.tui.cluster.canvas import Canvas, Hotspot
-from totemviz.tui.cluster.card import draw_card, draw_messages
+from totemviz.tui.cluster.card import draw_card, draw_sequence_numbers
 from totemviz.tui.cluster.corosync_labels import STAGE_NAMES
 from totemviz.tui.cluster.layers import Layer
-from totemviz.tui.cluster.layout import CardPlan, Row, plan_single_card
+from totemviz.tui.cluster.layout import CardGeometry, LayoutRow, lay_out_single_card
 from totemviz.tui.cluster.ring import (
     PathCell,
     choose_ring_color,
     draw_captions,
-    draw_path,
-    draw_stops,
-    draw_tags,
+    draw_ring_line,
+    draw_stage_markers,
     draw_token,
+    draw_token_tags,
     find_token_column,
     fit_labels,
-    trace_loop,
+    list_loop_cells,
 )
-from totemviz.tui.cluster.scene import NO_LABEL, Label, NodeScene, RingScene, Scene, TokenMotion, create_label, fit_text
+from totemviz.tui.cluster.scene import (
+    NO_LABEL,
+    ClusterScene,
+    Label,
+    NodeScene,
+    RingScene,
+    TokenMotion,
+    choose_wording,
+    create_label,
+)
 from totemviz.tui.cluster.tables import CHECKLIST_COLUMNS, draw_checkmark, draw_tables
 from totemviz.tui.color_palette import HUES, Blend, Tone
 
@@ -47,11 +56,14 @@ class _Column(NamedTuple):
     width: int
 
 
-def draw_rows(canvas: Canvas, scene: Scene, selected: int) -> None:
-    """Draw the cluster as rows. The card shows the selected node, or else the node that matters most."""
+def draw_node_rows(canvas: Canvas, scene: ClusterScene, selected: int) -> None:
+    """Draw the cluster with one row per node, and with one node also as a detailed card if there is room.
+
+    `selected` is the ID of the node for the card. If it is 0, the card shows the node with the most notable state.
+    """
     focus = selected if selected in scene.nodes else _choose_focus(scene)
     card_width = next((width for minimum, width in _CARD_WIDTHS if canvas.width >= minimum), 0)
-    plan = plan_single_card(scene, card_width, 0, canvas.height) if card_width else None
+    plan = lay_out_single_card(scene, card_width, 0, canvas.height) if card_width else None
     right = canvas.width - card_width - 5 if plan else canvas.width
     painter = _RowPainter(canvas, scene, right, focus)
     bottom = rows_bottom = painter.draw()
@@ -59,10 +71,10 @@ def draw_rows(canvas: Canvas, scene: Scene, selected: int) -> None:
         x = canvas.width - card_width - 2
         top = max(0, min(painter.focus_y, max(bottom, plan.bottom) - plan.bottom))
         canvas.put(right, painter.focus_y, "─▸" if top <= painter.focus_y < top + plan.bottom else "", Tone.FAINT)
-        plan = plan_single_card(scene, card_width, top, plan.bottom)
+        plan = lay_out_single_card(scene, card_width, top, plan.bottom)
     else:
         x, top = 2, bottom + (canvas.height - bottom > 14)
-        plan = plan_single_card(scene, canvas.width - 4, top, canvas.height - top) if canvas.width > 24 else None
+        plan = lay_out_single_card(scene, canvas.width - 4, top, canvas.height - top) if canvas.width > 24 else None
     if plan:
         _draw_focus_card(canvas, scene, scene.nodes[focus], x, plan, focus == selected)
         bottom = max(bottom, plan.bottom)
@@ -75,7 +87,7 @@ def draw_rows(canvas: Canvas, scene: Scene, selected: int) -> None:
         draw_tables(canvas, scene, Region(2, rows_bottom + 1, right - 3, table_height))
 
 
-def _choose_focus(scene: Scene) -> int:
+def _choose_focus(scene: ClusterScene) -> int:
     def rank(node: NodeScene) -> tuple[bool, ...]:
         solid_tones = {label.tone for label in node.labels if label.solid}
         is_cause = Tone.PROBLEM in solid_tones and not node.is_offline
@@ -84,14 +96,16 @@ def _choose_focus(scene: Scene) -> int:
     return max(scene.nodes.values(), key=rank).nodeid
 
 
-def _draw_focus_card(canvas: Canvas, scene: Scene, node: NodeScene, x: int, plan: CardPlan, is_selected: bool) -> None:
+def _draw_focus_card(
+    canvas: Canvas, scene: ClusterScene, node: NodeScene, x: int, plan: CardGeometry, is_selected: bool
+) -> None:
     draw_card(canvas, scene, node, x, plan, is_selected)
-    ring, y, right = scene.find_ring(node.nodeid), plan.rows[Row.RING], x + plan.width
+    ring, y, right = scene.find_ring(node.nodeid), plan.rows[LayoutRow.RING], x + plan.width
     if ring.status is RingStatus.NONE:
         return
     path = [PathCell(column, y, "▶" if column in (x - 1, right + 1) else "─") for column in range(x - 2, right + 2)]
-    draw_path(canvas, ring, path, None)
-    draw_stops(canvas, scene, ring, node, x, y, plan.width)
+    draw_ring_line(canvas, ring, path, None)
+    draw_stage_markers(canvas, scene, ring, node, x, y, plan.width)
     token = ring.token
     if (
         token
@@ -100,14 +114,14 @@ def _draw_focus_card(canvas: Canvas, scene: Scene, node: NodeScene, x: int, plan
     ):
         column = find_token_column(scene, node, x, plan.width)
         draw_token(canvas, scene, token, column, y)
-        if Row.TAGS in plan.rows:
-            draw_tags(canvas, token, column, plan.rows[Row.TAGS], x, right)
+        if LayoutRow.TAGS in plan.rows:
+            draw_token_tags(canvas, token, column, plan.rows[LayoutRow.TAGS], x, right)
 
 
 class _RowPainter:
     """Draws the rows into the columns before `right`. Afterward, `focus_y` is the row of the node `focus`."""
 
-    def __init__(self, canvas: Canvas, scene: Scene, right: int, focus: int) -> None:
+    def __init__(self, canvas: Canvas, scene: ClusterScene, right: int, focus: int) -> None:
         self._canvas, self._scene, self._right, self._focus = canvas, scene, right, focus
         self._has_problem = {nodeid: node.has_problem for nodeid, node in scene.nodes.items()}
         self._shows_host_names = right >= 70
@@ -217,12 +231,14 @@ class _RowPainter:
         if len(nodeids) > 1:
             text = f"{node.short_name}–{self._scene.nodes[nodeids[-1]].short_name}: {len(nodeids)} more nodes"
             text += f", {problem_count} with problems" if problem_count else ""
-            canvas.put(_NAME_X, y, fit_text(region.width - 1, text), Tone.PROBLEM if problem_count else Tone.FAINT)
+            canvas.put(
+                _NAME_X, y, choose_wording(region.width - 1, text), Tone.PROBLEM if problem_count else Tone.FAINT
+            )
             return
         if node.nodeid == self._focus:
             self.focus_y = y
             canvas.fill(region, Blend(Tone.BLOCK, Tone.TEXT, 0.06))
-        name = fit_text(self._name_width, self._format_name(node))
+        name = choose_wording(self._name_width, self._format_name(node))
         canvas.put(_NAME_X, y, name, Tone.PROBLEM if problem_count else Tone.TEXT, bold=node.nodeid == self._focus)
         for column in self._columns:
             self._draw_cell(node, column, y)
@@ -230,7 +246,7 @@ class _RowPainter:
     def _draw_cell(self, node: NodeScene, column: _Column, y: int) -> None:
         canvas, label = self._canvas, self._select_label(node, column.name)
         if column.name == "received":
-            draw_messages(canvas, column.x, y, node.messages.select(_MESSAGE_COUNT), node.messages.cell_width)
+            draw_sequence_numbers(canvas, column.x, y, node.messages.select(_MESSAGE_COUNT), node.messages.cell_width)
         elif column.name == "write":
             done = [
                 name
@@ -252,13 +268,13 @@ class _RowPainter:
 
     def _draw_loop(self, ring: RingScene, lines: list[list[int]], top: int) -> None:
         canvas, token, bottom = self._canvas, ring.token, top + len(lines)
-        path = trace_loop(_LOOP_LEFT, top - 1, _LOOP_RIGHT, bottom)
+        path = list_loop_cells(_LOOP_LEFT, top - 1, _LOOP_RIGHT, bottom)
         index = None
         if token and token.motion is TokenMotion.CIRCLING:
             index = int(token.progress * len(path)) % len(path)
         elif token and token.node in ring.nodeids:
             index = _LOOP_RIGHT - _LOOP_LEFT + 1 + next(row for row, line in enumerate(lines) if token.node in line)
-        draw_path(canvas, ring, path, index)
+        draw_ring_line(canvas, ring, path, index)
         color = choose_ring_color(ring)
         canvas.put(_BUS_X + 1, top - 1, "▶", color)
         canvas.put(_BUS_X, bottom, "◀", color)
@@ -269,7 +285,7 @@ class _RowPainter:
         if token and index is not None:
             text = "✕" if token.motion is TokenMotion.LOST else "◆"
             canvas.put_chip(max(0, path[index].x - 1), path[index].y, text, token.tone)
-            x = draw_tags(canvas, token, 0, bottom, x, self._right) + 1
+            x = draw_token_tags(canvas, token, 0, bottom, x, self._right) + 1
         draw_captions(canvas, fit_labels(ring.captions, self._right - x + 2, 4), x, bottom)
 
     def _draw_packet(self, ring: RingScene, lines: list[list[int]], top: int) -> None:

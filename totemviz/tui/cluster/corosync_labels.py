@@ -21,7 +21,15 @@ from totemviz.state.token import TokenVisit
 from totemviz.totem.effects import RingId
 from totemviz.tui.cluster.host_labels import label_unrecorded
 from totemviz.tui.cluster.layers import Layer
-from totemviz.tui.cluster.scene import NO_LABEL, Block, Label, MessageRow, Receipt, create_label, format_countdown
+from totemviz.tui.cluster.scene import (
+    NO_LABEL,
+    Label,
+    LayerLabels,
+    MessageRow,
+    MessageStatus,
+    create_label,
+    format_countdown,
+)
 from totemviz.tui.color_palette import Tone
 from totemviz.units import MS
 
@@ -31,10 +39,10 @@ MAX_VOTE_DOTS = 7
 
 
 def create_message_rows(state: ClusterState, highlighted: Collection[int]) -> dict[int, MessageRow]:
-    """Return the recent messages of each node for which they are known.
+    """Return which of the recent messages each node has, by node ID. Nodes for which that is unknown are omitted.
 
     Args:
-        state: The cluster.
+        state: The cluster state.
         highlighted: The sequence numbers of the current write, which count as new even if all nodes have them.
     """
     memberships: dict[RingId, dict[int, int]] = {}
@@ -61,22 +69,30 @@ def create_message_rows(state: ClusterState, highlighted: Collection[int]) -> di
             receipts = []
             for seq in seqs:
                 if seq <= aru:
-                    receipts.append(Receipt.NEW if seq in new else Receipt.OLD)
+                    receipts.append(MessageStatus.NEW if seq in new else MessageStatus.OLD)
                 elif seq in known and nodeid in known[seq].received:
-                    receipts.append(Receipt.BUFFERED)
+                    receipts.append(MessageStatus.BUFFERED)
                 else:
-                    receipts.append(Receipt.MISSING if (nodeid, seq) in missing else Receipt.PENDING)
+                    receipts.append(MessageStatus.MISSING if (nodeid, seq) in missing else MessageStatus.PENDING)
             rows[nodeid] = MessageRow(first_seq, tuple(receipts), None if gap_seq is None else gap_seq - first_seq)
     return rows
 
 
 class CorosyncLabels:
-    """Describes corosync on one node.
+    """The labels that describe corosync on one node in the Cluster view. The constructor computes the attributes.
+
+    Args:
+        state: The cluster state.
+        node: The node to describe.
+        ring: The node's ring.
+        messages: The node's entry from `create_message_rows`.
+        now_ns: The current virtual time.
+        is_circling: Whether playback is too fast to show the token's real position.
 
     Attributes:
         stop: The current stage of the token visit or of the membership change, from 1, or 0.
-        timeout_share: The part of the token or consensus timeout that has passed, or None if neither is a threat.
         block: The state of corosync, what it is doing, and its send queue.
+        timeout_share: The fraction of the token or consensus timeout that has passed, or None if neither is a threat.
     """
 
     def __init__(
@@ -94,10 +110,13 @@ class CorosyncLabels:
         self.stop = FORMING_STATES.index(node.state) + 1 if node.state in FORMING_STATES else 0
         self.timeout_share: float | None = None
         status, activity = self._label_outage() or self._label_forming() or self._label_operational()
-        self.block = Block(status, activity, self._label_queue())
+        self.block = LayerLabels(status, activity, self._label_queue())
 
     def list_replies(self) -> tuple[tuple[str, bool], ...]:
-        """Return the name of each node that this node counts on in gather, and whether that node has agreed."""
+        """Return a (node label, whether it has agreed) pair for each candidate of the node's next membership.
+
+        The result is empty unless the node is in the gather state in a simulation.
+        """
         node = self._node
         if node.state != "GATHER" or not self._state.is_simulated:
             return ()
@@ -191,8 +210,8 @@ class CorosyncLabels:
 
     def _label_between_visits(self) -> Label:
         row = self._messages.select(MAX_MESSAGE_COLUMNS)
-        if missing := tuple(seq for seq, receipt in row if receipt is Receipt.MISSING):
-            buffered = [seq for seq, receipt in row if receipt is Receipt.BUFFERED]
+        if missing := tuple(seq for seq, receipt in row if receipt is MessageStatus.MISSING):
+            buffered = [seq for seq, receipt in row if receipt is MessageStatus.BUFFERED]
             short = f"missing {format_seqs(missing)}"
             long = f"{short}, so {format_seqs(buffered)} must wait" if buffered else short
             return create_label("missing", Tone.PROBLEM, long, short, value=missing)
@@ -260,7 +279,10 @@ class CorosyncLabels:
 
 
 def label_token_fields(ring: RingGroup, layers: Collection[Layer]) -> tuple[Label, ...]:
-    """Return the tags of a ring's token: seq and aru, and the retransmit list if it isn't empty."""
+    """Return the labels that are drawn on a ring's token: seq and aru, and the retransmit list if it isn't empty.
+
+    If the fields are unknown or `layers` lacks `TOKEN`, the only label is the word "token".
+    """
     token = ring.token
     if token is None or Layer.TOKEN not in layers:
         return (create_label("token", Tone.TOKEN, "token"),)
@@ -273,7 +295,14 @@ def label_token_fields(ring: RingGroup, layers: Collection[Layer]) -> tuple[Labe
 
 
 def label_ring(state: ClusterState, ring: RingGroup, layers: Collection[Layer], is_split: bool) -> Iterator[Label]:
-    """Yield the captions of a ring, with the most important one first."""
+    """Yield the captions of a ring, such as its votes and its lap count, with the most important one first.
+
+    Args:
+        state: The cluster state.
+        ring: The ring to describe.
+        layers: The visible layers, which limit what the captions mention.
+        is_split: Whether the cluster has several groups of nodes, in which case the votes are always of interest.
+    """
     if ring.status is RingStatus.FORMING:
         yield create_label("ring_forming", Tone.MEMBERSHIP, "forming a new membership", "forming")
         return

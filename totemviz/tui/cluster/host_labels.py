@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-import os
 from functools import cached_property
 
 from totemviz.narration.formatting import format_count, format_duration, format_guest, format_node
 from totemviz.narration.guest_status import classify_guest
+from totemviz.pmxcfs.linux_errno import strerror
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.stall_detection import FenceCause, find_fence_threat, find_stall
 from totemviz.state.watchdog_countdown import WATCHDOG_RESET_NS, get_time_until_reset_ns
 from totemviz.state.writes import ChangeProgress, WriteProgress, WriteStage
-from totemviz.tui.cluster.scene import NO_LABEL, Block, Checklist, Label, create_label, format_countdown
+from totemviz.tui.cluster.scene import NO_LABEL, Label, LayerLabels, WriteChecklist, create_label, format_countdown
 from totemviz.tui.color_palette import Tone
 from totemviz.units import SECOND
 
@@ -40,13 +40,20 @@ _CPG = create_label("cpg_idle", Tone.FAINT, "│ CPG: group messaging", "│ CPG
 
 
 def label_unrecorded(state: ClusterState) -> Label:
-    """Return the label for something that a capture or a log doesn't contain."""
+    """Return the label "not in the logs" or "not in the capture", for a value that a recording doesn't contain."""
     source = "logs" if state.is_from_logs else "capture"
     return create_label("unrecorded", Tone.FAINT, f"not in the {source}", f"not in {source}", "unknown", "?")
 
 
 class HostLabels:
-    """Describes the layers of one node. `write` is the write that the picture follows, if any."""
+    """Creates the labels for the layers above corosync in one node's card, from the guests down to the disk.
+
+    Args:
+        state: The cluster state.
+        node: The node to describe.
+        now_ns: The current virtual time.
+        write: The write to /etc/pve whose progress the Cluster view shows, or None.
+    """
 
     def __init__(self, state: ClusterState, node: NodeSnapshot, now_ns: int, write: WriteProgress | None) -> None:
         self._state, self._node, self._now_ns, self._write = state, node, now_ns, write
@@ -75,7 +82,7 @@ class HostLabels:
         )
 
     def label_guests(self) -> Label:
-        """Describe the HA-managed guests that run on the node or belong to it."""
+        """Return the label for the HA-managed guests that run on the node or belong to it."""
         guests = [guest for guest in self._state.guests.values() if self._nodeid in (guest.runs_on or (guest.home,))]
         for guest in guests:
             name = format_guest(guest.name)
@@ -101,7 +108,7 @@ class HostLabels:
         )
 
     def label_watchdog(self) -> tuple[Label, float]:
-        """Return the state of the watchdog and the part of its countdown that has passed."""
+        """Return the label for the node's watchdog, and the fraction (0 to 1) of its countdown that has passed."""
         node = self._node
         left_ns = get_time_until_reset_ns(node, self._now_ns)
         if node.is_powered_off:
@@ -120,7 +127,7 @@ class HostLabels:
         return create_label("watchdog_fences", Tone.PROBLEM, *wordings, value=left_ns), share
 
     def label_feed(self) -> Label:
-        """Describe the connection between the watchdog and the HA lock."""
+        """Return the label for the line from the watchdog to the HA lock, or `NO_LABEL` if the watchdog is idle."""
         if self._threat and self._threat[1] is FenceCause.EXPIRED:
             return create_label("feed_expired", Tone.PROBLEM, "✕ expired: the node will reset", "✕ expired")
         if self._threat:
@@ -130,7 +137,7 @@ class HostLabels:
         return create_label("feed_idle", Tone.FAINT, "│ fed by each renewal", "│")
 
     def label_lock(self) -> Label:
-        """Describe the node's HA lock."""
+        """Return the label for the node's HA lock, such as "renewed 3 s ago", or `NO_LABEL` if the node is off."""
         if self._node.is_powered_off:
             return NO_LABEL
         if not self._state.is_simulated:
@@ -145,11 +152,15 @@ class HostLabels:
         wordings = [f"renewed {age} ago", f"{age} old"] if age_ns >= SECOND else ["just renewed", "renewed"]
         return create_label("lock_renewed", Tone.FAINT, *wordings, value=age_ns)
 
-    def label_client(self) -> Block:
-        """Describe the program that writes to /etc/pve on the node."""
+    def label_client(self) -> LayerLabels:
+        """Return the labels for the client that writes to /etc/pve on the node: its status and its file."""
         write = self._own_write
         if write is None:
-            return Block() if self._node.is_powered_off else Block(create_label("client_idle", Tone.FAINT, "idle"))
+            return (
+                LayerLabels()
+                if self._node.is_powered_off
+                else LayerLabels(create_label("client_idle", Tone.FAINT, "idle"))
+            )
         name = write.path.rpartition("/")[2]
         operation = write.changes[-1].operation if write.changes and write.finished_ns < 0 else ""
         path = f"/etc/pve/…/{name}" if "/" in write.path else f"/etc/pve/{name}"
@@ -158,13 +169,15 @@ class HostLabels:
         if write.finished_ns < 0:
             waited = format_duration(self._now_ns - write.started_ns)
             wordings = [f"waiting for {waited}", f"waits {waited}", "waits"]
-            return Block(
+            return LayerLabels(
                 create_label("client_waits", Tone.DATA, *wordings, solid=self._stage is WriteStage.CALLED), file
             )
         is_new = self._stage is WriteStage.FINISHED
         if write.failed:
-            error = os.strerror(-write.result) if write.result else "aborted"
-            return Block(create_label("client_failed", Tone.PROBLEM, f"✕ {error}", "✕ failed", solid=is_new), file)
+            error = strerror(write.result) if write.result else "aborted"
+            return LayerLabels(
+                create_label("client_failed", Tone.PROBLEM, f"✕ {error}", "✕ failed", solid=is_new), file
+            )
         took = format_duration(write.finished_ns - write.started_ns)
         if write.changes and write.changes[-1].durable:
             wordings = [f"{name} is safe on disk", "safe on disk", "safe"]
@@ -172,10 +185,10 @@ class HostLabels:
         elif write.changes and write.changes[-1].applied:
             wordings = [f"{name} isn't on a disk yet", "not on disk yet", "not on disk"]
             file = create_label("client_unsafe", Tone.DATA, *wordings)
-        return Block(create_label("client_ok", Tone.SUCCESS, f"✓ OK after {took}", "✓ OK", solid=is_new), file)
+        return LayerLabels(create_label("client_ok", Tone.SUCCESS, f"✓ OK after {took}", "✓ OK", solid=is_new), file)
 
     def label_fuse(self) -> Label:
-        """Describe the connection from the client and the HA lock to pmxcfs."""
+        """Return the label for the FUSE line, which connects the client and the HA lock to pmxcfs."""
         is_writing = self._own_write is not None and self._own_write.finished_ns < 0
         if self._node.is_powered_off:
             return NO_LABEL
@@ -189,16 +202,16 @@ class HostLabels:
             return create_label("fuse_call", Tone.DATA, "▼ FUSE passes the call on", "▼ FUSE")
         return _FUSE
 
-    def label_pmxcfs(self) -> Block:
-        """Describe pmxcfs and its in-memory database."""
+    def label_pmxcfs(self) -> LayerLabels:
+        """Return the labels for pmxcfs: its status, the version of its in-memory database, and its latest activity."""
         node = self._node
         if not self._state.is_simulated:
-            return Block(
+            return LayerLabels(
                 self._label_pmxcfs_mode(), create_label("memdb", Tone.FAINT, "memdb"), label_unrecorded(self._state)
             )
         if not node.pmxcfs_alive:
             tone = Tone.FAINT if node.is_powered_off or not node.state else Tone.PROBLEM
-            return Block(create_label("pmxcfs_down", tone, "not running", "off"))
+            return LayerLabels(create_label("pmxcfs_down", tone, "not running", "off"))
         version = f"v{max(node.version, 0)}"
         wordings = [f"memdb {version}", version]
         memdb = create_label("memdb_version", Tone.DIM, *wordings, value=node.version)
@@ -207,17 +220,17 @@ class HostLabels:
             blocked = create_label(
                 "pmxcfs_blocked", Tone.PROBLEM, f"blocked {duration}", "blocked", solid=not stall.is_for_disk
             )
-            return Block(blocked, self._label_backlog() or memdb, self._label_stall_cause(stall.is_for_disk))
+            return LayerLabels(blocked, self._label_backlog() or memdb, self._label_stall_cause(stall.is_for_disk))
         if mode := self._label_pmxcfs_mode():
-            return Block(mode, memdb, mode if mode.kind == "pmxcfs_read_only" else NO_LABEL)
+            return LayerLabels(mode, memdb, mode if mode.kind == "pmxcfs_read_only" else NO_LABEL)
         change = self._applied_change
         if change is None:
-            return Block(NO_LABEL, memdb)
+            return LayerLabels(NO_LABEL, memdb)
         applied = create_label("applied", Tone.SUCCESS, f"✓ applied {change.seq}", "✓ applied", value=change.version)
         if self._stage is WriteStage.APPLIED:
             acting = create_label("pmxcfs_applies", Tone.DATA, "applies", solid=True, value=change.version)
-            return Block(acting, memdb._replace(tone=Tone.DATA), applied)
-        return Block(NO_LABEL, memdb, applied)
+            return LayerLabels(acting, memdb._replace(tone=Tone.DATA), applied)
+        return LayerLabels(NO_LABEL, memdb, applied)
 
     def _label_pmxcfs_mode(self) -> Label:
         node = self._node
@@ -244,26 +257,26 @@ class HostLabels:
         return create_label("pmxcfs_paused", Tone.PROBLEM, "is paused", "paused")
 
     def label_storage(self) -> Label:
-        """Describe the connection from pmxcfs to the disk."""
+        """Return the label for the arrow from pmxcfs to the disk, which is highlighted during a write or a stall."""
         if self._pmxcfs_stall and self._pmxcfs_stall.is_for_disk:
             return create_label("storage_waits", Tone.PROBLEM, "━▶")
         if self._stage in (WriteStage.CACHED, WriteStage.SYNCING):
             return create_label("storage_writes", Tone.DATA, "━▶")
         return NO_LABEL if self._node.is_powered_off else create_label("storage_idle", Tone.FAINT, "──")
 
-    def label_disk(self) -> Block:
-        """Describe the disk and how much of config.db is durable."""
+    def label_disk(self) -> LayerLabels:
+        """Return the labels for the node's disk: its status, config.db, and whether the changes are durable."""
         node, now_ns = self._node, self._now_ns
         file = create_label("database", Tone.DIM if self._state.is_simulated else Tone.FAINT, "config.db")
         if not self._state.is_simulated:
-            return Block(NO_LABEL, file, label_unrecorded(self._state))
+            return LayerLabels(NO_LABEL, file, label_unrecorded(self._state))
         if node.is_disk_hung(now_ns):
             duration = format_countdown(now_ns - node.disk_hung_since_ns)
             hung = create_label(
                 "disk_hung", Tone.PROBLEM, f"hung for {duration}", f"hung {duration}", "hung", solid=True
             )
-            return Block(hung, file, create_label("disk_silent", Tone.PROBLEM, "no response"))
-        return Block(self._label_disk_activity(), file, self._label_durability())
+            return LayerLabels(hung, file, create_label("disk_silent", Tone.PROBLEM, "no response"))
+        return LayerLabels(self._label_disk_activity(), file, self._label_durability())
 
     def _label_disk_activity(self) -> Label:
         node = self._node
@@ -302,7 +315,7 @@ class HostLabels:
         return create_label("all_durable", Tone.FAINT, "all on disk")
 
     def label_cpg(self) -> Label:
-        """Describe the connection between pmxcfs and corosync."""
+        """Return the label for the CPG line, which connects pmxcfs to corosync."""
         stall = find_stall(self._node, "corosync", self._now_ns)
         if self._node.is_powered_off:
             return NO_LABEL
@@ -318,10 +331,13 @@ class HostLabels:
             return create_label("cpg_queues", Tone.DATA, *wordings, solid=True)
         return _CPG
 
-    def create_checklist(self) -> Checklist:
-        """Return how far the current write is on the node."""
+    def create_checklist(self) -> WriteChecklist:
+        """Return which messages of the displayed write the node has delivered, applied, and made durable.
+
+        The checklist is empty if no write is displayed.
+        """
         changes = self._write.changes[-MAX_CHECKLIST_MESSAGES:] if self._write else []
-        return Checklist(
+        return WriteChecklist(
             tuple(change.seq for change in changes),
             tuple(self._nodeid in change.delivered for change in changes),
             tuple(self._nodeid in change.applied for change in changes),

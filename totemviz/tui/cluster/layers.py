@@ -7,7 +7,10 @@ from enum import StrEnum
 
 
 class Layer(StrEnum):
-    """A part of the picture. Without any layer, the picture shows only the nodes, the ring, and the token."""
+    """A part of the Cluster view that a lesson can show or hide, such as the disks or the token's fields.
+
+    Without any layer, the view shows only the nodes, the ring, and the token.
+    """
 
     COROSYNC = "corosync"
     MESSAGES = "messages"
@@ -48,7 +51,10 @@ SHOW_NAMES = tuple(dict.fromkeys(map(str, (*Layer, *_IMPLIED))))
 
 
 def resolve_layers(names: Iterable[str]) -> frozenset[Layer]:
-    """Return the layers that a lesson's `show` list reveals. Names that aren't in `SHOW_NAMES` are ignored."""
+    """Return the layers that a lesson's `show` list reveals. Names that aren't in `SHOW_NAMES` are ignored.
+
+    A name can stand for a group of layers, and each layer brings along the layers that it depends on.
+    """
     layers: set[Layer] = set()
     for name in names:
         layers.update(_IMPLIED.get(name, ()))

@@ -12,7 +12,7 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from totemviz.tui.cluster.layers import HA_LAYERS, Layer
-from totemviz.tui.cluster.scene import Scene
+from totemviz.tui.cluster.scene import ClusterScene
 
 FULL_CARD_WIDTH = 35
 """From this width on, the disk is beside pmxcfs and all stages are named."""
@@ -27,8 +27,12 @@ IMPORTANT_PRIORITY = 5
 """Rows with a higher priority number only add explanations and white space."""
 
 
-class Row(Enum):
-    """A horizontal slice of the picture, from top to bottom. The rows from `TITLE` to `PADDING` are those of a card."""
+class LayoutRow(Enum):
+    """A horizontal slice of the Cluster view, such as the title or the watchdog line of the cards, in top-down order.
+
+    The members from `TITLE` to `PADDING` are inside the cards. The layout omits the less important rows if they don't
+    fit.
+    """
 
     QDEVICE = auto()
     TITLE = auto()
@@ -76,26 +80,38 @@ class Row(Enum):
 class _Candidate(NamedTuple):
     """A row that can be shown. Priority 0 is required, and the highest numbers are dropped first."""
 
-    row: Row
+    row: LayoutRow
     priority: int
     height: int = 1
 
 
 @dataclass(frozen=True)
-class CardPlan:
-    """The shape that all cards share. `rows` has the screen row at which each visible row starts."""
+class CardGeometry:
+    """The size and the vertical layout that all node cards share.
+
+    Attributes:
+        width: The width of a card, in cells.
+        top: The screen row of a card's first line.
+        bottom: The screen row just below a card.
+        rows: The screen row at which each visible slice starts. Slices that don't fit are absent.
+    """
 
     width: int
     top: int
     bottom: int
-    rows: dict[Row, int]
+    rows: dict[LayoutRow, int]
 
 
 @dataclass(frozen=True)
-class Layout:
-    """Cards side by side. `columns` has the left edge of each node's card."""
+class CardLayout:
+    """The positions of the node cards, which are side by side.
 
-    plan: CardPlan
+    Attributes:
+        plan: The size and the vertical layout of every card.
+        columns: The screen column of each card's left edge, by node ID.
+    """
+
+    plan: CardGeometry
     columns: dict[int, int]
 
     def find_middle(self, nodeid: int) -> int:
@@ -103,78 +119,85 @@ class Layout:
         return self.columns[nodeid] + self.plan.width // 2
 
 
-def _list_card_rows(scene: Scene, width: int) -> Iterator[_Candidate]:
+def _list_card_rows(scene: ClusterScene, width: int) -> Iterator[_Candidate]:
     layers = scene.layers
     has_ha = bool(layers & HA_LAYERS)
     yield from (
-        _Candidate(Row.TITLE, 0),
-        _Candidate(Row.RING, 0),
-        _Candidate(Row.TAGS, 1 if Layer.TOKEN in layers or not layers else 3),
+        _Candidate(LayoutRow.TITLE, 0),
+        _Candidate(LayoutRow.RING, 0),
+        _Candidate(LayoutRow.TAGS, 1 if Layer.TOKEN in layers or not layers else 3),
     )
     if not layers:
-        yield from (_Candidate(Row.BIG_LETTER, 3, 5), _Candidate(Row.TURN, 0, 2), _Candidate(Row.STAGE_GAP, 2))
+        yield from (
+            _Candidate(LayoutRow.BIG_LETTER, 3, 5),
+            _Candidate(LayoutRow.TURN, 0, 2),
+            _Candidate(LayoutRow.STAGE_GAP, 2),
+        )
         return
-    yield _Candidate(Row.TITLE_GAP, 12)
+    yield _Candidate(LayoutRow.TITLE_GAP, 12)
     note_priority = 7 if scene.is_lesson else 10
     yield from _list_ha_and_client_rows(layers, width, note_priority)
     # A lesson that reveals the client follows a write, so it talks about each stop on the way.
     follows_write = scene.is_lesson and Layer.CLIENT in layers and not has_ha
     if has_ha or Layer.CLIENT in layers:
-        yield _Candidate(Row.FUSE, 1 if follows_write else 2 if has_ha else 3)
+        yield _Candidate(LayoutRow.FUSE, 1 if follows_write else 2 if has_ha else 3)
     if Layer.PMXCFS in layers:
-        yield from (_Candidate(Row.PMXCFS, 0), _Candidate(Row.PMXCFS_DETAIL, 2))
-        yield _Candidate(Row.CPG, 1 if follows_write else 3)
+        yield from (_Candidate(LayoutRow.PMXCFS, 0), _Candidate(LayoutRow.PMXCFS_DETAIL, 2))
+        yield _Candidate(LayoutRow.CPG, 1 if follows_write else 3)
         if width >= FULL_CARD_WIDTH:
-            yield _Candidate(Row.MEMDB, 1)
+            yield _Candidate(LayoutRow.MEMDB, 1)
         elif Layer.DISK in layers:
-            yield from (_Candidate(Row.DISK, 0), _Candidate(Row.DISK_DETAIL, 4 if has_ha else 2))
-    yield from (_Candidate(Row.COROSYNC, 0), _Candidate(Row.ACTIVITY, 0))
-    yield _Candidate(Row.STAGES, 1 if Layer.STAGES in layers else 3)
-    yield from (_Candidate(Row.STAGE_GAP, 11), _Candidate(Row.PADDING, 8))
+            yield from (_Candidate(LayoutRow.DISK, 0), _Candidate(LayoutRow.DISK_DETAIL, 4 if has_ha else 2))
+    yield from (_Candidate(LayoutRow.COROSYNC, 0), _Candidate(LayoutRow.ACTIVITY, 0))
+    yield _Candidate(LayoutRow.STAGES, 1 if Layer.STAGES in layers else 3)
+    yield from (_Candidate(LayoutRow.STAGE_GAP, 11), _Candidate(LayoutRow.PADDING, 8))
     if width >= FULL_CARD_WIDTH:
-        yield _Candidate(Row.COROSYNC_NOTE, note_priority)
-    yield _Candidate(Row.RECEIVED, 1 if Layer.MESSAGES in layers else 3)
-    yield _Candidate(Row.QUEUE, 1 if follows_write else 4)
+        yield _Candidate(LayoutRow.COROSYNC_NOTE, note_priority)
+    yield _Candidate(LayoutRow.RECEIVED, 1 if Layer.MESSAGES in layers else 3)
+    yield _Candidate(LayoutRow.QUEUE, 1 if follows_write else 4)
 
 
 def _list_ha_and_client_rows(layers: frozenset[Layer], width: int, note_priority: int) -> Iterator[_Candidate]:
     has_ha = bool(layers & HA_LAYERS)
     if Layer.GUESTS in layers:
-        yield from (_Candidate(Row.GUESTS, 1), _Candidate(Row.GUESTS_GAP, 12))
+        yield from (_Candidate(LayoutRow.GUESTS, 1), _Candidate(LayoutRow.GUESTS_GAP, 12))
     if Layer.WATCHDOG in layers:
-        yield from (_Candidate(Row.WATCHDOG, 0), _Candidate(Row.COUNTDOWN, 2))
-        yield _Candidate(Row.WATCHDOG_NOTE, note_priority)
+        yield from (_Candidate(LayoutRow.WATCHDOG, 0), _Candidate(LayoutRow.COUNTDOWN, 2))
+        yield _Candidate(LayoutRow.WATCHDOG_NOTE, note_priority)
     if Layer.LOCK in layers:
-        yield from (_Candidate(Row.LOCK, 0), _Candidate(Row.FEED, 3))
+        yield from (_Candidate(LayoutRow.LOCK, 0), _Candidate(LayoutRow.FEED, 3))
     if Layer.LOCK in layers and Layer.CLIENT in layers and width >= FULL_CARD_WIDTH:
-        yield _Candidate(Row.LOCK_DETAIL, 0)  # The client is beside the HA lock.
+        yield _Candidate(LayoutRow.LOCK_DETAIL, 0)  # The client is beside the HA lock.
     elif Layer.CLIENT in layers:
-        yield from (_Candidate(Row.CLIENT, 5 if has_ha else 0), _Candidate(Row.CLIENT_FILE, 8 if has_ha else 2))
+        yield from (
+            _Candidate(LayoutRow.CLIENT, 5 if has_ha else 0),
+            _Candidate(LayoutRow.CLIENT_FILE, 8 if has_ha else 2),
+        )
     elif Layer.LOCK in layers:
-        yield _Candidate(Row.LOCK_NOTE, note_priority)
+        yield _Candidate(LayoutRow.LOCK_NOTE, note_priority)
 
 
-def _list_all_rows(scene: Scene, card_width: int) -> Iterator[_Candidate]:
+def _list_all_rows(scene: ClusterScene, card_width: int) -> Iterator[_Candidate]:
     yield from _list_card_rows(scene, card_width)
-    yield from (_Candidate(Row.RETURN, 0), _Candidate(Row.NETWORK, 1), _Candidate(Row.STEMS, 2))
-    yield _Candidate(Row.RING_GAP, 6)
+    yield from (_Candidate(LayoutRow.RETURN, 0), _Candidate(LayoutRow.NETWORK, 1), _Candidate(LayoutRow.STEMS, 2))
+    yield _Candidate(LayoutRow.RING_GAP, 6)
     if scene.qdevice:
-        yield _Candidate(Row.QDEVICE, 0, 2)
+        yield _Candidate(LayoutRow.QDEVICE, 0, 2)
     if scene.redundant_links:
-        yield _Candidate(Row.SECOND_LINK, 2)
+        yield _Candidate(LayoutRow.SECOND_LINK, 2)
     if Layer.TOKEN in scene.layers:
-        yield _Candidate(Row.LEGEND, 7 if scene.is_lesson else 9)
+        yield _Candidate(LayoutRow.LEGEND, 7 if scene.is_lesson else 9)
     if scene.layers & {Layer.ORDER, Layer.CHECKLIST}:
         # A lesson that reveals a table talks about it, so the table matters more than the optional rows of the cards.
         priority = 1 if scene.is_lesson else 7 if scene.layers & HA_LAYERS else IMPORTANT_PRIORITY
-        yield from (_Candidate(Row.TABLES, priority, len(scene.nodes) + 2), _Candidate(Row.TABLE_GAP, 7))
+        yield from (_Candidate(LayoutRow.TABLES, priority, len(scene.nodes) + 2), _Candidate(LayoutRow.TABLE_GAP, 7))
 
 
 def _select_rows(candidates: list[_Candidate], height: int) -> list[_Candidate] | None:
     """Return the most important rows that fit, from top to bottom, or None if the required ones don't fit."""
     selected: list[_Candidate] = []
     for candidate in sorted(candidates, key=lambda candidate: candidate.priority):
-        if candidate.row is Row.TABLE_GAP and not any(other.row is Row.TABLES for other in selected):
+        if candidate.row is LayoutRow.TABLE_GAP and not any(other.row is LayoutRow.TABLES for other in selected):
             continue
         if candidate.height <= height:
             selected.append(candidate)
@@ -184,17 +207,17 @@ def _select_rows(candidates: list[_Candidate], height: int) -> list[_Candidate] 
     return sorted(selected, key=lambda candidate: candidate.row.value)
 
 
-def _create_plan(selected: list[_Candidate], width: int, y: int) -> CardPlan:
+def _create_plan(selected: list[_Candidate], width: int, y: int) -> CardGeometry:
     rows, bottom = {}, y
     for candidate in selected:
         rows[candidate.row] = y
         y += candidate.height
-        if candidate.row.value <= Row.PADDING.value:
+        if candidate.row.value <= LayoutRow.PADDING.value:
             bottom = y
-    return CardPlan(width, rows[Row.TITLE], bottom, rows)
+    return CardGeometry(width, rows[LayoutRow.TITLE], bottom, rows)
 
 
-def _measure_card_width(scene: Scene, width: int) -> int | None:
+def _measure_card_width(scene: ClusterScene, width: int) -> int | None:
     """Return the width of each card, or None if the cards don't fit side by side."""
     count = len(scene.nodes)
     available = (width - 2 * MARGIN - GAP * (count - 1)) // count
@@ -204,15 +227,25 @@ def _measure_card_width(scene: Scene, width: int) -> int | None:
     return min(available, largest) if available >= smallest else None
 
 
-def plan_single_card(scene: Scene, width: int, top: int, height: int) -> CardPlan | None:
-    """Return the plan for one card without its surroundings, or None if it doesn't fit."""
+def lay_out_single_card(scene: ClusterScene, width: int, top: int, height: int) -> CardGeometry | None:
+    """Return the layout of one node card that stands alone, or None if its required rows don't fit.
+
+    Args:
+        scene: The scene, whose layers decide which rows the card has.
+        width: The width of the card, in cells.
+        top: The screen row at which the card starts.
+        height: The maximum number of rows.
+    """
     candidates = [candidate for candidate in _list_card_rows(scene, width) if candidate.priority <= IMPORTANT_PRIORITY]
     selected = _select_rows(candidates, height)
     return _create_plan(selected, width, top) if selected else None
 
 
-def lay_out_cards(scene: Scene, width: int, height: int) -> Layout | None:
-    """Return the layout of the cards, or None if they don't fit and each node needs to be a row."""
+def lay_out_cards(scene: ClusterScene, width: int, height: int) -> CardLayout | None:
+    """Return the layout of the node cards in an area of `width` × `height` cells, or None if they don't fit.
+
+    If they don't fit, the caller draws one row per node instead.
+    """
     card_width = _measure_card_width(scene, width)
     selected = _select_rows(list(_list_all_rows(scene, card_width)), height) if card_width else None
     if card_width is None or selected is None:
@@ -223,11 +256,14 @@ def lay_out_cards(scene: Scene, width: int, height: int) -> Layout | None:
     gap = max(GAP, min(8, spare_columns // (count + 1)))
     left = (width - count * card_width - (count - 1) * gap) // 2
     columns = {nodeid: left + index * (card_width + gap) for index, nodeid in enumerate(scene.nodes)}
-    return Layout(_create_plan(selected, card_width, spare_rows * 2 // 5), columns)
+    return CardLayout(_create_plan(selected, card_width, spare_rows * 2 // 5), columns)
 
 
-def measure_ideal_height(scene: Scene, width: int, *, is_complete: bool = False) -> int:
-    """Return the height from which only explanations and white space are dropped, or nothing if `is_complete`."""
+def measure_ideal_height(scene: ClusterScene, width: int, *, is_complete: bool = False) -> int:
+    """Return the number of rows that the Cluster view needs to show a scene at `width` columns.
+
+    The result covers all important content. With `is_complete`, it also covers explanations and white space.
+    """
     count = len(scene.nodes)
     if card_width := _measure_card_width(scene, width) if count else MAX_CARD_WIDTH:
         rows = _list_all_rows(scene, card_width)

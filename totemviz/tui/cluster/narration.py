@@ -23,7 +23,10 @@ _MIN_INDENTED_WIDTH = 60
 
 
 def narrate(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS) -> list[str]:
-    """Return sentences about the revealed layers at the cursor, with the most important sentence first."""
+    """Return English sentences that say what is happening at the cursor, with the most important sentence first.
+
+    They mention only the parts of the cluster that `layers` makes visible.
+    """
     topics = NarrationTopics(
         stages=Layer.STAGES in layers,
         writes=Layer.PMXCFS in layers,
@@ -37,9 +40,12 @@ def narrate(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS) -> li
 
 
 def fit_sentences(sentences: Sequence[str], width: int, height: int) -> list[tuple[str, bool]]:
-    """Return up to `height` lines, each with whether it belongs to the first sentence.
+    """Wrap sentences into at most `height` lines of `width` characters.
 
     The first sentence has its own lines. The other sentences follow as long as they fit completely.
+
+    Returns:
+        A (text, whether it is part of the first sentence) pair for each line.
     """
     if not sentences or width < 4 or height < 1:
         return []
@@ -56,7 +62,7 @@ def fit_sentences(sentences: Sequence[str], width: int, height: int) -> list[tup
 
 
 class NarrationBar(FastRenderWidget):
-    """Says what is happening at the cursor.
+    """The widget above the views that says in two lines of text what is happening at the cursor.
 
     Attributes:
         render_context: The session and the playback state. Assign it again after the cursor has moved.

@@ -10,15 +10,15 @@ from textual.geometry import Region
 from totemviz.state.rings import RingStatus
 from totemviz.tui.cluster.canvas import Canvas, Hotspot
 from totemviz.tui.cluster.layers import Layer
-from totemviz.tui.cluster.layout import Layout, Row
-from totemviz.tui.cluster.scene import Label, PacketScene, RingScene, Scene, fit_text
+from totemviz.tui.cluster.layout import CardLayout, LayoutRow
+from totemviz.tui.cluster.scene import ClusterScene, Label, PacketScene, RingScene, choose_wording
 from totemviz.tui.color_palette import Blend, Paint, Tone
 
 
-def draw_network(canvas: Canvas, scene: Scene, layout: Layout) -> None:
+def draw_network(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> None:
     """Draw the network of each ring, the packets on it, and its faults."""
     rows = layout.plan.rows
-    if Row.NETWORK not in rows:
+    if LayoutRow.NETWORK not in rows:
         return
     for ring in scene.rings if scene.layers else ():
         if ring.status is not RingStatus.NONE:
@@ -28,7 +28,7 @@ def draw_network(canvas: Canvas, scene: Scene, layout: Layout) -> None:
     for ring in scene.rings if scene.layers else ():
         if ring.packet and (Layer.MESSAGES in scene.layers or ring.packet.label.tone is Tone.MEMBERSHIP):
             _draw_packet(canvas, ring.packet, layout)
-    y = rows.get(Row.STEMS, rows[Row.NETWORK])
+    y = rows.get(LayoutRow.STEMS, rows[LayoutRow.NETWORK])
     for nodeid, node in scene.nodes.items():
         if node.link:
             text = node.link.fit(layout.plan.width)
@@ -44,22 +44,22 @@ def _draw_bus(canvas: Canvas, stems: list[int], y: int, color: Paint, joints: st
         canvas.put(x, y, joints[0] if x == stems[0] else joints[2] if x == stems[-1] else joints[1], color)
 
 
-def _draw_cables(canvas: Canvas, scene: Scene, ring: RingScene, layout: Layout) -> None:
+def _draw_cables(canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: CardLayout) -> None:
     rows, stems = layout.plan.rows, [layout.find_middle(nodeid) for nodeid in ring.nodeids]
     is_split = any(nodeid in split for nodeid in ring.nodeids for split in scene.splits)
     if len(stems) == 1 and not is_split:
         return
-    if Row.STEMS in rows:
+    if LayoutRow.STEMS in rows:
         for x in stems:
-            canvas.put(x, rows[Row.STEMS], "│", Tone.LINE)
+            canvas.put(x, rows[LayoutRow.STEMS], "│", Tone.LINE)
     if len(stems) == 1:
-        canvas.put(stems[0], rows[Row.NETWORK], "╵", Tone.LINE)
+        canvas.put(stems[0], rows[LayoutRow.NETWORK], "╵", Tone.LINE)
         return
-    buses = [(rows[Row.NETWORK], ring.network)]
-    if scene.redundant_links and Row.SECOND_LINK in rows:
+    buses = [(rows[LayoutRow.NETWORK], ring.network)]
+    if scene.redundant_links and LayoutRow.SECOND_LINK in rows:
         first, *others = scene.redundant_links
         second = next((link for link in others if link.tone is not Tone.FAINT), others[0])
-        buses = [(rows[Row.NETWORK], first), (rows[Row.SECOND_LINK], second)]
+        buses = [(rows[LayoutRow.NETWORK], first), (rows[LayoutRow.SECOND_LINK], second)]
     for y, label in buses:
         is_down = label.tone is Tone.PROBLEM
         color = Blend(Tone.PAGE, label.tone, 0.7) if is_down or label.tone is Tone.MEMBERSHIP else Tone.LINE
@@ -68,7 +68,9 @@ def _draw_cables(canvas: Canvas, scene: Scene, ring: RingScene, layout: Layout) 
         _draw_bus_label(canvas, scene, ring, layout, label, y)
 
 
-def _draw_bus_label(canvas: Canvas, scene: Scene, ring: RingScene, layout: Layout, label: Label, y: int) -> None:
+def _draw_bus_label(
+    canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: CardLayout, label: Label, y: int
+) -> None:
     """Write a label on the first stretch of cable that isn't cut."""
     for left, right in zip(ring.nodeids, ring.nodeids[1:], strict=False):
         if (left, right) not in scene.splits:
@@ -80,30 +82,30 @@ def _draw_bus_label(canvas: Canvas, scene: Scene, ring: RingScene, layout: Layou
             return
 
 
-def _draw_split(canvas: Canvas, scene: Scene, layout: Layout, left: int, right: int) -> None:
-    y = layout.plan.rows[Row.NETWORK]
+def _draw_split(canvas: Canvas, scene: ClusterScene, layout: CardLayout, left: int, right: int) -> None:
+    y = layout.plan.rows[LayoutRow.NETWORK]
     start, end = layout.find_middle(left) + 1, layout.find_middle(right)
     gap_middle = (layout.columns[left] + layout.plan.width + layout.columns[right] - 1) // 2
     canvas.put(start, y, "┄" * (end - start), Tone.PROBLEM)
     if scene.find_ring(left) is scene.find_ring(right):
-        text = fit_text(end - start - 4, "✕ network cut", "✕ cut")
+        text = choose_wording(end - start - 4, "✕ network cut", "✕ cut")
         canvas.put_chip(gap_middle - len(text) // 2 - 1, y, text, Tone.PROBLEM)
     else:
-        text = fit_text(end - gap_middle - 6, "network cut", "cut", "")
+        text = choose_wording(end - gap_middle - 6, "network cut", "cut", "")
         canvas.put(gap_middle, y, "✕", Tone.PROBLEM, bold=True)
         canvas.put(gap_middle + 3, y, f" {text} " if text else "", Tone.PROBLEM, bold=True)
     canvas.hotspots.append(Hotspot(Region(start, y, end - start, 1), "partition", link=(left, right)))
 
 
-def _draw_packet(canvas: Canvas, packet: PacketScene, layout: Layout) -> None:
+def _draw_packet(canvas: Canvas, packet: PacketScene, layout: CardLayout) -> None:
     """Draw the route of a multicast, and one copy on the last stretch before each node that will receive it."""
     rows, tone = layout.plan.rows, packet.label.tone
-    y, source_x = rows[Row.NETWORK], layout.find_middle(packet.source)
+    y, source_x = rows[LayoutRow.NETWORK], layout.find_middle(packet.source)
     stems = sorted({source_x, *map(layout.find_middle, packet.targets)})
     _draw_bus(canvas, stems, y, tone, "┗┻┛━")
-    if Row.STEMS in rows:
+    if LayoutRow.STEMS in rows:
         for x in stems:
-            canvas.put(x, rows[Row.STEMS], "┃" if x == source_x else "▲", tone)
+            canvas.put(x, rows[LayoutRow.STEMS], "┃" if x == source_x else "▲", tone)
     all_stems = sorted(map(layout.find_middle, layout.columns))
     for x in all_stems:
         canvas.put(x, y, "┷" if stems[0] < x < stems[-1] and x not in stems else "", tone)
@@ -121,9 +123,12 @@ def _draw_packet(canvas: Canvas, packet: PacketScene, layout: Layout) -> None:
         canvas.hotspots.append(Hotspot(Region(x, y, len(text) + 2, 1), term, event_id=packet.event_id))
 
 
-def draw_qdevice(canvas: Canvas, scene: Scene, layout: Layout) -> None:
-    """Draw the QDevice above the cards, because it votes from outside the ring."""
-    y = layout.plan.rows[Row.QDEVICE]
+def draw_qdevice(canvas: Canvas, scene: ClusterScene, layout: CardLayout) -> None:
+    """Draw the QDevice above the node cards, with a line to each node that shows whether the node has its vote.
+
+    The layout must include the row `QDEVICE`.
+    """
+    y = layout.plan.rows[LayoutRow.QDEVICE]
     stems = {nodeid: layout.find_middle(nodeid) for nodeid in scene.nodes}
     middle = (min(stems.values()) + max(stems.values())) // 2
     for nodeid, x in sorted(stems.items(), key=lambda stem: -abs(stem[1] - middle)):

@@ -24,7 +24,17 @@ SLOW_LINK_NS = MS
 
 
 class NetworkLabels:
-    """Describes the network. `defaults` has the properties of the links that no intervention has changed."""
+    """Creates the labels for the network in the Cluster view: packets, faulty links, and the QDevice.
+
+    Args:
+        state: The cluster state.
+        now_ns: The current virtual time.
+        defaults: The properties of the links that no intervention has changed.
+        node_order: The node IDs in the order in which they are drawn.
+
+    Attributes:
+        splits: The pairs of neighboring node IDs between which the network is cut in two.
+    """
 
     def __init__(self, state: ClusterState, now_ns: int, defaults: NetworkSpec, node_order: Sequence[int]) -> None:
         self._state, self._now_ns, self._defaults = state, now_ns, defaults
@@ -40,13 +50,16 @@ class NetworkLabels:
         self.splits = tuple(splits)
 
     def measure_progress(self, source: int, target: int, sent_ns: int) -> float:
-        """Return the part of its way that a packet has covered. In a recording, that is unknown, so return half."""
+        """Return the fraction (0 to 1) of its path that a packet has traveled. For a recording, this is always 0.5.
+
+        `source` and `target` are node IDs, and `sent_ns` is the virtual time at which the packet was sent.
+        """
         link = self._state.links.get((source, target))
         delay_ns = link.delay_ns if link else int(self._defaults.delay)
         return min(1.0, (self._now_ns - sent_ns) / delay_ns) if self._state.is_simulated and delay_ns else 0.5
 
     def find_packet(self, ring: RingGroup, timeline: Timeline) -> PacketScene | None:
-        """Return the most recent message or join message that is on the network of a ring."""
+        """Return the latest multicast or join message that is in flight within a ring, or None if there is none."""
         state, members = self._state, set(ring.nodeids)
         messages = [
             message
@@ -90,7 +103,7 @@ class NetworkLabels:
         return PacketScene(source, targets, label, self.measure_progress(source, targets[0], sent_ns), event_id)
 
     def label_network(self, ring: RingGroup) -> Label:
-        """Describe the network of a ring as a whole."""
+        """Return the caption of a ring's network, which is "network" or, during gather, "join messages"."""
         state = self._state
         if any(state.nodes[nodeid].state == "GATHER" for nodeid in ring.nodeids):
             interval_ms = state.get_timeout_ms(ring.witness, "join")
@@ -99,7 +112,11 @@ class NetworkLabels:
         return create_label("network", Tone.FAINT, "network")
 
     def label_link(self, node: NodeSnapshot) -> tuple[Label, tuple[int, int] | None]:
-        """Return the worst problem with the packets to a node, and the source and target of a link that has it."""
+        """Return the label for the worst problem with the packets that are sent to a node, and a link that has it.
+
+        The link is a (source, target) pair of node IDs. It is None if the problem is a single lost packet. If there is
+        no problem, the result is `(NO_LABEL, None)`.
+        """
         state, nodeid = self._state, node.info.nodeid
         sources = [source for source in state.nodes if (source, nodeid) in self._cuts - self._split_cuts]
         if sources:
@@ -143,7 +160,10 @@ class NetworkLabels:
         return create_label("link_cut", Tone.PROBLEM, *wordings, value=tuple(sources))
 
     def label_redundant_links(self, configured: Sequence[int]) -> tuple[Label, ...]:
-        """Describe each of corosync's links, if there are several. `configured` has the link numbers, if known."""
+        """Return a label for each of corosync's redundant links, or an empty tuple if there is only one link.
+
+        `configured` has the link numbers in corosync.conf, and is empty if they are unknown.
+        """
         state = self._state
         links = sorted({*configured, *(link for *_, link in state.host_links), *state.best_links.values()})
         if len(links) < 2:
@@ -169,7 +189,7 @@ class NetworkLabels:
         return tuple(labels)
 
     def label_qdevice(self) -> Label:
-        """Describe the QDevice, if the cluster has one."""
+        """Return the label with the QDevice's votes or its offline status, or `NO_LABEL` if there is no QDevice."""
         if self._state.qdevice is None:
             return NO_LABEL
         if not self._state.qdevice.powered:
@@ -179,7 +199,7 @@ class NetworkLabels:
         )
 
     def label_qdevice_vote(self, node: NodeSnapshot) -> Label:
-        """Describe a node's connection to the QDevice, if the cluster has one."""
+        """Return the label that says whether a node has the QDevice's vote. Without a QDevice, return `NO_LABEL`."""
         device = self._state.qdevice
         if device is None:
             return NO_LABEL

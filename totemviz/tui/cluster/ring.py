@@ -8,11 +8,11 @@ from typing import NamedTuple
 
 from totemviz.state.rings import RingStatus
 from totemviz.tui.cluster.canvas import Canvas
-from totemviz.tui.cluster.card import place_stops
+from totemviz.tui.cluster.card import place_stage_markers
 from totemviz.tui.cluster.corosync_labels import STAGE_NAMES
 from totemviz.tui.cluster.layers import Layer
-from totemviz.tui.cluster.layout import FULL_CARD_WIDTH, Layout, Row
-from totemviz.tui.cluster.scene import Label, NodeScene, RingScene, Scene, TokenMotion, TokenScene
+from totemviz.tui.cluster.layout import FULL_CARD_WIDTH, CardLayout, LayoutRow
+from totemviz.tui.cluster.scene import ClusterScene, Label, NodeScene, RingScene, TokenMotion, TokenScene
 from totemviz.tui.color_palette import Blend, Paint, Tone
 
 RING_COLOR = Blend(Tone.PAGE, Tone.TOKEN, 0.6)
@@ -33,15 +33,15 @@ _TERMS = {
 
 
 class PathCell(NamedTuple):
-    """One cell of a loop."""
+    """One cell of the line that depicts a ring: its column `x`, its row `y`, and its box-drawing `character`."""
 
     x: int
     y: int
     character: str
 
 
-def trace_loop(left: int, top: int, right: int, bottom: int) -> list[PathCell]:
-    """Return the cells of a rectangle, clockwise from its top left corner."""
+def list_loop_cells(left: int, top: int, right: int, bottom: int) -> list[PathCell]:
+    """Return the cells of a rectangle's outline, clockwise from its top left corner. All four edges are inclusive."""
     return [
         PathCell(left, top, "╭"),
         *(PathCell(x, top, "─") for x in range(left + 1, right)),
@@ -61,8 +61,11 @@ def choose_ring_color(ring: RingScene) -> Paint:
     return Tone.FAINT if ring.is_stalled else RING_COLOR
 
 
-def draw_path(canvas: Canvas, ring: RingScene, path: Sequence[PathCell], token_index: int | None) -> None:
-    """Draw the line of a ring. It is dashed while no token circulates, and has a trail behind a moving token."""
+def draw_ring_line(canvas: Canvas, ring: RingScene, path: Sequence[PathCell], token_index: int | None) -> None:
+    """Draw the line of a ring along `path`. It is dashed if the ring is forming or stalled.
+
+    `token_index` is the token's index in `path`, behind which a moving token gets a trail, or None for no trail.
+    """
     is_dashed = ring.status is RingStatus.FORMING or ring.is_stalled
     is_moving = ring.token is not None and ring.token.motion not in (TokenMotion.LOST, TokenMotion.UNREAD)
     trail: set[int] = set()
@@ -77,9 +80,15 @@ def draw_path(canvas: Canvas, ring: RingScene, path: Sequence[PathCell], token_i
         canvas.put(min(cells[0].x, cells[-1].x), y, character * len(cells), Tone.TOKEN if is_trail else color)
 
 
-def draw_stops(canvas: Canvas, scene: Scene, ring: RingScene, node: NodeScene, x: int, y: int, width: int) -> None:
-    """Draw the stops of one card. During a token visit, they are numbered."""
-    stops = place_stops(scene, node, x, width)
+def draw_stage_markers(
+    canvas: Canvas, scene: ClusterScene, ring: RingScene, node: NodeScene, x: int, y: int, width: int
+) -> None:
+    """Draw the points on the ring's line inside a node's card, one per stage, and highlight those that were reached.
+
+    During a token visit, the points are numbered. `x` is the card's left column, `width` is its width, and `y` is the
+    row of the line.
+    """
+    stops = place_stage_markers(scene, node, x, width)
     tone = Tone.MEMBERSHIP if node.is_forming else Tone.TOKEN
     is_numbered = len(stops) == len(STAGE_NAMES) and node.corosync.state.kind == "has_token"
     padding = " " if width >= FULL_CARD_WIDTH else ""
@@ -95,14 +104,18 @@ def draw_stops(canvas: Canvas, scene: Scene, ring: RingScene, node: NodeScene, x
             canvas.explain(stop.x - 1, y, 3, stop.name if node.is_forming else f"{stop.name} stage")
 
 
-def find_token_column(scene: Scene, node: NodeScene, x: int, width: int) -> int:
-    """Return the column of a token that is at a node: its current stop, or the card's entrance."""
-    stops = place_stops(scene, node, x, width)
+def find_token_column(scene: ClusterScene, node: NodeScene, x: int, width: int) -> int:
+    """Return the screen column at which to draw a token that is at a node.
+
+    This is the point of the node's current stage, or just inside the card if it has no current stage. `x` is the card's
+    left column, and `width` is its width.
+    """
+    stops = place_stage_markers(scene, node, x, width)
     return stops[min(node.stop, len(stops)) - 1].x if node.stop else x + 1
 
 
-def draw_token(canvas: Canvas, scene: Scene, token: TokenScene, x: int, y: int) -> None:
-    """Draw a token. During a visit, it shows the number of the stage."""
+def draw_token(canvas: Canvas, scene: ClusterScene, token: TokenScene, x: int, y: int) -> None:
+    """Draw a token centered on column `x` of row `y`. During a visit, it shows the number of the stage."""
     node = scene.nodes[token.node]
     is_numbered = Layer.STAGES in scene.layers and node.corosync.state.kind == "has_token"
     text = "✕" if token.motion is TokenMotion.LOST else f"◆ {node.stop}" if is_numbered else "◆"
@@ -112,7 +125,16 @@ def draw_token(canvas: Canvas, scene: Scene, token: TokenScene, x: int, y: int) 
 
 
 def fit_labels(labels: Sequence[Label], width: int, padding: int) -> list[tuple[Label, str]]:
-    """Choose wordings for as many labels as fit into a row, giving each label `padding` extra columns."""
+    """Choose the wordings with which labels fit into one row, and drop the labels that don't fit.
+
+    Args:
+        labels: The labels, with the most important one first. Space is reserved for later labels that show a problem.
+        width: The number of columns.
+        padding: The number of extra columns that each label needs.
+
+    Returns:
+        A (label, wording) pair for each label that fits.
+    """
     fitted = []
     for index, label in enumerate(labels):
         reserved = sum(len(later.wordings[-1]) + padding for later in labels[index + 1 :] if later.tone is Tone.PROBLEM)
@@ -124,8 +146,11 @@ def fit_labels(labels: Sequence[Label], width: int, padding: int) -> list[tuple[
     return fitted
 
 
-def draw_tags(canvas: Canvas, token: TokenScene, middle: int, y: int, left: int, right: int) -> int:
-    """Draw what a token carries, as close to `middle` as the columns `left` to `right` allow. Return the end column."""
+def draw_token_tags(canvas: Canvas, token: TokenScene, middle: int, y: int, left: int, right: int) -> int:
+    """Draw the labels of a token, such as its seq and aru, in row `y`, and return the column after them.
+
+    They are centered on the column `middle`, as far as the columns from `left` to just before `right` allow.
+    """
     tags = fit_labels(token.tags, right - left, 2)
     width = sum(len(text) + 2 for _, text in tags)
     x = max(left, min(middle - width // 2, right - width))
@@ -139,18 +164,21 @@ def draw_tags(canvas: Canvas, token: TokenScene, middle: int, y: int, left: int,
 
 
 def draw_captions(canvas: Canvas, captions: Sequence[tuple[Label, str]], x: int, y: int) -> None:
-    """Draw fitted captions with two columns between them."""
+    """Draw the captions of a ring from left to right, starting at column `x` of row `y`.
+
+    `captions` has (label, wording) pairs, as returned by `fit_labels`.
+    """
     for label, text in captions:
         canvas.explain(x, y, len(text) + 2, _TERMS[label.kind])
         x = canvas.put(x, y, f" {text} ", label.tone, bold=label.tone in (Tone.PROBLEM, Tone.SUCCESS)) + 2
 
 
-def _trace_ring(scene: Scene, ring: RingScene, layout: Layout) -> list[PathCell]:
+def _trace_ring(scene: ClusterScene, ring: RingScene, layout: CardLayout) -> list[PathCell]:
     plan, columns = layout.plan, layout.columns
     # Two rings share the gap between two cards, so only the outermost sides keep a distance from the cards.
     left = columns[ring.nodeids[0]] - (2 if ring is scene.rings[0] else 1)
     right = columns[ring.nodeids[-1]] + plan.width + (1 if ring is scene.rings[-1] else 0)
-    return trace_loop(left, plan.rows[Row.RING], right, plan.rows[Row.RETURN])
+    return list_loop_cells(left, plan.rows[LayoutRow.RING], right, plan.rows[LayoutRow.RETURN])
 
 
 def _place_captions(ring: RingScene, path: Sequence[PathCell]) -> tuple[list[tuple[Label, str]], range]:
@@ -171,8 +199,11 @@ def _move_along(ring: RingScene, path: Sequence[PathCell], start: int, length: i
     return free[round(progress * (len(free) - 1))]
 
 
-def find_circled_nodes(scene: Scene, layout: Layout) -> set[int]:
-    """Return the nodes through whose cards a circling token is passing."""
+def find_nodes_under_token(scene: ClusterScene, layout: CardLayout) -> set[int]:
+    """Return the IDs of the nodes whose cards the token is passing through during fast playback.
+
+    At that speed, the token's position is only an animation (`TokenMotion.CIRCLING`). Otherwise, the set is empty.
+    """
     nodeids = set()
     for ring in scene.rings:
         if ring.token and ring.token.motion is TokenMotion.CIRCLING:
@@ -183,16 +214,16 @@ def find_circled_nodes(scene: Scene, layout: Layout) -> set[int]:
     return nodeids
 
 
-def draw_ring(canvas: Canvas, scene: Scene, ring: RingScene, layout: Layout) -> None:
-    """Draw a ring through the cards of its nodes."""
+def draw_ring(canvas: Canvas, scene: ClusterScene, ring: RingScene, layout: CardLayout) -> None:
+    """Draw a ring as a closed line through the cards of its nodes, with its captions and its token."""
     plan, columns, first = layout.plan, layout.columns, ring.nodeids[0]
     path = _trace_ring(scene, ring, layout)
     (left, top, _), (right, bottom, _) = path[0], path[len(path) // 2]
     index = _find_token_index(scene, ring, layout, path)
-    draw_path(canvas, ring, path, index)
+    draw_ring_line(canvas, ring, path, index)
     color = choose_ring_color(ring)
     for nodeid in ring.nodeids:
-        draw_stops(canvas, scene, ring, scene.nodes[nodeid], columns[nodeid], top, plan.width)
+        draw_stage_markers(canvas, scene, ring, scene.nodes[nodeid], columns[nodeid], top, plan.width)
         canvas.put(columns[nodeid] - 2, top, "" if nodeid == first else "▶", color)
     for x in (left + 2, right - 2):
         canvas.put(x, bottom, "◀", color)
@@ -205,15 +236,15 @@ def draw_ring(canvas: Canvas, scene: Scene, ring: RingScene, layout: Layout) -> 
         return
     cell = path[index]
     draw_token(canvas, scene, ring.token, cell.x, cell.y)
-    if Row.TAGS in plan.rows and cell.y == top:
+    if LayoutRow.TAGS in plan.rows and cell.y == top:
         card_x = columns[ring.token.node]
         fits_card = sum(len(tag.wordings[0]) + 2 for tag in ring.token.tags) <= plan.width
         is_at_node = ring.token.motion in (TokenMotion.VISITING, TokenMotion.HELD, TokenMotion.UNREAD)
         bounds = (card_x, card_x + plan.width) if is_at_node and fits_card else (left + 1, right)
-        draw_tags(canvas, ring.token, cell.x, plan.rows[Row.TAGS], *bounds)
+        draw_token_tags(canvas, ring.token, cell.x, plan.rows[LayoutRow.TAGS], *bounds)
 
 
-def _find_token_index(scene: Scene, ring: RingScene, layout: Layout, path: Sequence[PathCell]) -> int | None:
+def _find_token_index(scene: ClusterScene, ring: RingScene, layout: CardLayout, path: Sequence[PathCell]) -> int | None:
     """Return the token's position on the path, which starts with the row through the cards."""
     token, width, left = ring.token, layout.plan.width, path[0].x
     if token is None or token.node not in ring.nodeids:
@@ -226,6 +257,6 @@ def _find_token_index(scene: Scene, ring: RingScene, layout: Layout, path: Seque
     if token.motion is not TokenMotion.IN_FLIGHT:
         return find_token_column(scene, scene.nodes[token.node], x, width) - left
     successor = ring.nodeids[(ring.nodeids.index(token.node) + 1) % len(ring.nodeids)]
-    start = place_stops(scene, scene.nodes[token.node], x, width)[-1].x + 3 - left
-    end = place_stops(scene, scene.nodes[successor], layout.columns[successor], width)[0].x - 3 - left
+    start = place_stage_markers(scene, scene.nodes[token.node], x, width)[-1].x + 3 - left
+    end = place_stage_markers(scene, scene.nodes[successor], layout.columns[successor], width)[0].x - 3 - left
     return _move_along(ring, path, start, (end - start) % len(path), token.progress)

@@ -15,12 +15,15 @@ from totemviz.units import SECOND
 
 
 class Label(NamedTuple):
-    """One fact, with several wordings so that it fits into any width.
+    """A short text in the Cluster view that states one fact, with several wordings so that it fits any width.
+
+    A label without a `kind`, such as `NO_LABEL`, is false and isn't drawn.
 
     Attributes:
         kind: What the label states, such as `disk_hung`. The tests check each kind against the simulation.
+        tone: The color role.
         wordings: The wordings, from the longest to the shortest.
-        solid: Whether the layer is acting or is the cause of a problem, and is therefore filled with its color.
+        solid: Whether the label is drawn on a colored background, because its layer is acting or causes a problem.
         value: The number or the numbers that the wordings contain, if any.
     """
 
@@ -35,19 +38,27 @@ class Label(NamedTuple):
 
     def fit(self, width: int) -> str:
         """Return the longest wording that fits, or else the shortest one, truncated."""
-        return fit_text(width, *self.wordings)
+        return choose_wording(width, *self.wordings)
 
 
 NO_LABEL = Label()
 
 
 def create_label(kind: str, tone: Tone, *wordings: str, solid: bool = False, value: object = None) -> Label:
-    """Return a label with these wordings, from the longest to the shortest."""
+    """Return a `Label`, which states one fact in the Cluster view.
+
+    Args:
+        kind: An identifier for the fact, such as `disk_hung`.
+        tone: The color role.
+        solid: Whether the label is drawn on a colored background.
+        value: The number or the numbers that the wordings contain, which tests compare with the simulation.
+        *wordings: The alternative texts, from the longest to the shortest.
+    """
     return Label(kind, tone, wordings, solid, value)
 
 
-def fit_text(width: int, *wordings: str) -> str:
-    """Return the first wording that fits, or else the last one, truncated."""
+def choose_wording(width: int, *wordings: str) -> str:
+    """Return the first of the wordings that has at most `width` characters, or else the last one, truncated."""
     for wording in wordings:
         if len(wording) <= width:
             return wording
@@ -61,18 +72,29 @@ def format_countdown(duration_ns: int) -> str:
     return f"{duration_ns / SECOND:.1f} s" if duration_ns < 10 * SECOND else f"{duration_ns // SECOND} s"
 
 
-class Block(NamedTuple):
-    """A layer of a node: its state, its content, and one more detail."""
+class LayerLabels(NamedTuple):
+    """The labels of one layer in a node's card, such as pmxcfs or the disk. Each label can be `NO_LABEL`.
+
+    Attributes:
+        state: The status in the layer's header, such as "blocked".
+        content: What the layer holds or does, such as "memdb v12".
+        detail: One more line, such as the cause of a problem.
+    """
 
     state: Label = NO_LABEL
     content: Label = NO_LABEL
     detail: Label = NO_LABEL
 
 
-class Receipt(Enum):
-    """Whether a node has a message.
+class MessageStatus(Enum):
+    """Whether a node has a certain multicast message.
 
-    `OLD` and `NEW` messages are delivered. A `BUFFERED` one waits for an earlier message, which is `MISSING`.
+    Attributes:
+        OLD: All members have the message.
+        NEW: The node has the message, and either another member lacks it or it belongs to the displayed write.
+        BUFFERED: The node has received the message, but can't deliver it before an earlier message arrives.
+        MISSING: The node's copy was lost.
+        PENDING: The message is still on its way.
     """
 
     OLD = auto()
@@ -83,14 +105,16 @@ class Receipt(Enum):
 
 
 class MessageRow(NamedTuple):
-    """The recent messages of a node, from `first_seq` on. All nodes of a membership have the same columns.
+    """Which of the recent multicast messages a node has. All nodes of a membership list the same messages.
 
     Attributes:
-        gap_index: The index of the first message that any member is missing, or None.
+        first_seq: The sequence number of the first entry in `receipts`.
+        receipts: The node's status for each consecutive sequence number.
+        gap_index: The index in `receipts` of the first message that any member is missing, or None.
     """
 
     first_seq: int = 0
-    receipts: tuple[Receipt, ...] = ()
+    receipts: tuple[MessageStatus, ...] = ()
     gap_index: int | None = None
 
     @property
@@ -98,18 +122,27 @@ class MessageRow(NamedTuple):
         """The number of columns that one message takes."""
         return len(str(self.first_seq + len(self.receipts) - 1)) + 2
 
-    def select(self, count: int) -> list[tuple[int, Receipt]]:
-        """Return up to `count` pairs of sequence number and receipt: the latest ones, or those from a gap on."""
+    def select(self, count: int) -> list[tuple[int, MessageStatus]]:
+        """Return up to `count` consecutive (sequence number, status) pairs to display.
+
+        These are the latest messages, unless that would hide a missing message, in which case they start with that
+        message.
+        """
         start = max(0, len(self.receipts) - count)
         if self.gap_index is not None:
             start = min(start, self.gap_index)
         return list(enumerate(self.receipts[start : start + max(0, count)], self.first_seq + start))
 
 
-class Checklist(NamedTuple):
-    """How far the current write is on one node.
+class WriteChecklist(NamedTuple):
+    """The progress of the displayed write on one node. Each tuple has one entry per message of the write.
 
-    Each tuple has one entry for each message of the write. A message that isn't sent yet has the sequence number -1.
+    Attributes:
+        seqs: The sequence numbers, with -1 for a message that hasn't been sent yet.
+        delivered: Whether Totem has delivered the message on the node.
+        applied: Whether pmxcfs has applied the change.
+        durable: Whether the change is safely on the node's disk.
+        is_lost: Whether the node has lost the write.
     """
 
     seqs: tuple[int, ...] = ()
@@ -120,22 +153,26 @@ class Checklist(NamedTuple):
 
     @property
     def columns(self) -> tuple[tuple[bool, ...], ...]:
-        """The delivered, applied, and durable marks."""
+        """The tuples `delivered`, `applied`, and `durable`, in the order of the table's columns."""
         return self.delivered, self.applied, self.durable
 
 
 @dataclass(frozen=True, slots=True)
 class NodeScene:
-    """One node.
+    """Everything that the Cluster view shows about one node, mostly as a label or a group of labels for each layer.
 
     Attributes:
         short_name: The node's letter, or its host name if it has no letter.
-        watchdog_share: The part of the watchdog's countdown that has passed, from 0 to 1.
+        is_forming: Whether the node is in a membership change.
+        status: The label next to the node's name, such as "no quorum".
+        watchdog_share: The fraction of the watchdog's countdown that has passed, from 0 to 1.
         feed: The connection from the watchdog to the HA lock. `fuse`, `storage`, and `cpg` are the connections from
             pmxcfs to the layers above it, to the disk, and to corosync.
-        timeout_share: The part of the token or consensus timeout that has passed, or None if neither is a threat.
+        timeout_share: The fraction of the token or consensus timeout that has passed, or None if neither is a threat.
         stop: The current stage of the token visit or of the membership change, from 1. It is 0 if there is none.
-        replies: In gather, each node that this node waits for, and whether it has agreed.
+        replies: In gather, a (node label, whether it has agreed) pair for each candidate of the new membership.
+        messages: Which of the recent messages the node has.
+        checklist: The progress of the displayed write on the node.
         link: A problem with the packets that are sent to this node.
         qdevice: The node's connection to the QDevice.
     """
@@ -151,18 +188,18 @@ class NodeScene:
     watchdog_share: float
     feed: Label
     lock: Label
-    client: Block
+    client: LayerLabels
     fuse: Label
-    pmxcfs: Block
+    pmxcfs: LayerLabels
     storage: Label
-    disk: Block
+    disk: LayerLabels
     cpg: Label
-    corosync: Block
+    corosync: LayerLabels
     timeout_share: float | None
     stop: int
     replies: tuple[tuple[str, bool], ...]
     messages: MessageRow
-    checklist: Checklist
+    checklist: WriteChecklist
     link: Label
     qdevice: Label
 
@@ -180,7 +217,16 @@ class NodeScene:
 
 
 class TokenMotion(Enum):
-    """How a token is drawn. `CIRCLING` stands for a token that moves too fast to be followed."""
+    """What a token is doing, which decides how it is drawn.
+
+    Attributes:
+        VISITING: A node is processing the token.
+        HELD: A node is holding the token, because the ring is idle.
+        IN_FLIGHT: The token is on its way to the next node.
+        UNREAD: The token is waiting at a node that doesn't respond.
+        LOST: The token was dropped, or its holder went down.
+        CIRCLING: Playback is too fast to follow the token, so it is animated at a steady pace.
+    """
 
     VISITING = auto()
     HELD = auto()
@@ -191,12 +237,15 @@ class TokenMotion(Enum):
 
 
 class TokenScene(NamedTuple):
-    """A token or a commit token.
+    """A token or a commit token, as the Cluster view draws it.
 
     Attributes:
-        node: The node that has the token or that sent it.
-        progress: The part of the hop (`IN_FLIGHT`) or of the lap (`CIRCLING`) that the token has covered.
-        tags: What the token carries.
+        motion: What the token is doing.
+        node: The ID of the node that has the token or that sent it.
+        tags: The labels that are drawn with the token, such as its seq and aru.
+        progress: The fraction of the hop (`IN_FLIGHT`) or of the lap (`CIRCLING`) that the token has covered. For
+            `LOST`, it is 1 if the token was lost after it was sent, and otherwise 0.
+        tone: The color role.
     """
 
     motion: TokenMotion
@@ -207,11 +256,14 @@ class TokenScene(NamedTuple):
 
 
 class PacketScene(NamedTuple):
-    """A multicast on the network.
+    """A multicast packet in flight, as the Cluster view draws it.
 
     Attributes:
-        progress: The part of the way that the packet has covered.
-        event_id: The event that sent the packet, or -1.
+        source: The ID of the sending node.
+        targets: The IDs of the nodes to which a copy is on its way.
+        label: The text on the packet.
+        progress: The fraction of its path that the packet has traveled, from 0 to 1.
+        event_id: The ID of the event that sent the packet, or -1 if it has no event yet.
     """
 
     source: int
@@ -223,11 +275,16 @@ class PacketScene(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class RingScene:
-    """Nodes that share a ring, or the nodes that have no ring.
+    """Everything that the Cluster view shows about one ring, or about the group of nodes that have no ring.
 
     Attributes:
+        nodeids: The IDs of the nodes, in the order in which they are drawn.
+        status: Whether the ring is operational or still forming, or whether these nodes have no ring.
+        is_stalled: Whether the token is overdue.
+        token: The ring's token, or None if it has none or its position is unknown.
         captions: What is written on the ring, with the most important label first.
         aru: The aru of the token, or None if it is unknown.
+        packet: The latest multicast packet in flight, or None.
         network: What is written on the network while no packet is on it.
     """
 
@@ -242,16 +299,23 @@ class RingScene:
 
 
 @dataclass(frozen=True, slots=True)
-class Scene:
-    """The whole picture.
+class ClusterScene:
+    """Everything that the Cluster view shows at one point in time, independent of the size of the screen.
+
+    Use `build_scene` to get an instance.
 
     Attributes:
+        layers: The visible layers.
         is_lesson: Whether only some layers are revealed. Explanations then matter more than white space.
         nodes: The nodes by ID, in the order in which they are drawn.
+        rings: The nodes, grouped by ring.
         splits: The pairs of neighboring nodes between which the network is cut in two.
         faulty_links: For each node with a `link` label, the source and target of one faulty link.
         redundant_links: The state of each link, if corosync has more than one.
-        write: The current write, and `verdict` is whether it is safe.
+        qdevice: The state of the QDevice, or `NO_LABEL` if none is shown.
+        write: The name of the write whose progress is shown, or `NO_LABEL` if there is none.
+        verdict: Whether that write would survive a power failure.
+        order_note: The explanation above the table of the total order.
     """
 
     layers: frozenset[Layer]
@@ -267,5 +331,5 @@ class Scene:
     order_note: Label = NO_LABEL
 
     def find_ring(self, nodeid: int) -> RingScene:
-        """Return the ring that a node belongs to."""
+        """Return the entry in `rings` that contains a node. The node must be in the scene."""
         return next(ring for ring in self.rings if nodeid in ring.nodeids)

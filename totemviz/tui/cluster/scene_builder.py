@@ -20,11 +20,11 @@ from totemviz.tui.cluster.layers import ALL_LAYERS, HA_LAYERS, Layer
 from totemviz.tui.cluster.network_labels import NetworkLabels
 from totemviz.tui.cluster.scene import (
     NO_LABEL,
+    ClusterScene,
     Label,
     MessageRow,
     NodeScene,
     RingScene,
-    Scene,
     TokenMotion,
     TokenScene,
     create_label,
@@ -48,8 +48,8 @@ def is_too_fast_to_follow(context: RenderContext) -> bool:
     return context.playing and context.speed >= CIRCLING_SPEED
 
 
-def build_scene(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS, phase: float = 0.0) -> Scene:
-    """Return the scene at the cursor.
+def build_scene(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS, phase: float = 0.0) -> ClusterScene:
+    """Return everything that the Cluster view shows at the cursor, as immutable data for `draw_scene`.
 
     Args:
         context: The session and the playback state.
@@ -80,7 +80,7 @@ class _SceneBuilder:
         self._write = _find_current_write(state, self._now_ns)
         self._faulty_links: dict[int, tuple[int, int]] = {}
 
-    def build(self) -> Scene:
+    def build(self) -> ClusterScene:
         state, write = self._state, self._write
         rows = create_message_rows(state, self._list_write_seqs())
         nodes = {
@@ -88,7 +88,7 @@ class _SceneBuilder:
             for ring in self._rings
             for nodeid in ring.nodeids
         }
-        return Scene(
+        return ClusterScene(
             layers=self._layers,
             is_lesson=self._is_lesson,
             nodes=nodes,

@@ -5,9 +5,9 @@ from __future__ import annotations
 from textual.geometry import Region
 
 from totemviz.tui.cluster.canvas import Canvas
-from totemviz.tui.cluster.card import draw_messages
+from totemviz.tui.cluster.card import draw_sequence_numbers
 from totemviz.tui.cluster.layers import Layer
-from totemviz.tui.cluster.scene import Checklist, Scene, fit_text
+from totemviz.tui.cluster.scene import ClusterScene, WriteChecklist, choose_wording
 from totemviz.tui.color_palette import Tone
 
 CHECKLIST_COLUMNS = ("delivered", "applied", "durable")
@@ -16,9 +16,9 @@ _MIN_ORDER_WIDTH = 30
 _MAX_NAME_WIDTH = 8
 
 
-def draw_legend(canvas: Canvas, left: int, right: int, y: int) -> None:
-    """Explain the fields of the token in one line."""
-    text = fit_text(
+def draw_token_legend(canvas: Canvas, left: int, right: int, y: int) -> None:
+    """Draw a line that explains the token's fields in row `y`, centered between the columns `left` and `right`."""
+    text = choose_wording(
         right - left,
         "seq: number of the latest message     aru: all received up to     rtr: retransmit requests",
         "seq: latest message   aru: all received up to   rtr: retransmit requests",
@@ -28,8 +28,11 @@ def draw_legend(canvas: Canvas, left: int, right: int, y: int) -> None:
     canvas.put_centered((left + right) // 2, y, text, Tone.FAINT)
 
 
-def draw_tables(canvas: Canvas, scene: Scene, region: Region) -> None:
-    """Draw the tables that are revealed, side by side. If only one fits, the write takes precedence."""
+def draw_tables(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
+    """Draw the tables of the total order and of the current write's progress in `region`, with one row per node.
+
+    Only the tables whose layers are visible are drawn. If only one fits, the write's table takes precedence.
+    """
     name_width = min(_MAX_NAME_WIDTH, max(len(node.short_name) for node in scene.nodes.values()))
     has_order = Layer.ORDER in scene.layers
     has_checklist = Layer.CHECKLIST in scene.layers and (bool(scene.write) or not has_order)
@@ -45,12 +48,12 @@ def draw_tables(canvas: Canvas, scene: Scene, region: Region) -> None:
         _draw_order(canvas, scene, region, name_width)
 
 
-def _draw_names(canvas: Canvas, scene: Scene, x: int, top: int, width: int) -> None:
+def _draw_names(canvas: Canvas, scene: ClusterScene, x: int, top: int, width: int) -> None:
     for y, node in enumerate(scene.nodes.values(), top):
-        canvas.put(x, y, fit_text(width, node.short_name), Tone.HEAD, bold=True)
+        canvas.put(x, y, choose_wording(width, node.short_name), Tone.HEAD, bold=True)
 
 
-def _draw_order(canvas: Canvas, scene: Scene, region: Region, name_width: int) -> None:
+def _draw_order(canvas: Canvas, scene: ClusterScene, region: Region, name_width: int) -> None:
     canvas.fill(region, Tone.CARD)
     end = canvas.put(region.x + 1, region.y, "Total order", Tone.TEXT, bold=True)
     canvas.put(end + 2, region.y, scene.order_note.fit(region.right - end - 3), scene.order_note.tone)
@@ -60,14 +63,14 @@ def _draw_order(canvas: Canvas, scene: Scene, region: Region, name_width: int) -
     for y, node in enumerate(scene.nodes.values(), region.y + 1):
         row, aru = node.messages, scene.find_ring(node.nodeid).aru
         cells = row.select((region.right - 1 - left) // row.cell_width)
-        draw_messages(canvas, left, y, cells, row.cell_width)
+        draw_sequence_numbers(canvas, left, y, cells, row.cell_width)
         if aru is not None and cells and cells[0][0] - 1 <= aru <= cells[-1][0]:
             x = left + (aru - cells[0][0] + 1) * row.cell_width - 1
             canvas.put(x, y, "│", Tone.TOKEN)
             aru_marker = x, aru
     if aru_marker:
         (x, aru), y = aru_marker, region.bottom - 1
-        text = fit_text(x - region.x, f"the token's aru is {aru} ╯", f"aru {aru} ╯", "")
+        text = choose_wording(x - region.x, f"the token's aru is {aru} ╯", f"aru {aru} ╯", "")
         text, x = (text, x + 1 - len(text)) if text else (f"╰ aru {aru}", x)
         canvas.put(x, y, text, Tone.TOKEN)
         canvas.explain(x, y, len(text), "aru")
@@ -79,7 +82,7 @@ def draw_checkmark(canvas: Canvas, x: int, y: int, is_done: bool, text: str = ""
     return canvas.put(x, y, mark + text, tone, bold=is_done)
 
 
-def _draw_checklist(canvas: Canvas, scene: Scene, region: Region, name_width: int) -> None:
+def _draw_checklist(canvas: Canvas, scene: ClusterScene, region: Region, name_width: int) -> None:
     canvas.fill(region, Tone.CARD)
     left = region.x + name_width + 3
     pitch = (region.right - left) // len(CHECKLIST_COLUMNS)
@@ -91,16 +94,16 @@ def _draw_checklist(canvas: Canvas, scene: Scene, region: Region, name_width: in
         _draw_checklist_row(canvas, node.checklist, left, y, pitch)
     y, width = region.bottom - 1, region.width - 2
     if not scene.write:
-        canvas.put(region.x + 1, y, fit_text(width, "No write is in progress."), Tone.FAINT)
+        canvas.put(region.x + 1, y, choose_wording(width, "No write is in progress."), Tone.FAINT)
         return
     verdict = scene.verdict.fit(width)
     end = canvas.put(
-        region.x + 1, y, fit_text(width - len(verdict), f"{scene.write.fit(width - len(verdict) - 2)}  ", "")
+        region.x + 1, y, choose_wording(width - len(verdict), f"{scene.write.fit(width - len(verdict) - 2)}  ", "")
     )
     canvas.put(end, y, verdict, scene.verdict.tone, bold=True)
 
 
-def _draw_checklist_row(canvas: Canvas, checklist: Checklist, x: int, y: int, pitch: int) -> None:
+def _draw_checklist_row(canvas: Canvas, checklist: WriteChecklist, x: int, y: int, pitch: int) -> None:
     if checklist.is_lost:
         canvas.put(x, y, "✕ lost on this node", Tone.PROBLEM, bold=True)
         return

@@ -15,7 +15,7 @@ from totemviz.narration.glossary import GLOSSARY
 from totemviz.tui.cluster.canvas import Canvas, Hotspot
 from totemviz.tui.cluster.layers import ALL_LAYERS, Layer
 from totemviz.tui.cluster.layout import measure_ideal_height
-from totemviz.tui.cluster.scene import Scene
+from totemviz.tui.cluster.scene import ClusterScene
 from totemviz.tui.cluster.scene_builder import build_scene, is_too_fast_to_follow
 from totemviz.tui.cluster.scene_renderer import draw_scene
 from totemviz.tui.color_palette import Palette, create_palette
@@ -27,7 +27,7 @@ _RIGHT_BUTTON = 3
 
 
 class ClusterView(FastRenderWidget):
-    """Shows every node as a card with its layers, and the ring that runs through the cards.
+    """The widget of the Cluster view, which shows every node as a card, and the ring that runs through the cards.
 
     The widget has no timer and repaints only the rows that change, so it costs nothing while the simulation is paused.
 
@@ -80,20 +80,23 @@ class ClusterView(FastRenderWidget):
 
     def __init__(self, *, id: str | None = None, classes: str | None = None) -> None:
         super().__init__(id=id, classes=classes)
-        self._scene: Scene | None = None
+        self._scene: ClusterScene | None = None
         self._canvas = Canvas(0, 0)
         self._is_canvas_current = False
         self._strips: dict[int, Strip] = {}
 
     @property
-    def scene(self) -> Scene | None:
+    def scene(self) -> ClusterScene | None:
         """What the widget shows, or None if it has no render context."""
         if self._scene is None and self.render_context is not None:
             self._scene = build_scene(self.render_context, self.revealed, self.phase)
         return self._scene
 
-    def ideal_height(self, width: int, *, is_complete: bool = False) -> int:
-        """Return the height from which the picture drops only explanations and white space, or nothing at all."""
+    def get_ideal_height(self, width: int, *, is_complete: bool = False) -> int:
+        """Return the number of rows that the view needs at `width` columns, or 0 if it has nothing to show.
+
+        The result covers all important content. With `is_complete`, it also covers explanations and white space.
+        """
         return measure_ideal_height(self.scene, width, is_complete=is_complete) if self.scene else 0
 
     def watch_render_context(self) -> None:

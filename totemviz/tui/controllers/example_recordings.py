@@ -15,7 +15,7 @@ MAX_TEXT_WIDTH = 76
 
 
 def choose_recording(workspace: Workspace, open_session: Callable[[Session], None]) -> None:
-    """Let the user choose an example recording, and pass its session to `open_session`."""
+    """Open a menu of the bundled example recordings, load the chosen one, and call `open_session` with it."""
     items = [MenuItem(recording, recording.title, recording.look_for) for recording in list_recordings()]
     menu = MenuDialog("Recordings of real clusters", items, {"enter": "open"})
     workspace.show_dialog(menu, lambda choice: _load_recording(workspace, choice.value, open_session))
@@ -38,7 +38,10 @@ def _load_recording(workspace: Workspace, recording: ExampleRecording, open_sess
 
 
 def introduce_recording(workspace: Workspace) -> None:
-    """Say what to look for in the example recording that has just been opened, without covering the picture."""
+    """Show a notice that says what to look for in the example recording that the workspace has just opened.
+
+    If the cursor is at the start, it moves to the time of the recording's fault.
+    """
     session = workspace.session
     recording = find_recording(session.example_name)
     if session.cursor.position <= 0:  # Nothing went wrong, so skip the idle seconds at the start.
@@ -46,8 +49,11 @@ def introduce_recording(workspace: Workspace) -> None:
     workspace.show_notice(f"{recording.look_for} For caveats, press {workspace.keymap.describe('about')}.")
 
 
-def describe_recording(workspace: Workspace) -> None:
-    """Show what to look for in the open example recording, and what isn't real about it."""
+def show_recording_description(workspace: Workspace) -> None:
+    """Open a dialog that describes the workspace's example recording and how it differs from a production cluster.
+
+    The session must be a bundled example recording.
+    """
     recording = find_recording(workspace.session.example_name)
     width, describe = min(MAX_TEXT_WIDTH, workspace.text_width), workspace.keymap.describe
     introduction = (

@@ -465,10 +465,10 @@ class SimulatorScreen(Screen[None]):
             self.workspace.show_report()
 
     def action_describe_recording(self) -> None:
-        from totemviz.tui.controllers.example_recordings import describe_recording
+        from totemviz.tui.controllers.example_recordings import show_recording_description
 
         if self._allow("" if self.workspace.session.example_name else "Only example recordings have a description."):
-            describe_recording(self.workspace)
+            show_recording_description(self.workspace)
 
     def action_links(self) -> None:
         from totemviz.tui.controllers.info_dialogs import format_link_status

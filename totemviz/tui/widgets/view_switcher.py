@@ -25,10 +25,10 @@ MAX_EVENTS_PER_CHECK = 40_000
 
 
 class ClusterPage(Vertical):
-    """The first view: the cluster, and below it the history strip if there is room.
+    """The container of the Cluster view, which adds a compact timeline (the history strip) below it if there is room.
 
-    As long as nothing has happened to the cluster, the strip has little to show. It then gets only the rows that the
-    picture can't use for its explanations and for the checklist of a write.
+    Until something happens to the cluster, the strip has little to show, so it gets only the rows that the Cluster view
+    can't use. Call `show` to redraw.
     """
 
     BLANK = True
@@ -45,6 +45,7 @@ class ClusterPage(Vertical):
         yield self.cluster
 
     def show(self, context: RenderContext, palette: Palette, revealed: frozenset[Layer], phase: float) -> None:
+        """Redraw the Cluster view and the strip below it. The arguments are the same as for `ViewSwitcher.show`."""
         self.cluster.palette = palette
         self.cluster.revealed = revealed
         self.cluster.selected_node = context.selected_node
@@ -57,7 +58,7 @@ class ClusterPage(Vertical):
 
     def _measure_strip(self, is_eventful: bool) -> int:
         """Return the height of the strip, including the blank row above a strip that can afford one."""
-        spare = self.size.height - self.cluster.ideal_height(self.size.width, is_complete=not is_eventful)
+        spare = self.size.height - self.cluster.get_ideal_height(self.size.width, is_complete=not is_eventful)
         return min(spare, max(GOOD_STRIP_HEIGHT + 1, spare - 2), MAX_STRIP_HEIGHT + 1)
 
     def _update_strip(self) -> None:
@@ -121,7 +122,10 @@ def _create_view(page: Page) -> Widget:
 
 
 class ViewSwitcher(Container):
-    """Shows one page at a time. Only that page gets the render context, so hidden pages cost nothing."""
+    """The container for the views, which shows the one that is assigned to `page` and creates it on first use.
+
+    Only the visible view is redrawn, so hidden views cost nothing.
+    """
 
     BLANK = True  # The container has nothing of its own to draw, so Textual can skip its styles.
 
@@ -153,7 +157,14 @@ class ViewSwitcher(Container):
     def show(
         self, context: RenderContext, palette: Palette, revealed: frozenset[Layer] = ALL_LAYERS, phase: float = 0.0
     ) -> None:
-        """Redraw the current page. See `ClusterView` for the arguments."""
+        """Redraw the current page.
+
+        Args:
+            context: The session and the playback state.
+            palette: The colors of the Cluster and Timeline views.
+            revealed: The layers that the Cluster view shows.
+            phase: The wall-clock time in seconds, which moves the token during fast playback.
+        """
         view = self.current
         if isinstance(view, ClusterPage):
             view.show(context, palette, revealed, phase)
