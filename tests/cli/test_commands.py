@@ -145,7 +145,7 @@ def test_lint_reports_timeouts_and_repeats_the_summary_in_a_short_terminal(monke
         monkeypatch.setenv("LINES", str(rows))
         text = run_totemviz("lint", CONF).stdout
         assert (
-            text.count("\x1b[1mThe cluster stays quorate if any 1 of its 5") == text.count("Recommendations") == count
+            text.count("\x1b[1mThe cluster stays quorate if any one of its 5") == text.count("Recommendations") == count
         )
 
 

@@ -40,7 +40,7 @@ MESSAGE_TYPES = ("orf_token", "mcast", "memb_join", "memb_commit_token", "memb_m
 
 TABLE_HEADER = """# Conformance with recorded traffic
 
-This test puts a simulated node in the place of each node in our recordings of real clusters (corosync 3.1.7 and libknet
+This test substitutes a simulated node for each node in our recordings of real clusters (corosync 3.1.7 and libknet
 1.25). The simulated node gets the packets that the real node received, and the packets that it sends are compared with
 those of the real node, field by field. A multicast counts as one packet. The services above Totem (sync, CPG,
 votequorum, and cmap) are compared message by message. Each cell shows *matched / sent by the real node*.
@@ -49,8 +49,9 @@ Under heavy packet loss, knet links go down, and no packets pass between the two
 test derives the state of each link from the pings and pongs in the capture.
 
 A capture doesn't show everything. If a timer expires within a millisecond of a packet's arrival, the order is unknown,
-so the test tries both orders, and the next packet that the real node sent decides. This tolerance doesn't hide bugs.
-Another test changes one line of the implementation in 11 different ways, and the comparison detects every change.
+so the test tries both orders and keeps the one that matches the real node's next packet.
+To verify that this tolerance doesn't hide bugs, another test makes 11 different one-line changes to the
+implementation. The comparison detects all of them.
 
 A few fields aren't compared, because their values are unpredictable: `target` with udpu (uninitialized memory),
 `backlog` (the length of a queue that a capture doesn't show), and the padding and connection pointers in service

@@ -150,7 +150,7 @@ def test_nodes_without_an_id_are_counted_twice() -> None:
     nodes = "".join(f"node {{\nring0_addr: 10.0.0.{number}\n}}\n" for number in (1, 2))
     text = render_report(parse(f"totem {{\nversion: 2\ntransport: udpu\ntoken: 10000\n}}\nnodelist {{\n{nodes}}}", "c"))
     assert "10.0.0.1 gets 167772161, 10.0.0.2 gets 167772162" in text
-    assert "the token timeout is 11300 ms" in text
+    assert "token timeout is therefore 11300 ms" in text
 
 
 def test_error_on_several_lines_keeps_its_full_hint() -> None:
@@ -164,7 +164,7 @@ def test_error_on_several_lines_keeps_its_full_hint() -> None:
     [
         ([1], "", ""),
         ([1, 1], "", "loses quorum if any node fails."),
-        ([1, 1], "two_node: 1", "any 1 of its 2 nodes fails. However, if only the network"),
+        ([1, 1], "two_node: 1", "any one of its 2 nodes fails. However, if the network"),
         ([1, 1], "auto_tie_breaker: 1", "quorate if n2 fails, but it loses quorum if n1 fails."),
         (
             [1, 1],
@@ -175,12 +175,16 @@ def test_error_on_several_lines_keeps_its_full_hint() -> None:
         (
             [1, 1],
             "device {;model: net;votes: 1;}",
-            "any 1 of its 2 nodes fails, as long as the QDevice is online.",
+            "any one of its 2 nodes fails, as long as the QDevice is online.",
         ),
-        ([1, 1, 1], "", "quorate if any 1 of its 3 nodes fails."),
+        ([1, 1, 1], "", "quorate if any one of its 3 nodes fails."),
         ([1, 1, 1], "two_node: 1", "n3 is isolated, both partitions are quorate"),
         ([3, 1, 1], "", "quorate if n2 or n3 fails, but it loses quorum if n1 fails."),
-        ([1, 1, 1, 1], "", "any 1 of its 4 nodes fails. If the cluster splits in half, neither partition is quorate."),
+        (
+            [1, 1, 1, 1],
+            "",
+            "any one of its 4 nodes fails. If the cluster splits in half, neither partition is quorate.",
+        ),
         ([1, 1, 1, 1], "auto_tie_breaker: 1", "the partition with n1 stays quorate."),
         ([1] * 4, "auto_tie_breaker: 1;auto_tie_breaker_node: 3 2", "the partition with n3 stays quorate."),
         ([1, 1, 1], "expected_votes: 7", "never quorate"),
@@ -214,7 +218,9 @@ def test_reported_fault_tolerance_matches_power_cuts() -> None:
         arithmetic = calculate_votes(conf)
         assert arithmetic.may_fail - (arithmetic.total < arithmetic.quorum) == may_fail, (votes, quorum)
         text = " ".join(describe_fault_tolerance(conf))
-        assert (f"any {may_fail} of" in text) == (may_fail > 0 and "is isolated" not in text), (votes, quorum, text)
+        assert (f"any {'one' if may_fail == 1 else may_fail} of" in text) == (
+            may_fail > 0 and "is isolated" not in text
+        ), (votes, quorum, text)
 
 
 def is_quorate(conf: CorosyncConf, *dead: int) -> bool:
@@ -246,11 +252,11 @@ NODE = "node {{\nname: {}\nnodeid: {}\nring0_addr: {}\nring1_addr: {}\n}}\n"
         ("rrp_mode: passive", {}, "corosync_2", "link_mode replaced it"),
         ("interface {\nmcast_port: 5410\n}", {}, "misspelt", "Replace `mcast_port` with `mcastport`."),
         ("tokn: 1", {}, "misspelt", "Remove `tokn`."),
-        ("}\nquorum {\ntwo_nodes: 1", {}, "misspelt", "with `two_node`. Each node can then continue"),
+        ("}\nquorum {\ntwo_nodes: 1", {}, "misspelt", "with `two_node`. Either node can then run"),
         ("", {"second": "10.0.0.10{}"}, "same_network", "Links 0 and 1 are in the same network, unless 10.0.0.0/24 is"),
         ("", {"second": "10.0.0.{}"}, "same_address", "the same address for two links"),
         ("", {"first": "10.0.0.9"}, "shared_address", "pve2 has the same address as pve1 (10.0.0.9)"),
-        ("", {"first": "127.0.1.{}"}, "loopback", "127.0.1.1 of pve1 is a loopback address"),
+        ("", {"first": "127.0.1.{}"}, "loopback", "pve1 uses the loopback address 127.0.1.1"),
         ("", {"second": "10.0.{}.1"}, "routed_link", "2 different networks"),
         ("", {"first": "pve{}"}, "name_as_address", "pve1 is a host name, not an address"),
         ("", {"name": "pve"}, "same_name", "Give every node its own host name"),

@@ -133,7 +133,7 @@ def test_most_specific_template_wins():
 @pytest.mark.parametrize(
     ("text", "of_the_lrm", "of_the_crm"),
     [
-        ("status change active => lost_agent_lock", "An LRM that is active", "node's CRM"),
+        ("status change active => lost_agent_lock", "In the active state", "node's CRM"),
         ("lost lock 'ha_manager_lock - cfs lock update failed - Permission denied", "is fenced", "doesn't fence"),
         ("successfully acquired lock 'ha_manager_lock'", "", "is now the HA master"),
         ("successfully acquired lock 'ha_agent_pve2_lock'", "holds an HA lock", "counts as fenced"),

@@ -182,7 +182,7 @@ def test_command_output_in_a_post_is_explained():
         (
             "root@a:~# rm -rf /etc/pve/nodes/thor\nroot@a:~# qm start 112\n"
             "Configuration file 'nodes/a/qemu-server/112.conf' does not exist",
-            "deleted the guest configurations of thor",
+            "deleted the guest configurations for thor",
         ),
         (
             "quorum OK\nlrm g2 (maintenance mode, Mon)\nservice vm:310 (g1, recovery)",

@@ -497,7 +497,7 @@ def format_table() -> str:
         "",
         "The real values come from corosync 3.1.7 and pmxcfs 9.1.6, on three or five"
         " nodes with the default timeouts. A test fails if a simulated value is outside the tolerance."
-        " The disk scenarios use knet. The others use udpu, which has no link state. For knet, see"
+        " The disk scenarios use knet. The others use udpu, which doesn't monitor links. For knet, see"
         " [Real and simulated](real-and-simulated.md)."
         " To regenerate this page, run `python -m tests.update_golden timing`.",
         "",

@@ -89,7 +89,7 @@ def simulate_case(case: str, phase_s: int) -> list[list[QuorumOutcome]]:
 
 
 INTRODUCTION = """
-## The quorum device
+## QDevice
 
 This table shows which nodes have quorum after a failure, and how many seconds later each node learned the result, with
 the default timeouts. The real values are from corosync 3.1.7 with corosync-qdevice and corosync-qnetd 3.0.3

@@ -42,8 +42,8 @@ def database(file: str, out: str | None, output_format: str | None, anonymous: b
     You can also pass the backup that a node makes when it joins a cluster:
     /var/lib/pve-cluster/backup/config-TIME.sql.gz
 
-    From a damaged database, --out recovers every file that is still readable. Files whose directory is missing go to
-    lost+found. If the database is damaged, the exit code is 2.
+    From a damaged database, --out recovers every file that is still readable. Files whose directory is missing are
+    placed in lost+found. If the database is damaged, the exit code is 2.
     """
     from msgspec.structs import replace
 

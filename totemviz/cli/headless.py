@@ -167,7 +167,7 @@ def _run_with_progress(job: Job[object], world: World) -> int:
                 if world.event_count > MAX_EVENTS:
                     warn(
                         f"The simulation stopped at {world.now_ns / 1e9:.3f} s because it reached {world.event_count} "
-                        "events, so the results are partial. Use a shorter --for, or a scenario with less activity."
+                        "events, so the results are partial. Reduce --for, or use a scenario with less activity."
                     )
                     return EXIT_BAD_INPUT
         if world.storm_message:

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 @click.command()
 @click.argument("name", metavar="[NAME | FILE.toml]", required=False)
-@click.option("--check", is_flag=True, help="Play every path through the lesson, and report any problems.")
+@click.option("--check", is_flag=True, help="Test every path through the lesson and report any problems.")
 @click.option("--new", is_flag=True, help="Create a lesson draft in FILE.toml from your most recent session.")
 def lesson(name: str | None, check: bool, new: bool) -> Coroutine[None, None, int] | int:
     """List the lessons and challenges, or start one."""

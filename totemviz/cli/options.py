@@ -44,7 +44,7 @@ def add_report_options(command: CommandT) -> CommandT:
         ),
         click.option("--json", "output_format", flag_value="json", help="Print the report as a JSON object."),
         click.option(
-            "--markdown", "output_format", flag_value="markdown", help="Print the report as Markdown, for a forum."
+            "--markdown", "output_format", flag_value="markdown", help="Print the report as Markdown for a forum post."
         ),
     ):
         command = option(command)

@@ -45,9 +45,9 @@ class FigureOptions(NamedTuple):
         """
         options = cls(**{name: values.pop(name) for name in cls._fields})
         if options.view is not None and options.animation is None:
-            raise UserError("--view selects what an animation shows. Add --animation FILE.")
+            raise UserError("--view applies only to animations. Add --animation FILE.")
         if options.size is not None and options.animation is None and options.timeline is None:
-            raise UserError("--size sets the size of an image. Add --animation FILE or --timeline FILE.")
+            raise UserError("--size applies only to images. Add --animation FILE or --timeline FILE.")
         return options
 
     @property
@@ -82,7 +82,7 @@ def add_figure_options(command: CommandT) -> CommandT:
         click.option(
             "--animation",
             metavar="FILE",
-            help="Write an animated SVG image: step by step for a short time range, and otherwise as a time lapse.",
+            help="Write an animated SVG image. Short ranges are shown step by step, and long ranges as a time lapse.",
         ),
         click.option("--timeline", metavar="FILE", help="Write the Timeline view of the incident in SVG format."),
         click.option("--diagram", metavar="FILE", help="Write a space-time diagram in SVG format."),

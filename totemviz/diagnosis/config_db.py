@@ -152,7 +152,7 @@ def _iter_advice_sections(inspection: DatabaseInspection, name: str) -> Iterator
         )
         yield make_bullet_section("What to do", advice, "advice")
     elif inspection.problem:
-        warning = "Keep this file. Don't let pmxcfs create a new database in its place, because that would be empty."
+        warning = "Keep this file. Don't let pmxcfs create a new database in its place, because it would be empty."
         yield make_bullet_section("What to do", [warning], "advice")
         if (inode := _find_empty_duplicate(inspection)) is not None:
             steps = _format_steps("remove-twin", INODE=str(inode))
@@ -161,7 +161,7 @@ def _iter_advice_sections(inspection: DatabaseInspection, name: str) -> Iterator
         yield ReportSection("If the cluster has a healthy node", steps, key="advice")
         alternatives = (
             "If you have a backup of /var/lib/pve-cluster, use its config.db as the good copy in the steps above.",
-            f"Otherwise, rescue what is left. {extract} Then start pmxcfs with an empty database, check each file, and"
+            f"Otherwise, recover what you can. {extract} Then start pmxcfs with an empty database, check each file, and"
             " copy it into /etc/pve.",
         )
         yield make_bullet_section("If there is no healthy node", alternatives, "advice")
@@ -169,7 +169,7 @@ def _iter_advice_sections(inspection: DatabaseInspection, name: str) -> Iterator
         yield ReportSection("To restore files in a cluster", _format_steps("old-database", FILE=name), key="advice")
         note = ReportItem(
             "On a new machine, first set the old host name and address in /etc/hostname and /etc/hosts, and reboot."
-            " The database doesn't contain the disks of the guests.",
+            " The database doesn't contain the guests' disks.",
             "Note:",
         )
         yield ReportSection("To restore a standalone node", (note, *_format_steps("replace-database")), key="advice")
@@ -202,7 +202,7 @@ def build_database_report(
         orphans = f", including {inspection.orphan_count} in {LOST_AND_FOUND}" if inspection.orphan_count else ""
         readable = f"{file_count} can be recovered{orphans}.{details}" if files else "No files can be recovered."
         headline = f"{name} is damaged ({problem}). {readable}"
-        limits.append("It isn't known how much was lost. A file that isn't listed might have been in the damaged part.")
+        limits.append("The extent of the loss is unknown. Unlisted files might have been in the damaged part.")
     else:
         headline = f"{name} is intact, and pmxcfs can start with it. It contains {file_count}.{details}"
     if not (has_wal or inspection.is_dump):

@@ -201,7 +201,7 @@ def validate_question(question: Question, is_observation: bool) -> None:
             f"A question needs a span or 2 to {len(CHOICE_KEYS)} choices, but this one has {len(choices)}.",
         )
     if question.check_names and is_observation and not question.because:
-        raise LessonFieldError((), "A wrong answer gets no feedback. Add because, and say where to look.")
+        raise LessonFieldError((), "Wrong answers have no feedback. Add a because key that says where to look.")
     if question.is_ordering and any(not choice.event or choice.right for choice in choices):
         raise LessonFieldError(
             ("choices",), "In an ordering question, every choice needs an event, and no choice can be marked as right."
@@ -214,5 +214,5 @@ def validate_question(question: Question, is_observation: bool) -> None:
         if not choice.because and not choice.right:
             advice = "where to look again" if is_observation else "why it is wrong"
             raise LessonFieldError(
-                ("choices", str(number)), f"This choice has no feedback. Add because, and say {advice}."
+                ("choices", str(number)), f"This choice has no feedback. Add a because key that says {advice}."
             )

@@ -396,7 +396,7 @@ def _validate_task(step: Step, conf: CorosyncConf) -> None:
             check_goal(near_miss.goal)
             check_named("before", near_miss.before)
             if not near_miss.example:
-                raise LessonFieldError((), "This near miss has no example. Add the actions that make this mistake.")
+                raise LessonFieldError((), "This near table has no example. Add the actions that cause the mistake.")
     check_goal(step.goal)
     for number, intervention in enumerate(step.meanwhile):
         if problem := intervention.validate(conf):
@@ -446,7 +446,7 @@ def _validate_placeholders(step: Step, event_kinds: dict[str, str]) -> None:
 
 def _validate_check(check: TaskCheck) -> None:
     if bool(check.event or check.goal) == (check.during > 0):
-        raise LessonFieldError((), "A check needs an event, a goal, or no_event with during.")
+        raise LessonFieldError((), "A check needs an event, a goal, or both no_event and during.")
     if (check.during > 0) != (check.no_event is not None):
         raise LessonFieldError(("during",), "no_event and during must be used together.")
     if check.event:

@@ -142,7 +142,7 @@ class InputOpener(ExitStack):
         notes: TypedSources = []
         warnings: list[InputWarning] = []
         last_error: Exception = UserError(
-            f"{name}: No cluster log, packet capture, or corosync.conf was found in it. Check the path."
+            f"{name}: No cluster log, packet capture, or corosync.conf was found. Check the path."
         )
         for source in sources:
             try:

@@ -87,20 +87,21 @@ class Quirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
 
     holds_idle_token: bool = True
-    """After 30 idle visits, the representative holds the token for the hold time.
+    """After 30 idle laps, the node with the lowest ID briefly holds the token on each lap.
 
-    A node that wants to send releases the token with a hold cancel message. See `my_token_held` in
-    `message_handler_orf_token`, and `token_hold_cancel_send`.
+    If another node needs to send, it asks for the token with a hold cancel message (`token_hold_cancel_send`). For
+    details, see `my_token_held` in `message_handler_orf_token`.
     """
 
     only_agreed_delivery: bool = True
     """A message is delivered as soon as all earlier messages have arrived.
 
-    Clients can request safe delivery, but `totemsrp_mcast` only transmits the `guarantee` field, and nothing reads it.
+    Clients can request safe delivery, but the request has no effect. Although `totemsrp_mcast` transmits the
+    `guarantee` field, no code ever reads it.
     """
 
     delays_retransmit_request: bool = True
-    """A node requests a retransmission only after a message has been missing for five token visits.
+    """A node requests a retransmission only after it has received the token five times without the message.
 
     See `miss_count_const` in `orf_token_rtr`.
     """
@@ -113,33 +114,36 @@ class Quirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
 
     sends_merge_detect: bool = True
-    """The representative of an idle ring sends merge detect messages (`memb_merge_detect_transmit`)."""
+    """In an idle ring, the node with the lowest ID sends merge detect messages (`memb_merge_detect_transmit`)."""
 
     sends_leave_message: bool = True
-    """On a clean shutdown, a node sends a join that lists itself as failed (`memb_leave_message_send`)."""
+    """On a clean shutdown, a node sends a join message that lists itself as failed (`memb_leave_message_send`)."""
 
     pause_flushes_joins: bool = True
-    """After a pause of more than half the token timeout, corosync discards queued joins as stale.
+    """After a pause of more than half the token timeout, corosync discards queued join messages as stale.
 
-    It logs "Process pause detected" (`pause_flush`).
+    Corosync also logs "Process pause detected" (`pause_flush`).
     """
 
     failing_node_expels_itself: bool = True
-    """A node that receives tokens, but never a missing message, marks itself as failed.
+    """A node marks itself as failed if it keeps receiving the token but never a message that it has requested.
 
-    It logs "FAILED TO RECEIVE" and forms a ring of its own (`message_handler_orf_token`). If this is off, the other
-    nodes mark it as failed instead.
+    The node logs "FAILED TO RECEIVE" and forms a ring of its own (`message_handler_orf_token`). If this quirk is
+    disabled, the other nodes mark the node as failed instead.
     """
 
     token_copy_frees_messages: bool = True
-    """A duplicate or foreign token frees messages before it is rejected (`message_handler_orf_token`)."""
+    """A node frees messages before it checks whether the token is a duplicate or belongs to another ring.
+
+    See `message_handler_orf_token`.
+    """
 
     recovery_counters_survive: bool = True
     """A failed recovery doesn't reset its rotation counters.
 
     The counters are `my_retrans_flg_count`, `my_rotation_counter`, and `my_set_retrans_flg`. In the next recovery, the
-    node can become OPERATIONAL too early and send messages that the nodes still in RECOVERY mix with those of the old
-    ring.
+    node can enter the OPERATIONAL state too early and start sending new messages. Nodes that are still recovering then
+    mix up these messages with messages from the old ring.
     """
 
     ring_id_not_synced: bool = True
@@ -149,17 +153,16 @@ class Quirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
 
     barrier_abort_keeps_joinlists: bool = True
-    """If a ring fails during CPG's sync barrier, its join lists are kept and used by the next sync.
+    """If a ring fails in the last phase of CPG synchronization, the next synchronization reuses its member lists.
 
-    A node that joined and failed before the barrier then appears as a group member, although it was never in an
-    activated view. pmxcfs waits for the state of that node forever. See `sync.c: sync_abort`. This was fixed after
-    corosync 3.1.10.
+    A node that joined and then failed during the synchronization is therefore still listed as a group member. pmxcfs
+    waits indefinitely for that node to send its state (`sync.c: sync_abort`). This bug was fixed after corosync 3.1.10.
     """
 
     join_list_outlives_leave: bool = True
-    """A process that leaves its group during CPG's sync is added back by its node's earlier join list.
+    """If a process leaves its group during CPG synchronization, an outdated member list can add it back.
 
-    The other nodes list the process as a member until the next sync (`cpg.c: joinlist_inform_clients`).
+    The other nodes list the process as a member until the next synchronization (`cpg.c: joinlist_inform_clients`).
     """
 
 

@@ -147,7 +147,7 @@ class Timeline(Sequence[Event]):
                     if events and not line.endswith(b"\n"):
                         break
                     raise TimelineError(
-                        f"{source.name}:{number}: This line isn't a valid event ({error}). Use a file from --out."
+                        f"{source.name}:{number}: This line isn't a valid event ({error}). Use a file saved by --out."
                     ) from None
                 if event.id != len(events) or event.cause >= event.id:
                     raise TimelineError(

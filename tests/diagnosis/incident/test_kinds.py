@@ -105,8 +105,8 @@ def test_only_harmless_lines_are_called_harmless(tmp_path):
     assert sum("harmless" in headline for headline in headlines.values()) > 150
     for dangerous in (
         ("node needs to be fenced - releasing agent_lock", "will reset itself"),
-        ("exit watchdog-mux with active connections", "is reset in 10 s"),
-        ("client ({}) watchdog is about to expire", "was about to expire, and the log ends there"),
+        ("exit watchdog-mux with active connections", "will be reset in 10 s"),
+        ("client ({}) watchdog is about to expire", "was about to expire when the log ended"),
         ("Unable to reload config file: {}", "won't start again"),
     ):
         assert dangerous[1] in headlines[dangerous[0]]
@@ -241,7 +241,7 @@ def test_report_asks_only_for_missing_logs(tmp_path):
     logs = write_logs(run_cluster(20, KillProcess(at=seconds(5), node=3)).timeline, tmp_path, EPOCH_S)
     for inputs, asked in ((logs, False), (logs[:1], True)):
         limitations = build_incident_report(diagnose_logs(*inputs)).get_texts("not_shown")
-        assert any("log from pve3" in line or "logs of the other" in line for line in limitations) is asked
+        assert any("log from pve3" in line or "logs from the other" in line for line in limitations) is asked
 
 
 def test_boot_without_cluster_lines_is_inconclusive(tmp_path):

@@ -149,7 +149,7 @@ def test_time_keeps_increasing_when_daylight_saving_time_ends(tmp_path):
         (b"hello\nworld\n", "journalctl --since yesterday"),
         (
             b"".join(b"Nov 06 08:33:18 pve%d corosync[1]: [QUORUM] Members[1]: 2\n" % node for node in range(200)),
-            "from 200 nodes.*the logs of one cluster",
+            "from 200 nodes.*logs from only one cluster",
         ),
     ],
 )

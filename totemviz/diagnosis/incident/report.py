@@ -459,7 +459,7 @@ def _list_limitations(diagnosis: Diagnosis, groups: Sequence[list[Finding]]) -> 
     failures = diagnosis.filter_by_category(FindingCategory.FAILURE)
     if without_log := _find_nodes_without_log(diagnosis, failures):
         nodes = format_nodes(history, without_log)
-        yield f"The input has no log from {nodes}. To see the other side, run `journalctl --since DATE` there."
+        yield f"The input has no log from {nodes}. To get that log, run `journalctl --since DATE` there."
     if diagnosis.verdict == CAUSE_NOT_LOGGED:
         logged = {host.name for host in history.hosts} | {host.local_id for host in history.hosts if host.local_id}
         has_all_logs = bool(history.hosts) and all(
@@ -488,9 +488,9 @@ def _describe_clock_skews(history: LogHistory) -> dict[str, str]:
     for node, ahead_ns in history.logs.ahead_ns.items():
         direction = "ahead of" if ahead_ns > 0 else "behind"
         if hours := abs(detect_time_zone_hours(ahead_ns)):
-            descriptions[node] = f"The log of {node} uses a time zone that is {hours:g} h {direction} the other logs."
+            descriptions[node] = f"The log from {node} uses a time zone that is {hours:g} h {direction} the other logs."
         else:
-            descriptions[node] = f"The clock of {node} is {abs(ahead_ns) / SECOND:.1f} s {direction} the other clocks."
+            descriptions[node] = f"The clock on {node} is {abs(ahead_ns) / SECOND:.1f} s {direction} the other clocks."
     return descriptions
 
 

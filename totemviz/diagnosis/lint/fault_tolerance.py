@@ -75,7 +75,7 @@ def describe_fault_tolerance(conf: CorosyncConf) -> Iterator[str]:
         )
     elif not trials:
         yield from _describe_from_votes(conf)
-        yield "This is calculated from the votes, because simulating this cluster would take too long."
+        yield "This result is calculated from the votes because simulating this cluster would take too long."
     else:
         yield from _describe_from_trials({node.nodeid: node.name for node in conf.nodes}, trials)
 
@@ -91,13 +91,13 @@ def _describe_from_votes(conf: CorosyncConf) -> Iterator[str]:
 
 
 def _describe_failure(failed: int, total: int) -> str:
-    return f"any {failed} of its {total} nodes {'fails' if failed == 1 else 'fail'}"
+    return f"any one of its {total} nodes fails" if failed == 1 else f"any {failed} of its {total} nodes fail"
 
 
 def _describe_from_trials(names: dict[int, str], trials: Sequence[FailureTrial]) -> Iterator[str]:
     baseline = next(trial for trial in trials if not trial.isolated)
     if not baseline.others_quorate:
-        yield "The cluster is never quorate, because even all nodes together don't have enough votes."
+        yield "The cluster is never quorate, because the nodes don't have enough votes even if all are online."
         return
     single = [trial for trial in trials if len(trial.isolated) == 1 and QDEVICE_ID not in trial.isolated]
     split_brains = [trial for trial in trials if trial.isolated_quorate and trial.others_quorate]
@@ -110,7 +110,7 @@ def _describe_from_trials(names: dict[int, str], trials: Sequence[FailureTrial])
     elif len(names) > 1:
         yield from _describe_tolerated_failures(names, single, trials)
         if split_brains:
-            yield "However, if only the network between the nodes fails, both stay quorate (split brain)."
+            yield "However, if the network between the nodes fails, both nodes stay quorate (split brain)."
     device = next((trial for trial in trials if trial.isolated == (QDEVICE_ID,)), None)
     if device and not device.others_quorate:
         yield "If the QDevice is offline, the cluster loses quorum even though all nodes are online."

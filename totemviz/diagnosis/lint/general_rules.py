@@ -168,7 +168,7 @@ def _check_redundant_link(conf: CorosyncConf) -> LintWarning | None:
         addresses = (ConfEdit(f"nodelist.node.{index}.ring{spare}_addr", "ADDRESS") for index in range(len(conf.nodes)))
         edits = (*_add_interface_sections(conf, spare), *_add_node_names(conf), *addresses)
         direct_cable = (
-            "such as a direct cable between the two nodes with its own subnet (USB network adapters are enough)"
+            "such as a direct cable between the two nodes with its own subnet (USB network adapters are sufficient)"
         )
         cabling = direct_cable if len(conf.nodes) == 2 else "on a separate NIC and switch"
         fix = f"Add a redundant link, {cabling}. {describe_edits(conf, edits)}"
@@ -217,7 +217,7 @@ def _check_encryption(conf: CorosyncConf) -> LintWarning | None:
     if configured.get("secauth") == "on" and is_knet:
         reason = ", because crypto_cipher: none overrides secauth: on"
     elif configured.get("secauth", "off") not in ("on", "off"):
-        reason = f", because secauth: {configured['secauth']} counts as off"
+        reason = f", because secauth: {configured['secauth']} is treated as off"
     key = "Create /etc/corosync/authkey with corosync-keygen, and copy the file to every node."
     conflicting = ("crypto_cipher", "crypto_hash") if is_knet else ("crypto_cipher", "crypto_hash", "transport")
     to_remove = [key for key in conflicting if key in configured]

@@ -96,7 +96,7 @@ def _check_two_node_option(conf: CorosyncConf) -> LintWarning | None:
     if not options.two_node or entry is None or len(conf.nodes) < 2:
         return None
     if len(conf.nodes) > 2:
-        waits = "two_node also turns on wait_for_all, so after a boot, all nodes must be online once."
+        waits = "two_node also enables wait_for_all, so a node that boots waits until all nodes are online."
         waits = waits if options.wait_for_all_implied else ""
         return make_warning(
             conf, "two_node.many", entry.line, _REMOVE_TWO_NODE, count=len(conf.nodes), wait_for_all=waits
@@ -152,7 +152,7 @@ def _check_even_votes(conf: CorosyncConf) -> LintWarning | None:
         if not (options.device or options.expected_votes):
             fix += f" Any {nodes // 2} of the {nodes} nodes can then fail."
     elif options.device is None:
-        edits, fix = _add_qdevice(conf), f"To make the total odd, add a node or {_describe_qdevice(conf)}."
+        edits, fix = _add_qdevice(conf), f"To get an odd number of votes, add a node or {_describe_qdevice(conf)}."
     else:
         edits = (ConfEdit(QDEVICE_SECTION) if nodes % 2 else ConfEdit(f"{QDEVICE_SECTION}.votes", "1"),)
         fix = describe_edits(conf, edits)

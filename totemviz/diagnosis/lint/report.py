@@ -105,7 +105,7 @@ def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> R
                 table=tuple(f"{key:<22}{ms:>7} ms  {explanation}" for key, ms, explanation in timeouts),
             ),
             ReportSection(
-                "Seconds until a failed node is removed, by cluster size", table=tuple(_format_recovery_table(sizes))
+                "Time to remove a failed node, in seconds, by cluster size", table=tuple(_format_recovery_table(sizes))
             ),
         ),
         short_sections=(

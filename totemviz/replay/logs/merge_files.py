@@ -96,7 +96,7 @@ def read_logs(files: Sequence[Path | InputSource]) -> MergedLogs:
     _fill_node_names(entries, file_stats)
     if (count := len({entry.node for entry in entries})) > MAX_LOGGED_NODES:
         raise LogError(
-            f"{names}: The logs have messages from {count} nodes, and the limit is {MAX_LOGGED_NODES}. "
+            f"{names}: The logs contain messages from {count} nodes, but the limit is {MAX_LOGGED_NODES}. "
             "Pass logs from only one cluster."
         )
     time_zones = align_time_zones(entries, file_stats)
