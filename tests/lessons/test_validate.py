@@ -99,12 +99,12 @@ def test_failed_task_pauses_playback_and_its_advice_works() -> None:
     run.session.advance(600 * SECOND)
     run.update()
     assert isinstance(run.session.cursor.event.body, WatchdogExpired)
-    assert run.near_miss_text.startswith("That was too late")
+    assert run.near_miss_text.startswith("Node C's watchdog has already expired")
     run.session.rewind(30 * SECOND)
     run.seek_for_intervention()
     run.session.intervene(RestoreLinks())
     run.session.advance(10 * SECOND)
-    assert [step.title for step in run.update()] == ["Repair it in time"]
+    assert [step.title for step in run.update()] == ["Restore the network in time"]
 
 
 def test_correct_answers_are_spread_over_the_letters() -> None:
