@@ -18,9 +18,9 @@ from totemviz.fileio.streams import InputSource
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.challenges import HA_MASTER, list_challenges
 from totemviz.lessons.event_patterns import EventMatcher
+from totemviz.lessons.outage_variants import STARTUP_NS
 from totemviz.lessons.runner import LessonRun, Phase
-from totemviz.lessons.solver import complete_phase
-from totemviz.lessons.variants import STARTUP_NS
+from totemviz.lessons.task_solver import complete_phase
 from totemviz.narration.headline import render_headline
 from totemviz.sim.interventions import RenameFile, RunHaManager, StartNode
 from totemviz.trace.events import GuestStopped

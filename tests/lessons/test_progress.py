@@ -11,7 +11,7 @@ from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.progress import LEGACY_PROGRESS_FILE, ProgressStore
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import load_lesson
-from totemviz.lessons.solver import complete_phase
+from totemviz.lessons.task_solver import complete_phase
 from totemviz.sim.interventions import KillProcess
 from totemviz.units import SECOND
 

@@ -4,8 +4,8 @@ import pytest
 
 from tests.commands import run_totemviz
 from totemviz.lessons import recordings
+from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.lessons.recordings import ExampleRecording, find_recording, list_recordings
-from totemviz.lessons.resources import find_lessons_dir
 from totemviz.units import SECOND
 
 each_recording = pytest.mark.parametrize("recording", list_recordings(), ids=lambda recording: recording.name)

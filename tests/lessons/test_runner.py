@@ -11,9 +11,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from totemviz.corosync.effects import QuorumChanged
-from totemviz.lessons.actions import UndoAction
 from totemviz.lessons.catalog import load_all_lessons
 from totemviz.lessons.event_patterns import EventMatcher, EventPattern
+from totemviz.lessons.learner_actions import UndoAction
 from totemviz.lessons.quiz import Question, QuizChoice, parse_typed_duration
 from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.schema import Lesson, NearMiss, Step, TaskCheck, parse_lesson

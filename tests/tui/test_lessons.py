@@ -14,7 +14,7 @@ from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.progress import ProgressStore
 from totemviz.lessons.quiz import CHOICE_KEYS
 from totemviz.lessons.runner import LessonRun, Phase
-from totemviz.lessons.solver import choose_answers, wait_for_task_job
+from totemviz.lessons.task_solver import choose_answers, wait_for_task_job
 from totemviz.lessons.tracks import COURSE_ORDER, TRACKS
 from totemviz.session.jobs import run_job
 from totemviz.tui.app import TotemvizApp

@@ -68,7 +68,7 @@ def _start_lesson(selected: Lesson) -> Coroutine[None, None, int]:
 
 def _check_lesson(selected: Lesson) -> int:
     """Print one line for each problem in a lesson and its variants, and return the exit code."""
-    from totemviz.lessons.validate import validate_lesson
+    from totemviz.lessons.playthrough_validator import validate_lesson
     from totemviz.tui.lesson_placeholders import validate_ui_references
 
     validate_ui_references(selected)
@@ -85,7 +85,7 @@ def _check_lesson(selected: Lesson) -> int:
 
 def _write_draft(path: Path) -> None:
     """Write a lesson draft whose tasks repeat the most recent autosaved session."""
-    from totemviz.lessons.scaffold import generate_lesson
+    from totemviz.lessons.draft_generator import generate_lesson_draft
     from totemviz.session.storage_paths import list_autosave_paths
     from totemviz.sim.scenario import load_scenario
 
@@ -99,7 +99,7 @@ def _write_draft(path: Path) -> None:
             "to teach, and quit. If a lesson is open, switch to free play first."
         )
     try:
-        text = generate_lesson(*load_scenario(session_paths[0]), path.stem.replace("-", " "))
+        text = generate_lesson_draft(*load_scenario(session_paths[0]), path.stem.replace("-", " "))
     except ValueError as error:
         raise UserError(f"{session_paths[0]}: {error}") from None
     path.write_text(text, encoding="utf-8")

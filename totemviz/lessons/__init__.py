@@ -1,10 +1,10 @@
-"""Interactive lessons that guide a learner through a simulated cluster.
+"""Interactive lessons that guide a learner through a simulated cluster or a recording.
 
 Each lesson is a TOML file in the top-level `lessons/` directory. Its tasks are checked against the events in the
 timeline.
 
 `schema` loads and validates a lesson file, `catalog` lists the lessons, and `tracks` puts them in order.
-`runner.LessonRun` follows a learner through one lesson, using `checks` for tasks and `quiz` for questions.
-`progress` saves the result between sessions. For lesson authors, `scaffold` generates a lesson from a saved run, and
-`validate` plays every path through a lesson.
+`runner.LessonRun` follows a learner through one lesson, using `task_tracker` for tasks and `quiz` for questions.
+`progress` saves the result between sessions. For lesson authors, `draft_generator` turns a saved run into a lesson, and
+`playthrough_validator` plays every path through a lesson.
 """

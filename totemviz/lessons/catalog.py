@@ -6,7 +6,7 @@ from pathlib import Path
 
 from totemviz.errors import suggest_names
 from totemviz.lessons.challenges import CHALLENGE_LESSON, CHALLENGE_PREFIX, list_challenges
-from totemviz.lessons.resources import find_lessons_dir
+from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.lessons.schema import Lesson, LessonError, load_lesson
 from totemviz.lessons.tracks import RENAMED_LESSONS
 
@@ -17,7 +17,11 @@ def load_all_lessons() -> dict[str, Lesson]:
 
 
 def find_lesson(name: str) -> Lesson:
-    """Load the bundled lesson or challenge called `name`, or the file `name` if it ends with `.toml`.
+    """Load a lesson by its name or path.
+
+    Args:
+        name: The current or former name of a bundled lesson, a challenge such as "challenge-3", or a path that ends
+            with `.toml`.
 
     Raises:
         LessonError: The lesson doesn't exist or is invalid.

@@ -12,8 +12,8 @@ from typing import NamedTuple
 
 import msgspec
 
+from totemviz.lessons.outage_variants import LessonVariant
 from totemviz.lessons.schema import Lesson
-from totemviz.lessons.variants import LessonVariant
 
 CHALLENGE_LESSON = "diagnose"
 """The lesson whose variants are the challenges."""
@@ -37,6 +37,7 @@ class Challenge(NamedTuple):
 
     @property
     def title(self) -> str:
+        """The title for menus, such as "Challenge 3"."""
         return f"Challenge {self.number}"
 
     @property

@@ -16,10 +16,12 @@ _TEXTS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="u
 
 
 def build_course_summary(conf: CorosyncConf, is_own_cluster: bool) -> Report:
-    """Build the end-of-course report, using the timeouts and votes in `conf`.
+    """Build the end-of-course report with the key facts and the commands to try.
 
-    If `is_own_cluster` is true, `conf` describes the learner's real cluster, and the report also says which node
-    failures that cluster tolerates.
+    Args:
+        conf: The configuration that supplies the timeouts and votes in the text.
+        is_own_cluster: Whether `conf` describes the learner's real cluster. If so, the report also says which node
+            failures that cluster tolerates.
     """
     verdict_lines = (
         describe_fault_tolerance(conf)

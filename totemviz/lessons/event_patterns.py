@@ -29,7 +29,12 @@ COMPARISONS: dict[str, Callable[[Any, Any], bool]] = {
 
 
 class LessonFieldError(UserError):
-    """An invalid value in a lesson file. `key_path` lists the TOML keys that lead to the value."""
+    """An invalid value in a lesson file.
+
+    Args:
+        key_path: The TOML keys and array indexes that lead to the value, such as ("steps", "0", "goal").
+        message: A sentence that states the problem and the fix, without the file name or the line number.
+    """
 
     def __init__(self, key_path: tuple[str, ...], message: str) -> None:
         super().__init__(message)
@@ -37,7 +42,13 @@ class LessonFieldError(UserError):
 
 
 class EventPattern(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """A description of events by kind, node, and field values. If `node` is None, any node matches."""
+    """A description of events by kind, node, and field values.
+
+    Attributes:
+        event: The kind of event, such as "fsync_started".
+        node: The ID of the node on which the event occurs, or None for any node.
+        where: The required value or table of comparisons for each field, by field name.
+    """
 
     event: str
     node: int | None = None
@@ -64,6 +75,7 @@ class EventMatcher:
         ]
 
     def matches(self, event: Event) -> bool:
+        """Return whether an event has the kind, the node, and all field values that the pattern requires."""
         body = event.body
         if type(body) is not self.body_type or (self.node is not None and event.node != self.node):
             return False

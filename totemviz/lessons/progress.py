@@ -17,7 +17,7 @@ import msgspec
 
 from totemviz.corosync.conf import ConfError
 from totemviz.lessons.quiz import QuizAnswer
-from totemviz.lessons.runner import LessonRun
+from totemviz.lessons.runner import LessonRun, StepProgress
 from totemviz.lessons.schema import Lesson
 from totemviz.lessons.tracks import RENAMED_LESSONS
 from totemviz.session.storage_paths import PROGRESS_SUBDIR, get_state_dir, write_private_file
@@ -56,7 +56,7 @@ class ProgressRecord(msgspec.Struct, frozen=True, omit_defaults=True, rename=_JS
         named_events: The event that met each named check, by check name.
         start_event_id: The ID of the event at which the lesson began.
         scenario: The run, as scenario TOML, or "" if the lesson is on a recording.
-        position: The cursor position in the run.
+        position: The ID of the event at the cursor.
         times_finished: How many times the lesson was finished. This selects the next variant.
         step_titles: The titles of the steps, which show whether the lesson has been rewritten since.
     """
@@ -75,11 +75,15 @@ class ProgressRecord(msgspec.Struct, frozen=True, omit_defaults=True, rename=_JS
 
     @property
     def finished(self) -> bool:
+        """Whether the most recent attempt reached the end of the lesson."""
         return self.completed_steps >= self.total_steps
 
 
 class ProgressStore:
     """The saved progress of all lessons.
+
+    Args:
+        directory: The state directory that contains the progress files, or None for the user's default directory.
 
     Attributes:
         records: The progress by lesson name, with the most recently saved lesson last.
@@ -198,7 +202,7 @@ def _list_step_titles(lesson: Lesson) -> tuple[str, ...]:
 
 def _make_record(run: LessonRun, previous: ProgressRecord | None) -> ProgressRecord:
     """Build the progress record for a run. `previous` is the lesson's last saved record, if any."""
-    scenario, position = run.export_run()
+    scenario, position = run.export_scenario()
     return ProgressRecord(
         run.index,
         len(run.lesson.steps),
@@ -230,11 +234,7 @@ def _restore_run(lesson: Lesson, record: ProgressRecord) -> LessonRun | None:
             validate_scenario(source, lesson.conf, lesson.name)
         except (ScenarioError, ConfError):
             return None
-    saved_state = (
-        record.completed_steps,
-        record.predictions,
-        record.completed_at,
-        record.named_events,
-        record.start_event_id,
+    progress = StepProgress(
+        record.completed_steps, record.predictions, record.completed_at, record.named_events, record.start_event_id
     )
-    return LessonRun.restore(lesson, source, record.position, *saved_state)
+    return LessonRun.restore(lesson, source, record.position, progress)

@@ -14,7 +14,7 @@ from typing import TypeAlias
 import msgspec
 
 from totemviz.lessons.event_patterns import LessonFieldError
-from totemviz.lessons.variants import AnswerTopic, LessonVariant
+from totemviz.lessons.outage_variants import AnswerTopic, LessonVariant
 from totemviz.narration.formatting import format_duration
 from totemviz.trace.events import Event
 from totemviz.units import MS, SECOND, US
@@ -79,7 +79,10 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
         return bool(self.choices) and all(len(choice.text) == 1 for choice in self.choices)
 
     def get_correct_answer(self, named_events: Mapping[str, Event]) -> QuizAnswer | None:
-        """Return the correct answer, or None if it depends on an event that isn't in `named_events` yet."""
+        """Return the correct answer, or None if it depends on an event that hasn't occurred yet.
+
+        `named_events` maps the name of each check that has been met to its event. Multiple choice questions ignore it.
+        """
         if not self.check_names:
             return next((index for index, choice in enumerate(self.choices) if choice.right), None)
         events = [named_events[name] for name in self.check_names if name in named_events]
@@ -90,7 +93,12 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
         return tuple(sorted(range(len(events)), key=lambda index: events[index].id))
 
     def grade(self, answer: QuizAnswer, named_events: Mapping[str, Event]) -> bool | None:
-        """Return whether an answer is correct, or None if the deciding events haven't occurred yet."""
+        """Return whether an answer is correct, or None if it depends on an event that hasn't occurred yet.
+
+        Args:
+            answer: An answer that `is_valid_answer` accepts. A duration is correct within `DURATION_TOLERANCE`.
+            named_events: The event that met each named check, by check name.
+        """
         correct = self.get_correct_answer(named_events)
         if isinstance(answer, int) and not self.span:
             return self.choices[answer].right
@@ -99,7 +107,7 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
         return None if correct is None else answer == correct
 
     def get_feedback(self, answer: QuizAnswer) -> str:
-        """Return the feedback text for an answer."""
+        """Return the `because` text of the chosen answer, or that of the question if it isn't multiple choice."""
         return self.because if self.check_names or isinstance(answer, tuple) else self.choices[answer].because
 
     def format_answer(self, answer: QuizAnswer) -> str:
@@ -127,9 +135,11 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
         return msgspec.structs.replace(self, choices=choices)
 
     def with_shuffled_choices(self, rng: Random, correct_index: int) -> Question:
-        """Return a copy with shuffled choices, and a correct choice at `correct_index`.
+        """Return a copy with shuffled choices. Choices that name nodes are sorted instead.
 
-        The index wraps around. Choices that name nodes are sorted instead of shuffled.
+        Args:
+            rng: The source of the new order.
+            correct_index: The index at which to put the correct choice, modulo the number of choices.
         """
         # Sort first, so that the result doesn't depend on the previous order.
         choices = sorted(self.choices, key=lambda choice: choice.text)

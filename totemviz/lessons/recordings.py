@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from totemviz.errors import UserError
-from totemviz.lessons.resources import find_lessons_dir
+from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.trace.events import RunStarted
 from totemviz.units import SECOND
 
@@ -73,7 +73,10 @@ class ExampleRecording:
         return load_scenario(self.directory / "scenario.toml")
 
     def get_fault_time_ns(self, timeline: Timeline) -> int:
-        """Return the time of the fault on the timeline of the recording, or on that of its simulation."""
+        """Return the time of the fault in nanoseconds since the start of `timeline`.
+
+        `timeline` can be that of the recording or that of its simulation.
+        """
         started = timeline[0].body
         assert isinstance(started, RunStarted)
         return int(self.fault_time.timestamp()) * SECOND - started.effective_epoch_ns

@@ -6,18 +6,18 @@ from collections.abc import Callable
 from enum import Enum
 from functools import partial
 from itertools import takewhile
-from typing import Any
+from typing import NamedTuple
 
 import msgspec
 
-from totemviz.lessons.bookmark import Bookmark
-from totemviz.lessons.checks import TaskTracker, get_near_miss_text
+from totemviz.lessons.free_play_bookmark import Bookmark
 from totemviz.lessons.hints import find_performed_actions, list_hints
 from totemviz.lessons.placeholders import fill_placeholders
 from totemviz.lessons.quiz import Question, QuizAnswer
 from totemviz.lessons.recordings import find_recording
-from totemviz.lessons.schema import Lesson, Step
+from totemviz.lessons.schema import NEAR_MISS_EVENT_NAME, Lesson, Step
 from totemviz.lessons.step_explanation import format_step_explanation
+from totemviz.lessons.task_tracker import TaskTracker
 from totemviz.session.jobs import Job, run_job
 from totemviz.session.session import Session, Simulation
 from totemviz.sim.host.threads import HostModel
@@ -36,6 +36,16 @@ class Phase(Enum):
     EXPLAIN = "why"
 
 
+class StepProgress(NamedTuple):
+    """A copy of the `LessonRun` attributes that record progress. `step_index` is the attribute `index`."""
+
+    step_index: int
+    predictions: dict[int, QuizAnswer]
+    completed_at: dict[int, int]
+    named_events: dict[str, Event]
+    start_event_id: int
+
+
 def _open_recording(name: str) -> Session:
     """Return a session of an example recording, with the cursor just before its fault."""
     recording = find_recording(name)
@@ -48,7 +58,10 @@ class LessonRun:
     """One attempt at a lesson. Call `update` after each change to the session.
 
     Attributes:
-        index: The index of the current step.
+        lesson: The lesson that is being played.
+        session: The simulation or recording on which the current step runs.
+        index: The index of the current step, starting at 0. It equals the number of steps when the lesson is finished.
+        hints_shown: The number of hints that the learner has requested in the current step.
         phase: The phase of the current step.
         in_free_play: Whether the learner has left the lesson to experiment.
         start_event_id: The ID of the event at which the lesson began.
@@ -94,27 +107,33 @@ class LessonRun:
         return cls(lesson, session)
 
     @classmethod
-    def restore(cls, lesson: Lesson, source: Scenario | str, position: int, *saved_state: Any) -> LessonRun:
-        """Replay a scenario or the named recording up to the event ID `position`, and resume the lesson there.
+    def restore(cls, lesson: Lesson, source: Scenario | str, position: int, progress: StepProgress) -> LessonRun:
+        """Return a run that continues where an earlier run of the same lesson was saved.
 
-        `saved_state` holds the arguments for `resume`.
+        Args:
+            lesson: The lesson, with the same variant and order of choices as in the earlier run.
+            source: The scenario from `export_scenario`, or the name of an example recording.
+            position: The ID of the event at which to put the cursor.
+            progress: The learner's progress at that event.
         """
         session = _open_recording(source) if isinstance(source, str) else Simulation(source, lesson.conf)
         while isinstance(session, Simulation) and len(session.timeline) <= position and session.world.step():
             pass
         session.cursor.move_to(position)
         run = cls(lesson, session)
-        run.resume(*saved_state)
+        run.index, run.start_event_id = max(0, min(progress.step_index, len(lesson.steps))), progress.start_event_id
+        run.predictions, run.completed_at = dict(progress.predictions), dict(progress.completed_at)
+        run.named_events = dict(progress.named_events)
+        run._enter_phase()
         return run
 
     def snapshot(self) -> Callable[[], LessonRun]:
         """Return a function that creates an independent copy of the run as it is now."""
-        (scenario, position), saved_state = (
-            self.export_run(),
-            (self.index, {**self.predictions}, {**self.completed_at}, {**self.named_events}),
+        scenario, position = self.export_scenario()
+        progress = StepProgress(
+            self.index, {**self.predictions}, {**self.completed_at}, {**self.named_events}, self.start_event_id
         )
-        source = scenario or self.session.example_name
-        return partial(self.restore, self.lesson, source, position, *saved_state, self.start_event_id)
+        return partial(self.restore, self.lesson, scenario or self.session.example_name, position, progress)
 
     # Current state
 
@@ -125,6 +144,7 @@ class LessonRun:
 
     @property
     def finished(self) -> bool:
+        """Whether the learner has completed the last step."""
         return self.step is None
 
     @property
@@ -135,7 +155,7 @@ class LessonRun:
 
     @property
     def progress_key(self) -> tuple[int, Phase, bool]:
-        """A value that changes whenever the learner advances in the lesson."""
+        """A value that changes whenever the learner advances: (step index, phase, `needs_new_session`)."""
         return self.index, self.phase, self.needs_new_session
 
     @property
@@ -184,8 +204,8 @@ class LessonRun:
         """The feedback for the learner's current near miss, or "" if there is none."""
         if self._tracker is None or self._tracker.near_miss is None or self.phase is not Phase.TASK:
             return ""
-        text, named_events = get_near_miss_text(self._tracker.near_miss, self.named_events)
-        return fill_placeholders(text, named_events, self._start_event)
+        near_miss, event = self._tracker.near_miss
+        return fill_placeholders(near_miss.say, self.named_events | {NEAR_MISS_EVENT_NAME: event}, self._start_event)
 
     @property
     def hides_cause(self) -> bool:
@@ -200,9 +220,8 @@ class LessonRun:
         """The (text, is complete) pairs of the subtasks, followed by the step's main task."""
         if self.step is None:
             return ()
-        results = (
-            self._tracker.check_results(self.session) if self._tracker is not None else (False,) * len(self.step.check)
-        )
+        tracker = self._tracker
+        results = (False,) * len(self.step.check) if tracker is None else tracker.list_check_results(self.session)
         subtasks = [(check.task, is_met) for check, is_met in zip(self.step.check, results, strict=True) if check.task]
         return (*subtasks, (self.step.task, False))
 
@@ -232,7 +251,10 @@ class LessonRun:
         return format_step_explanation(self.step, self.predictions.get(self.index), self.named_events)
 
     def render_text(self, text: str) -> str:
-        """Return lesson text with its variant and run placeholders filled in."""
+        """Return lesson text with its `variant`, `span`, `value`, and `timeout` placeholders filled in.
+
+        Placeholders that depend on the UI, such as `{key:write}`, are left unchanged.
+        """
         if self.lesson.variant is not None:
             text = self.lesson.variant.render_text(text, self._timeline)
         return fill_placeholders(text, self.named_events, self._start_event)
@@ -359,7 +381,11 @@ class LessonRun:
     def switch_session(self) -> None:
         """Open the recording that the step requires, or rerun the scenario in the host model that it requires.
 
-        A new simulation starts at the beginning of the lesson, before the first intervention.
+        A new simulation starts at the beginning of the lesson, before the first intervention. This does nothing unless
+        `needs_new_session` is true.
+
+        Raises:
+            UserError: The recording can't be downloaded, which happens only in a browser.
         """
         model, session = self.required_host_model, self.session
         if self.required_recording:
@@ -397,29 +423,15 @@ class LessonRun:
         self.in_free_play = False
         self.update()
 
-    def export_run(self) -> tuple[Scenario | None, int]:
-        """Return the lesson's run as a scenario, and the cursor position. Free play is excluded.
+    def export_scenario(self) -> tuple[Scenario | None, int]:
+        """Return a scenario that reproduces the run without any free play, and the ID of the event at the cursor.
 
-        The scenario is None if the session isn't a simulation.
+        The scenario is None if the session is a recording.
         """
         if not isinstance(self.session, Simulation):
             return None, self.session.cursor.position
         bookmark = self._bookmark if self._bookmark is not None else Bookmark.at_cursor(self.session)
         return bookmark.branch.world.get_scenario_until(bookmark.event_count - 1), bookmark.position
-
-    def resume(
-        self,
-        index: int,
-        predictions: dict[int, QuizAnswer],
-        completed_at: dict[int, int],
-        named_events: dict[str, Event],
-        start_event_id: int,
-    ) -> None:
-        """Restore saved progress. The session must hold the run in which the progress was saved."""
-        self.named_events = dict(named_events)
-        self.index = max(0, min(index, len(self.lesson.steps)))
-        self.predictions, self.completed_at, self.start_event_id = dict(predictions), dict(completed_at), start_event_id
-        self._enter_phase()
 
     # Internal state
 

@@ -19,12 +19,12 @@ from totemviz.corosync.conf import ConfError, CorosyncConf
 from totemviz.debugger.conditions import ConditionError, compile_condition
 from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.streams import read_small_text
-from totemviz.lessons.actions import LessonAction, StepBackAction, StepForwardAction, WaitAction
 from totemviz.lessons.event_patterns import EventMatcher, EventPattern, LessonFieldError
+from totemviz.lessons.learner_actions import LessonAction, StepBackAction, StepForwardAction, WaitAction
+from totemviz.lessons.outage_variants import LessonVariant
 from totemviz.lessons.placeholders import find_placeholder_error
 from totemviz.lessons.quiz import Question, validate_question
 from totemviz.lessons.recordings import find_recording
-from totemviz.lessons.variants import LessonVariant
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.sim.legacy_names import upgrade_names
@@ -40,8 +40,8 @@ from totemviz.units import SECOND, Duration
 NEAR_MISS_EVENT_NAME = "it"
 """The name by which the text of a near miss refers to the event that revealed it."""
 
-DEFAULT_PANELS = ("ring", "nodes")
-"""The panels that are visible until a step sets `show`. The TUI validates panel names."""
+DEFAULT_SHOWN_NAMES = ("ring", "nodes")
+"""The layers that are visible until a step sets `show`. The TUI validates the names of layers and pages."""
 
 _RUN_LIMITS = {**dict.fromkeys(("start", "during", "duration"), Duration(1800 * SECOND)), "times": 10_000}
 """The largest value of each key that determines how long the simulation runs."""
@@ -95,13 +95,21 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
     """One step of a lesson: a prediction, a task, an observation question, and an explanation.
 
     Attributes:
-        show: The panels that the step needs. If empty, those of the previous step are used.
+        title: The heading of the step.
+        text: The introduction, which is shown until the task is complete.
+        show: The names of the layers and pages to show. If empty, those of the previous step are used.
+        host_model: The model in which to restart the simulation, or None to keep the current simulation.
         recording: The name of the example recording on which this step and the following steps run.
         compare: Whether the Timeline view also shows the other host model, or a simulation of the recording.
         predict: The question that precedes the task.
+        task: The instruction for the learner, or "" if the step has only a prediction.
         meanwhile: Interventions that are applied automatically when the task begins.
+        check: The requirements of the task, all of which must be met.
+        goal: A breakpoint condition that must also be true to complete the task, or "".
         at_once: Whether the task can be completed while a membership is forming.
         near: The likely mistakes, with feedback.
+        hints: The hints, in the order in which they are revealed.
+        solution: The actions that complete the task.
         saw: The observation question that follows the task.
         why: The explanation that ends the step.
     """
@@ -145,8 +153,14 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
     """A validated lesson with its cluster configuration.
 
     Attributes:
+        summary: The question that the lesson answers.
+        answer: The answer to that question, which is shown at the end.
+        home: A suggestion of what to try on a real cluster, or "".
+        minutes: The estimated time that a learner needs.
         start: The virtual time at which the lesson begins.
-        variants: All variants of the lesson.
+        path: The lesson file. For a challenge, this is only its name.
+        conf: The corosync configuration of the scenario.
+        variants: All variants of the lesson, or () if it has none.
         variant: The selected variant, or None if the lesson has no variants.
     """
 
@@ -156,9 +170,9 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
     variant: LessonVariant | None = None
 
     def for_attempt(self, attempt: int) -> Lesson:
-        """Return the lesson with the variant and order of choices for an attempt, counted from 0.
+        """Return the lesson with the variant and the order of choices for one attempt. The result is deterministic.
 
-        The result is deterministic.
+        `attempt` is the number of times that the learner has already finished the lesson.
         """
         lesson = self.for_variant(self.variants[attempt % len(self.variants)]) if self.variants else self
         return lesson.with_shuffled_choices(attempt)
@@ -180,7 +194,15 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
         return msgspec.structs.replace(self, steps=steps)
 
     def for_variant(self, variant: LessonVariant, order: Sequence[int] = (1, 2, 3)) -> Lesson:
-        """Return the lesson for one variant, with node N of the variant mapped to `order[N - 1]`."""
+        """Return the lesson that plays one variant.
+
+        Args:
+            variant: One of `variants`.
+            order: A permutation of the node IDs, in which item N - 1 is the ID that node N of the variant gets.
+
+        Raises:
+            ScenarioError: An intervention of the variant doesn't fit the cluster.
+        """
         by_name = {other.name: other for other in self.variants}
         remapped, distractors = (
             variant.remap_nodes(order),
@@ -208,9 +230,12 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
         """The lesson's file name without the extension, as used on the command line."""
         return self.path.stem
 
-    def get_visible_panels(self, index: int) -> tuple[str, ...]:
-        """Return the panels for the step at `index`, inherited from earlier steps if it lists none."""
-        return next((step.show for step in self.steps[index::-1] if step.show), DEFAULT_PANELS)
+    def get_shown_names(self, index: int) -> tuple[str, ...]:
+        """Return the names of the layers and pages that are visible in the step at `index`, which starts at 0.
+
+        A step without a `show` list inherits that of the previous step.
+        """
+        return next((step.show for step in self.steps[index::-1] if step.show), DEFAULT_SHOWN_NAMES)
 
     def get_host_model(self, index: int) -> HostModel:
         """Return the host model for the step at `index`, inherited from earlier steps or from the scenario."""

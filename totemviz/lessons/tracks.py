@@ -9,7 +9,14 @@ from typing import NamedTuple
 
 
 class Track(NamedTuple):
-    """A series of lessons about one subject. `lessons` holds their names, in order."""
+    """A series of lessons about one subject.
+
+    Attributes:
+        name: The identifier that commands use, such as "protocol".
+        title: The name of the track in menus.
+        summary: A few words about the subject, which are shown next to the title.
+        lessons: The names of the lessons, in order.
+    """
 
     name: str
     title: str

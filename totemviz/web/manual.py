@@ -15,7 +15,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from totemviz.errors import UserError
-from totemviz.lessons.resources import find_lessons_dir
+from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.web import paper_differences
 from totemviz.web.dependencies import run_build_tool
 

@@ -11,7 +11,7 @@ from textwrap import fill
 
 import msgspec
 
-from totemviz.lessons.resources import find_lessons_dir
+from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.session.serialize import SHARE_URL_FRAGMENT, encode_share_string
 from totemviz.sim.scenario import Scenario, build_cluster_conf, disable_quirks, load_scenario
 from totemviz.sim.scenario_docs import extract_field_docs

@@ -10,13 +10,13 @@ from functools import cached_property
 
 from totemviz.debugger.step_sizes import StepSize
 from totemviz.errors import UserError
-from totemviz.lessons.actions import WhatIfAction
 from totemviz.lessons.catalog import load_all_lessons
 from totemviz.lessons.challenges import is_challenge
+from totemviz.lessons.learner_actions import WhatIfAction
 from totemviz.lessons.quiz import CHOICE_KEYS
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import Lesson
-from totemviz.lessons.solver import solve_task_job
+from totemviz.lessons.task_solver import solve_task_job
 from totemviz.lessons.tracks import COURSE_ORDER
 from totemviz.session.session import Simulation
 from totemviz.sim.interventions import Intervention, WriteFile
@@ -113,7 +113,7 @@ class LessonController:
     @property
     def shown_names(self) -> tuple[str, ...]:
         """The names of the Cluster view's layers and of the pages that the lesson's current step makes visible."""
-        return self.run.lesson.get_visible_panels(min(self.run.index, len(self.run.lesson.steps) - 1))
+        return self.run.lesson.get_shown_names(min(self.run.index, len(self.run.lesson.steps) - 1))
 
     @property
     def text(self) -> LessonText:

@@ -45,7 +45,7 @@ class LogPanel(EventListPanel):
         if context is not None and (context.selected_node, context.hides_cause) != (self._node, self._since_ns > 0):
             self._node, self._since_ns = context.selected_node, 0
             if context.hides_cause:
-                from totemviz.lessons.variants import STARTUP_NS  # noqa: PLC0415 - already loaded during a lesson
+                from totemviz.lessons.outage_variants import STARTUP_NS  # noqa: PLC0415 - already loaded during a lesson
 
                 self._since_ns = STARTUP_NS
             self.set_filter(self._is_log)

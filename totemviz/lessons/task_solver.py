@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from totemviz.lessons.actions import (
+from totemviz.lessons.learner_actions import (
     LessonAction,
     StepBackAction,
     StepForwardAction,
@@ -38,9 +38,13 @@ def solve_task_job(run: LessonRun) -> Job[None]:
 def wait_for_task_job(
     run: LessonRun, index: int, timeout_ns: int = TASK_TIMEOUT_NS, should_stop: Callable[[], bool] = lambda: False
 ) -> Job[None]:
-    """Return a job that runs the simulation until the task of step `index` is complete.
+    """Return a job that advances the session until the task of a step is complete.
 
-    The job also ends after `timeout_ns` of virtual time, or when `should_stop` returns True.
+    Args:
+        run: The lesson in progress.
+        index: The index of the step, starting at 0. The job ends immediately unless that step's task is open.
+        timeout_ns: The virtual time after which the job ends even if the task isn't complete.
+        should_stop: A function that ends the job early by returning True. It is polled every `POLL_INTERVAL_NS`.
     """
     waited_ns = 0
     while run.index == index and run.phase is Phase.TASK and waited_ns < timeout_ns and not should_stop():
@@ -51,7 +55,10 @@ def wait_for_task_job(
 
 
 def perform_actions_job(run: LessonRun, actions: Sequence[LessonAction]) -> Job[None]:
-    """Return a job that performs the actions in order, and stops early if the task is completed."""
+    """Return a job that performs the actions in order, and stops early if the current task is completed.
+
+    The job raises `ValueError` if an action isn't possible in the current state of the cluster.
+    """
     index = run.index
     for action in actions:
         for _ in range(action.times if isinstance(action, StepForwardAction | StepBackAction) else 1):
@@ -89,9 +96,14 @@ def complete_phase_job(run: LessonRun, *, correct: bool = True) -> Job[None]:
 
 
 def choose_answers(run: LessonRun, correct: bool) -> Sequence[int]:
-    """Return the values to pass to `LessonRun.answer`, in order, for a correct or a wrong answer.
+    """Return the values to pass to `LessonRun.answer`, in order, to answer the open question.
 
-    If a wrong answer is requested and all choices are correct, the first choice is returned.
+    Args:
+        run: A lesson whose `question` isn't None.
+        correct: Whether to answer correctly. If all choices are correct, the wrong answer is the first choice.
+
+    Returns:
+        One choice index, all choice indexes for an ordering question, or one duration in nanoseconds.
     """
     question, named_events = run.question, run.named_events
     assert question is not None

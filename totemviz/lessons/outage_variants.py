@@ -46,11 +46,15 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
     """An incident that the learner must diagnose, with its cause and its fix.
 
     Attributes:
+        name: The identifier by which other variants refer to this one.
         beside: The names of the variants that supply the wrong choices.
         call: The problem report that the learner receives.
         cause: The answer to the question about the cause.
         fix: The answer to the question about the fix.
         because: The reason why the fix works.
+        why: The explanation of the outage.
+        interventions: The faults that cause the outage.
+        node_count: The number of nodes in the cluster.
         end: Patterns for the outcomes, in order. Their causal chains explain the incident.
         start: The virtual time of the problem report, or 0 for the lesson's start time.
         staged: The number of initial interventions that are only setup, and aren't explained.
@@ -70,6 +74,7 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
     staged: int = 0
 
     def get_answer(self, topic: AnswerTopic) -> VariantAnswer:
+        """Return `fix` if the topic is "fix", and `cause` otherwise."""
         return self.fix if topic == "fix" else self.cause
 
     def find_intervention_events(self, timeline: Timeline) -> list[Event]:
@@ -122,7 +127,12 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
         return "\n".join(line for _, line in sorted(lines.items()))
 
     def remap_nodes(self, order: Sequence[int]) -> LessonVariant:
-        """Return a copy in which node N becomes `order[N - 1]`, including in node names and guest IDs."""
+        """Return a copy in which the nodes have other IDs, including in node names and guest IDs in the text.
+
+        Args:
+            order: A permutation of the node IDs, in which item N - 1 is the new ID of node N. For example, (1, 3, 2)
+                swaps pve2 and pve3, and VM 120 and VM 130.
+        """
 
         def remap(value: Any, field: str = "") -> Any:
             if isinstance(value, msgspec.Struct):

@@ -9,11 +9,11 @@ from itertools import combinations, groupby
 import msgspec
 
 from totemviz.debugger.cursor import StepUnit
-from totemviz.lessons.actions import LessonAction, StepBackAction, StepForwardAction, UndoAction, WaitAction
+from totemviz.lessons.draft_generator import find_unwritten_text
+from totemviz.lessons.learner_actions import LessonAction, StepBackAction, StepForwardAction, UndoAction, WaitAction
 from totemviz.lessons.runner import LessonRun, Phase
-from totemviz.lessons.scaffold import find_unwritten_text
 from totemviz.lessons.schema import Lesson, NearMiss
-from totemviz.lessons.solver import (
+from totemviz.lessons.task_solver import (
     choose_answers,
     complete_phase,
     perform_actions_job,

@@ -12,12 +12,12 @@ import pytest
 
 from tests.commands import run_totemviz
 from totemviz.debugger.cursor import StepUnit
-from totemviz.lessons.actions import StepBackAction, StepForwardAction, UndoAction, WaitAction
 from totemviz.lessons.catalog import find_lesson, load_all_lessons
+from totemviz.lessons.learner_actions import StepBackAction, StepForwardAction, UndoAction, WaitAction
+from totemviz.lessons.playthrough_validator import validate_lesson
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import load_lesson, parse_lesson
-from totemviz.lessons.solver import choose_answers, complete_phase, perform_actions_job
-from totemviz.lessons.validate import validate_lesson
+from totemviz.lessons.task_solver import choose_answers, complete_phase, perform_actions_job
 from totemviz.session.jobs import run_job
 from totemviz.sim.interventions import DropToken, RestoreLinks, StallDisk, WriteFile
 from totemviz.trace.events import WatchdogExpired

@@ -1,4 +1,4 @@
-"""Generation of a lesson skeleton from a saved run.
+"""Generation of a lesson draft from a saved run.
 
 Interventions become tasks, and their results become checks. The author writes the text.
 """
@@ -44,11 +44,16 @@ DEFAULT_HINTS = {
 TODO_MARKER = "…"
 
 
-def generate_lesson(saved: Scenario, conf: CorosyncConf, title: str) -> str:
+def generate_lesson_draft(saved: Scenario, conf: CorosyncConf, title: str) -> str:
     """Return the TOML of a lesson with one step for each user intervention in a saved run.
 
     The first breakpoint of the saved session becomes the goal of the last step. Scripted interventions stay in the
-    lesson's scenario.
+    lesson's scenario. Text that the author must write begins with `TODO_MARKER`.
+
+    Args:
+        saved: A saved session. Only its current branch is used.
+        conf: The corosync configuration of `saved`.
+        title: The title of the new lesson.
 
     Raises:
         ValueError: The run has no user interventions.

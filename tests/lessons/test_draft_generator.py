@@ -3,11 +3,11 @@
 from pathlib import Path
 
 from totemviz.debugger.conditions import compile_condition
+from totemviz.lessons.draft_generator import generate_lesson_draft
+from totemviz.lessons.playthrough_validator import validate_lesson
 from totemviz.lessons.runner import LessonRun
-from totemviz.lessons.scaffold import generate_lesson
 from totemviz.lessons.schema import parse_lesson
-from totemviz.lessons.solver import complete_phase
-from totemviz.lessons.validate import validate_lesson
+from totemviz.lessons.task_solver import complete_phase
 from totemviz.session.jobs import run_job
 from totemviz.session.serialize import serialize_session
 from totemviz.session.session import Simulation
@@ -29,7 +29,7 @@ def test_interventions_become_solvable_tasks():
     session.advance(SECOND)
     session.intervene(WriteFile(node=1))
     session.advance(SECOND)
-    text = generate_lesson(serialize_session(session), conf, "mine")
+    text = generate_lesson_draft(serialize_session(session), conf, "mine")
     lesson = parse_lesson(text, Path("mine.toml"))
     assert [step.task for step in lesson.steps] == [
         "Isolate C.",
@@ -57,7 +57,7 @@ def test_dropped_packet_is_identified_by_kind():
     session.intervene(DropPacket(sent_event=session.cursor.position, target=3, kind="mcast"))
     session.intervene(CutPower(node=1))
     session.advance(10 * SECOND)
-    lesson = parse_lesson(generate_lesson(serialize_session(session), conf, "mine"), Path("mine.toml"))
+    lesson = parse_lesson(generate_lesson_draft(serialize_session(session), conf, "mine"), Path("mine.toml"))
     assert [step.task for step in lesson.steps][1:] == ["Drop a message to C.", "Cut the power to A."]
     run = LessonRun.open(lesson)
     while run.step is not None:
@@ -72,5 +72,5 @@ def test_dropped_packet_is_identified_by_kind():
 def test_packet_id_from_another_version_is_tolerated():
     lost = DropPacket(at=Duration(3 * SECOND), sent_event=1, target=3)
     scenario = Scenario(interventions=(lost,), stop_after=Duration(4 * SECOND))
-    lesson = parse_lesson(generate_lesson(scenario, build_cluster_conf(scenario), "mine"), Path("mine.toml"))
+    lesson = parse_lesson(generate_lesson_draft(scenario, build_cluster_conf(scenario), "mine"), Path("mine.toml"))
     assert lesson.steps[0].task == "Drop a message to C."

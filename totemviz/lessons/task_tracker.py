@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from totemviz.debugger.conditions import Condition, compile_condition
 from totemviz.lessons.event_patterns import EventMatcher
-from totemviz.lessons.schema import NEAR_MISS_EVENT_NAME, NearMiss, Step, TaskCheck
+from totemviz.lessons.schema import NearMiss, Step, TaskCheck
 from totemviz.session.session import Session
 from totemviz.state.cluster import ClusterState
 from totemviz.trace.events import Event, RunStarted
@@ -63,18 +63,21 @@ class _CheckState:
 class TaskTracker:
     """Tracker that decides when the task of one lesson step is complete.
 
-    Only events after the event ID `anchor` count.
+    Args:
+        step: The step whose checks, goal, and near misses are tracked.
+        session: The session in which the learner works.
+        start_event_id: The ID of the last event that doesn't count toward the task, or -1 if all events count.
 
     Attributes:
         done: Whether the task is complete.
-        completed_at: The ID of the event at which the task was completed.
-        named_events: The event that met each named check, by check name.
+        completed_at: The ID of the event that completed the task. Until then, this is `start_event_id`.
+        named_events: The event that met each named check, by check name. Empty until the task is complete.
         near_miss: The learner's current near miss and the event that revealed it, or None.
     """
 
-    def __init__(self, step: Step, session: Session, anchor: int) -> None:
+    def __init__(self, step: Step, session: Session, start_event_id: int) -> None:
         self.timeline = session.timeline
-        self.completed_at = anchor
+        self.completed_at = start_event_id
         self.named_events: dict[str, Event] = {}
         self.near_miss: tuple[NearMiss, Event] | None = None
         self.done = False
@@ -89,8 +92,8 @@ class TaskTracker:
         self._goals += [compile_condition(step.goal, nodes)] if step.goal else []
         self._near_misses = [(near, EventMatcher(near)) for near in step.near]
         self._near_miss_goals = {near.goal: compile_condition(near.goal, nodes) for near in step.near if near.goal}
-        self._next_event_id = anchor + 1
-        self._quiet_since_ns = self.timeline[anchor].time_ns if 0 <= anchor < len(self.timeline) else 0
+        self._next_event_id = start_event_id + 1
+        self._quiet_since_ns = self.timeline[start_event_id].time_ns if 0 <= start_event_id < len(self.timeline) else 0
         self._was_forming = False
         # A recording doesn't show the votes of each node, so its memberships never appear to be complete.
         self._can_end_while_forming = step.at_once or bool(session.example_name)
@@ -100,7 +103,7 @@ class TaskTracker:
         }
 
     def is_relevant(self, event: Event, session: Session) -> bool:
-        """Return whether the event could affect the task. This is a fast filter that precedes `update`."""
+        """Return whether an event of `session` could affect the task. If not, the caller can skip `update`."""
         might_match = type(event.body) in self._relevant_types or session.timeline is not self.timeline
         return might_match or self._has_required_events
 
@@ -119,8 +122,8 @@ class TaskTracker:
             self._evaluate_goals(session, position)
         return self.done
 
-    def check_results(self, session: Session) -> tuple[bool, ...]:
-        """Return whether each check is met at the cursor, in the order of the checks."""
+    def list_check_results(self, session: Session) -> tuple[bool, ...]:
+        """Return whether each entry of the step's `check` list is met at the cursor of `session`."""
         state, now_ns = session.cursor.state, session.cursor_time_ns
         return tuple(
             check.goal.is_true(state, None, now_ns) if check.goal is not None else check.completed_by is not None
@@ -219,11 +222,3 @@ class TaskTracker:
                 selected[id(tracked)] = event
                 if tracked.check.name:
                     self.named_events[tracked.check.name] = event
-
-
-def get_near_miss_text(
-    near_miss: tuple[NearMiss, Event], named_events: dict[str, Event]
-) -> tuple[str, dict[str, Event]]:
-    """Return the feedback text for a near miss, and the events that its placeholders can refer to."""
-    near, event = near_miss
-    return near.say, named_events | {NEAR_MISS_EVENT_NAME: event}
