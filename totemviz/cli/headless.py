@@ -61,7 +61,10 @@ class HeadlessOptions(NamedTuple):
 
     @property
     def needs_events(self) -> bool:
-        """Whether the run must keep its events. The summary and the database exports don't need them."""
+        """Whether an option needs the run's events, which must then be kept in memory.
+
+        The summary and the database exports don't need them.
+        """
         texts = (self.until, self.why, self.out, self.logs, self.pcap, self.start, *self.figures.paths)
         return self.transcript or self.narrate or any(text is not None for text in texts)
 

@@ -52,7 +52,7 @@ class FigureOptions(NamedTuple):
 
     @property
     def paths(self) -> list[str]:
-        """The names of the files to write."""
+        """The paths of the requested SVG files. The list is empty if no image was requested."""
         return [name for name in (self.diagram, self.timeline, self.animation) if name is not None]
 
 

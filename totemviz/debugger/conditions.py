@@ -242,7 +242,7 @@ _COMPARISONS: dict[type, Callable[[Any, Any], bool]] = {
 
 
 class ConditionError(UserError):
-    """An invalid condition. The one-line message gives the column and a suggested fix."""
+    """A breakpoint condition is invalid. The one-line message gives the column and a suggested fix."""
 
 
 Evaluator = Callable[[EvaluationContext], Any]

@@ -9,7 +9,11 @@ from totemviz.units import MS, SECOND
 
 
 class StepSize(StrEnum):
-    """How far one step goes, from the smallest size to the largest. The values are the labels on the screen."""
+    """How far one press of an arrow key moves the cursor, such as one token hop or one second.
+
+    The members go from the smallest size to the largest, and their values are the labels on the screen.
+    `STEP_DESCRIPTIONS` defines each size.
+    """
 
     EVENT = "event"
     STAGE = "stage"

@@ -32,9 +32,11 @@ TextRole: TypeAlias = Literal["plain", "dim", "head", "trouble", "you"]
 
 
 class EventStyle(NamedTuple):
-    """How an event is drawn: the glyph that marks it in a graph, and the style role of its text.
+    """How an event is drawn.
 
-    The shapes of the glyphs are defined in `totemviz.tui.render.glyphs`.
+    Attributes:
+        glyph: The category of the event. The event list highlights the node's name for the category `token`.
+        role: The style role of the event's text, which the theme maps to a color.
     """
 
     glyph: EventGlyph = "event"

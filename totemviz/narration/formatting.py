@@ -98,7 +98,7 @@ def format_guest(guest: str) -> str:
 
 
 def list_node_labels(state: ClusterState, nodeids: Collection[int]) -> list[str]:
-    """Return the labels of the given nodes. In a long list, neighbors are merged into ranges like `C–F`."""
+    """Return the letters or names of the given nodes. In a long list, neighbors are merged into ranges like `C–F`."""
     if len(nodeids) <= MAX_LISTED_NODES:
         return [format_node(state, nodeid) for nodeid in nodeids]
     labels: list[str] = []
@@ -131,7 +131,7 @@ def format_seqs(seqs: Iterable[int]) -> str:
 
 
 def format_aru(aru: int) -> str:
-    """Format an aru value. The placeholder in the first token of a ring (`NO_ARU`) is shown as `none`."""
+    """Format an "all received up to" sequence number. The placeholder in a ring's first token is shown as `none`."""
     return "none" if aru == NO_ARU else str(aru)
 
 

@@ -136,7 +136,7 @@ class DiskTrial(NamedTuple):
     backup: bool
 
     def create_scenario(self) -> Scenario:
-        """Return a three-node HA cluster whose third node has the disk and writes to /etc/pve."""
+        """Return the trial's scenario: a three-node HA cluster whose third node has the disk and writes to /etc/pve."""
         start = Duration(TRIAL_START_NS)
         load = AddDiskLoad(at=start, node=TRIAL_NODE, duration=Duration(TRIAL_DURATION_NS - TRIAL_START_NS))
         writes = WriteFile(
@@ -255,7 +255,7 @@ class DiskComparison:
         self._loop_clocks_ns: Counter[FsyncLoop] = Counter()
 
     def set_custom_disk(self, profile: DiskProfile) -> None:
-        """Add and select the user's own disk, which replaces an earlier one."""
+        """Add the user's own disk to `profiles` and select it. It replaces any disk that was added this way before."""
         self.profiles = _sort_by_speed(*DISK_PROFILES.values(), profile)
         self.selected = profile
 

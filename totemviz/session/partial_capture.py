@@ -69,7 +69,7 @@ class PartialCaptureSession(Session):
         return not self._is_complete and not self._error
 
     def grow(self) -> bool:
-        """Start the reader on the first call, and switch to the full timeline once it is ready.
+        """Start the background thread on the first call, and switch to the full timeline once it has been read.
 
         Always returns False, because the caller has nothing to process.
         """

@@ -94,7 +94,10 @@ class ClusterState:
 
     @property
     def current_token(self) -> totem.TokenReceived | totem.TokenPassed | None:
-        """The contents of the token that moved last, or None if there is no token or none was seen."""
+        """The latest observation of the token that moved last, with its seq, aru, and other fields.
+
+        This is None if there is no token or none was seen.
+        """
         if self.visit is None or self.token.status == "none":
             return None
         return self.visit.passed or self.visit.received

@@ -131,14 +131,17 @@ class MulticastTracker:
         return self.hops.get(message.ring_id, 0) - message.hop
 
     def list_recovery_resends(self, nodeid: int, new_ring_id: RingId | None) -> tuple[int, ...]:
-        """Return the sequence numbers of the old messages that a node has resent while recovering into a ring."""
+        """Return the sorted sequence numbers of the old ring's messages that a node has resent in recovery.
+
+        `new_ring_id` is the ring that is forming. If it is None, the result is empty.
+        """
         resent = (
             self._by_event[event_id] for event_id, ring_id in self._recovery_rings.items() if ring_id == new_ring_id
         )
         return tuple(sorted({message.seq for message in resent if message.source == nodeid}))
 
     def get_aru(self, nodeid: int, ring_id: RingId | None) -> int:
-        """Return the sequence number up to which a node has every message of a ring.
+        """Return the sequence number up to which a node has every message of a ring (its "all received up to" value).
 
         Returns `UNKNOWN` unless the ring is the node's current or previous ring.
         """
@@ -348,7 +351,10 @@ class MulticastTracker:
             message.lost |= {target}
 
     def record_retransmit_request(self, nodeid: int, ring_id: RingId | None, seqs: Collection[int]) -> None:
-        """Record that a node requested the retransmission of the given sequence numbers."""
+        """Record that a node requested the retransmission of a ring's messages with the sequence numbers `seqs`.
+
+        If `ring_id` is None, nothing is recorded.
+        """
         for seq in seqs:
             if ring_id is not None and (message := self.messages.get((ring_id, seq))) is not None:
                 message.requested_by |= {nodeid}

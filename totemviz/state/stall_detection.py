@@ -21,7 +21,10 @@ HOLD_TOLERANCE = 1.2
 
 
 class FenceCause(StrEnum):
-    """Why a node doesn't renew its HA lock. After `EXPIRED`, the reset can't be prevented."""
+    """The reason why a node has stopped updating its watchdog and is going to be fenced, such as a hung disk.
+
+    `EXPIRED` means that the watchdog has already expired, so the reset can't be prevented.
+    """
 
     EXPIRED = "expired"
     HUNG_DISK = "hung_disk"

@@ -222,7 +222,7 @@ class WriteTracker:
         self._record_stage(event, WriteStage.CALLED, refs)
 
     def on_message_submitted(self, event: ev.Event, body: totem.MessageSubmitted) -> None:
-        """Record that an operation's message is queued in Totem and waits for the token."""
+        """Record the stage `QUEUED`, in which the message of a write's operation waits in Totem for the token."""
         self._set_refs(self._refs.pop(("event", event.cause), ()), "number", event.node, body.number)
         for change in self._iter_mutable_changes("number", event.node, body.number):
             change.submitted_ns = event.time_ns
@@ -264,7 +264,7 @@ class WriteTracker:
         self._record_stage(event, WriteStage.DELIVERED, self._refs.get(("seq", body.ring_id, body.seq)))
 
     def record_applied(self, event: ev.Event, body: pmxcfs.ChangeApplied) -> None:
-        """Record that the event's node applied an operation to its tree."""
+        """Record the stage `APPLIED`, in which the event's node has applied an operation to its in-memory /etc/pve."""
         for change in self._iter_mutable_changes("count", body.nodeid, body.count):
             change.applied[event.node] = event.time_ns
             change.version = body.version

@@ -125,7 +125,10 @@ class BaseApp(App[None]):
         self.throttle.handle_ack()
 
     async def on_event(self, event: events.Event) -> None:
-        """Deliver input in order, and make pasted text safe. Input that arrives during shutdown is dropped."""
+        """Handle a Textual event. Keys and clicks are delivered strictly in order, and pasted text is sanitized.
+
+        Input that arrives during shutdown is dropped.
+        """
         if isinstance(event, events.InputEvent | events.Paste) and (self._exit or not self.screen_stack):
             return
         if isinstance(event, _ORDERED_EVENTS) and not event.is_forwarded:

@@ -68,14 +68,14 @@ class Workspace:
     """
 
     class Changed(Message):
-        """The screen needs to be redrawn."""
+        """A message to the screen that the workspace has changed and must be redrawn."""
 
     class Opened(Message):
-        """Another session is now on the screen."""
+        """A message to the screen that the workspace has switched to another session."""
 
     @dataclass
     class PageRequested(Message):
-        """A controller wants the user to see a view or a page of the Details view."""
+        """A message that asks the screen to show the view or page `name`, which is a `Page` value or `details`."""
 
         name: str
 
@@ -353,7 +353,7 @@ class Workspace:
         self.show_notice("")
 
     def pause(self) -> None:
-        """Stop playback, booting, and the following of a live capture."""
+        """Stop playback. This also stops a new simulation's startup, and stops following a live capture."""
         self.cancel_boot()
         self.clock.stop()
         self.session.is_following = False

@@ -26,7 +26,7 @@ _PICTURE = re.compile(r"(?m)^!\[([^\]]*)\]\(([^)]+)\.svg\)$")
 
 
 def check_manual_tools() -> None:
-    """Raise `UserError` if Zensical isn't installed."""
+    """Raise `UserError` if Zensical, the site generator that builds the manual, isn't installed."""
     if find_spec("zensical") is None:
         raise UserError("Can't find Zensical, which builds the manual. In the repository, run: pip install '.[web]'")
 

@@ -20,6 +20,8 @@ COMPRESSIBLE_SUFFIXES = {".css", ".html", ".js", ".json", ".txt", ".wasm", ".xml
 def create_server(directory: Path, port: int = 0) -> ThreadingHTTPServer:
     """Return a server for the directory that listens on 127.0.0.1. Port 0 selects a free port.
 
+    The caller starts the server with `serve_forever`.
+
     Raises:
         UserError: The port isn't available.
     """

@@ -43,7 +43,7 @@ class TimelinePicture(NamedTuple):
 
 
 def draw_incident_picture(diagnosis: Diagnosis) -> TimelinePicture | None:
-    """Draw the incident that the report's summary describes, or return None if the logs show no sequence of events."""
+    """Draw the Timeline view of a diagnosis's main incident, or return None if the logs show no sequence of events."""
     if not diagnosis.history.logs.entries:
         return None
     timeline, chain = build_log_timeline(derive_timeline_events(diagnosis)), build_incident_chain(diagnosis)

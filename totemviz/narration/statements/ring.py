@@ -214,7 +214,7 @@ def report_lost_token(state: ClusterState, now_ns: int) -> Iterator[Statement]:
 
 
 class TokenStatement(Statement, frozen=True):
-    """Base class for statements about routine token movement, which views that draw the token omit."""
+    """The base class for statements about routine activity, such as the token's movement, as opposed to problems."""
 
 
 class TokenLocated(TokenStatement, frozen=True):

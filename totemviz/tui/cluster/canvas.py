@@ -131,7 +131,7 @@ class Canvas:
         )
 
     def render_row(self, y: int, palette: Palette) -> list[Segment]:
-        """Return a row as Rich segments."""
+        """Return row `y` as Rich segments, with the colors of `palette`."""
         segments, start = [], 0
         for (color, background, bold), run in groupby(
             zip(self._foregrounds[y], self._backgrounds[y], self._bold[y], strict=True)

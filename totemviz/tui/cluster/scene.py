@@ -37,7 +37,7 @@ class Label(NamedTuple):
         return bool(self.kind)
 
     def fit(self, width: int) -> str:
-        """Return the longest wording that fits, or else the shortest one, truncated."""
+        """Return the longest wording with at most `width` characters, or else the shortest wording, truncated."""
         return choose_wording(width, *self.wordings)
 
 

@@ -44,7 +44,7 @@ SAFE_WRITE_VISIBLE_NS = 10 * SECOND
 
 
 def is_too_fast_to_follow(context: RenderContext) -> bool:
-    """Return whether playback is so fast that the position of a healthy token in a single frame means nothing."""
+    """Return whether playback is running so fast that the token makes a whole lap in less than one frame."""
     return context.playing and context.speed >= CIRCLING_SPEED
 
 

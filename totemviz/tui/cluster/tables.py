@@ -77,7 +77,7 @@ def _draw_order(canvas: Canvas, scene: ClusterScene, region: Region, name_width:
 
 
 def draw_checkmark(canvas: Canvas, x: int, y: int, is_done: bool, text: str = "") -> int:
-    """Draw a check mark or an open circle, followed by text, and return the column after it."""
+    """Draw ✓ if `is_done` is true or else ○ at column `x` of row `y`, then `text`, and return the next column."""
     mark, tone = ("✓", Tone.SUCCESS) if is_done else ("○", Tone.FAINT)
     return canvas.put(x, y, mark + text, tone, bold=is_done)
 

@@ -55,26 +55,26 @@ class ClusterView(FastRenderWidget):
 
     @dataclass
     class NodeSelected(Message):
-        """The user clicked a node."""
+        """A message that the user clicked the node with the ID `nodeid`."""
 
         nodeid: int
 
     @dataclass
     class FaultsRequested(Message):
-        """The user right-clicked or double-clicked a node."""
+        """A message that the user right-clicked or double-clicked the node with the ID `nodeid` to see its faults."""
 
         nodeid: int
 
     @dataclass
     class LinkClicked(Message):
-        """The user clicked a faulty link. Node ID 0 is the QDevice."""
+        """A message that the user clicked the faulty link from the node ID `source` to `target` (0 is the QDevice)."""
 
         source: int
         target: int
 
     @dataclass
     class PacketClicked(Message):
-        """The user clicked a packet on the network. `event_id` is the event that sent the packet."""
+        """A message that the user clicked a packet. `event_id` is the ID of the event that sent the packet."""
 
         event_id: int
 

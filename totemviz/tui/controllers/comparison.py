@@ -138,7 +138,10 @@ class ComparisonController:
             self._show(following[0] if following else None)
 
     def choose(self) -> None:
-        """Let the user choose a comparison from a menu. A recording can be compared with any demo."""
+        """Open a menu of second runs, and show the chosen run in the Timeline view.
+
+        A recording can be compared with any demo.
+        """
         from totemviz.lessons.catalog import list_demo_paths  # noqa: PLC0415 - the lesson schema is slow to import
 
         session = self.workspace.session

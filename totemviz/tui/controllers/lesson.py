@@ -146,7 +146,7 @@ class LessonController:
         return size if layers or size is not StepSize.STAGE else StepSize.HOP
 
     def list_useful_commands(self) -> list[str]:
-        """Return the IDs of the commands that help with the current step, for the footer."""
+        """Return the IDs of the commands that help with the lesson's current step, in the footer's order."""
         run = self.run
         if self.can_advance:
             return ["lesson.next"]

@@ -20,7 +20,7 @@ class LineCanvas:
         self._backgrounds = [""] * width
 
     def write(self, column: int, text: str, role: str) -> int:
-        """Write text in a style role from `render.spans`, and return the column at which it starts.
+        """Write text at `column` in a style role from `render.spans`, and return the column at which it starts.
 
         Text that would extend beyond the right edge is shifted left.
         """

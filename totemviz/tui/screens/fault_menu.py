@@ -38,7 +38,7 @@ class NodeButton(Static):
 
     @dataclass
     class Pressed(Message):
-        """The user clicked the button."""
+        """A message that the user clicked the button of the node with the ID `nodeid`, which is 0 for all nodes."""
 
         nodeid: int
 

@@ -37,7 +37,14 @@ BODY_FIELDS = {
 
 
 class PacketField(NamedTuple):
-    """One field of a packet, with its byte offset, raw bytes, and decoded value."""
+    """One integer field of a Totem packet.
+
+    Attributes:
+        offset: The position of the field in the packet, in bytes.
+        name: The name of the field, such as `token_seq` or `rtr[0].seq`.
+        raw: The bytes of the field.
+        value: The decoded value.
+    """
 
     offset: int
     name: str

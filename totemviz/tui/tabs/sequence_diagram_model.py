@@ -134,7 +134,10 @@ class DiagramRowBuilder:
         self._released = -1, ""
 
     def add_events(self, events: Sequence[Event], predicate: Callable[[Event], bool] | None = None) -> None:
-        """Add the next events to the rows, skipping those that don't match `predicate`."""
+        """Add events to `rows`. They must be in order, and must follow the events that were added before.
+
+        If `predicate` is given, the events for which it is false are skipped.
+        """
         for event in events:
             body: Any = event.body
             kind = type(body)

@@ -66,7 +66,10 @@ class ShutdownGuard:
         self.poll()
 
     def poll(self) -> None:
-        """Autosave, warn the user if saving fails, and exit if the terminal closed without a SIGHUP."""
+        """Autosave the session, and warn the user if that fails. A timer calls this every second.
+
+        If the terminal was closed without a SIGHUP, the app exits instead.
+        """
         if self._has_terminal and not os.isatty(sys.stdin.fileno()):
             self._handle_signal(signal.SIGHUP)
             return
