@@ -27,20 +27,19 @@ from totemviz.trace.multicast_dissector import PVE_PATH_PREFIX, FileChange, extr
 
 MILESTONE_TIMERS = ("token loss", "consensus", "token warning", "token retransmit")
 
-EventGlyph: TypeAlias = Literal["event", "you", "death", "still", "token", "ring", "search"]
 TextRole: TypeAlias = Literal["plain", "dim", "head", "trouble", "you"]
 
 
 class EventStyle(NamedTuple):
-    """How an event is drawn.
+    """How an event is drawn in the event list.
 
     Attributes:
-        glyph: The category of the event. The event list highlights the node's name for the category `token`.
         role: The style role of the event's text, which the theme maps to a color.
+        is_token: Whether the event is about the token, in which case the name of its node has the token's color.
     """
 
-    glyph: EventGlyph = "event"
     role: TextRole = "plain"
+    is_token: bool = False
 
 
 class EventText(NamedTuple):
@@ -49,7 +48,7 @@ class EventText(NamedTuple):
     Attributes:
         description: A template, or a function of the body, the node's label, and the cluster state.
         is_milestone: Whether the event stays visible when routine steps of a causal chain are collapsed.
-        style: The glyph and text role.
+        style: How the event list draws the event.
         is_headline: Whether the narration shows the event's own description.
         is_notable: Whether the event is worth explaining while the ring is idle.
     """
@@ -91,7 +90,7 @@ def is_milestone(event: ev.Event) -> bool:
 
 
 def get_event_style(event: ev.Event) -> EventStyle:
-    """Return the glyph and text role with which all panels draw an event."""
+    """Return the style in which the event list draws an event."""
     style = EVENT_TEXTS[type(event.body)].style
     return style if isinstance(style, EventStyle) else style(event.body)
 
@@ -179,9 +178,7 @@ def _describe_retransmit_checked(body: totem.RetransmitChecked, node: str, state
 
 
 def _get_state_entered_style(body: totem.StateEntered) -> EventStyle:
-    return EventStyle(
-        "ring" if body.state == "OPERATIONAL" else "search", "trouble" if body.state == "GATHER" else "plain"
-    )
+    return EventStyle("trouble" if body.state == "GATHER" else "plain")
 
 
 def _describe_membership_installed(body: totem.MembershipInstalled, node: str, state: ClusterState) -> str:
@@ -259,7 +256,7 @@ _TEXTS_FROM_TOML = {
     ev.BODY_BY_KIND[name]: EventText(
         row["template"],
         row.get("milestone", False),
-        EventStyle(row.get("glyph", "event"), row.get("style", "plain")),
+        EventStyle(row.get("style", "plain"), row.get("is_token", False)),
         row.get("headline", False),
         row.get("notable", False),
     )
@@ -271,7 +268,7 @@ EVENT_TEXTS: dict[type, EventText] = {
     ev.Intervened: EventText(
         _describe_intervened,
         True,
-        lambda body: EventStyle() if body.is_scripted else EventStyle("you", "you"),
+        lambda body: EventStyle() if body.is_scripted else EventStyle("you"),
         is_headline=True,
     ),
     ev.TimeoutsChanged: EventText(_describe_timeouts_changed),
@@ -291,7 +288,7 @@ EVENT_TEXTS: dict[type, EventText] = {
     ),
     totem.StateEntered: _TEXTS_FROM_TOML[totem.StateEntered]._replace(style=_get_state_entered_style),
     totem.MembershipInstalled: EventText(
-        _describe_membership_installed, True, EventStyle("ring", "head"), is_headline=True, is_notable=True
+        _describe_membership_installed, True, EventStyle("head"), is_headline=True, is_notable=True
     ),
     corosync.CpgConfchg: EventText(_describe_cpg_confchg),
     corosync.CpgDelivered: EventText(_describe_cpg_delivered),

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from totemviz.narration.event_text import EventGlyph
 from totemviz.narration.formatting import format_node_state
 from totemviz.state.cluster import ClusterState
 from totemviz.state.node import NodeSnapshot
@@ -22,21 +21,9 @@ from totemviz.tui.render.spans import (
     TOKEN,
     TOKEN_GLYPH,
     UNKNOWN_GLYPH,
-    USER,
     Line,
     Span,
 )
-
-EVENT_GLYPHS: dict[EventGlyph, Span] = {
-    "event": ("●", ""),
-    "you": ("▲", USER),
-    "death": (DOWN_GLYPH, ERROR),
-    "still": ("▒", ERROR),
-    "token": (TOKEN_GLYPH, TOKEN),
-    "ring": (OPERATIONAL_GLYPH, ""),
-    "search": (GATHER_GLYPH, ""),
-}
-"""The glyph and role for each category of event. An empty role means the role of the event's text."""
 
 
 def get_node_letter(node: NodeSnapshot) -> str:

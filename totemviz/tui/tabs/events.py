@@ -178,7 +178,7 @@ class EventListPanel(ScrollablePanel):
             return [(fit_text(row_text, width), CURSOR)]
         if is_browsed:
             return [(fit_text(f"›{timestamp}  {name}{text}", width), CURSOR_DIM)]
-        name_role = DIM if is_future else TOKEN if style.glyph == "token" else HEADING
+        name_role = DIM if is_future else TOKEN if style.is_token else HEADING
         return clip_line([(f" {timestamp}  ", DIM), (name, name_role), (text, DIM if is_future else style.role)], width)
 
     # Navigation
