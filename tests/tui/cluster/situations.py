@@ -14,7 +14,7 @@ from totemviz.session.input_loading import InputOpener
 from totemviz.session.session import Session, Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
-from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, build_cluster_conf
+from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, StartSpec, build_cluster_conf
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
 from totemviz.units import SECOND, Duration
@@ -60,6 +60,13 @@ def start_write(*actions: Any, node: int = 1, **options: Any) -> Simulation:
 
 def reach_multicast(session: Session) -> Session:
     return seek(session, totem.MessagesMulticast, lambda body: body.count, times=2)
+
+
+def write_in_large_cluster(count: int) -> Session:
+    """Return a cluster in which one disk hangs while another node multicasts a write. 32 nodes take about 10 s."""
+    start = StartSpec(stagger=Duration(0), pmxcfs_delay=at(0.2))
+    actions = do.InjectDiskFault(at=at(0.6), node=count - 3, fault="stuck"), do.WriteFile(at=at(3), node=5)
+    return reach_multicast(simulate(3, *actions, nodes=count, start=start))
 
 
 def open_files(*paths: Path) -> Session:

@@ -13,8 +13,7 @@ import pytest
 from rich.cells import cell_len
 from syrupy.extensions.single_file import SingleFileSnapshotExtension, WriteMode
 
-from tests.tui.cluster.situations import CUT, SITUATIONS, at, seek, simulate, start_write
-from tests.tui.synthetic import Story
+from tests.tui.cluster.situations import CUT, SITUATIONS, at, seek, simulate, start_write, write_in_large_cluster
 from totemviz.narration.glossary import GLOSSARY
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
@@ -164,20 +163,17 @@ def test_token_and_message_glide_with_the_simulated_time():
     assert [(ring.token.progress, ring.packet.progress) for ring in rings] == [(0.2, 0.2), (0.8, 0.8)]
 
 
-@pytest.mark.parametrize("size", [(120, 36), LARGE, SMALL], ids=["120x36", "120x26", "80x20"])
-def test_thirty_two_nodes_keep_the_faulty_one_visible(size, snapshot):
-    story = Story(32)
-    story.boot()
-    story.rotate()
-    story.add(19, ev.DiskFaulted("stuck"))
-    session = Session(story.timeline)
-    session.cursor.move_to(len(story.timeline) - 1)
-    picture = render(RenderContext(session, session.cursor_time_ns), size)
-    assert picture == snapshot(extension_class=TextSnapshot)
-    lines = picture.splitlines()
-    assert sum("hung" in line for line in lines) >= 1
-    assert any("more nodes" in line for line in lines) == (size[1] < 34)
-    assert any(line.startswith("╰") for line in lines), "the ring is closed"
+@pytest.mark.slow
+@pytest.mark.parametrize("count", [16, 32])
+def test_large_cluster_keeps_the_faulty_node_visible(count, snapshot):
+    session = write_in_large_cluster(count)
+    for size in (120, 36), LARGE, SMALL:
+        picture = render(RenderContext(session, session.cursor_time_ns), size)
+        assert picture == snapshot(name="x".join(map(str, size)), extension_class=TextSnapshot)
+        lines = picture.splitlines()
+        assert any("hung" in line for line in lines[2:])
+        assert any("more nodes" in line for line in lines) == (size[1] < count + 2)
+        assert any(line.startswith("╰") for line in lines), "the ring is closed"
 
 
 def test_node_names_cannot_control_the_terminal_or_shift_the_picture():

@@ -9,7 +9,8 @@ from totemviz.corosync.vote_table import QDEVICE_NODEID
 from totemviz.narration.guest_status import count_qdevice_votes, count_reachable_votes, is_awaiting_qdevice_vote
 from totemviz.narration.statements import Statement
 from totemviz.narration.statements.ring import find_peers_listing_node, is_corosync_running
-from totemviz.state.cluster import LEFT_CLEANLY, REMOVED, ClusterState
+from totemviz.state.cluster import ClusterState
+from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.watchdog_countdown import get_time_until_reset_ns, get_watchdog_countdown, is_waiting_for_hung_disk
 from totemviz.totem.effects import RingId

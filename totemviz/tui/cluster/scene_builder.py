@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from totemviz.narration.formatting import format_count, format_node, format_nodes
-from totemviz.state.cluster import LEFT_CLEANLY, ClusterState
+from totemviz.state.cluster import ClusterState
+from totemviz.state.cluster_data import LEFT_CLEANLY
 from totemviz.state.node import NodeSnapshot
 from totemviz.state.rings import RingGroup, RingStatus, group_rings
 from totemviz.state.stall_detection import measure_silence_ns

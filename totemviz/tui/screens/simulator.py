@@ -1,257 +1,44 @@
-"""The main screen, which shows a session in one of four views and has an action for each command."""
+"""The commands and mouse actions of the main screen, and the rules for when they are allowed."""
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable
-from functools import cached_property
 from typing import TYPE_CHECKING, ClassVar
 
-from textual import events, on
-from textual.app import ComposeResult
+from textual import on
 from textual.binding import Binding, BindingType
-from textual.content import Content
 from textual.geometry import Region
-from textual.reactive import var
-from textual.screen import Screen
-from textual.widgets import Input, Static
 
 from totemviz.debugger.step_sizes import STEP_DESCRIPTIONS, StepSize
-from totemviz.session.session import Session
-from totemviz.trace.events import Event
-from totemviz.tui.cluster.layers import ALL_LAYERS, Layer, resolve_layers
-from totemviz.tui.cluster.narration import NarrationBar
+from totemviz.tui.cluster.layers import Layer
 from totemviz.tui.cluster.view import ClusterView
-from totemviz.tui.color_palette import Palette, create_palette
 from totemviz.tui.commands import build_bindings
-from totemviz.tui.controllers.playback import PlaybackController
-from totemviz.tui.key_hints import choose_footer_hints, choose_lesson_footer_hints
-from totemviz.tui.render.context import RenderContext, choose_displayed_node
+from totemviz.tui.render.context import choose_displayed_node
 from totemviz.tui.screens.dialogs import MenuChoice, MenuDialog, MenuItem, TextDialog
-from totemviz.tui.settings import Settings
-from totemviz.tui.terminal.frame_throttle import FrameThrottle
-from totemviz.tui.theme import DARK
-from totemviz.tui.view_names import CHALLENGE_PAGES, DETAILS_PAGES, PAGES_BY_NAME, Page
+from totemviz.tui.screens.workspace_screen import WorkspaceScreen
+from totemviz.tui.view_names import CHALLENGE_PAGES, DETAILS_PAGES, Page
 from totemviz.tui.widget_messages import (
     CommandRequested,
-    LessonResized,
     NodeClicked,
     QuestionAnswered,
     SeekToEvent,
     SeekToTime,
 )
 from totemviz.tui.widgets.base import Navigable
-from totemviz.tui.widgets.footer import KeyFooter, KeyHint
-from totemviz.tui.widgets.header import Header, PageTabs
-from totemviz.tui.widgets.scrubber import Scrubber
-from totemviz.tui.widgets.view_switcher import ViewSwitcher
 from totemviz.tui.workspace import Workspace
 
 if TYPE_CHECKING:
-    from totemviz.tui.controllers.branches import BranchController
-    from totemviz.tui.controllers.comparison import ComparisonController
-    from totemviz.tui.controllers.interventions import InterventionController
-    from totemviz.tui.controllers.lesson import LessonController
-    from totemviz.tui.controllers.sharing import SharingController
-    from totemviz.tui.widgets.lesson import LessonPanel
+    pass
 
-HIDDEN_CAUSE_TEXT = "You see only what an admin would see: the log and the status of each node."
 ANSWER_KEYS = "abcdef"
 
 
-class SimulatorScreen(Screen[None]):
-    """The main screen, with the header, the narration, one view, the lesson, the time bar, and the footer.
+class SimulatorScreen(WorkspaceScreen):
+    """The main screen, with an `action_*` method for each command. See `WorkspaceScreen` for the arguments."""
 
-    It has an `action_*` method for each command.
-
-    Args:
-        session: The initial session.
-        settings: The user's settings.
-        throttle: Delays redraws until the terminal has displayed the previous frame.
-    """
-
-    AUTO_FOCUS = ""
-    BLANK = True
     BINDINGS: ClassVar[list[BindingType]] = [
         *build_bindings(is_global=False),
         *(Binding(key, f"answer({index})", show=False, priority=True) for index, key in enumerate(ANSWER_KEYS)),
     ]
-
-    page = var(Page.CLUSTER, init=False)
-    """The view, or the page of the Details view, that is on the screen."""
-
-    selected_node = var(0, init=False)
-    """The ID of the node that dialogs and the Details view refer to, or 0 for none."""
-
-    step_size = var(StepSize.STAGE, init=False)
-    event_filter: var[Callable[[Event], bool] | None] = var(None, init=False)
-    palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
-
-    render_context: var[RenderContext | None] = var(None, always_update=True, init=False)
-    """The snapshot that all visible widgets draw."""
-
-    def __init__(self, session: Session, settings: Settings, throttle: FrameThrottle) -> None:
-        super().__init__()
-        self.workspace = Workspace(self, session, settings)
-        self.playback = PlaybackController(self.workspace)
-        self.header, self.footer = Header(self.workspace.keymap), KeyFooter(self.workspace.keymap)
-        self.narration, self.views, self.scrubber = NarrationBar(), ViewSwitcher(), Scrubber()
-        self.lesson_panel: LessonPanel | None = None
-        self._banner, self._tabs = Static(id="banner"), PageTabs()
-        self._filter = Input(placeholder="Filter by words or node letters", id="filter", compact=True)
-        self._throttle = throttle
-        self._details_page = Page.EVENTS
-        self._lesson_step: object = None
-        self._lesson_step_size: StepSize | None = None
-
-    # The controllers are imported on first use, because the first frame needs none of them.
-
-    @cached_property
-    def interventions(self) -> InterventionController:
-        from totemviz.tui.controllers.interventions import InterventionController
-
-        return InterventionController(self.workspace)
-
-    @cached_property
-    def branches(self) -> BranchController:
-        from totemviz.tui.controllers.branches import BranchController
-
-        return BranchController(self.workspace)
-
-    @cached_property
-    def comparison(self) -> ComparisonController:
-        from totemviz.tui.controllers.comparison import ComparisonController
-
-        return ComparisonController(self.workspace)
-
-    @cached_property
-    def sharing(self) -> SharingController:
-        from totemviz.tui.controllers.sharing import SharingController
-
-        return SharingController(self.workspace)
-
-    @cached_property
-    def lessons(self) -> LessonController:
-        from totemviz.tui.controllers.lesson import LessonController
-
-        return LessonController(self.workspace)
-
-    # Drawing
-
-    def compose(self) -> ComposeResult:
-        yield from (self.header, self.narration, self._banner, self._tabs, self.views)
-        yield from (self._filter, self.scrubber, self.footer)
-
-    def on_mount(self) -> None:
-        self.redraw()
-
-    def on_screen_resume(self, event: events.ScreenResume) -> None:
-        event.refresh_styles = False  # Restyling every widget after each dialog is slow and has no effect here.
-
-    @property
-    def hides_cause(self) -> bool:
-        """Whether a lesson asks the user to diagnose an outage, so that only logs and status output can be shown."""
-        return self.workspace.lesson is not None and self.workspace.lesson.hides_cause
-
-    @property
-    def revealed(self) -> frozenset[Layer]:
-        """The layers of the Cluster view that the lesson has introduced, or all layers outside of a lesson."""
-        return ALL_LAYERS if self.workspace.guiding_lesson is None else resolve_layers(self.lessons.shown_names)
-
-    @on(Workspace.Changed)
-    @on(LessonResized)
-    def handle_change(self) -> None:
-        self._follow_lesson()
-        self.redraw()
-
-    @on(Workspace.Opened)
-    def reset_view(self) -> None:
-        self._clear_filter()
-        self.selected_node, self.step_size = 0, StepSize.STAGE
-        self._lesson_step = self._lesson_step_size = None
-        self.page = PAGES_BY_NAME.get(self.workspace.session.panel, Page.CLUSTER)
-        self._follow_lesson()
-
-    def _follow_lesson(self) -> None:
-        """Update the lesson panel. When the lesson moves on, also switch to the page and step size that it needs."""
-        run = self.workspace.guiding_lesson
-        self.set_class(run is not None, "-lesson")
-        if run is None:
-            self._lesson_step = None
-            if self.lesson_panel is not None:
-                self.lesson_panel.text = None
-            return
-        if self.lesson_panel is None:
-            from totemviz.tui.widgets.lesson import LessonPanel
-
-            self.lesson_panel = LessonPanel()
-            self.mount(self.lesson_panel, before=self.footer)
-        self.lesson_panel.text = self.lessons.text
-        if self._lesson_step != (run, run.index, run.session):
-            self._lesson_step = run, run.index, run.session
-            if run.step is not None and any(step.compare for step in run.lesson.steps):
-                self.comparison.set_visible(run.step.compare)
-            pages = (PAGES_BY_NAME[name] for name in self.lessons.shown_names if name in PAGES_BY_NAME)
-            self.page = next(pages, Page.LOG if run.hides_cause else Page.CLUSTER)
-        if self._lesson_step_size != (size := self.lessons.step_size):
-            self.step_size = self._lesson_step_size = size
-
-    def redraw(self) -> None:
-        """Update all visible widgets from the workspace, as soon as the terminal has displayed the previous frame."""
-        self._throttle.draw_when_ready(self.redraw_now)
-
-    watch_selected_node = watch_step_size = watch_event_filter = watch_palette = redraw
-
-    def watch_page(self, page: Page) -> None:
-        self.views.page = self.header.page = self._tabs.page = page
-        self._tabs.display = page in DETAILS_PAGES
-        self._details_page = page if page in DETAILS_PAGES else self._details_page
-        self.redraw()
-
-    def redraw_now(self) -> None:
-        """Update all visible widgets from the workspace immediately, without waiting for the terminal."""
-        workspace, clock = self.workspace, self.workspace.clock
-        self.render_context = RenderContext(
-            workspace.session,
-            workspace.session.cursor_time_ns,
-            self.selected_node if self.selected_node in workspace.state.nodes else 0,
-            playing=clock.playing,
-            speed=clock.speed,
-            is_lagging=clock.playing and clock.is_lagging,
-            hides_cause=self.hides_cause,
-            in_lesson=workspace.guiding_lesson is not None,
-            event_filter=self.event_filter,
-            picked_event_id=workspace.picked_event_id,
-        )
-
-    def watch_render_context(self, context: RenderContext) -> None:
-        workspace, revealed = self.workspace, self.revealed
-        notice = workspace.notice or workspace.session.warning
-        run = workspace.guiding_lesson
-        self.header.lesson_title = run.lesson.title if run is not None else ""
-        self.header.render_context = self.scrubber.render_context = self._tabs.render_context = context
-        if self._banner.display != context.hides_cause:
-            self.narration.display, self._banner.display = not context.hides_cause, context.hides_cause
-        if context.hides_cause:
-            self._banner.update(Content(notice or HIDDEN_CAUSE_TEXT), layout=False)
-        self.narration.palette, self.narration.revealed, self.narration.notice = self.palette, revealed, notice
-        self.narration.render_context = context if context.state.nodes and not context.hides_cause else None
-        self._update_comparison()
-        self.views.show(context, self.palette, revealed, time.monotonic() if context.playing else 0.0)
-        self.footer.hints = self._choose_key_hints(context)
-
-    def _update_comparison(self) -> None:
-        """Let the second run of the Timeline view catch up, over several frames if necessary."""
-        if self.page is Page.TIMELINE and (timeline := self.views.timeline) is not None:
-            if not self.comparison.update():
-                self.call_after_refresh(self.redraw)
-            timeline.comparison, timeline.note = self.comparison.run, self.comparison.note
-
-    def _choose_key_hints(self, context: RenderContext) -> tuple[KeyHint, ...]:
-        if not context.in_lesson:
-            return choose_footer_hints(context, self.page, self.step_size, has_lesson=self.workspace.lesson is not None)
-        scroll_keys = ["page.down"] if self.lesson_panel is not None and self.lesson_panel.can_scroll else []
-        return choose_lesson_footer_hints(context, self.page, (*scroll_keys, *self.lessons.list_useful_commands()))
 
     # What is allowed now
 
@@ -410,23 +197,6 @@ class SimulatorScreen(Screen[None]):
             self._filter.display = True
             self.set_focus(self._filter)
 
-    @on(Input.Changed, "#filter")
-    def apply_filter(self, event: Input.Changed) -> None:
-        from totemviz.tui.tabs.events import compile_event_filter
-
-        self.event_filter = compile_event_filter(event.value, self.workspace.state)
-
-    @on(Input.Submitted, "#filter")
-    def keep_filter(self, event: Input.Submitted) -> None:
-        self._filter.display = bool(event.value)
-        self.set_focus(None)
-
-    def _clear_filter(self) -> None:
-        if self._filter.display:
-            self._filter.display = False
-            self._filter.clear()
-            self.set_focus(None)
-
     def action_back(self) -> None:
         """Handle Escape: close the event filter, leave the "why" page, or deselect the node, whichever applies first.
 
@@ -464,7 +234,7 @@ class SimulatorScreen(Screen[None]):
         if self._allow("" if self.workspace.session.format_report else "Only logs and captures can be diagnosed."):
             self.workspace.show_report()
 
-    def action_describe_recording(self) -> None:
+    def action_show_recording_description(self) -> None:
         from totemviz.tui.controllers.example_recordings import show_recording_description
 
         if self._allow("" if self.workspace.session.example_name else "Only example recordings have a description."):

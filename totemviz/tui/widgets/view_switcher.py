@@ -9,6 +9,7 @@ from textual.containers import Container, Vertical
 from textual.reactive import var
 from textual.widget import Widget
 
+from totemviz.debugger.cursor import STAGE_END_TYPES
 from totemviz.session.session import Session
 from totemviz.tui.cluster.layers import ALL_LAYERS, Layer
 from totemviz.tui.cluster.view import ClusterView
@@ -39,6 +40,7 @@ class ClusterPage(Vertical):
         self.strip: TimelineView | None = None
         self._strip_height = 0
         self._layout_key: object = None
+        self._strip_content: object = None
         self._applied_layout: tuple[bool, int] | None = None
 
     def compose(self) -> ComposeResult:
@@ -80,7 +82,12 @@ class ClusterPage(Vertical):
                 gap = int(self._strip_height > GOOD_STRIP_HEIGHT)
                 self.strip.display, self.strip.styles.height = is_shown, max(0, self._strip_height - gap)
                 self.strip.styles.margin = (gap, 0, 0, 0)
-            self.strip.palette, self.strip.render_context = self.cluster.palette, context
+            self.strip.palette = self.cluster.palette
+            # The later stages of a token visit take no time and change nothing in the strip, so don't draw it again.
+            event = context.state.last_event if context is not None else None
+            drawn, self._strip_content = self._strip_content, context and (context, context.timeline)
+            if drawn != self._strip_content or event is None or not isinstance(event.body, STAGE_END_TYPES[1:]):
+                self.strip.render_context = context
 
 
 def _is_eventful(session: Session) -> bool:

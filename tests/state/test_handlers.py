@@ -1,0 +1,21 @@
+"""Tests the naming convention that connects events to the methods that update the cluster state."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from totemviz.state import host_events, ring_events
+from totemviz.state.node import NodeSnapshot
+from totemviz.state.writes import WriteTracker
+from totemviz.trace.events import BODY_BY_KIND
+
+
+@pytest.mark.parametrize("owner", [ring_events, host_events, NodeSnapshot, WriteTracker])
+def test_every_handler_is_named_after_an_event(owner: object) -> None:
+    """If an event class is renamed and its handler isn't, the state silently ignores that event."""
+    matches = [re.fullmatch(r"_?on_(\w+)", name) for name in dir(owner)]
+    handled = {match[1].title().replace("_", "") for match in matches if match}
+    assert handled
+    assert handled <= {body.__name__ for body in BODY_BY_KIND.values()}

@@ -1,0 +1,141 @@
+"""The fields of the cluster state, and the queries on them. `totemviz.state.cluster` fills them from events."""
+
+from __future__ import annotations
+
+from totemviz.state.multicasts import MulticastTracker
+from totemviz.state.node import GuestSnapshot, NodeSnapshot
+from totemviz.state.token import InFlightPacket, TokenPosition, TokenVisit
+from totemviz.state.writes import WriteProgress, WriteStep, WriteTracker
+from totemviz.totem import effects as totem
+from totemviz.totem import wire
+from totemviz.trace import events as ev
+
+REMOVED, LEFT_CLEANLY = "removed", "left cleanly"
+"""The `state_text` values of a recorded node that left the membership. A removed node might be down or isolated."""
+
+
+class ClusterData:
+    """What is known about the cluster at one point in time.
+
+    Attributes:
+        time_ns: The time of the last event.
+        event_id: The ID of the last event, or -1 before the first event.
+        nodes: The state of each node, by node ID.
+        token: The position of the token that moved last.
+        tokens: The position of each ring's token. A partitioned cluster has several rings.
+        visit: The most recent token visit.
+        links: The latest change of each link that was ever changed, by (source, target).
+        host_links: The latest change of each knet link in a recording, by (node, host, link number).
+        packets_in_flight: Packets that haven't arrived yet, by (ID of the sending event, target node).
+        guests: The HA-managed guests, by service ID, such as `vm:130`.
+        last_intervention_ns: The time of the latest intervention, or -1 if there was none.
+    """
+
+    def __init__(self) -> None:
+        self.time_ns = 0
+        self.event_id = -1
+        self.run: ev.RunStarted | None = None
+        self.nodes: dict[int, NodeSnapshot] = {}
+        self.token = TokenPosition()
+        self.tokens: dict[totem.RingId, TokenPosition] = {}
+        self.visit: TokenVisit | None = None
+        self.links: dict[tuple[int, int], ev.LinkChanged] = {}
+        self.qdevice: ev.QnetdConnectionsChanged | None = None
+        """The latest status of the QDevice, or None if the cluster has no QDevice."""
+        self.host_links: dict[tuple[int, int, int], ev.Event] = {}
+        self.best_links: dict[tuple[int, int], int] = {}
+        """The number of the knet link that carries the traffic, by (node, host)."""
+        self.packets_in_flight: dict[tuple[int, int], InFlightPacket] = {}
+        self.joins: dict[int, wire.Join] = {}
+        """The most recent join messages, by the ID of the event that sent them."""
+        self.write_tracker = WriteTracker()
+        self.multicasts = MulticastTracker()
+        self.guests: dict[str, GuestSnapshot] = {}
+        self.last_event: ev.Event | None = None
+        self.silence_event: ev.Event | None = None
+        """In a recording, the `NodeSilent` event that shows where the token stopped. A new membership clears it."""
+        self.milestone_event_id = -1
+        """The ID of the latest milestone of a failure, or -1.
+
+        The milestones are the loss of a member, each later membership, a fenced node, and a recovered guest.
+        """
+        self.last_intervention_ns = -1
+
+    @property
+    def cut_links(self) -> dict[tuple[int, int], ev.LinkChanged]:
+        """The latest change of each link that is cut or loses packets, by (source node ID, target node ID)."""
+        return {pair: link for pair, link in self.links.items() if 0 not in pair and (link.cut or link.loss_percent)}
+
+    @property
+    def current_token(self) -> totem.TokenReceived | totem.TokenPassed | None:
+        """The latest observation of the token that moved last, with its seq, aru, and other fields.
+
+        This is None if there is no token or none was seen.
+        """
+        if self.visit is None or self.token.status == "none":
+            return None
+        return self.visit.passed or self.visit.received
+
+    @property
+    def is_from_logs(self) -> bool:
+        """Whether the state was read from logs alone, which show neither the token nor the messages."""
+        return self.run is not None and not self.is_simulated and not self.run.transport
+
+    @property
+    def write_step(self) -> WriteStep | None:
+        """The stage that a write reached with the latest event, or None if that event didn't advance a write."""
+        step = self.write_tracker.last_step
+        return step if step is not None and step.event_id == self.event_id else None
+
+    @property
+    def writes(self) -> dict[int, WriteProgress]:
+        """The writes to /etc/pve that the user or the scenario has started, by their number, which counts from 1."""
+        return self.write_tracker.writes
+
+    def get_or_add_node(self, event: ev.Event) -> NodeSnapshot:
+        """Return the node on which an event happened, adding the node if it is new."""
+        node = self.nodes.get(event.node)
+        if node is None:  # A recording can mention a node that its `RunStarted` event doesn't list.
+            info = ev.NodeInfo(event.node, f"node{event.node}")
+            node = self.nodes[event.node] = NodeSnapshot(info, self.get_initial_token_ms())
+        return node
+
+    def get_initial_token_ms(self) -> int:
+        """Return the token timeout with which a new node starts, or 0 if it is unknown."""
+        return self.run.timeouts_ms.get("token", 0) if self.run else 0
+
+    def move_token(self, position: TokenPosition) -> None:
+        """Record the position of the token that moved last, both overall and for its ring."""
+        self.token = position
+        node = self.nodes.get(position.node)
+        if node is not None and node.ring_id is not None:
+            self.tokens[node.ring_id] = position
+
+    def has_token(self, nodeid: int) -> bool:
+        """Return whether a token is at the node: being processed, held, or waiting in its socket."""
+        node = self.nodes[nodeid]
+        own_ring_position = (
+            self.tokens.get(node.ring_id) if node.ring_id is not None and node.state == "OPERATIONAL" else None
+        )
+        positions = [self.token]
+        if (
+            own_ring_position is not None
+            and self.token.node in self.nodes
+            and self.nodes[self.token.node].ring_id != node.ring_id
+        ):
+            positions.append(own_ring_position)
+        return any(position.node == nodeid and position.status in ("at", "held", "waiting") for position in positions)
+
+    @property
+    def is_simulated(self) -> bool:
+        """Whether the events come from a simulation. Unlike a recording, a simulation shows everything."""
+        return self.run is not None and self.run.world == "simulated"
+
+    def get_timeout_ms(self, nodeid: int, key: str) -> int:
+        """Return the timeout that is in effect on a node, or 0 if it is unknown.
+
+        `key` is the name of the timeout in corosync.conf, such as `token` or `consensus`.
+        """
+        node = self.nodes.get(nodeid)
+        node_timeouts_ms = node.own_timeouts_ms if node is not None else {}
+        return (node_timeouts_ms or (self.run.timeouts_ms if self.run is not None else {})).get(key, 0)

@@ -1,0 +1,264 @@
+"""Updates the cluster state for events about the run, daemons, hosts, guests, links, and writes to /etc/pve."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+from totemviz.corosync import effects as corosync
+from totemviz.pmxcfs import effects as pmxcfs
+from totemviz.state.cluster_data import ClusterData
+from totemviz.state.multicasts import MulticastTracker
+from totemviz.state.node import STATES_THAT_KEEP_STOPPED, STOPPED_STATES, GuestSnapshot, NodeSnapshot
+from totemviz.state.token import TokenPosition
+from totemviz.totem import effects as totem
+from totemviz.trace import events as ev
+
+# The run
+
+
+def on_run_started(state: ClusterData, event: ev.Event, body: ev.RunStarted) -> None:
+    """Add the nodes that the run starts with."""
+    state.run = body
+    state.multicasts = MulticastTracker(state.is_simulated)
+    for info in body.nodes:
+        state.nodes[info.nodeid] = NodeSnapshot(info, body.timeouts_ms.get("token", 0), disk=info.disk)
+
+
+def on_node_added(state: ClusterData, event: ev.Event, body: ev.NodeAdded) -> None:
+    """Add a node that joins the configuration during the run."""
+    if state.run is not None:
+        state.run = msgspec.structs.replace(state.run, nodes=(*state.run.nodes, body.info))
+    state.nodes[event.node] = NodeSnapshot(body.info, state.get_initial_token_ms(), disk=body.info.disk)
+
+
+def on_timeouts_changed(state: ClusterData, event: ev.Event, body: ev.TimeoutsChanged) -> None:
+    """Record the new timeouts of one node or of all nodes. Once all nodes agree, they become those of the run."""
+    changed = [*state.nodes.values()] if event.node == ev.WORLD else [state.get_or_add_node(event)]
+    for node in changed:
+        node.token_ms = body.timeouts_ms.get("token", 0)
+        node.own_timeouts_ms = body.timeouts_ms
+    if state.run is not None and all(node.own_timeouts_ms == body.timeouts_ms for node in state.nodes.values()):
+        state.run = msgspec.structs.replace(state.run, timeouts_ms=body.timeouts_ms, limits=body.limits)
+        for node in state.nodes.values():
+            node.own_timeouts_ms = {}
+
+
+# Daemons and hosts
+
+
+def on_process_killed(state: ClusterData, event: ev.Event, body: ev.ProcessKilled) -> None:
+    """Mark corosync or pmxcfs as stopped, and end any wait of that process."""
+    node = state.get_or_add_node(event)
+    if body.process in ("corosync", "pmxcfs"):
+        node.on_process_resumed(event, body)
+        node.fsync_since_ns = -1
+    if body.process == "pmxcfs":
+        node.on_pmxcfs_exited(event, body)
+    elif body.process == "corosync":
+        _mark_corosync_down(state, event, "killed")
+
+
+def on_daemon_exited(state: ClusterData, event: ev.Event, body: corosync.DaemonExited) -> None:
+    """Mark corosync as stopped after it has exited on its own."""
+    _mark_corosync_down(state, event, body.reason)
+    state.get_or_add_node(event).has_outdated_conf = body.old_conf
+
+
+def _mark_corosync_down(state: ClusterData, event: ev.Event, reason: str) -> None:
+    if state.token.node == event.node and state.token.status in ("at", "held", "waiting"):
+        # Do this first, while the node's ring ID is still known.
+        state.move_token(TokenPosition("lost", event.node, 0, event.time_ns))
+    state.get_or_add_node(event).mark_corosync_down(event, reason)
+    state.multicasts.remove_node(event.node)
+
+
+def on_fsync_started(state: ClusterData, event: ev.Event, body: ev.FsyncStarted) -> None:
+    """Record that a process waits for the disk."""
+    state.get_or_add_node(event).on_fsync_started(event, body)
+    if body.process == "pmxcfs":
+        state.write_tracker.record_sync_started(event)
+
+
+def on_fsync_finished(state: ClusterData, event: ev.Event, body: ev.FsyncFinished) -> None:
+    """End the wait for the disk. If the fsync covered the changes of pmxcfs, mark them as durable."""
+    node = state.get_or_add_node(event)
+    node.fsync_since_ns = -1
+    node.last_fsync_ns = body.took_ns
+    if body.process == "pmxcfs" and not node.only_wal_header_written:
+        _mark_durable(state, event, node)
+
+
+def _mark_durable(state: ClusterData, event: ev.Event, node: NodeSnapshot) -> None:
+    node.durable_version, node.cached_changes = node.version, 0
+    state.write_tracker.record_synced(event)
+
+
+def on_disk_written_back(state: ClusterData, event: ev.Event, body: ev.DiskWrittenBack) -> None:
+    """Mark the node's changes as durable if Linux has flushed SQLite's write-ahead log."""
+    if any(name.endswith("-wal") for name in body.files):
+        _mark_durable(state, event, state.get_or_add_node(event))
+
+
+def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:
+    """Record the time of an intervention, and the effects that no other event reports."""
+    state.last_intervention_ns = event.time_ns
+    if body.action == "break_watchdog":
+        for nodeid, node in state.nodes.items():
+            node.watchdog_broken |= event.node in (0, nodeid)
+    elif body.action == "power_loss":
+        node = state.get_or_add_node(event)
+        node.lrm_state, node.watchdog_fed_ns = "", -1
+        node.is_powered_off, node.cached_changes = True, 0
+
+
+def on_node_fenced(state: ClusterData, event: ev.Event, body: ev.NodeFenced) -> None:
+    """Mark all processes and guests of a fenced node as stopped.
+
+    Separate events for each process and guest follow with the same timestamp.
+    """
+    state.get_or_add_node(event).fenced_ns = event.time_ns
+    _stop_host(state, event)
+
+
+def on_node_powered_off(state: ClusterData, event: ev.Event, body: ev.NodePoweredOff) -> None:
+    """Mark all processes and guests of a recorded node as stopped."""
+    if not state.is_simulated:  # A simulation has an event for each process and guest.
+        _stop_host(state, event)
+
+
+def on_node_booted(state: ClusterData, event: ev.Event, body: ev.NodeBooted) -> None:
+    """Mark a recorded node as online again."""
+    node = state.get_or_add_node(event)
+    if not state.is_simulated and node.state == "DOWN":  # The logs might not show the start of corosync.
+        node.state, node.state_text, node.state_since_ns, node.is_powered_off = "", "", event.time_ns, False
+
+
+def _stop_host(state: ClusterData, event: ev.Event) -> None:
+    node = state.get_or_add_node(event)
+    node.lrm_state, node.watchdog_fed_ns, node.loaded_until_ns = "", -1, -1
+    node.is_powered_off, node.cached_changes = True, 0
+    state.milestone_event_id = event.id
+    for process in ("corosync", "pmxcfs") if node.corosync_alive or not state.is_simulated else ("pmxcfs",):
+        on_process_killed(state, event, ev.ProcessKilled(process))
+    for guest in [guest.name for guest in state.guests.values() if event.node in guest.runs_on]:
+        on_guest_stopped(state, event, ev.GuestStopped(guest, "host"))
+
+
+# Guests
+
+
+def _update_guest(state: ClusterData, name: str, /, **changes: Any) -> None:
+    guest = state.guests.get(name) or GuestSnapshot(name)
+    state.guests[name] = msgspec.structs.replace(guest, **changes)
+
+
+def on_guest_config_placed(state: ClusterData, event: ev.Event, body: ev.GuestConfigPlaced) -> None:
+    """Record the node that a guest's configuration belongs to."""
+    _update_guest(state, body.guest, home=event.node)
+
+
+def on_guest_started(state: ClusterData, event: ev.Event, body: ev.GuestStarted) -> None:
+    """Record that a guest runs on the node, and how long it was down."""
+    guest = state.guests.get(body.guest) or GuestSnapshot(body.guest)
+    _update_guest(state, body.guest, runs_on=(*guest.runs_on, event.node), down_since_ns=-1)
+    if guest.down_since_ns >= 0:
+        downtime_ns = event.time_ns - guest.down_since_ns
+        total_downtime_ns = guest.total_downtime_ns + downtime_ns
+        _update_guest(
+            state,
+            body.guest,
+            total_downtime_ns=total_downtime_ns,
+            last_downtime_ns=downtime_ns,
+            recovered_ns=event.time_ns,
+        )
+        state.milestone_event_id = event.id
+
+
+def on_guest_stopped(state: ClusterData, event: ev.Event, body: ev.GuestStopped) -> None:
+    """Record that a guest no longer runs on the node."""
+    guest = state.guests.get(body.guest) or GuestSnapshot(body.guest)
+    remaining_nodes = tuple(nodeid for nodeid in guest.runs_on if nodeid != event.node)
+    _update_guest(
+        state,
+        body.guest,
+        runs_on=remaining_nodes,
+        previous_node=event.node,
+        down_since_ns=-1 if remaining_nodes else event.time_ns,
+    )
+
+
+def on_ha_state_changed(state: ClusterData, event: ev.Event, body: ev.HaStateChanged) -> None:
+    """Record the new HA state of a guest or of the node's CRM."""
+    if body.subject == "service":
+        guest = state.guests.get(body.name) or GuestSnapshot(body.name)
+        stays_stopped = guest.state in STOPPED_STATES and body.new in STATES_THAT_KEEP_STOPPED
+        _update_guest(state, body.name, state=guest.state if stays_stopped else body.new)
+    elif body.subject == "crm":
+        node = state.get_or_add_node(event)
+        node.crm_state, node.crm_since_ns = body.new, event.time_ns
+
+
+# Links
+
+
+def on_host_link_changed(state: ClusterData, event: ev.Event, body: ev.HostLinkChanged) -> None:
+    """Record that a knet link went up or down, or now carries the traffic."""
+    if body.change == "best":
+        state.best_links[event.node, body.host] = body.link
+    else:
+        state.host_links[event.node, body.host, body.link] = event
+
+
+def on_link_changed(state: ClusterData, event: ev.Event, body: ev.LinkChanged) -> None:
+    """Record the new properties of a simulated link."""
+    state.links[body.source, body.target] = body
+
+
+def on_qnetd_connections_changed(state: ClusterData, event: ev.Event, body: ev.QnetdConnectionsChanged) -> None:
+    """Record which nodes are connected to the QDevice."""
+    state.qdevice = body
+
+
+# Writes to /etc/pve
+
+
+def on_message_submitted(state: ClusterData, event: ev.Event, body: totem.MessageSubmitted) -> None:
+    """Add a message to the node's send queue."""
+    node = state.get_or_add_node(event)
+    node.queue = max(node.queue, 0) + 1
+    state.write_tracker.on_message_submitted(event, body)
+
+
+def on_change_applied(state: ClusterData, event: ev.Event, body: pmxcfs.ChangeApplied) -> None:
+    """Record that pmxcfs has applied a change to memdb."""
+    state.get_or_add_node(event).version = body.version
+    state.write_tracker.record_applied(event, body)
+
+
+def on_lock_expired(state: ClusterData, event: ev.Event, body: pmxcfs.LockExpired) -> None:
+    """Forget the last renewal of an HA lock that has expired."""
+    for node in state.nodes.values():
+        if body.path == f"priv/lock/ha_agent_{node.info.name}_lock":
+            node.ha_lock_renewed_ns = -1
+
+
+def on_change_committed(state: ClusterData, event: ev.Event, body: pmxcfs.ChangeCommitted | pmxcfs.TreeLoaded) -> None:
+    """Record that pmxcfs has written a change to config.db, or has replaced its whole tree."""
+    node = state.get_or_add_node(event)
+    node.version = body.version
+    if isinstance(body, pmxcfs.ChangeCommitted) and body.version != node.durable_version:
+        node.cached_changes += 1
+        state.write_tracker.record_committed(event, body)
+    if body.rows:
+        state.get_or_add_node(event).lock_ages_reset_ns = event.time_ns
+        state.write_tracker.record_tree_replaced(event, body.rows)
+        if isinstance(body, pmxcfs.ChangeCommitted) and state.run is not None and state.run.host_model == "article":
+            _mark_durable(state, event, node)  # The sync of this update came before its version was known.
+        names = {entry.name for entry in body.rows} if state.guests else set()
+        for name, guest in list(state.guests.items()):
+            _update_guest(state, name, is_config_lost=f"{guest.vmid}.conf" not in names)
+
+
+on_tree_loaded = on_change_committed

@@ -1,0 +1,263 @@
+"""Updates the cluster state for events about the token, messages, packets, and the membership."""
+
+from __future__ import annotations
+
+import msgspec
+
+from totemviz.state.cluster_data import LEFT_CLEANLY, REMOVED, ClusterData
+from totemviz.state.node import NodeSnapshot
+from totemviz.state.token import InFlightPacket, TokenPosition, TokenVisit
+from totemviz.totem import effects as totem
+from totemviz.totem import wire
+from totemviz.totem.seq import seq_lt
+from totemviz.trace import events as ev
+from totemviz.units import MS
+
+MAX_PENDING_JOINS = 1000
+"""Maximum number of join messages to remember. Joins pile up while their receiver is blocked."""
+
+
+# Token and messages
+
+
+def on_token_received(state: ClusterData, event: ev.Event, body: totem.TokenReceived) -> None:
+    """Start a token visit, and restart the node's token timeout."""
+    node = state.get_or_add_node(event)
+    state.visit = TokenVisit(event.node, event.time_ns, 1, body)
+    state.move_token(TokenPosition("at", event.node, 0, event.time_ns))
+    state.multicasts.record_token(event.node, body.ring_id, body.aru)
+    node.seq = body.seq
+    node.aru = body.my_aru
+    node.last_token, node.last_token_ns = body, event.time_ns
+    _arm_token_timer(state, node)
+
+
+def _get_current_visit(state: ClusterData, event: ev.Event) -> TokenVisit | None:
+    visit = state.visit
+    return visit if visit is not None and visit.node == event.node else None
+
+
+def on_retransmit_checked(state: ClusterData, event: ev.Event, body: totem.RetransmitChecked) -> None:
+    """Record the retransmit stage of a token visit, and any requests that the node added."""
+    if body.requested:
+        state.multicasts.record_retransmit_request(event.node, state.get_or_add_node(event).ring_id, body.requested)
+    if visit := _get_current_visit(state, event):
+        visit.checked = body
+        visit.stage = 2
+
+
+def on_message_ordered(state: ClusterData, event: ev.Event, body: totem.MessageOrdered) -> None:
+    """Record that a message got its sequence number."""
+    node = state.get_or_add_node(event)
+    state.write_tracker.record_ordered(event, body, node.ring_id)
+    # In recovery, a new message only wraps a message of the old ring.
+    if node.ring_id is not None and node.state != "RECOVERY":
+        is_user_write = bool(state.write_tracker.find_changes_in_packet(node.ring_id, body.seq))
+        state.multicasts.add_message(event, (node.ring_id, body.seq), node.members, is_user_write)
+
+
+def on_packet_delivered(state: ClusterData, event: ev.Event, body: totem.PacketDelivered) -> None:
+    """Record a delivery. Messages are also delivered between token visits, so update `aru` and `seq`."""
+    state.multicasts.record_delivered(event.node, body.ring_id, body.seq)
+    state.write_tracker.record_delivered(event, body)
+    node = state.get_or_add_node(event)
+    if body.ring_id != node.ring_id or node.aru < 0:
+        return
+    if seq_lt(node.aru, body.seq):
+        node.aru = body.seq
+    if seq_lt(node.seq, body.seq):
+        node.seq = body.seq
+
+
+def on_messages_multicast(state: ClusterData, event: ev.Event, body: totem.MessagesMulticast) -> None:
+    """Record the multicast stage of a token visit, and the remaining length of the send queue."""
+    node = state.get_or_add_node(event)
+    node.queue = body.queued
+    if body.count:
+        state.write_tracker.record_multicast(event, body, node.ring_id)
+    if visit := _get_current_visit(state, event):
+        visit.multicast = body
+        visit.stage = 3
+
+
+def on_token_passed(state: ClusterData, event: ev.Event, body: totem.TokenPassed) -> None:
+    """Record the pass stage of a token visit, and whether the node holds the token."""
+    node = state.get_or_add_node(event)
+    node.aru = body.my_aru
+    node.seq = body.seq
+    node.last_token, node.last_token_ns = body, event.time_ns
+    state.multicasts.advance_aru(event.node, node.ring_id, body.my_aru)
+    if visit := _get_current_visit(state, event):
+        visit.passed = body
+        visit.stage = 4
+    if body.held:
+        state.move_token(TokenPosition("held", event.node, body.successor, event.time_ns))
+
+
+def on_datagram_sent(state: ClusterData, event: ev.Event, body: ev.DatagramSent) -> None:
+    """Put a packet on the network, and record the token or the message that it carries."""
+    if state.is_simulated:  # A recording doesn't show which packets are still in flight.
+        for target in (body.target,) if body.target else state.nodes:
+            if target != event.node:
+                packet = InFlightPacket(event.node, target, event.id, body.kind, event.time_ns)
+                state.packets_in_flight[event.id, target] = packet
+    if body.kind == "mcast":
+        state.multicasts.record_sent(event, body, state.get_or_add_node(event).members)
+    elif body.kind in ("memb_join", "memb_commit_token"):
+        _record_membership_packet(state, event, body)
+    elif body.kind == "orf_token" and _find_token(state, event.node).node == event.node:
+        state.move_token(TokenPosition("flying", event.node, body.target, event.time_ns))
+    elif body.kind == "token_hold_cancel" and state.token.status == "held":
+        ring_members = [
+            other for other, node in state.nodes.items() if node.ring_id == state.nodes[state.token.node].ring_id
+        ]
+        callers = {*state.token.hold_cancelers, event.node} & {*ring_members}
+        state.token = msgspec.structs.replace(state.token, hold_cancelers=tuple(sorted(callers)))
+
+
+def on_datagram_received(state: ClusterData, event: ev.Event, body: ev.DatagramReceived) -> None:
+    """Take a packet off the network, and record that the node has read it."""
+    state.packets_in_flight.pop((body.sent, event.node), None)
+    if body.kind == "mcast":
+        node = state.get_or_add_node(event)
+        state.multicasts.record_received(event, body.sent, node.ring_id, node.state)
+    elif body.kind == "memb_join" and (join := state.joins.get(body.sent)) is not None:
+        node = state.get_or_add_node(event)
+        if (set(join.proc), set(join.failed)) == (set(node.proc), set(node.failed)):
+            node.answered |= {body.source}
+
+
+def on_datagram_dropped(state: ClusterData, event: ev.Event, body: ev.DatagramDropped) -> None:
+    """Take a packet off the network, and mark its token or its message as lost."""
+    state.packets_in_flight.pop((body.sent, body.target), None)
+    if body.kind == "mcast":
+        state.multicasts.record_lost(body.target, body.sent)
+    if body.kind == "orf_token" and _is_token_in_flight(state, body.source, body.target):
+        state.move_token(TokenPosition("lost", body.source, body.target, event.time_ns))
+
+
+def on_node_silent(state: ClusterData, event: ev.Event, body: ev.NodeSilent) -> None:
+    """Mark recorded nodes as silent if their silence is long enough to break the ring."""
+    state.silence_event = event
+    for node in state.nodes.values():
+        if node.info.nodeid in body.nodes and body.breaks_ring(node.token_ms) and not node.is_powered_off:
+            node.state, node.state_text, node.state_since_ns = "SILENT", body.silence_kind, event.time_ns
+            node.token_deadline_ns = -1
+
+
+def on_capture_gap(state: ClusterData, event: ev.Event, _body: ev.CaptureGap) -> None:
+    """Forget the position of the token, because the capture lacks some packets."""
+    state.move_token(TokenPosition("none", 0, 0, event.time_ns))
+
+
+def on_datagram_queued(state: ClusterData, event: ev.Event, body: ev.DatagramQueued) -> None:
+    """Move a packet from the network to the socket of a corosync that can't read it yet."""
+    state.packets_in_flight.pop((body.sent, event.node), None)
+    node = state.get_or_add_node(event)
+    node.queued_packets += 1
+    if body.kind == "mcast":
+        state.multicasts.record_queued(event, body.sent)
+    if body.kind == "orf_token" and _is_token_in_flight(state, body.source, event.node):
+        state.move_token(TokenPosition("waiting", event.node, 0, event.time_ns))
+
+
+# Membership
+
+
+def _record_membership_packet(state: ClusterData, event: ev.Event, body: ev.DatagramSent) -> None:
+    """Decode a join message or a commit token, and record what it shows.
+
+    A join lists the nodes that the sender knows. A commit token lists what each member received in its old ring.
+    """
+    try:
+        message = wire.decode(body.data)
+    except wire.WireError:
+        return  # A timeline that was loaded from a file can contain invalid packets.
+    if isinstance(message, wire.Join):
+        state.joins[event.id] = message
+        if len(state.joins) > MAX_PENDING_JOINS:
+            state.joins = dict([*state.joins.items()][MAX_PENDING_JOINS // 2 :])
+    elif isinstance(message, wire.CommitToken):
+        for nodeid, entry in zip(message.addr, message.entries, strict=True):
+            state.multicasts.advance_aru(nodeid, entry.ring_id, entry.aru)
+
+
+def on_state_entered(state: ClusterData, event: ev.Event, body: totem.StateEntered) -> None:
+    """Record that corosync has entered the gather, commit, recovery, or operational state."""
+    node = state.get_or_add_node(event)
+    node.state = body.state
+    node.state_text = body.text
+    node.state_since_ns = event.time_ns
+    if node.ring_id != body.ring_id:
+        node.last_token = None
+    node.ring_id = body.ring_id
+    node.corosync_alive, node.is_inferred = True, False
+    if body.state == "OPERATIONAL":
+        state.multicasts.install_ring(event.node, body.ring_id, node.aru)
+        if not state.is_simulated:
+            node.members = body.proc
+    if body.state == "GATHER":
+        state.multicasts.discard_provisional(event.node)
+        node.proc, node.failed, node.answered = body.proc, body.failed, frozenset((event.node,))
+        node.token_deadline_ns = -1
+    # A recording shows the token only on the nodes where it was captured.
+    elif state.is_simulated or node.seq != ev.UNKNOWN:
+        _arm_token_timer(state, node)
+    if body.state != "OPERATIONAL" and state.token.node in (0, event.node):
+        state.move_token(TokenPosition("none", 0, 0, event.time_ns))
+
+
+def on_membership_installed(state: ClusterData, event: ev.Event, body: totem.MembershipInstalled) -> None:
+    """Record the node's new membership."""
+    node = state.get_or_add_node(event)
+    node.ring_id = body.ring_id
+    node.members = body.members
+    node.corosync_alive = True
+    if body.left or state.milestone_event_id >= 0:
+        state.milestone_event_id = event.id
+    if not state.is_simulated:
+        state.silence_event = None
+        _infer_peer_states(state, event, body)
+
+
+def _infer_peer_states(state: ClusterData, event: ev.Event, body: totem.MembershipInstalled) -> None:
+    """Infer from a new membership the state of the nodes that a recording doesn't show directly.
+
+    Also clear the old ring's token if it was at a node that left. A single-node ring gets no token deadline,
+    because its token never leaves the node.
+    """
+    if state.token.node in body.left or state.token.target in body.left:
+        state.move_token(TokenPosition("none", 0, 0, event.time_ns))
+    if len(body.members) == 1:
+        state.get_or_add_node(event).token_deadline_ns = -1
+    for nodeid in (*body.members, *body.left):
+        peer = state.nodes.get(nodeid)
+        if peer is None or peer.ring_id == body.ring_id:
+            continue
+        if nodeid in body.members and (peer.is_inferred or peer.state in ("", "SILENT")):
+            peer.is_inferred = True
+            peer.state, peer.state_text, peer.state_since_ns = "OPERATIONAL", "", event.time_ns
+            peer.ring_id, peer.members, peer.corosync_alive = body.ring_id, body.members, True
+            state.multicasts.install_ring(nodeid, body.ring_id, ev.UNKNOWN)
+        elif nodeid in body.left and peer.state in ("OPERATIONAL", "SILENT"):
+            reason = REMOVED if nodeid in body.unannounced else LEFT_CLEANLY
+            peer.state, peer.state_text, peer.state_since_ns = "", reason, event.time_ns
+            peer.token_deadline_ns = -1
+            state.multicasts.remove_node(nodeid)
+
+
+def _find_token(state: ClusterData, nodeid: int) -> TokenPosition:
+    """Return the position of the token of a node's membership, or else of the token that moved last."""
+    node = state.nodes.get(nodeid)
+    if state.token.node == nodeid or node is None or node.ring_id is None or node.state != "OPERATIONAL":
+        return state.token
+    return state.tokens.get(node.ring_id, state.token)
+
+
+def _is_token_in_flight(state: ClusterData, source: int, target: int) -> bool:
+    position = _find_token(state, source)
+    return position.status == "flying" and position.target == target
+
+
+def _arm_token_timer(state: ClusterData, node: NodeSnapshot) -> None:
+    node.token_deadline_ns = state.time_ns + node.token_ms * MS
