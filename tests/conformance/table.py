@@ -117,14 +117,18 @@ def main() -> None:
         services.matched += service.matched
         unmatched = ring.outbound - ring.matched
         notes += [
-            f"- {name}: {unmatched} didn't match. The first is `{mismatch.type}` at {mismatch.time_ns / 1e9:.3f} s."
+            f"- {name}: {unmatched} unmatched, starting with `{mismatch.type}` at {mismatch.time_ns / 1e9:.3f} s."
             for mismatch in ring.mismatches[:1]
         ]
     total = (
         f"In total, {rings.matched} of {rings.outbound} packets and "
         f"{services.matched} of {services.total} service messages match."
     )
-    rest = "\n".join(["These packets differ:", "", *notes]) if notes else "Nothing differs."
+    rest = (
+        "\n".join(["The following recordings contain packets that don't match:", "", *notes])
+        if notes
+        else "Nothing differs."
+    )
     print(TABLE_HEADER + "\n".join(rows) + f"\n\n{total}\n\n{rest}")
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import sys
 from collections.abc import Awaitable, Callable
+from pathlib import Path
 from typing import NamedTuple
 
 from tests.interop.qdevice_recorder import build_conf
@@ -17,16 +18,20 @@ from totemviz.debugger.step_sizes import StepSize
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.schema import Lesson
+from totemviz.session.disk_comparison import DiskTrial, TrialResult
 from totemviz.session.jobs import run_job
 from totemviz.session.session import Session, Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import build_node_infos
 from totemviz.tui.svg.headless_recorder import ScreenRecorder, record_app
-from totemviz.units import SECOND
+from totemviz.units import SECOND, US, Duration
 from totemviz.web.manual import NARROW_SUFFIX
 
+IMAGES = DOCS / "images"
 PHONE_SIZE = (46, 34)
+_DISK_TRIAL_RESULTS: dict[DiskTrial, TrialResult] = {}
+"""The disk trials take a long time, so both sizes of their picture share the results."""
 
 
 def start_cluster(scenario: Scenario | None = None) -> Simulation:
@@ -120,6 +125,68 @@ async def show_lost_packet(recorder: ScreenRecorder) -> None:
     await step_until(recorder, "write(1).applied == 3", duration_s=2.2)
 
 
+async def show_aru(recorder: ScreenRecorder) -> None:
+    get_simulation(recorder).intervene(do.DropMessage(target=3))
+    get_simulation(recorder).intervene(do.WriteFile(node=1))
+    await run_until(recorder, "happened(datagram_dropped, C)")
+    await step_until(recorder, "token.aru < token.seq", StepSize.HOP, duration_s=2.5)
+    await run_until(recorder, "node(C).aru == token.seq")
+    await step_until(recorder, "token.aru == token.seq", StepSize.HOP, duration_s=2.5)
+
+
+async def show_concurrent_writes(recorder: ScreenRecorder) -> None:
+    await intervene(recorder, do.WriteFile(node=1), do.WriteFile(node=3, path="qemu-server/101.conf"))
+    await run_until(recorder, "node(A).queue > 0 and node(C).queue > 0")
+    for condition in ("write(1).delivered > 0 or write(2).delivered > 0", "write(1).done or write(2).done"):
+        await run_until(recorder, condition)
+    await run_until(recorder, "write(1).applied == 3 and write(2).applied == 3")
+
+
+async def show_write_safety(recorder: ScreenRecorder) -> None:
+    await intervene(recorder, do.WriteFile(node=1))
+    await run_until(recorder, "write(1).done and write(1).applied == 3")
+    await recorder.play(24 * SECOND, frame_count=3, duration_s=1.0)
+    await run_until(recorder, "write(1).durable == 3")
+
+
+async def show_catching_up(recorder: ScreenRecorder) -> None:
+    simulation = get_simulation(recorder)
+    simulation.intervene(do.CutLinks(nodes=(3,)))
+    simulation.advance(10 * SECOND)
+    simulation.intervene(do.WriteFile(node=1))
+    await run_until(recorder, "write(1).done and write(1).applied == 2")
+    await intervene(recorder, do.RestoreLinks())
+    for condition in ("node(C).mode == START_SYNC", "node(C).mode == UPDATE", "every(mode == SYNCED)"):
+        await run_until(recorder, condition)
+    await recorder.play(SECOND)
+
+
+async def show_write_despite_hung_disk(recorder: ScreenRecorder) -> None:
+    await intervene(recorder, do.InjectDiskFault(node=3, fault="stuck"), do.WriteFile(node=3))
+    await run_until(recorder, "node(C).blocked > 5s")
+    await intervene(recorder, do.WriteFile(node=1, path="qemu-server/101.conf"))
+    await run_until(recorder, "write(2).done")
+    await recorder.play(3 * SECOND, frame_count=3)
+
+
+async def show_hung_ring_id_write(recorder: ScreenRecorder) -> None:
+    simulation = get_simulation(recorder)
+    simulation.intervene(do.StopClusterServices(node=2))
+    simulation.advance(5 * SECOND)
+    await intervene(recorder, do.InjectDiskFault(node=3, fault="stuck"), do.StartNode(node=2))
+    await run_until(recorder, "node(C).blocked > 500ms")
+    await recorder.play(4 * SECOND, frame_count=2)
+    await recorder.play(12 * SECOND)
+
+
+async def show_saturated_disks(recorder: ScreenRecorder) -> None:
+    usb_stick = do.SetDiskProfile(node=3, profile="usb-stick")
+    await intervene(recorder, usb_stick, do.AddDiskLoad(node=2), do.AddDiskLoad(node=3))
+    writes = do.WriteFile(node=2, path="notes-{n}.txt", replace=True, count=200, interval=Duration(500 * US))
+    get_simulation(recorder).intervene(writes)
+    await recorder.play(9 * SECOND, frame_count=3, duration_s=1.5)
+
+
 async def show_membership(recorder: ScreenRecorder) -> None:
     await intervene(recorder, do.CutPower(node=3))
     await recorder.play(2 * SECOND, frame_count=4, duration_s=0.8)
@@ -161,8 +228,10 @@ async def show_hung_disk_timeline(recorder: ScreenRecorder) -> None:
 
 
 async def show_two_models(recorder: ScreenRecorder) -> None:
-    await show_hung_disk_timeline(recorder)
-    await recorder.press("c")
+    get_simulation(recorder).intervene(do.InjectDiskFault(node=3, fault="stuck"))
+    get_simulation(recorder).advance(5 * SECOND)
+    await recorder.press("2", "c")
+    await recorder.play(80 * SECOND, frame_count=5, duration_s=1.5)
 
 
 async def show_recording(recorder: ScreenRecorder) -> None:
@@ -176,6 +245,7 @@ async def show_lesson(recorder: ScreenRecorder) -> None:
 async def show_disks(recorder: ScreenRecorder) -> None:
     await recorder.run_command("disks")
     comparison = recorder.app.screen.comparison
+    comparison.results = _DISK_TRIAL_RESULTS
     while comparison.advance_trials() or comparison.advance_loops(SECOND // 3):
         pass
     await recorder.press("left", "right")
@@ -197,6 +267,17 @@ PICTURES = {
     "token": Picture("The token", start_cluster, show_token),
     "four-stages": Picture("The four stages of a token visit", start_cluster, show_four_stages, (110, 26)),
     "lost-packet": Picture("A lost packet", start_cluster, show_lost_packet, (110, 30), 2),
+    "aru": Picture("A node lowers aru", start_cluster, show_aru, (110, 30), 3),
+    "cpg": Picture("Two writes at the same time", start_cluster, show_concurrent_writes, (110, 30)),
+    "write-safety": Picture("A write becomes durable", start_cluster, show_write_safety, (110, 30), 1),
+    "catching-up": Picture("A node catches up", start_cluster, show_catching_up, (110, 30), -3),
+    "hung-disk": Picture(
+        "A write while another node's disk hangs", start_cluster, show_write_despite_hung_disk, (110, 30)
+    ),
+    "ring-id": Picture("A disk hangs during a membership change", start_cluster, show_hung_ring_id_write, (110, 30)),
+    "saturated-disks": Picture(
+        "An SSD and a USB stick during a backup", start_cluster, show_saturated_disks, (110, 30)
+    ),
     "membership": Picture("A new membership", start_cluster, show_membership),
     "partition": Picture("A network partition", start_cluster, show_partition),
     "qdevice": Picture("Two nodes and a QDevice", start_qdevice_cluster, show_qdevice, (100, 30)),
@@ -221,12 +302,17 @@ async def render_picture(picture: Picture, size: tuple[int, int]) -> str:
         return recorder.render(picture.title, still_index=picture.still_index)
 
 
+def render_files(name: str) -> dict[Path, str]:
+    """Return the SVG text of a picture's desktop and phone versions, by the path of their file."""
+    picture = PICTURES[name]
+    sizes = {".svg": picture.size, NARROW_SUFFIX: PHONE_SIZE}
+    return {IMAGES / f"{name}{suffix}": asyncio.run(render_picture(picture, size)) for suffix, size in sizes.items()}
+
+
 def main(names: list[str]) -> None:
     for name in names or PICTURES:
-        picture = PICTURES[name]
-        for suffix, size in ((".svg", picture.size), (NARROW_SUFFIX, PHONE_SIZE)):
-            svg = asyncio.run(render_picture(picture, size))
-            (DOCS / "images" / f"{name}{suffix}").write_text(svg, encoding="utf-8")
+        for path, svg in render_files(name).items():
+            path.write_text(svg, encoding="utf-8")
 
 
 if __name__ == "__main__":

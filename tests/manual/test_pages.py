@@ -69,6 +69,17 @@ def test_links_and_anchors_exist() -> None:
     assert broken == []
 
 
+@pytest.mark.parametrize("page", sorted((DOCS / "how-it-works").glob("*.md")), ids=lambda page: page.name)
+def test_every_section_of_the_introduction_has_an_animation_and_a_lesson(page: Path) -> None:
+    for section in page.read_text(encoding="utf-8").split("\n## ")[1:]:
+        title = section.partition("\n")[0]
+        if title == "Next steps":
+            continue
+        pictures = [page.parent / name for name in re.findall(r"!\[[^\]]+\]\((.+\.svg)\)", section)]
+        assert any("@keyframes" in picture.read_text(encoding="utf-8") for picture in pictures), title
+        assert re.search(r"\]\(\.\./\.\./\.\./lessons/[\w-]+\.toml\)", section), title
+
+
 def test_navigation_lists_every_page() -> None:
     navigation = tomllib.loads((DOCS.parent / "zensical.toml").read_text(encoding="utf-8"))["project"]["nav"]
     listed = set(re.findall(r'"([\w/-]+\.md)"', json.dumps(navigation)))

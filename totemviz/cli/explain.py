@@ -53,24 +53,11 @@ def explain(
     For the best result, save the full log of each node for the same period:
       journalctl --since yesterday -o short-iso-precise > NODE.log
 
-    You can also pass the output of pvecm status, ha-manager status, or corosync-cfgtool -s, a corosync.conf, or a forum
-    post that contains any of these. To look up a single log line, pass it in quotes instead of a file name. If FILE is
+    You can also pass a corosync.conf, a forum post, or the output of pvecm status, ha-manager status, or
+    corosync-cfgtool -s. To look up a single log line, pass it in quotes instead of a file name. If FILE is
     missing or is -, standard input is read.
 
-    \b
-    The --json output has these fields:
-      verdict     quiet, worth_a_look, something_broke, or cannot_tell
-      headline    The verdict as a sentence.
-      warnings    Problems with the input, such as damaged or missing data.
-      findings    The findings in chronological order. Each one has the fields
-                  kind, nodes, at (an ISO 8601 time), and text. If the log has
-                  no year, the year is taken from the date of the file.
-      likely      Probable causes that the input doesn't prove.
-      guests, not_shown, advice, notes
-                  Lists of texts. A line break starts a paragraph or a step.
-      recipes     The names of the recommended runbooks.
-      node_names  The host name for each node ID.
-      lines       The number of lines in each file, and how many are known.
+    For the fields of the --json output, see "JSON output" in the manual.
     """  # noqa: D301 - click needs a literal backspace character
     files = select_input_files(files, example)
     with _report_errors_as_unknown(anonymous=anonymous) if check else nullcontext():

@@ -78,7 +78,9 @@ def add_figure_options(command: CommandT) -> CommandT:
             metavar="COLUMNSxROWS",
             help="Set the size of the animation and the width of the timeline. The default is 120x36.",
         ),
-        click.option("--view", type=click.Choice(VIEWS), help="Select the view to animate. The default is cluster."),
+        click.option(
+            "--view", type=click.Choice(VIEWS), help="Select the view to animate. The default is the Cluster view."
+        ),
         click.option(
             "--animation",
             metavar="FILE",

@@ -208,7 +208,7 @@ def validate_question(question: Question, is_observation: bool) -> None:
     if not question.span and not 2 <= len(choices) <= len(CHOICE_KEYS):
         raise LessonFieldError(
             ("choices",),
-            f"A question needs a span or 2 to {len(CHOICE_KEYS)} choices, but this one has {len(choices)}.",
+            f"A question needs a span key or 2 to {len(CHOICE_KEYS)} choices, but this one has {len(choices)}.",
         )
     if question.check_names and is_observation and not question.because:
         raise LessonFieldError((), "Wrong answers have no feedback. Add a because key that says where to look.")

@@ -133,9 +133,10 @@ class Quirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """
 
     token_copy_frees_messages: bool = True
-    """A node frees messages before it checks whether the token is a duplicate or belongs to another ring.
+    """A node uses the token to decide which messages to discard before it checks whether the token is valid.
 
-    See `message_handler_orf_token`.
+    A duplicate token or a token from another ring can therefore make the node discard messages too early
+    (`message_handler_orf_token`).
     """
 
     recovery_counters_survive: bool = True

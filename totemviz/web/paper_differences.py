@@ -50,7 +50,8 @@ def render_commands(quirk: str, scenario: Scenario) -> str:
     `quirk` is a field name of `Quirks`, and `scenario` is its entry in `load_quirk_scenarios`.
     """
     command = f"totemviz run lessons/paper/{quirk}.toml"
-    return f"```\n{command}\n{command} --without {quirk}\n```\n\nThe breakpoint is `{get_breakpoint(scenario)}`."
+    pause = f"The simulation pauses when the condition `{get_breakpoint(scenario)}` becomes true."
+    return f"```\n{command}\n{command} --without {quirk}\n```\n\n{pause}"
 
 
 def render_links(quirk: str, scenario: Scenario) -> str:

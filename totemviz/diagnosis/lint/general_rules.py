@@ -167,9 +167,7 @@ def _check_redundant_link(conf: CorosyncConf) -> LintWarning | None:
     if conf.transport is Transport.KNET:
         addresses = (ConfEdit(f"nodelist.node.{index}.ring{spare}_addr", "ADDRESS") for index in range(len(conf.nodes)))
         edits = (*_add_interface_sections(conf, spare), *_add_node_names(conf), *addresses)
-        direct_cable = (
-            "such as a direct cable between the two nodes with its own subnet (USB network adapters are sufficient)"
-        )
+        direct_cable = "such as a direct cable between the two nodes with its own subnet"
         cabling = direct_cable if len(conf.nodes) == 2 else "on a separate NIC and switch"
         fix = f"Add a redundant link, {cabling}. {describe_edits(conf, edits)}"
     name = "one_link" if is_proxmox(conf) else "one_link.elsewhere"

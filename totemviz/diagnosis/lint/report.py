@@ -213,7 +213,7 @@ def _format_recovery_table(sizes: dict[int, dict[int, int]]) -> Iterator[str]:
         times = (f"{times_ms[nodes] / 1000:.1f}" if nodes in times_ms else "-" for nodes in TABLE_CLUSTER_SIZES)
         yield f"token_coefficient {coefficient:<4}" + "".join(f"{time:>6}" for time in times)
     if any(ms >= WATCHDOG_MS for times_ms in sizes.values() for ms in times_ms.values()):
-        yield f"At {WATCHDOG_MS // 1000} s or more, HA nodes are fenced before the cluster recovers."
+        yield f"At {WATCHDOG_MS // 1000} s or more, nodes with active HA are fenced before the cluster recovers."
 
 
 def _format_overview(conf: CorosyncConf) -> Iterator[str]:
