@@ -54,8 +54,8 @@ STORIES = {
         C no quorum > C HA lock lost
         network loss ends
         network 50 µs delay
-        C rejoined
-        C quorate""",
+        network loss ends > C rejoined
+        C rejoined > C quorate""",
     5: """network links cut
         network links cut > token lost
         token lost > token timeout
@@ -65,14 +65,14 @@ STORIES = {
         pvecm expected run on C > C quorate
         network repaired
         network repaired > C rejoined
-        network repaired > A B changes lost""",
+        C rejoined > A B changes lost""",
     6: """B services stopped
         B services stopped > B left cleanly
         corosync.conf edited
         B started
         B started > B rejoined
         corosync.conf edited > B corosync exits
-        B started > B left cleanly""",
+        B corosync exits > B left cleanly""",
     7: """C clock 70 s ahead
         C clock 70 s ahead > C watchdog warns
         C watchdog warns > C watchdog expires

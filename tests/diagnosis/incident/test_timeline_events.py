@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import tomllib
 from collections.abc import Sequence
+from datetime import UTC, datetime
 from functools import cache
 from pathlib import Path
 
 import pytest
 
 from tests.diagnosis.check_cases import CASES
+from tests.replay.recordings import TRACES, needs_lab_recordings
 from totemviz.analysis.history import History
 from totemviz.analysis.history.domino_graph import link_dominoes
 from totemviz.analysis.history.dominoes import Domino
@@ -19,13 +21,14 @@ from totemviz.diagnosis.incident.timeline_causes import EPISODE_TYPES
 from totemviz.session.input_loading import InputOpener, Inputs
 from totemviz.state.cluster import ClusterState
 from totemviz.totem.config import TotemConfig
-from totemviz.totem.effects import Log
+from totemviz.totem.effects import Log, MembershipInstalled
 from totemviz.trace import events as ev
 from totemviz.trace.timeline import detect_recording_source
 from totemviz.units import SECOND
 
 ROOT = Path(__file__).parents[3]
 STORIES = tomllib.loads(Path(__file__).with_name("stories.toml").read_text(encoding="utf-8"))
+LAB_STORIES = STORIES.pop("lab")
 
 
 @cache
@@ -99,6 +102,92 @@ def test_a_node_appears_once_and_the_warning_reveals_the_token_timeout() -> None
         (5, "pve5"),
     ]
     assert started.timeouts_ms == TotemConfig.derive(5).timeouts_ms
+
+
+@pytest.mark.parametrize(
+    ("lines", "names"),
+    [
+        pytest.param(
+            [
+                "10:00:00+00:00 oak corosync[5]:   [KNET  ] link: host: 2 link: 0 is down",
+                "10:00:01+00:00 elm corosync[5]:   [KNET  ] link: host: 1 link: 0 is down",
+            ],
+            {1: "oak", 2: "elm"},
+            id="both ends of a link",
+        ),
+        pytest.param(
+            [
+                "10:00:00+00:00 oak corosync[5]:   [KNET  ] link: host: 2 link: 0 is down",
+                "10:00:01+00:00 elm corosync[5]:   [KNET  ] link: host: 2 link: 0 is down",
+            ],
+            {2: "node 2", 3: "elm", 4: "oak"},
+            id="two witnesses of a third node",
+        ),
+        pytest.param(
+            [
+                "10:00:00+00:00 oak corosync[5]:   [TOTEM ] A new membership (1.2a) was formed. Members left: 2",
+                "10:00:00+00:00 oak corosync[5]:   [QUORUM] Members[2]: 1 3",
+                "10:00:09+00:00 oak pve-ha-crm[7]: node 'ash': state changed from 'maintenance' => 'online'",
+                "10:00:09+00:00 oak pve-ha-crm[7]: node 'elm': state changed from 'online' => 'unknown'",
+            ],
+            {1: "oak", 2: "elm", 3: "ash"},
+            id="names that only HA mentions",
+        ),
+        pytest.param(
+            [
+                "10:00:00+00:00 oak corosync[5]:   [QUORUM] Members[1]: 1",
+                "10:00:00+00:00 [501] oak       crmd:  warning: pcmk_quorum_notification:      Quorum lost",
+            ],
+            {1: "oak"},
+            id="an old Pacemaker header",
+        ),
+    ],
+)
+def test_a_host_without_a_number_in_its_name_appears_once(tmp_path: Path, lines: list[str], names: dict) -> None:
+    assert {node.nodeid: node.name for node in open_log(tmp_path, *lines).timeline[0].body.nodes} == names
+
+
+def test_retransmissions_during_a_join_are_not_packet_loss(tmp_path: Path) -> None:
+    join = "10:00:00+00:00 pve1 corosync[5]:   [TOTEM ] A new membership (1.9) was formed. Members joined: 2"
+    signs = [
+        "10:00:00+00:00 pve1 corosync[5]:   [TOTEM ] Retransmit List: 1",
+        "10:00:20+00:00 pve1 corosync[5]:   [KNET  ] link: host: 2 link: 0 is down",
+        "10:00:20+00:00 pve1 corosync[5]:   [KNET  ] host: host: 2 has no active links",
+        "10:00:21+00:00 pve1 corosync[5]:   [KNET  ] rx: host: 2 link: 0 is up",
+        "10:00:21+00:00 pve1 corosync[5]:   [KNET  ] host: host: 2 (passive) best link: 0 (pri: 1)",
+        "10:00:24+00:00 pve1 corosync[5]:   [KNET  ] link: host: 2 link: 0 is down",
+        "10:00:24+00:00 pve1 corosync[5]:   [KNET  ] host: host: 2 has no active links",
+        "10:00:25+00:00 pve1 corosync[5]:   [KNET  ] rx: host: 2 link: 0 is up",
+        "10:00:25+00:00 pve1 corosync[5]:   [KNET  ] host: host: 2 (passive) best link: 0 (pri: 1)",
+    ]
+    for name, lines in (("plain", signs), ("join", [join, *signs])):
+        (tmp_path / name).mkdir()
+        kinds = {finding.kind for finding in open_log(tmp_path / name, *lines).diagnosis.events}
+        assert ("packet_loss" in kinds) == (name == "plain")
+
+
+def test_a_membership_from_before_the_capture_does_not_shift_the_logs(tmp_path: Path) -> None:
+    recording = ROOT / "lessons" / "recordings" / "one-write"
+    plain = open_files(recording).timeline
+    ring_id = next(event.body.ring_id for event in plain if isinstance(event.body, MembershipInstalled))
+    line = f"18:51:50+00:00 pve1 corosync[5]:   [TOTEM ] A new membership ({ring_id}) was formed. Members joined: 2 3"
+    (tmp_path / "earlier.log").write_text(f"2026-12-25T{line}\n")
+    epoch_ns = open_files(recording, tmp_path / "earlier.log").timeline[0].body.epoch_ns
+    assert epoch_ns == datetime(2026, 12, 25, 18, 51, 50, tzinfo=UTC).timestamp() * SECOND
+
+
+def test_repeated_losses_in_a_capture_are_one_domino() -> None:
+    recording = ROOT / "lessons" / "recordings" / "packet-loss"
+    files = *recording.glob("*.pcap.gz"), recording / "authkey", recording / "corosync.conf"
+    assert list_arrows(open_files(*files)) == ["token_lost"]
+
+
+@needs_lab_recordings
+@pytest.mark.parametrize("name", LAB_STORIES)
+def test_dominoes_of_a_lab_recording_agree_with_its_readme(name: str) -> None:
+    """The lab stops all nodes at the end of a recording, so only the beginning of each chain is compared."""
+    arrows = list_arrows(open_files(*sorted((TRACES / name).glob("*pve*.log*"))))
+    assert arrows[: len(LAB_STORIES[name])] == LAB_STORIES[name]
 
 
 def test_all_timeouts_follow_from_the_logged_token_timeout() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import tomllib
 from bisect import insort
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
 from enum import StrEnum
 from itertools import count
@@ -26,6 +26,10 @@ REPEAT_WINDOW_NS = 3 * SECOND
 SPREAD_WINDOW_NS = 6 * SECOND
 """Within these times, the same thing on the same node or on another node is part of the same domino."""
 
+RECURRENCE_WINDOW_NS = 30 * SECOND
+"""Within this time, lost tokens or retransmits that have no cause of their own belong to the same period of loss."""
+
+_RECURRING_KINDS = frozenset({"token_lost", "messages_resent"})
 _PACKET_KINDS = frozenset({"packets_lost", "token_resent", "messages_resent"})
 """The kinds for which every occurrence counts as a repetition, even within the same second."""
 
@@ -47,9 +51,12 @@ class DominoType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The text and the importance of one kind of domino.
 
     Attributes:
+        subject: The first line of the card, as a template.
+        verb: The second line of the card, as a template.
         weight: The importance. If cards don't fit, those with the lowest weight are omitted first.
         place: The component or the plot in which the domino is marked, or "".
         detail: The default for `{detail}`.
+        plural_verb: The form of `verb` for several nodes, or "" if it is the same.
         is_outcome: Whether the domino belongs in a one-line summary of the run.
     """
 
@@ -60,6 +67,7 @@ class DominoType(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     place: str = ""
     detail: str = ""
     is_outcome: bool = False
+    plural_verb: str = ""
 
 
 _TABLES = tomllib.loads(Path(__file__).with_name("dominoes.toml").read_text(encoding="utf-8"))
@@ -151,6 +159,9 @@ class DominoChain:
         if causes is None:
             is_repeat = is_near and kind in _PACKET_KINDS
             causes = [] if is_repeat else self.find_causes(event)
+        if kind in _RECURRING_KINDS:
+            causes = [cause for cause in causes if cause.kind != kind]  # One retransmit doesn't cause the next.
+            is_near |= not causes and domino is not None and new.time_ns - domino.last_ns < RECURRENCE_WINDOW_NS
         if domino is not None and (is_near or _has_same_origin(domino, causes, ends)):
             _merge(domino, new)
         else:
@@ -161,7 +172,20 @@ class DominoChain:
         return domino
 
     def get_latest(self, kind: str) -> Domino | None:
+        """Return the domino of a kind that was added last, or None if there is none."""
         return self._latest.get(kind)
+
+    def find_recent(self, kinds: Iterable[str], since_ns: int, nodes: Collection[int] = ()) -> list[Domino]:
+        """Return the latest domino of any of some kinds as a list of causes, which is empty if there is none.
+
+        Args:
+            kinds: The kinds to consider.
+            since_ns: The earliest time at which the domino can have last occurred.
+            nodes: If any IDs are given, the domino must affect one of these nodes.
+        """
+        latest = (domino for domino in map(self._latest.get, kinds) if domino and domino.last_ns >= since_ns)
+        matching = [domino for domino in latest if not nodes or any(node in nodes for node in domino.nodes)]
+        return sorted(matching, key=lambda domino: domino.order)[-1:]
 
     def find_causes(self, event: ev.Event, *, can_add: bool = True, max_steps: int = MAX_SEARCH_STEPS) -> list[Domino]:
         """Return the nearest domino on an event's path of best explanations, and dominoes that are direct causes.

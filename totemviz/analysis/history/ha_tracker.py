@@ -202,6 +202,8 @@ class HaTracker:
             return
         elif body.reason in ("host", "crashed"):
             state = make_state(Severity.FAULT, "down")
+            if body.reason == "crashed" and not self._data.is_simulation:  # A simulation shows the intervention.
+                self._add_guest_domino("guest_crashed", event, body.guest, [])
         else:
             state = make_state(Severity.OFFLINE, "stopped")
         self._data.set_state(body.guest, Component.GUEST, event.time_ns, state)

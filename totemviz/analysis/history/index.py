@@ -133,7 +133,8 @@ class History(IncrementalIndex):
             "process": domino.process,
             "detail": domino.detail or style.detail,
         }
-        return style.subject.format_map(values).strip() or "cluster", style.verb.format_map(values).strip()
+        subject, verb = style.subject.format_map(values).strip(), len(domino.nodes) > 1 and style.plural_verb
+        return subject or "cluster", (verb or style.verb).format_map(values).strip()
 
 
 def _are_close(earlier: Domino, later: Domino) -> bool:

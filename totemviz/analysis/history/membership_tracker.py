@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
+from totemviz.analysis.history.domino_graph import trace_ancestors
 from totemviz.analysis.history.dominoes import Domino, Role
 from totemviz.analysis.history.history_data import STARTUP_NS, Handlers, HistoryData, Source
 from totemviz.analysis.history.host_tracker import find_action
@@ -21,9 +22,16 @@ from totemviz.analysis.history.lanes import (
 from totemviz.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.totem import effects as totem
 from totemviz.trace import events as ev
+from totemviz.units import SECOND
 
 _RECOVERY_ROLES = (Role.ACTION, Role.SUCCESS, Role.NEUTRAL)
 _TEMPORARY_FAULTS = ("fail_switch", "flap_link", "pause", "stall_disk")
+_STOP_KINDS = ("corosync_exited", "stop_services", "shutdown", "finding:node_left_in_order")
+"""The dominoes after which a node sends a leave message."""
+
+STOP_DELAY_NS = 30 * SECOND
+"""The longest time from such a domino to the new membership."""
+
 _FORMING = make_state(Severity.WARNING, "forming a new membership", "forming", mark=Mark.FORMING)
 _NO_QUORUM = make_state(Severity.FAULT, "no quorum: /etc/pve is read-only", "no quorum")
 
@@ -35,6 +43,7 @@ class MembershipTracker:
         self._data = data
         self._memberships: dict[int, tuple[int, ...]] = {}
         self._departed: set[int] = set()
+        self._rejoin: tuple[totem.RingId, Domino] | None = None
         self._started_ns: dict[int, int] = {}
         self._is_quorate: dict[int, bool] = {}
         self._qdevice_votes: dict[int, str] = {}
@@ -96,12 +105,13 @@ class MembershipTracker:
         failed = [node for node in gone if node in body.unannounced]
         removed = [node for node in body.members if node not in self._departed] if is_outcast else failed
         if left := [node for node in gone if node not in failed]:
-            chain.add("left", event, left)
+            causes = chain.find_recent(_STOP_KINDS, event.time_ns - STOP_DELAY_NS, left)
+            chain.add("left", event, left, causes=causes or self._find_recovery_causes(event))
             for node in left if data.source is Source.CAPTURE else ():
                 stopped = make_state(Severity.OFFLINE, "stopped", inferred=True)
                 data.set_state(node, Component.COROSYNC, event.time_ns, stopped)
         if removed:
-            domino = chain.add("removed", event, removed)
+            domino = chain.add("removed", event, removed, causes=chain.find_causes(event) or self._find_timeout())
             if set(domino.nodes) == set(data.names):
                 domino.kind = "split"
         elif body.unannounced and (latest := chain.get_latest("removed")):
@@ -111,8 +121,31 @@ class MembershipTracker:
             latest.causes += [cause for cause in found if cause.order < latest.order]
         self._departed.update(removed, left)
         if is_majority and (returned := self._departed.intersection(body.members)):
-            chain.add("rejoined", event, sorted(returned), causes=self._find_recovery_causes(event))
+            causes = self._find_recovery_causes(event) or self._find_end_of_loss(returned)
+            domino = chain.add("rejoined", event, sorted(returned), causes=causes)
             self._departed -= returned
+            self._rejoin = body.ring_id, domino
+        elif self._rejoin is not None and self._rejoin[0] == body.ring_id:
+            chain.by_event.setdefault(event.id, self._rejoin[1])  # Every member reports the same membership.
+
+    def _find_end_of_loss(self, returned: set[int]) -> list[Domino]:
+        """Return the end of the packet loss that had removed some nodes, as a list of causes.
+
+        The causal graph lacks this link, because no single packet gets through as a result of the change.
+        """
+        chain = self._data.chain
+        for removal in chain.find_recent(["removed", "split"], 0, returned):
+            ends = [domino for domino in chain.find_recent(["loss"], removal.time_ns) if not domino.detail]
+            if ends and any(domino.kind == "loss" for domino in trace_ancestors(removal)):
+                return ends
+        return []
+
+    def _find_timeout(self) -> list[Domino]:
+        """Return the token timeout with which the membership that is now forming began, as a list of causes."""
+        lane = self._data.lanes[MEMBERSHIP_LANE]
+        if lane.current != _FORMING:
+            return []
+        return self._data.chain.find_recent(["token_timeout"], lane.times_ns[-1] - SECOND)
 
     def _find_recovery_causes(self, event: ev.Event) -> list[Domino]:
         """Return the causes of a recovery. Its causal path can lead through the very fault that it ends."""
@@ -142,6 +175,8 @@ class MembershipTracker:
         if len(rings) > 1:
             partitions = " │ ".join(data.format_nodes(ring) for ring in rings)
             return make_state(severity, f"split: {partitions}", "split", f"{size}/{total}")
+        if total - size > 2 and data.source is Source.LOG:  # The logs might not mention every node.
+            return make_state(severity, f"only {data.format_nodes(rings[0])}", f"only {size}")
         if total - size > 2:
             return make_state(severity, f"{size} of {total} nodes", f"{size}/{total}")
         without = f"without {data.format_nodes(set(data.names) - set(rings[0]))}"

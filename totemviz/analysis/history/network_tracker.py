@@ -96,8 +96,8 @@ class NetworkTracker:
             kind, state = "node_stalled", make_state(Severity.FAULT, "stalled")
         else:
             kind, state = "node_silent", make_state(Severity.FAULT, "silent")
-        if cause is not None and data.offline.issuperset(body.nodes):
-            data.chain.by_event[event.id] = cause  # It goes without saying that a node that is offline is silent.
+        if cause is not None and (data.offline.issuperset(body.nodes) or cause.kind == "corosync_exited"):
+            data.chain.by_event[event.id] = cause  # It goes without saying that a node without corosync is silent.
             return
         data.chain.add(kind, event, body.nodes, causes=causes)
         for node in body.nodes:

@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+from totemviz.analysis.history.dominoes import RECURRENCE_WINDOW_NS
 from totemviz.analysis.history.history_data import Handlers, HistoryData, Source
 from totemviz.analysis.history.lanes import (
     Component,
+    Severity,
 )
 from totemviz.corosync.effects import DaemonExited
 from totemviz.narration.formatting import RETRANSMIT_TIMEOUT
 from totemviz.totem import effects as totem
 from totemviz.totem.states import GatherReason
 from totemviz.trace import events as ev
+from totemviz.units import SECOND
+
+_RETRANSMIT_CAUSES = ("finding:packet_loss", "finding:message_never_arrived")
 
 
 class TokenTracker:
@@ -48,11 +53,18 @@ class TokenTracker:
             self._data.chain.add("token_resent", event, causes=causes)
 
     def _on_retransmit_checked(self, event: ev.Event, body: totem.RetransmitChecked) -> None:
-        is_logged = not (self._data.is_simulation or event.inferred)  # A log shows only the requests.
-        if resent := body.requested if is_logged else body.resent:
-            self._data.messages_resent.add(event.time_ns, len(resent))
-            if not self._data.is_starting(event.time_ns):
-                self._data.chain.add("messages_resent", event)
+        data, chain = self._data, self._data.chain
+        is_logged = not (data.is_simulation or event.inferred)  # A log shows only the requests.
+        count = max(1, len(body.requested)) if is_logged else len(body.resent)  # A quotation can omit the numbers.
+        if not count:
+            return
+        data.messages_resent.add(event.time_ns, count)
+        if not data.is_simulation:
+            # A recording doesn't show which packet was lost, so only a finding about the same period can be the cause.
+            causes = chain.find_recent(_RETRANSMIT_CAUSES, event.time_ns - RECURRENCE_WINDOW_NS)
+            chain.add("messages_resent", event, causes=causes)
+        elif not data.is_starting(event.time_ns):
+            chain.add("messages_resent", event)
 
     def _on_messages_multicast(self, event: ev.Event, body: totem.MessagesMulticast) -> None:
         if body.count > 0:
@@ -75,9 +87,14 @@ class TokenTracker:
             return
         data = self._data
         data.token_timeouts.add(event.time_ns)
-        data.chain.add("token_timeout", event)
+        since_ns = event.time_ns - data.get_timeout_ns("token", event.time_ns)
+        causes = data.chain.find_causes(event)
+        if not causes and data.source is Source.CAPTURE:  # A log can report a stall that the capture couldn't place.
+            states = {node: data.get_state(node, Component.COROSYNC) for node in data.names}
+            stalled = [node for node, state in states.items() if state.severity is Severity.FAULT]
+            causes = data.chain.find_recent(["node_stalled"], since_ns - SECOND, stalled) if stalled else []
+        data.chain.add("token_timeout", event, causes=causes)
         if data.source is Source.LOG:  # This is the only wait for the token that a log proves.
-            since_ns = event.time_ns - data.get_timeout_ns("token", event.time_ns)
             data.token_waits.add_wait(since_ns, event.time_ns)
             data.token_waits.open_waits[event.node] = since_ns
 

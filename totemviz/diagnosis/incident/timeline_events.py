@@ -22,7 +22,7 @@ from totemviz.diagnosis.incident.timeline_causes import (
     select_drafts_between,
 )
 from totemviz.logcatalog.matcher import PMXCFS, catalog
-from totemviz.pmxcfs.effects import LockExpired
+from totemviz.pmxcfs.effects import DfsmModeChanged, LockExpired
 from totemviz.replay.logs import NO_TIME, PMXCFS_SILENT, TOKEN_DELAYED, LogEntry
 from totemviz.replay.logs.events_from_lines import DraftEvent, LogEvents
 from totemviz.replay.logs.guest_outage_types import OutageCause
@@ -73,6 +73,7 @@ def derive_timeline_events(diagnosis: Diagnosis) -> LogEvents:
     }
     ranks = {kind: rank for rank, kind in enumerate(handlers)}
     findings = [finding for finding in diagnosis.events if not finding.is_current]
+    findings = findings or [*diagnosis.events]  # If only status output shows a problem, that is all there is to draw.
     for finding in sorted(findings, key=lambda finding: (ranks.get(finding.kind, len(ranks)), finding.began_ns)):
         handlers.get(finding.kind, EpisodeBuilder.add_card)(episodes, finding)
     episodes.link_causes()
@@ -258,6 +259,8 @@ def _add_blocked_pmxcfs(episodes: EpisodeBuilder, finding: Finding) -> None:
     if finding.evidence[0].template == PMXCFS_SILENT:
         episodes.add_episode(finding.kind, [_add_block(episodes, finding.evidence[0])])
     else:
+        for failure in episodes.events.find_stated(finding.evidence, DfsmModeChanged):
+            episodes.add_episode(finding.kind, [failure])
         episodes.add_card(finding)
 
 

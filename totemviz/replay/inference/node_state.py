@@ -96,6 +96,7 @@ class NodeObserver:
         self._hold_ns = hold_ns
         self._appeared = False
         self._announced_leaves: set[int] = set()
+        self._failed_receivers: set[int] = set()
         self._reset()
 
     def _reset(self) -> None:
@@ -192,6 +193,8 @@ class NodeObserver:
 
         `event` is the message's `DatagramReceived`, next to which the new events are placed.
         """
+        if isinstance(message, wire.Join) and not message.is_leave and message.system_from in message.failed:
+            self._failed_receivers.add(message.system_from)  # After FAILED TO RECEIVE, a node lists itself as failed.
         match message:
             case wire.Token():
                 self._handle_token_received(message, event)
@@ -471,11 +474,12 @@ class NodeObserver:
         joined, left = self._compute_membership_changes(ring, members)
         if self._is_quick_commit:
             # Removing a silent node takes a consensus timeout, so the capture only lacks the leave message.
-            self._announced_leaves.update(node for node in left if node not in members)
+            self._announced_leaves.update({*left} - {*members} - self._failed_receivers)
         unannounced = tuple(node for node in left if node not in self._announced_leaves)
         self._add_before(event, MembershipInstalled(ring, members, joined, left, unannounced), entered)
         self._installed, self._members = ring, members
         self._announced_leaves.clear()
+        self._failed_receivers.clear()
         self._is_quick_commit = False
 
     def _compute_membership_changes(

@@ -4,9 +4,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
+from itertools import islice
 
 from totemviz.logcatalog.matcher import catalog
+from totemviz.replay.logs import LogEntry
+from totemviz.replay.logs.command_output import QuorumStatus
 from totemviz.replay.logs.node_history import HostLog, LogHistory, find_candidate_node_ids, parse_number
+from totemviz.replay.logs.time_index import TimeIndexedList
 from totemviz.totem.config import TotemConfig
 
 TOKEN_WARNING_FRACTION = 0.75
@@ -15,6 +19,11 @@ PAUSE_THRESHOLD_FRACTION = 0.8
 """The fraction of the token timeout after which corosync reports that it wasn't scheduled."""
 
 _TOKEN_STEP_MS, _WARNING_JITTER_MS, _MIN_TOKEN_MS = 25, 1.5, 1000
+
+_LINK_FAILURES = (*catalog.LINK_DOWN, *catalog.NO_ACTIVE_LINKS)
+_LINK_DETECTION_S, _HA_DETECTION_S = 5, 90
+"""The time by which the other end of a link, or the HA master, can report the same failure later."""
+_MAX_COMPARED_FAILURES = 20
 
 
 def assign_node_ids(history: LogHistory) -> dict[str, int]:
@@ -50,10 +59,41 @@ def assign_node_ids(history: LogHistory) -> dict[str, int]:
         if host is not None and find_candidate_node_ids(host):  # The host is certainly one of its memberships' nodes.
             for node in candidates[name]:
                 assign(name, node)
+    for name, node in _iter_coinciding_failures(history):
+        assign(name, node)
+    statuses = history.get_outputs(QuorumStatus)
+    if list(hosts) == [""] and len(statuses) == 1 and statuses[0].local_id.isdecimal():
+        numbers.setdefault("", int(statuses[0].local_id))  # A log without a host name comes with that host's status.
+    # A node that HA only mentions as healthy can be any member that never failed.
+    failed = {node for host in history.hosts for ring in host.rings for node in ring.gone}
+    failed |= {entry.values[0] for entry in history.iter_entries(*_LINK_FAILURES)}
+    failed_names = {entry.values[0] for entry in _iter_ha_failures(history)}
+    for name, host in hosts.items():
+        for node in candidates[name] if host is None and name not in failed_names else ():
+            if node not in failed:
+                assign(name, node)
     numbers |= {f"node {node}": int(node) for node in unnamed}
     for name in sorted(hosts, key=lambda name: (len(name), name)):
         numbers.setdefault(name, max(numbers.values(), default=0) + 1)
     return numbers
+
+
+def _iter_ha_failures(history: LogHistory) -> Iterator[LogEntry]:
+    return (entry for entry in history.iter_entries(*catalog.HA_NODE_STATE) if entry.values[2] in ("unknown", "fence"))
+
+
+def _iter_coinciding_failures(history: LogHistory) -> Iterator[tuple[str, str]]:
+    """Yield the (host name, node ID) pairs that might be the same node, because both failed at the same time."""
+    links = TimeIndexedList(history.iter_entries(*_LINK_FAILURES))
+    for host in history.hosts:  # Both ends of a link notice its failure, and each names the other end.
+        for own in islice(host.iter_entries(*_LINK_FAILURES), _MAX_COMPARED_FAILURES):
+            others = links.find_within(own.time_ns, _LINK_DETECTION_S, _LINK_DETECTION_S)
+            yield from ((host.name, other.values[0]) for other in others if other.node != host.name)
+    rings = TimeIndexedList(ring for host in history.hosts for ring in host.rings)
+    for entry in islice(_iter_ha_failures(history), _MAX_COMPARED_FAILURES):
+        gone = {node for ring in rings.find_within(entry.time_ns, _HA_DETECTION_S, 0) for node in ring.gone}
+        gone = gone or {link.values[0] for link in links.find_within(entry.time_ns, _HA_DETECTION_S, 0)}
+        yield from ((entry.values[0], node) for node in sorted(gone))
 
 
 def _parse_suffix(name: str) -> int | None:

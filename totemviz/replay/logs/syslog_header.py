@@ -73,6 +73,7 @@ _DAEMON = (
     rf"(?P<program>{'|'.join(sorted(TEMPLATES_BY_PROGRAM, reverse=True))})(?:\[(?P<pid>[\d.…]+)\])?"
     r"(?:: ?| (?=\[[A-Z]+ *\]))"
 )
+_OLD_PACEMAKER = re.compile(r"\[(?P<pid>\d+)\] (?P<node>\S+) +(?P<program>[\w-]+): +")
 _PACEMAKER = re.compile(r"(?P<node>\S+) (?P<program>pacemaker[\w-]*) *\[(?P<pid>\d+)\] \(\w+(?:@[\w.:]+)?\)\s+")
 _KNOWN_DAEMON_HEADER = re.compile(rf"(?:(?P<node>[\w.-]+) )?{_DAEMON}")
 _REDACTED_NODE_HEADER = re.compile(rf"(?P<node>\S.{{0,40}}?) +{_DAEMON}")
@@ -154,9 +155,8 @@ def _split_after_timestamp(line: str) -> SplitLogLine:
         return _split_corosync_file_line(file_header, line[file_header.end() :], "file")
     if (match := _RFC5424.match(line)) is not None:
         return _split_program_line(match, line[match.end() :])
-    if (
-        named := _PACEMAKER.match(line) or _KNOWN_DAEMON_HEADER.match(line) or _REDACTED_NODE_HEADER.match(line)
-    ) is not None:
+    pacemaker = _PACEMAKER.match(line) or _OLD_PACEMAKER.match(line)
+    if (named := pacemaker or _KNOWN_DAEMON_HEADER.match(line) or _REDACTED_NODE_HEADER.match(line)) is not None:
         return _split_program_line(named, line[named.end() :])
     direct = _NESTED_HEADER.match(line) or _LEVEL_BEFORE_TAG.match(line)
     if direct is not None and (tag := _COROSYNC_MESSAGE.fullmatch(line, direct.end())) is not None:

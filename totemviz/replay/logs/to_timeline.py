@@ -48,7 +48,8 @@ def build_log_timeline(events: LogEvents) -> Timeline:
     history, file_stats = events.history, events.history.logs.file_stats
     if not history.logs.entries:
         raise LogError(f"{', '.join(stats.path for stats in file_stats)}: {explain_missing_entries(file_stats)}")
-    names = {number: name or UNNAMED_NODE for name, number in events.node_ids.items()}
+    names = dict.fromkeys(events.node_ids.values(), UNNAMED_NODE)
+    names |= {number: name for name, number in events.node_ids.items() if name}
     drafts = sorted(events.drafts, key=attrgetter("order"))
     has_times = any(entry.time_ns != NO_TIME for entry in history.logs.entries)
     started = ev.RunStarted(
@@ -239,7 +240,8 @@ def estimate_log_offset_ns(capture_events: Iterable[ev.Event], epoch_ns: int, hi
     formed = {
         (event.node, event.body.ring_id): event.time_ns
         for event in capture_events
-        if isinstance(event.body, MembershipInstalled)
+        # A membership without any change formed before the capture began, so the capture doesn't show when.
+        if isinstance(event.body, MembershipInstalled) and (event.body.joined or event.body.left)
     }
     nodes = assign_node_ids(history)
     differences_ns = [

@@ -157,6 +157,8 @@ def _make_card(surface: RunCanvas, domino: Domino, height: int) -> Card:
     elif domino.kind == "watchdog_due":  # The narration and the Cluster view show the same countdown.
         time = f"in {format_countdown(domino.time_ns - surface.cursor_ns)}"
         verb += f" {time}" if height < 3 else ""
+    elif surface.data.source is Source.LOG and not surface.data.start.epoch_ns and not domino.time_ns:
+        time = ""  # The log has no timestamps.
     elif domino.kind == "note":
         time = "not recorded"
     elif domino.kind in ("fenced", "powered_off") and history.timeline[domino.event_id].inferred:

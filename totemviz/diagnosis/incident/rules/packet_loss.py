@@ -19,6 +19,8 @@ SAME_PERIOD_NS = 30 * SECOND
 SAME_MOMENT_NS = 3 * SECOND // 2
 """Signs within this time can all result from a single interruption."""
 RECURRING_OUTAGE_NS = 600 * SECOND
+JOIN_SETTLING_S = 2
+"""Retransmissions within this time of a join are normal, because some links to the new node are still coming up."""
 
 
 class _BriefOutage(NamedTuple):
@@ -77,7 +79,12 @@ def detect_packet_loss(history: LogHistory) -> Iterator[Finding]:
     """
     delays = list(history.iter_entries(TOKEN_DELAYED))
     lost_tokens = [entry for entry in delays if entry.values[0] == "lost"]
-    retransmits = [entry for entry in history.iter_entries(*catalog.RETRANSMIT) if entry.time_ns != NO_TIME]
+    joins = TimeIndexedList(ring for host in history.hosts for ring in host.rings if ring.joined)
+    retransmits = [
+        entry
+        for entry in history.iter_entries(*catalog.RETRANSMIT)
+        if entry.time_ns != NO_TIME and not joins.has_any_within(entry.time_ns, JOIN_SETTLING_S, JOIN_SETTLING_S)
+    ]
     if not (lost_tokens or retransmits):
         return
     outages = TimeIndexedList(_find_brief_outages(history))
