@@ -1,8 +1,11 @@
 """Tests of the disk comparison, and of each claim in the advice that its screen shows."""
 
+from random import Random
+
 import pytest
 from msgspec.structs import replace
 
+from totemviz.session import disk_comparison
 from totemviz.session.disk_comparison import (
     TRIAL_NODE,
     WRITE_COUNT,
@@ -16,6 +19,7 @@ from totemviz.session.jobs import run_job
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AddDiskLoad, CutPower, InjectDiskFault
 from totemviz.sim.scenario import build_cluster_conf
+from totemviz.sim.storage import disk_profiles
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES, get_profile
 from totemviz.sim.world import World
 from totemviz.totem.effects import MembershipInstalled
@@ -61,7 +65,25 @@ def test_custom_disk_runs_first_and_replaces_the_previous_one() -> None:
     assert [profile.name for profile in comparison.profiles[:3]] == ["ssd-plp", "2000 fsyncs/s", "nvme"]
     assert len(comparison.profiles) == len(DISK_PROFILES) + 1
     comparison.advance_trials()
-    assert list(comparison.progress) == [DiskTrial("2000 fsyncs/s", HostModel.MEASURED, backup=False)]
+    assert list(comparison.progress) == [DiskTrial("2000 fsyncs/s", HostModel.MEASURED, backup=True)]
+
+
+def test_fast_sampling_gives_the_results_of_decimal_arithmetic(monkeypatch) -> None:
+    def draw_samples() -> list[int]:
+        rng = Random(1)
+        return [profile.sample_sync_ns(rng) for profile in DISK_PROFILES.values() for _ in range(2_000)]
+
+    fast = draw_samples()
+    monkeypatch.setattr(disk_profiles, "_MAX_FLOAT_ERROR", 1)
+    assert draw_samples() == fast
+
+
+def test_idle_trial_that_ends_early_has_the_result_of_the_full_run(monkeypatch) -> None:
+    trial = DiskTrial("usb-stick", HostModel.ARTICLE, backup=False)
+    assert max(run_trial_job(trial)) < 0.5
+    early = run_job(run_trial_job(trial))
+    monkeypatch.setattr(disk_comparison, "WRITES_END_NS", disk_comparison.TRIAL_DURATION_NS)
+    assert run_job(run_trial_job(trial)) == early
 
 
 def test_slow_disk_delays_neither_the_token_nor_most_writes() -> None:

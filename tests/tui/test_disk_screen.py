@@ -8,7 +8,7 @@ from totemviz.session.disk_comparison import DiskComparison, TrialOutcome, Trial
 from totemviz.sim.host.threads import HostModel
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.disks.picture import draw_comparison, place_cards
-from totemviz.tui.disks.text import OUTCOME_LABELS, describe_selection
+from totemviz.tui.disks.text import OUTCOME_LABELS, describe_selection, judge_selection
 from totemviz.units import MS, SECOND
 
 
@@ -67,6 +67,22 @@ def test_sentence_describes_the_result(result: TrialResult, expected: str) -> No
     comparison = DiskComparison()
     comparison.results[comparison.get_trial(comparison.selected, HostModel.MEASURED)] = result
     assert expected in describe_selection(comparison)[1]
+
+
+@pytest.mark.parametrize(
+    ("outcome", "slowest_ns", "expected"),
+    [
+        (TrialOutcome.HEALTHY, 400 * MS, "Good enough"),
+        (TrialOutcome.SLOW_WRITES, 4 * SECOND, "Usable"),
+        (TrialOutcome.SLOW_WRITES, 36 * SECOND, "Not good enough"),
+        (TrialOutcome.WATCHDOG_WARNING, 47 * SECOND, "Not good enough"),
+    ],
+)
+def test_verdict_depends_on_the_backup_even_while_the_idle_disk_is_shown(outcome, slowest_ns, expected) -> None:
+    comparison = DiskComparison()
+    comparison.results[comparison.get_verdict_trial(comparison.selected)] = TrialResult(outcome, MS, slowest_ns, 0, 0)
+    assert not comparison.backup
+    assert judge_selection(comparison)[0].startswith(expected)
 
 
 async def test_user_runs_a_cluster_on_their_own_disk(monkeypatch) -> None:

@@ -45,6 +45,8 @@ They fill SQLite's write-ahead log after about 40 s, so the trial includes a che
 waits for the disk. An idle HA cluster would take about 8 minutes to get there.
 """
 SLOW_WRITE_NS = SECOND
+WRITES_END_NS = TRIAL_START_NS + WRITE_COUNT * SECOND + SLOW_WRITE_NS
+"""The time by which all writes of a trial have completed, unless one of them is slow."""
 
 
 def get_latency_bucket(latency_ns: int) -> int:
@@ -88,7 +90,7 @@ class FsyncLoop:
         """Whether the benchmark has run for its full duration, `LOOP_DURATION_NS`."""
         return self.elapsed_ns >= LOOP_DURATION_NS
 
-    def run_until(self, time_ns: int, max_count: int = 2_000) -> None:
+    def run_until(self, time_ns: int, max_count: int = 8_000) -> None:
         """Simulate more fsyncs, and add them to the statistics.
 
         Args:
@@ -219,13 +221,18 @@ _OBSERVED_EVENTS = frozenset({ev.WriteFinished, StateEntered, ev.WatchdogWarned,
 
 
 def run_trial_job(trial: DiskTrial) -> Job[TrialResult]:
-    """Return a job that simulates the cluster of a disk trial and returns the result. It takes about a second.
+    """Return a job that simulates the cluster of a disk trial and returns the result. It takes up to a second.
 
     Yields:
         The progress, from 0 to 1. The work happens only while the job is iterated.
     """
     scenario, observer = trial.create_scenario(), _TrialObserver()
-    yield from run_world_job(World(scenario, build_cluster_conf(scenario), observer), TRIAL_DURATION_NS)
+    world = World(scenario, build_cluster_conf(scenario), observer)
+    for until_ns in (WRITES_END_NS, TRIAL_DURATION_NS):
+        for _ in run_world_job(world, until_ns):
+            yield world.now_ns / TRIAL_DURATION_NS
+        if not trial.backup and observer.summarize().outcome is TrialOutcome.HEALTHY:
+            break  # The disk has coped with all writes, and it is idle from now on.
     return observer.summarize()
 
 
@@ -270,6 +277,10 @@ class DiskComparison:
         """Return the key in `results` and `progress` for a disk, a host model, and the current value of `backup`."""
         return DiskTrial(profile.name, host_model, self.backup)
 
+    def get_verdict_trial(self, profile: DiskProfile) -> DiskTrial:
+        """Return the trial that shows whether a disk is good enough: real behavior during a backup."""
+        return DiskTrial(profile.name, HostModel.MEASURED, backup=True)
+
     def advance_loops(self, duration_ns: int) -> bool:
         """Advance each disk's fsync benchmark by `duration_ns` of virtual time.
 
@@ -284,14 +295,14 @@ class DiskComparison:
     def advance_trials(self) -> bool:
         """Continue the first unfinished trial for a few milliseconds of CPU time, and update `progress` or `results`.
 
-        The trials of the selected disk run first. Return False if all trials for the current value of `backup` had
-        already finished.
+        The trials of the selected disk run first, followed by those of the other disks from the slowest to the fastest.
+        Return False if all trials for the current value of `backup` had already finished.
         """
-        trials = (
+        trials = [self.get_verdict_trial(self.selected)] + [
             self.get_trial(profile, host_model)
-            for profile in (self.selected, *self.profiles)
+            for profile in (self.selected, *reversed(self.profiles))
             for host_model in (HostModel.MEASURED, HostModel.ARTICLE)
-        )
+        ]
         trial = next((trial for trial in trials if trial not in self.results), None)
         if trial is None:
             return False

@@ -10,6 +10,7 @@ block erases, spin-up, or retransmissions on a storage network.
 
 from __future__ import annotations
 
+import math
 import re
 import tomllib
 from decimal import Context, Decimal
@@ -22,6 +23,7 @@ import msgspec
 # Decimal's ln and exp are correctly rounded on every platform, unlike those of the C library. A sample must be
 # identical to the nanosecond on every machine.
 _DECIMAL_CONTEXT = Context(prec=18)
+_MAX_FLOAT_ERROR = 1e-12  # About a thousand times the relative error of any C library.
 _FIXED_POINT_ONE = 1 << 32
 _P99_SCORE = Decimal("2.303")  # The 99th percentile of a sum of 12 uniform values, in standard deviations.
 
@@ -55,23 +57,26 @@ class DiskProfile(msgspec.Struct, frozen=True):
     def sample_sync_ns(self, rng: Random) -> int:
         """Return a random sync latency in nanoseconds, which is at least 1.
 
-        The result is identical on all platforms. The normal variate is the sum of 12 uniform integers, and the
-        exponential is computed in decimal arithmetic.
+        The result is identical on all platforms. The normal variate is the sum of 12 uniform integers.
         """
-        score = _DECIMAL_CONTEXT.divide(
-            Decimal(sum(rng.getrandbits(32) for _ in range(12)) - 6 * (_FIXED_POINT_ONE - 1)), _FIXED_POINT_ONE
-        )
-        sigma = _compute_sigma(self.sync_median_ns, self.sync_p99_ns)
-        latency_ns = int(
-            _DECIMAL_CONTEXT.multiply(
-                self.sync_median_ns, _DECIMAL_CONTEXT.exp(_DECIMAL_CONTEXT.multiply(sigma, score))
-            )
-        )
+        fixed_point_score = sum(map(rng.getrandbits, (32,) * 12)) - 6 * (_FIXED_POINT_ONE - 1)
+        latency_ns = _scale_median_ns(self.sync_median_ns, self.sync_p99_ns, fixed_point_score)
         if rng.getrandbits(32) * 1_000_000 < self.stalls_per_million_syncs * _FIXED_POINT_ONE:
             latency_ns += (
                 self.stall_min_ns + rng.getrandbits(32) * (self.stall_max_ns - self.stall_min_ns) // _FIXED_POINT_ONE
             )
         return max(1, latency_ns)
+
+
+def _scale_median_ns(median_ns: int, p99_ns: int, fixed_point_score: int) -> int:
+    """Return the value of a log-normal distribution for a normal variate, rounded down as in decimal arithmetic."""
+    sigma = _compute_sigma(median_ns, p99_ns)
+    estimate = median_ns * math.exp(float(sigma) * fixed_point_score / _FIXED_POINT_ONE)
+    # Floats are several times faster. Their error changes the result only if it is very close to a whole number.
+    if abs(estimate - round(estimate)) > estimate * _MAX_FLOAT_ERROR:
+        return int(estimate)
+    score = _DECIMAL_CONTEXT.divide(Decimal(fixed_point_score), _FIXED_POINT_ONE)
+    return int(_DECIMAL_CONTEXT.multiply(median_ns, _DECIMAL_CONTEXT.exp(_DECIMAL_CONTEXT.multiply(sigma, score))))
 
 
 @lru_cache

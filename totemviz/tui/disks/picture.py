@@ -134,8 +134,8 @@ class _TablePainter:
             if (row := axis.get_row(get_latency_bucket(latency_ns))) not in labeled_rows:
                 labeled_rows.add(row)
                 self._canvas.put_right(LABEL_WIDTH - 1, top + row, label, Tone.FAINT)
-        measure_line_width = self._cards[-1].region.right - LABEL_WIDTH
-        self._canvas.put(LABEL_WIDTH, top + timeout_row, "╌" * measure_line_width, Blend(Tone.CARD, Tone.TOKEN, 0.6))
+        line_width = self._cards[-1].region.right - LABEL_WIDTH
+        self._canvas.put(LABEL_WIDTH, top + timeout_row, "╌" * line_width, Blend(Tone.CARD, Tone.TOKEN, 0.6))
         self._canvas.put(LABEL_WIDTH, top + timeout_row, " token timeout ", Tone.TOKEN)
         for profile, area in cards:
             loop = self._comparison.get_loop(profile)

@@ -26,13 +26,15 @@ from totemviz.sim.storage.disk_profiles import MAX_FSYNCS_PER_SECOND, DiskProfil
 from totemviz.tui.cluster.canvas import Canvas
 from totemviz.tui.color_palette import Palette, create_palette
 from totemviz.tui.disks.picture import draw_comparison, place_cards
-from totemviz.tui.disks.text import ADVICE, HEADLINE, METHOD, describe_selection
+from totemviz.tui.disks.text import ADVICE, HEADLINE, METHOD, describe_selection, judge_selection
 from totemviz.tui.screens.dialogs import KeyButton, PromptDialog, PromptField
 from totemviz.tui.theme import DARK
 from totemviz.units import MS
 
 FRAME_INTERVAL_S = 0.1
-LOOP_TIME_PER_FRAME_NS = 400 * MS
+LOOP_TIME_PER_FRAME_NS = 2000 * MS
+PROGRESS_INTERVAL_S = 1.0
+"""How often the table is redrawn if only a progress bar has changed. A frame costs as much as a tenth of a trial."""
 TRIAL_INTERVAL_S = 0.02
 MIN_TRIAL_SLICE_S, MAX_TRIAL_SLICE_S = 0.03, 0.25
 """How long the trials run before the app can draw and handle input again."""
@@ -86,12 +88,15 @@ class DiskScreen(Screen[Scenario | None]):
 
     palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
 
-    def __init__(self, palette: Palette) -> None:
+    def __init__(self, palette: Palette, comparison: DiskComparison) -> None:
+        """Create the screen. Passing the `comparison` of an earlier visit keeps its results."""
         super().__init__()
         self.set_reactive(DiskScreen.palette, palette)
-        self.comparison = DiskComparison()
+        self.comparison = comparison
         self._table = DiskTable(self.comparison, palette)
-        self._has_new_results = False
+        self._drawn_result_count = -1
+        self._drawn_at_s = 0.0
+        self._is_simulating = False
         self._slice_end_s = time.monotonic()
 
     def compose(self) -> ComposeResult:
@@ -103,6 +108,7 @@ class DiskScreen(Screen[Scenario | None]):
         with VerticalScroll(can_focus=False):
             yield Static(HEADLINE, id="headline")
             yield self._table
+            yield Static(id="verdict")
             yield Static(id="selection")
             yield Static(ADVICE)
             yield Static(METHOD, id="method")
@@ -124,7 +130,7 @@ class DiskScreen(Screen[Scenario | None]):
         """Continue the experiments, because a different disk or load might need new results."""
         self.query_one("#idle").set_class(not self.comparison.backup, "selected")
         self.query_one("#backup").set_class(self.comparison.backup, "selected")
-        self._has_new_results = True
+        self._drawn_result_count, self._is_simulating = -1, True
         self._frame_timer.resume()
         self._slice_end_s = time.monotonic()
         self._trial_timer.resume()
@@ -136,22 +142,28 @@ class DiskScreen(Screen[Scenario | None]):
         until_s = now_s + min(max(now_s - self._slice_end_s, MIN_TRIAL_SLICE_S), MAX_TRIAL_SLICE_S)
         self._slice_end_s = until_s
         while self.comparison.advance_trials():
-            self._has_new_results = True
-            self._frame_timer.resume()
             if time.monotonic() >= until_s:
                 return
+        self._is_simulating = False
         self._trial_timer.pause()
 
     def _advance_frame(self) -> None:
-        if not (self.comparison.advance_loops(LOOP_TIME_PER_FRAME_NS) or self._has_new_results):
-            self._frame_timer.pause()
-            return
-        self._has_new_results = False
+        has_new_results = len(self.comparison.results) != self._drawn_result_count
+        if not (self.comparison.advance_loops(LOOP_TIME_PER_FRAME_NS) or has_new_results):
+            if not self._is_simulating:
+                self._frame_timer.pause()
+            if time.monotonic() - self._drawn_at_s < PROGRESS_INTERVAL_S:
+                return
+        self._drawn_result_count, self._drawn_at_s = len(self.comparison.results), time.monotonic()
         self._table.refresh()
         heading, results = describe_selection(self.comparison)
-        label, text = self.query_one("#selection", Static), Content.assemble((heading, "bold $secondary"), " ", results)
-        if label.content != text:
-            label.update(text)
+        verdict, is_warning = judge_selection(self.comparison)
+        for selector, text in (
+            ("#verdict", Content.styled(verdict, "bold $error" if is_warning else "bold")),
+            ("#selection", Content.assemble((heading, "bold $secondary"), " ", results)),
+        ):
+            if (label := self.query_one(selector, Static)).content != text:
+                label.update(text)
 
     def action_select(self, step: int) -> None:
         profiles = self.comparison.profiles

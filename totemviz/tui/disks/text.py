@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from totemviz.analysis.history.ha_tracker import UPDATE_INTERVAL_NS
 from totemviz.narration.formatting import format_duration
 from totemviz.session.disk_comparison import (
     LOOP_DURATION_NS,
@@ -27,7 +28,7 @@ METHOD = (
     f"All figures come from a model that ignores flash wear. Each dot is one fsync in a {LOOP_DURATION_NS // SECOND} "
     f"s loop, as in pveperf. Each cluster is one {TRIAL_DURATION_NS // SECOND} s run of three HA nodes, in which "
     f"the node with this disk writes {WRITE_BYTES // 1024} KiB {WRITE_COUNT} times. The “write” row is the median. "
-    "Other runs can end differently."
+    "An idle run ends early if all writes were fast. Other runs can end differently."
 )
 
 MODEL_HEADINGS = {
@@ -69,6 +70,21 @@ _OUTCOME_CLAUSES = {
 def format_rate(fsyncs_per_second: float) -> str:
     """Format a rate as a whole number, or with decimals if it is small."""
     return f"{fsyncs_per_second:,.{0 if fsyncs_per_second >= 9.95 else 1 if fsyncs_per_second >= 0.995 else 2}f}"
+
+
+def judge_selection(comparison: DiskComparison) -> tuple[str, bool]:
+    """Return a sentence that says whether the selected disk suits a system disk, and whether it is a warning."""
+    result = comparison.results.get(comparison.get_verdict_trial(comparison.selected))
+    if result is None:
+        return "Testing whether this disk is good enough as a system disk…", False
+    if result.slowest_write_ns is None or result.failed_writes:
+        return "Not good enough as a system disk: during a backup, writes to /etc/pve fail.", True
+    delay = format_duration(result.slowest_write_ns)
+    if result.outcome > TrialOutcome.SLOW_WRITES or result.slowest_write_ns >= UPDATE_INTERVAL_NS:
+        return f"Not good enough as a system disk: a backup blocks /etc/pve for {delay}.", True
+    if result.outcome is TrialOutcome.SLOW_WRITES:
+        return f"Usable as a system disk, but a backup blocks /etc/pve for {delay}.", False
+    return f"Good enough as a system disk: during a backup, a write takes at most {delay}.", False
 
 
 def describe_selection(comparison: DiskComparison) -> tuple[str, str]:
