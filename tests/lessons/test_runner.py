@@ -169,6 +169,10 @@ def test_duration_and_ordering_questions_are_graded_by_the_run() -> None:
         ("2 hours", 7200 * SECOND),
         ("about two and a half min.", 150 * SECOND),
         ("1 min 30", 90 * SECOND),
+        ("a minute and a half", 90 * SECOND),
+        ("0 s", 0),
+        ("0", 0),
+        ("1 min 0 s", 60 * SECOND),
     ],
 )
 def test_informal_durations_are_parsed(typed: str, ns: int) -> None:

@@ -36,7 +36,8 @@ class QuizChoice(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
         text: The label of the choice.
         because: The feedback for a learner who picks this choice.
         right: Whether the choice is correct.
-        event: In an ordering question, the name of the check whose event this choice represents.
+        event: In a question that asks for the order of events, the name of the task check whose event this choice
+            represents. Otherwise, "".
     """
 
     text: str
@@ -51,8 +52,10 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
     Attributes:
         question: The text of the question.
         choices: The choices. Empty if the learner types a duration.
-        of: Which answer of the lesson's variant supplies the choices, or "" for fixed choices.
-        span: Two check names, separated by a comma. The learner types the time between their events.
+        of: "cause" or "fix" if the choices are the causes or fixes of the lesson's variants (its alternative outages),
+            or "" for fixed choices.
+        span: For a duration question, the names of two task checks, such as "stall,loss". The learner types the time
+            between the events that met them. Otherwise, "".
         because: The feedback for an ordering or duration question.
     """
 
@@ -64,7 +67,10 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
 
     @property
     def check_names(self) -> tuple[str, ...]:
-        """The names of the checks whose events determine the answer. Empty for multiple choice."""
+        """The names of the task checks whose events determine the answer to a duration or ordering question.
+
+        The tuple is empty for a multiple-choice question.
+        """
         names = self.span.split(",") if self.span else [choice.event for choice in self.choices if choice.event]
         return tuple(name.strip() for name in names)
 
@@ -75,13 +81,15 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
 
     @property
     def has_node_choices(self) -> bool:
-        """Whether every choice is a single letter that names a node."""
+        """Whether there are choices and each is a single character, which lessons use for node letters such as "A"."""
         return bool(self.choices) and all(len(choice.text) == 1 for choice in self.choices)
 
     def get_correct_answer(self, named_events: Mapping[str, Event]) -> QuizAnswer | None:
         """Return the correct answer, or None if it depends on an event that hasn't occurred yet.
 
-        `named_events` maps the name of each check that has been met to its event. Multiple choice questions ignore it.
+        The answer is the index of the first correct choice, a tuple of choice indexes in chronological order, or a
+        duration in nanoseconds, depending on the type of question. `named_events` maps the name of each task check that
+        has been met to its event. Multiple-choice questions ignore it.
         """
         if not self.check_names:
             return next((index for index, choice in enumerate(self.choices) if choice.right), None)
@@ -96,7 +104,8 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
         """Return whether an answer is correct, or None if it depends on an event that hasn't occurred yet.
 
         Args:
-            answer: An answer that `is_valid_answer` accepts. A duration is correct within `DURATION_TOLERANCE`.
+            answer: A choice index, a tuple of choice indexes for an ordering question, or a duration in nanoseconds. A
+                duration is correct if its relative error is at most `DURATION_TOLERANCE`.
             named_events: The event that met each named check, by check name.
         """
         correct = self.get_correct_answer(named_events)
@@ -107,17 +116,28 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
         return None if correct is None else answer == correct
 
     def get_feedback(self, answer: QuizAnswer) -> str:
-        """Return the `because` text of the chosen answer, or that of the question if it isn't multiple choice."""
+        """Return the text that explains an answer to the learner, or "" if the lesson has none.
+
+        For multiple choice, `answer` is a choice index, and the result is the `because` text of that choice. For a
+        duration or ordering question, the result is the question's own `because` text.
+        """
         return self.because if self.check_names or isinstance(answer, tuple) else self.choices[answer].because
 
     def format_answer(self, answer: QuizAnswer) -> str:
-        """Return an answer as text: a choice's label, labels joined by arrows, or a duration."""
+        """Return an answer as text: a choice's label, labels joined by arrows, or a duration.
+
+        `answer` is a choice index, a tuple of choice indexes, or nanoseconds, depending on the type of question.
+        """
         if isinstance(answer, tuple):
             return " → ".join(self.choices[index].text.rstrip(".") for index in answer)
         return format_duration(answer) if self.span else self.choices[answer].text.rstrip(".")
 
     def is_valid_answer(self, answer: QuizAnswer) -> bool:
-        """Return whether an answer has the right type and range for this question, even if it is wrong."""
+        """Return whether an answer has the right type and range for this question, even if it is wrong.
+
+        Multiple choice needs a choice index, starting at 0. An ordering question needs a tuple with each choice index
+        once. A duration question needs a nonnegative number of nanoseconds.
+        """
         if isinstance(answer, tuple) or self.is_ordering:
             return self.is_ordering and isinstance(answer, tuple) and sorted(answer) == [*range(len(self.choices))]
         return answer >= 0 if self.span else 0 <= answer < len(self.choices)
@@ -125,7 +145,8 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
     def for_variant(self, variant: LessonVariant, distractors: Sequence[LessonVariant]) -> Question:
         """Return a copy whose choices are the answers of `variant` (correct) and `distractors` (wrong).
 
-        A question without `of` is returned unchanged.
+        A variant is one of the outages that a lesson can present. The attribute `of` selects whether the choices are
+        the variants' causes or their fixes. If `of` is empty, the question is returned unchanged.
         """
         if not self.of:
             return self
@@ -135,7 +156,7 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
         return msgspec.structs.replace(self, choices=choices)
 
     def with_shuffled_choices(self, rng: Random, correct_index: int) -> Question:
-        """Return a copy with shuffled choices. Choices that name nodes are sorted instead.
+        """Return a copy with shuffled choices. If all choices are node letters, they are sorted instead.
 
         Args:
             rng: The source of the new order.
@@ -183,24 +204,31 @@ def parse_typed_duration(text: str) -> int:
         ValueError: The text isn't a duration.
     """
     units = {word: unit_ns for unit_ns, words in UNIT_WORDS for word in words.split()}
-    total_ns, number = 0.0, 0.0
     words = re.findall(r"\d+(?:[.,]\d+)?|[^\W\d]+|[^\w\s.]", text.lower())
-    for word in (word for word in words if word not in FILLER_WORDS):
+    words = [word for word in words if word not in FILLER_WORDS]
+    if not words:
+        raise ValueError("Type a duration, such as 5 s or 20 ms.")
+    total_ns, unit_ns = 0.0, SECOND
+    numbers: list[float] = []
+    for word in words:
         if word in units:
-            total_ns, number = total_ns + (number or 1) * units[word], 0.0
+            unit_ns = units[word]
+            total_ns += sum(numbers or [1]) * unit_ns
+            numbers = []
         elif word in NUMBER_WORDS or word[0].isdigit():
-            number += NUMBER_WORDS[word] if word in NUMBER_WORDS else float(word.replace(",", "."))
+            numbers.append(NUMBER_WORDS[word] if word in NUMBER_WORDS else float(word.replace(",", ".")))
         else:
             raise ValueError(f"“{text.strip()}” isn't a duration. Type a value such as 5 s or 20 ms.")
-    if not total_ns and not number:
-        raise ValueError("Type a duration, such as 5 s or 20 ms.")
-    return round(total_ns + number * SECOND)
+    # A fraction at the end, as in "a minute and a half", belongs to the unit before it.
+    last_unit_ns = unit_ns if words[-1] in ("half", "quarter") else SECOND
+    return round(total_ns + sum(numbers) * last_unit_ns)
 
 
 def validate_question(question: Question, is_observation: bool) -> None:
     """Raise `LessonFieldError` if a question can't be answered or lacks required feedback.
 
-    `is_observation` is true for a question that follows the task, and false for a prediction.
+    `is_observation` is true for a question that is asked after the step's task, and false for a prediction, which is
+    asked before it.
     """
     choices = question.choices
     if question.span and choices:
