@@ -37,13 +37,14 @@ def _escape_match(match: re.Match[str]) -> str:
 def escape_controls(text: str) -> str:
     """Escape all control and invisible characters in `text`, including newlines and tabs.
 
-    Escaping the result again doesn't change it.
+    Each character is replaced by its JSON escape sequence, so that it can't affect the terminal. Escaping the result
+    again doesn't change it.
     """
     return text if text.isascii() and text.isprintable() else _UNSAFE.sub(_escape_match, text)
 
 
 def escape_controls_multiline(text: str) -> str:
-    """Escape the control and invisible characters in `text`, but keep newlines and tabs."""
+    """Replace the control and invisible characters in `text` with JSON escape sequences, except newlines and tabs."""
     return text if text.isascii() and text.isprintable() else _UNSAFE_IN_MULTILINE.sub(_escape_match, text)
 
 
@@ -56,7 +57,10 @@ def sanitize_paste(text: str) -> str:
 
 
 class SanitizingStream(io.TextIOBase):
-    """A text stream that escapes control characters before it writes to another stream."""
+    """A text stream that escapes control characters before it writes to another stream.
+
+    Newlines and tabs are kept. The constructor takes the stream to write to, such as `sys.stdout`.
+    """
 
     def __init__(self, stream: TextIO) -> None:
         self._stream = stream

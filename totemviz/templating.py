@@ -31,7 +31,8 @@ class CompiledTemplate(NamedTuple):
 class TemplateEngine:
     """A lazily created Jinja2 environment for plain text, with a cache of compiled templates.
 
-    Using an undefined variable raises `jinja2.UndefinedError`.
+    Pass any of the attributes as keyword arguments, and call `render`. Using an undefined variable raises
+    `jinja2.UndefinedError`.
 
     Attributes:
         filters: Filters that are called with the value and the filter's arguments.

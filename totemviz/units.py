@@ -20,7 +20,10 @@ _DURATION_PATTERN = re.compile(
 
 
 class Duration(int):
-    """A number of nanoseconds that is parsed and printed with a unit, such as `250ms`."""
+    """A number of nanoseconds that is parsed and printed with a unit, such as `250ms`.
+
+    Create one with `Duration(nanoseconds)` or `Duration.parse("250ms")`. Arithmetic returns a plain `int`.
+    """
 
     @classmethod
     def parse(cls, text: str) -> Self:
@@ -51,7 +54,10 @@ TIME_OF_DAY_PATTERN = r"(?:[01]?\d|2[0-3]):[0-5]\d(?::[0-5]\d(?:\.\d+)?)?"
 
 
 def parse_time_of_day(text: str) -> int:
-    """Convert a time of day that matches `TIME_OF_DAY_PATTERN` to nanoseconds since midnight."""
+    """Convert a time of day, such as `14:05` or `14:05:30.25`, to nanoseconds since midnight.
+
+    The text isn't validated, so match it against `TIME_OF_DAY_PATTERN` first.
+    """
     hours, minutes, seconds = (*text.split(":"), "0")[:3]
     return (int(hours) * 60 + int(minutes)) * 60 * SECOND + round(float(seconds) * SECOND)
 
@@ -61,7 +67,7 @@ class SignedDuration(Duration):
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """Parse a duration with an optional `+` or `-` sign.
+        """Parse a duration with an optional `+` or `-` sign, such as `-70s`.
 
         Raises:
             ValueError: The text isn't a duration. The message shows the expected format.

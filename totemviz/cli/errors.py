@@ -40,11 +40,10 @@ def format_os_error(error: OSError) -> str:
 
 @contextmanager
 def exit_on_error() -> Iterator[None]:
-    """Return a context manager that turns errors from invalid input into one line on standard error and exit code 2.
+    """Return a context manager that reports invalid input in one line on standard error, and exits with code 2.
 
-    An interruption and a closed pipe exit silently. All other exceptions are bugs, so they propagate.
-
-    This applies to `UserError`, `OSError`, and click's usage errors.
+    Invalid input means a `UserError`, an `OSError`, or a usage error from click. `click.Abort` (Ctrl+C) exits silently
+    with code 130, and a closed pipe exits silently with code 0. All other exceptions are bugs, so they propagate.
     """
     try:
         yield

@@ -35,7 +35,7 @@ _OUTPUT_OPTIONS = ("--out", "--pcap")
 
 
 def open_inputs(names: Iterable[str], conf: str | None = None, authkeys: Iterable[str] = ()) -> Inputs:
-    """Open and classify the input files of the current command. They are closed when the command ends.
+    """Open and classify the input files of the running click command, which closes them when it ends.
 
     Args:
         names: Paths of files, directories, or archives, `-` for standard input, or literal text.

@@ -27,19 +27,19 @@ class HeadlessOptions(NamedTuple):
 
     Attributes:
         duration_ns: The virtual time to simulate (`--for`).
-        until: The time or condition at which to stop.
+        until: The time (such as `4.7s`) or condition (such as `node(2).state == GATHER`) at which to stop.
         as_json: Whether to print the statistics as JSON.
         transcript: Whether to print one line for each event.
         narrate: Whether to print the transcript as English sentences.
-        kinds: The event kinds to which the transcript is limited.
-        nodeids: The nodes to which the transcript is limited.
-        why: The event kind for whose last event the causes are printed.
+        kinds: The event kinds, such as `fsync_started`, to which the transcript is limited.
+        nodeids: The IDs of the nodes to which the transcript is limited.
+        why: An event kind. The chain of causes of the last event of this kind is printed.
         out: The file in which to save all events.
         logs: The directory in which to write the daemons' logs.
         database_exports: A (node ID, file name) pair for each config.db to write.
         pcap: The file in which to write a packet capture.
         figures: The SVG images to write.
-        start: The time or condition at which the output begins (`--from`).
+        start: The time or condition at which the transcript, the capture, and the images begin (`--from`).
         force: Whether to overwrite existing files.
     """
 

@@ -41,7 +41,7 @@ def lint(file: str, output_format: str | None, anonymous: bool) -> int:
 
 
 def print_lint_report(report: Report, output_format: str | None, *, anonymous: bool) -> int:
-    """Print the report on a corosync.conf.
+    """Print the report on a corosync.conf, and return the exit code of `totemviz lint`.
 
     Args:
         report: The report to print.

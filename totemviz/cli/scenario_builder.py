@@ -16,11 +16,11 @@ class ClusterOptions(NamedTuple):
     """The options of `totemviz run` that select and modify the simulated cluster. None or `()` means not given.
 
     Attributes:
-        scenario: The path of a scenario file, or a share string.
+        scenario: The path of a scenario file, or a share string (a scenario that is encoded as one line of text).
         conf: The path of a corosync.conf.
         node_count: The number of nodes in the built-in cluster.
         ha: Whether HA manages the guests.
-        disks: The disk profiles, each as `PROFILE` for all nodes or as `NODE=PROFILE`.
+        disks: The disk profiles, each for all nodes (`usb-stick`) or for one node ID, name, or letter (`3=usb-stick`).
         host_model: How disk stalls affect corosync: `measured` or `article`.
         seed: The random seed.
         without: The names of the corosync bugs and deviations from the Totem paper to disable.

@@ -97,9 +97,9 @@ def write_figures(timeline: Timeline, options: FigureOptions, events: range, sta
     """Write the SVG images that the options request.
 
     Args:
-        timeline: The events to draw.
+        timeline: All events of the run or recording.
         options: The output files, the view, and the size.
-        events: The IDs of the selected events.
+        events: The IDs of the events to show. The Timeline image shows the incident at the start of this range.
         start: The value of `--from` that selected `events`, or "".
         until: The value of `--until` that selected `events`, or "".
 

@@ -61,7 +61,7 @@ class LogLine(msgspec.Struct, frozen=True, gc=False):
 
 
 def iter_log_lines(timeline: Timeline, debug: bool = False) -> Iterator[LogLine]:
-    """Yield all log lines of a run in order. Debug lines are included only if `debug` is true."""
+    """Yield the log lines of all nodes in a run, in order. Debug lines are included only if `debug` is true."""
     names: dict[int, str] = {}
     pids: dict[tuple[int, str], int] = {}
     ahead_ns: dict[int, int] = {}
@@ -82,7 +82,10 @@ def iter_log_lines(timeline: Timeline, debug: bool = False) -> Iterator[LogLine]
 
 
 def format_log_line(line: LogLine, epoch_s: int) -> str:
-    """Format a log line as its daemon writes it. `epoch_s` is the Unix time at the start of the run."""
+    """Format a log line as its daemon writes it, with a timestamp in UTC and without a newline.
+
+    `epoch_s` is the Unix time at the start of the run. Control characters aren't escaped.
+    """
     log = line.log
     timestamp = datetime.fromtimestamp(epoch_s, UTC) + timedelta(microseconds=(line.time_ns + line.ahead_ns) // 1000)
     month = MONTHS[timestamp.month - 1]

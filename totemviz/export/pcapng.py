@@ -32,7 +32,9 @@ _UDP, _TTL = 17, 64
 
 
 def write_capture(path: Path, packets: Iterable[bytes]) -> None:
-    """Write a pcapng file that contains blocks from `encode_packet_block`.
+    """Write a pcapng file that contains `packets`, which are blocks from `encode_packet_block`.
+
+    A new file is readable only by its owner, because the packets aren't encrypted.
 
     Raises:
         UserError: There are no packets.

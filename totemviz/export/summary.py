@@ -64,10 +64,15 @@ def collect_memberships(events: Iterable[Event]) -> tuple[InstalledMembership, .
 
 
 class SummaryTimeline(NullTimeline):
-    """A timeline that keeps only the statistics of its events, so that a run needs much less memory."""
+    """A timeline that keeps only the statistics of its events, so that a run needs much less memory.
+
+    Pass it to a `World` in place of a `Timeline`, and call `summarize` after the run. Its events can't be read.
+
+    Args:
+        with_digest: Whether to compute the hash of the run, which is slow. If false, the summary's digest is "".
+    """
 
     def __init__(self, *, with_digest: bool) -> None:
-        """Create an empty timeline. Without `with_digest`, appending is faster, and the summary's digest is ""."""
         super().__init__()
         self._digest = hashlib.sha256() if with_digest else None
         self._memberships: list[Event] = []

@@ -33,7 +33,13 @@ They hold file contents, the author of an intervention, or details that the line
 
 
 class TranscriptFilter(NamedTuple):
-    """The event kinds, node IDs, and event IDs to include in a transcript. None includes all."""
+    """A selection of events for a transcript. An event must match every field that isn't None.
+
+    Attributes:
+        kinds: The event kinds to include, such as `fsync_started`.
+        nodes: The IDs of the nodes whose events to include.
+        events: The IDs of the events to include.
+    """
 
     kinds: Container[str] | None = None
     nodes: Container[int] | None = None
@@ -52,7 +58,10 @@ ALL_EVENTS = TranscriptFilter()
 
 
 def format_transcript(timeline: Timeline, event_filter: TranscriptFilter = ALL_EVENTS) -> Iterator[str]:
-    """Yield one transcript line for each event that passes the filter."""
+    """Yield one transcript line for each event that passes the filter.
+
+    Each line has the time in seconds, the node's name, the kind of event, and its fields, without a newline.
+    """
     names = {0: "·"}
     for event in timeline:
         if isinstance(event.body, RunStarted):
@@ -64,7 +73,8 @@ def format_transcript(timeline: Timeline, event_filter: TranscriptFilter = ALL_E
 def narrate_timeline(timeline: Timeline, event_filter: TranscriptFilter = ALL_EVENTS) -> Iterator[str]:
     """Yield one timestamped sentence for each event that passes the filter.
 
-    Idle token visits are only counted, unless the filter selects event kinds.
+    Consecutive token visits in which nothing happens are replaced by one line with their number, unless the filter
+    selects event kinds.
     """
     state, idle_visits = ClusterState(), 0
     for visit in _group_by_token_visit(timeline):

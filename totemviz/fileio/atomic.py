@@ -16,7 +16,10 @@ PARTIAL_SUFFIX = ".partial"
 
 @contextmanager
 def add_path_to_errors(path: Path) -> Iterator[None]:
-    """Add `path` to any `OSError` raised in the block, because write errors don't name the file."""
+    """Return a context manager that sets the file name of any `OSError` from its block to `path`.
+
+    Use it around writes to an open file, whose errors don't name the file.
+    """
     try:
         yield
     except OSError as error:

@@ -47,7 +47,12 @@ def _is_key(content: bytes) -> bool:
 
 
 class FileType(Enum):
-    """A type of input file. Detection tries the members in order and uses the first match.
+    """A type of input file, such as a packet capture or a log. Use `detect_file_type` to get the type of a file.
+
+    Detection tries the members in order and uses the first match. `RUN` is a timeline that totemviz saved, `SNOOP` is a
+    capture in an unsupported format, `WAL` is the write-ahead log of a config.db, and `KEY` is a corosync authkey.
+    `STATUS` is the output of a command such as `pvecm status`. It has no signature, and is found only by
+    `split_mixed_text`.
 
     Attributes:
         description: A noun phrase for error messages, such as "a capture".

@@ -154,14 +154,17 @@ class _PrefixedReader(io.RawIOBase):
 class InputSource:
     """An input file, pipe, or byte string that is decompressed as it is read.
 
-    The input is opened on first use, so use it in a `with` statement. A regular file can be read again after it is
-    closed. Reading can raise `OSError` or `DecompressionError`.
+    Read it through `file`, `peek`, or `iter_lines`. It is opened on first use, and closed at the end of a `with`
+    statement. A regular file can be read again after it is closed. Reading can raise `OSError` or `DecompressionError`.
+    The constructor raises `OSError` if the path doesn't exist.
+
+    Args:
+        path: The path, or `STDIN` for standard input. It isn't opened if `content` is given.
+        name: The name to use in messages, or "" to use the path.
+        mtime_s: The modification time as a Unix time, or 0 to use that of the file.
+        content: The bytes of an in-memory input, or None to read `path`.
 
     Attributes:
-        path: The path, or `STDIN` for standard input. It isn't opened if `content` is set.
-        name: The name to use in messages.
-        content: The bytes of an in-memory input, or None.
-        mtime_s: The modification time, in seconds since the Unix epoch.
         size: The size in bytes before decompression, or 0 for a pipe.
         progress: A callback that `report_progress` calls with the number of newly read bytes.
         reported_bytes: The total number of bytes that were reported to `progress`.
@@ -213,7 +216,7 @@ class InputSource:
 
     @property
     def first_block(self) -> bytes:
-        """The start of the decompressed content, as much as one read returns. No input is consumed."""
+        """The first decompressed bytes that one read returns, which are at most 64 KiB. No input is consumed."""
         start = self.file.peek()
         if self._can_reopen:
             self.close()
@@ -240,7 +243,7 @@ class InputSource:
         return start
 
     def record_decompression_error(self) -> None:
-        """Add a warning that the compressed data is damaged, unless there already is one."""
+        """Add an entry about damaged compressed data to `warnings`, unless it is already there."""
         message = "The compressed data is truncated or damaged, so part of the file is missing. Copy the file again."
         if (warning := InputWarning(self.name, message)) not in self.warnings:
             self.warnings.append(warning)

@@ -25,14 +25,19 @@ HA_MASTER = 1
 
 
 class Challenge(NamedTuple):
-    """One entry in the list of challenges. `number` starts at 1, and `base` is the lesson `CHALLENGE_LESSON`."""
+    """A numbered outage that the learner diagnoses. Get instances from `list_challenges`.
+
+    Attributes:
+        number: The number of the challenge, starting at 1.
+        base: The lesson `CHALLENGE_LESSON`, which has one variant (a hidden outage) for each challenge.
+    """
 
     number: int
     base: Lesson
 
     @property
     def name(self) -> str:
-        """The name on the command line and in saved progress."""
+        """The name on the command line and in saved progress, such as "challenge-3"."""
         return f"{CHALLENGE_PREFIX}{self.number}"
 
     @property
@@ -42,7 +47,7 @@ class Challenge(NamedTuple):
 
     @property
     def summary(self) -> str:
-        """The symptom, as the caller reports it."""
+        """The problem report that the learner receives, which describes the symptom but not the cause."""
         return self._variant.remap_nodes(self._node_order).call
 
     def build_lesson(self) -> Lesson:
@@ -65,7 +70,7 @@ class Challenge(NamedTuple):
 
 
 def list_challenges(base: Lesson) -> list[Challenge]:
-    """Return all challenges in order, given the lesson `CHALLENGE_LESSON`."""
+    """Return all challenges in order. `base` is the result of `find_lesson(CHALLENGE_LESSON)`."""
     return [Challenge(number, base) for number in range(1, len(base.variants) + 1)]
 
 

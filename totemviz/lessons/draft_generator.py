@@ -165,7 +165,11 @@ def _make_node_filter(event: Event) -> dict[str, int]:
 
 
 def find_unwritten_text(lesson: Lesson) -> Iterator[str]:
-    """Yield a message for each text field of a lesson that still starts with `TODO_MARKER`."""
+    """Yield an error message for each title, summary, or step text that still starts with `TODO_MARKER`.
+
+    `generate_lesson_draft` puts that marker where the author must write text. The `title`, `text`, `task`, and `why` of
+    each step are checked.
+    """
     sections: list[tuple[str, Lesson | Step, tuple[str, ...]]] = [("", lesson, ("title", "summary"))]
     sections += [
         (f"step {number}: ", step, ("title", "text", "task", "why")) for number, step in enumerate(lesson.steps, 1)

@@ -47,7 +47,8 @@ class EventPattern(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit
     Attributes:
         event: The kind of event, such as "fsync_started".
         node: The ID of the node on which the event occurs, or None for any node.
-        where: The required value or table of comparisons for each field, by field name.
+        where: The condition for each field, by field name. It is either the required value, or a table of comparisons
+            such as `{"at_least": "12s"}`. The comparisons are `at_least`, `at_most`, `contains`, `is`, and `not`.
     """
 
     event: str
@@ -56,7 +57,7 @@ class EventPattern(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit
 
 
 class EventMatcher:
-    """A compiled `EventPattern`.
+    """A test for events, which is compiled from an `EventPattern`: `EventMatcher(pattern).matches(event)`.
 
     The constructor raises `LessonFieldError` if the pattern has an unknown event kind, field, or comparison, or a value
     of the wrong type.

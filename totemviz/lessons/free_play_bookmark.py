@@ -10,7 +10,7 @@ from totemviz.session.session import Simulation
 
 
 class Bookmark(NamedTuple):
-    """A place in a simulation.
+    """A saved cursor position in a simulation. Create it with `at_cursor`, and return to it with `restore`.
 
     Attributes:
         branch: The branch that was current.

@@ -32,7 +32,8 @@ def find_performed_actions(step: Step, applied: Iterable[Intervention]) -> set[s
 def list_hints(step: Step, performed_actions: Collection[str]) -> tuple[str, ...]:
     """Return the hints of a step without the sentences about finished actions, followed by `LAST_HINT`.
 
-    A hint that has no sentences left is returned as "", so that each hint keeps its index.
+    A sentence is about an action if it contains the action's placeholder, such as `{key:write}`. A hint that has no
+    sentences left is returned as "", so that each hint keeps its index.
 
     Args:
         step: The step that supplies the hints.

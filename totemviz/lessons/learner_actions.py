@@ -28,32 +28,35 @@ class _NavigationAction(
 
 
 class WaitAction(_NavigationAction, frozen=True, tag="wait"):
-    """Run the simulation for `duration`, or until the optional condition `goal` becomes true."""
+    """A lesson action that advances the session by `duration`, or until `goal` becomes true if that is earlier.
+
+    `goal` is a breakpoint condition, such as `node(2).state == GATHER`, or "" to wait for the full duration.
+    """
 
     duration: Duration
     goal: str = ""
 
 
 class StepForwardAction(_NavigationAction, frozen=True, tag="step"):
-    """Step forward up to `times` times, stopping early if the task is completed."""
+    """A lesson action that steps forward by `unit` up to `times` times, stopping early if the task is completed."""
 
     unit: StepUnit
     times: int = 1
 
 
 class StepBackAction(_NavigationAction, frozen=True, tag="step_back"):
-    """Step backward up to `times` times, stopping early if the task is completed."""
+    """A lesson action that steps backward by `unit` up to `times` times, stopping early if the task is completed."""
 
     unit: StepUnit
     times: int = 1
 
 
 class UndoAction(_NavigationAction, frozen=True, tag="undo"):
-    """Undo the last intervention."""
+    """A lesson action that undoes the learner's last intervention, such as a fault or a write."""
 
 
 class WhatIfAction(_NavigationAction, frozen=True, tag="what_if"):
-    """Rerun the simulation without the root cause of the event at the cursor."""
+    """A lesson action that reruns the simulation without the intervention that caused the event at the cursor."""
 
 
 NavigationAction: TypeAlias = WaitAction | StepForwardAction | StepBackAction | UndoAction | WhatIfAction
@@ -64,7 +67,7 @@ def perform_action(session: Session, action: LessonAction) -> None:
     """Perform a learner action at the cursor. A step action moves by one step, regardless of `times`.
 
     Raises:
-        ValueError: The action is not possible in the current state of the cluster.
+        ValueError: The action isn't possible in the current state of the cluster, or it would change a recording.
     """
     if isinstance(action, WaitAction) and action.goal:
         nodes = [node.info for node in session.cursor.state.nodes.values()]

@@ -36,7 +36,12 @@ _NODE_ID_IN_NAME = re.compile(r"(?<=\bpve)[1-9]\b|(?<=\b1)[1-9](?=0\b)")
 
 
 class VariantAnswer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """An answer that is correct for one variant. `unless` explains why it is wrong for the others."""
+    """A quiz answer that is correct for one variant (one of the outages that a lesson can present).
+
+    Attributes:
+        text: The label of the choice.
+        unless: The feedback for a learner who picks this answer in another variant, where it is wrong.
+    """
 
     text: str
     unless: str
@@ -47,7 +52,7 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
 
     Attributes:
         name: The identifier by which other variants refer to this one.
-        beside: The names of the variants that supply the wrong choices.
+        beside: The names of the other variants whose answers are offered as wrong choices.
         call: The problem report that the learner receives.
         cause: The answer to the question about the cause.
         fix: The answer to the question about the fix.
@@ -74,7 +79,7 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
     staged: int = 0
 
     def get_answer(self, topic: AnswerTopic) -> VariantAnswer:
-        """Return `fix` if the topic is "fix", and `cause` otherwise."""
+        """Return this variant's correct quiz answer: `fix` if the topic is "fix", and `cause` otherwise."""
         return self.fix if topic == "fix" else self.cause
 
     def find_intervention_events(self, timeline: Timeline) -> list[Event]:
@@ -94,7 +99,11 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
         )
 
     def format_causal_chain(self, timeline: Timeline) -> str:
-        """Return a timestamped bullet list of the interventions and milestones that led to the outcomes."""
+        """Return a bullet list of the faults and major events that led to this variant's outage, one per line.
+
+        `timeline` is a run of this variant. Each line has the form `- HH:MM:SS sentence`. The list covers only the
+        outcomes in `end` that have already occurred, and is "" if none has.
+        """
         interventions, causes, cursor, lines = (
             self.find_intervention_events(timeline),
             CausalGraph(timeline),

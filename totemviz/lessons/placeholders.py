@@ -24,7 +24,9 @@ TIMEOUT_NAMES = ("token", "token_warning", "token_retransmit", "hold", "join", "
 def find_placeholder_error(text: str, event_kinds: Mapping[str, str]) -> str:
     """Return an error message for the first invalid placeholder in `text`, or "" if all are valid.
 
-    `event_kinds` maps the name of each check that the text can refer to, to its event kind.
+    A placeholder has the form `{kind:argument}`, such as `{span:stall,loss}` or `{value:stall.took_ns}`, where `stall`
+    and `loss` are the names of task checks. `event_kinds` maps each check name that the text can use to the kind of
+    event that the check matches. The arguments of `key`, `fault`, `see`, and `variant` aren't validated.
     """
     for kind, argument in PLACEHOLDER_PATTERN.findall(text):
         if kind == VARIANT_PLACEHOLDER:
@@ -59,10 +61,13 @@ def find_placeholder_error(text: str, event_kinds: Mapping[str, str]) -> str:
 def fill_placeholders(text: str, named_events: Mapping[str, Event], start_event: Event | None) -> str:
     """Replace the `span`, `value`, and `timeout` placeholders in `text` with values from a run.
 
+    `{span:a,b}` is the time between the events of the task checks `a` and `b`, `{value:a.FIELD}` is a field of the
+    event of `a`, and `{timeout:token+consensus}` is a timeout or a sum of timeouts.
+
     Args:
         text: The lesson text. Other placeholders are left unchanged.
         named_events: The event that met each named check. A missing event is rendered as "…".
-        start_event: The first event of the run, which holds the timeouts.
+        start_event: The first event of the run, which holds the timeouts. If it is None, they are rendered as "…".
     """
 
     def substitute(match: re.Match[str]) -> str:

@@ -38,10 +38,10 @@ BROWSING_ACTIONS = (StepForwardAction(StepUnit.HOP, 40), StepBackAction(StepUnit
 def validate_lesson(lesson: Lesson) -> Iterator[str]:
     """Play every path through a lesson, and yield a message for each problem.
 
-    The first pass follows the correct answers and the solutions. At each step, it also tries every wrong observation,
-    every near miss followed by undo, the solution with any two interventions swapped, and the solution with extra
-    stepping before each intervention. The second pass uses another seed, makes wrong predictions, and starts each task
-    late.
+    The first pass follows the correct answers and the solutions. At each step, it also tries every wrong answer to the
+    question after the task, every anticipated mistake (`NearMiss`) followed by undo, the solution with any two
+    interventions swapped, and the solution with extra stepping before each intervention. The second pass uses another
+    seed, makes wrong predictions, and starts each task late. Only the lesson's selected variant is played.
     """
     yield from find_unwritten_text(lesson)
     run = LessonRun.open(lesson)

@@ -149,7 +149,10 @@ class ProgressStore:
         return GLYPH_FINISHED if record.ever_finished else GLYPH_STARTED
 
     def restart(self, lesson: Lesson) -> None:
-        """Make the next `resume` start the lesson from the beginning. A finished lesson keeps its `✓`."""
+        """Make the next `resume` start the lesson from the beginning. A finished lesson keeps its `✓`.
+
+        The change is written to disk by the next `save`. Nothing happens if the lesson has no saved progress.
+        """
         if (record := self.records.get(lesson.name)) is not None:
             self._unsaved[lesson.name] = ProgressRecord(
                 0, 0, ever_finished=record.ever_finished, times_finished=record.times_finished

@@ -46,7 +46,10 @@ class ExampleRecording:
 
     @property
     def directory(self) -> Path:
-        """The directory that holds the files. In the browser, the first access downloads it or raises `UserError`."""
+        """The directory that holds the recording's files.
+
+        In the browser, the first access downloads the files, and raises `UserError` if that fails.
+        """
         directory = find_lessons_dir() / "recordings" / self.name
         if download_recording is not None and not directory.is_dir() and not download_recording(self.name):
             raise UserError("Can't download the recording. Check your network connection, and try again.")

@@ -28,7 +28,11 @@ from totemviz.units import MS, Duration
 
 
 class Phase(Enum):
-    """The phases of a lesson step, in order. The simulation runs only during the task phase."""
+    """The phases of a lesson step, in order. The simulation runs only during the task phase.
+
+    The learner predicts what will happen (`PREDICT`), performs the task (`TASK`), answers a question about what
+    happened (`OBSERVE`), and reads the explanation (`EXPLAIN`). A step skips the phases for which it has no content.
+    """
 
     PREDICT = "predict"
     TASK = "task"
@@ -37,7 +41,15 @@ class Phase(Enum):
 
 
 class StepProgress(NamedTuple):
-    """A copy of the `LessonRun` attributes that record progress. `step_index` is the attribute `index`."""
+    """The learner's progress in a lesson, which `LessonRun.restore` continues from.
+
+    Attributes:
+        step_index: The index of the current step, starting at 0.
+        predictions: The learner's answers to the questions before the tasks, by step index.
+        completed_at: The ID of the event that completed each task, by step index.
+        named_events: The event that met each named task check, by check name.
+        start_event_id: The ID of the event at which the lesson began.
+    """
 
     step_index: int
     predictions: dict[int, QuizAnswer]
@@ -55,7 +67,10 @@ def _open_recording(name: str) -> Session:
 
 
 class LessonRun:
-    """One attempt at a lesson. Call `update` after each change to the session.
+    """One attempt at a lesson, which takes the learner through the questions and tasks of each step.
+
+    Use `LessonRun.open(lesson)` to start a lesson, and call `update` after each change to the session. The constructor
+    takes the lesson and an existing session, and starts the first step at the session's cursor.
 
     Attributes:
         lesson: The lesson that is being played.
@@ -94,12 +109,22 @@ class LessonRun:
 
     @classmethod
     def open(cls, lesson: Lesson) -> LessonRun:
-        """Start a lesson on a new simulation that has run to the lesson's start time."""
+        """Start a lesson at its first step, on a new simulation that has run to the lesson's start time.
+
+        If the first step names an example recording, that recording is opened instead, just before its fault.
+        """
         return run_job(cls.open_job(lesson))
 
     @classmethod
     def open_job(cls, lesson: Lesson) -> Job[LessonRun]:
-        """Return a job that starts a lesson on a new simulation, like `open`, and reports progress."""
+        """Return a job that starts a lesson at its first step, and returns the new run.
+
+        The job simulates a new cluster up to the lesson's start time. If the first step names an example recording, the
+        job opens that recording instead, with the cursor just before its fault.
+
+        Yields:
+            The progress, from 0 to 1. The work happens only while the job is iterated.
+        """
         if name := lesson.get_recording_name(0):
             return cls(lesson, _open_recording(name))
         session = Simulation(lesson.scenario, lesson.conf)
@@ -128,7 +153,11 @@ class LessonRun:
         return run
 
     def snapshot(self) -> Callable[[], LessonRun]:
-        """Return a function that creates an independent copy of the run as it is now."""
+        """Return a function that creates an independent copy of the run at its current step and cursor position.
+
+        Each call of the function replays the simulation. The copy starts at the first unfinished phase of the step,
+        with no hints revealed.
+        """
         scenario, position = self.export_scenario()
         progress = StepProgress(
             self.index, {**self.predictions}, {**self.completed_at}, {**self.named_events}, self.start_event_id
@@ -155,7 +184,7 @@ class LessonRun:
 
     @property
     def progress_key(self) -> tuple[int, Phase, bool]:
-        """A value that changes whenever the learner advances: (step index, phase, `needs_new_session`)."""
+        """The tuple (step index, phase, `needs_new_session`), which callers compare to detect progress."""
         return self.index, self.phase, self.needs_new_session
 
     @property
@@ -172,12 +201,16 @@ class LessonRun:
 
     @property
     def is_at_pause_point(self) -> bool:
-        """Whether the cursor has reached the event at which the lesson pauses."""
+        """Whether the cursor is at or past the event at which the lesson pauses for a question or an explanation.
+
+        That event is the one that completed the current task, or the start of the task if it isn't complete yet. The
+        value is meaningful only while `is_paused` is true.
+        """
         return self.session.cursor.position >= self._pause_event_id
 
     @property
     def required_host_model(self) -> HostModel | None:
-        """The host model that the session must switch to for this step, or None if it already fits."""
+        """The host model (how disk stalls affect corosync) that this step needs, or None if no switch is needed."""
         if self.step is None or self.in_free_play or not isinstance(self.session, Simulation):
             return None
         model = self.lesson.get_host_model(self.index)
@@ -191,17 +224,20 @@ class LessonRun:
 
     @property
     def needs_new_session(self) -> bool:
-        """Whether the step can begin only after `switch_session`."""
+        """Whether the step needs another recording or host model, so that it can begin only after `switch_session`."""
         return self.required_host_model is not None or bool(self.required_recording)
 
     @property
     def has_failed(self) -> bool:
-        """Whether the current task can no longer be completed on this branch."""
+        """Whether the learner made a mistake that must be undone before the current task can be completed."""
         return self._tracker is not None and self._tracker.failed_at is not None
 
     @property
     def near_miss_text(self) -> str:
-        """The feedback for the learner's current near miss, or "" if there is none."""
+        """The feedback on a mistake that the learner made in the current task, or "" if there is none.
+
+        Only the mistakes that the step anticipates in its `near` list are recognized.
+        """
         if self._tracker is None or self._tracker.near_miss is None or self.phase is not Phase.TASK:
             return ""
         near_miss, event = self._tracker.near_miss
@@ -217,7 +253,10 @@ class LessonRun:
 
     @property
     def tasks(self) -> tuple[tuple[str, bool], ...]:
-        """The (text, is complete) pairs of the subtasks, followed by the step's main task."""
+        """The checklist of the current step, as (text, is complete) pairs. It is empty if the lesson is finished.
+
+        The subtasks come first. The last pair is the step's main task, which is always marked as incomplete.
+        """
         if self.step is None:
             return ()
         tracker = self._tracker
@@ -227,7 +266,10 @@ class LessonRun:
 
     @property
     def has_performed_task(self) -> bool:
-        """Whether the learner has done something to complete the task. False if the task is only to read the screen."""
+        """Whether the current step's task is complete, and was completed by an event after the start of the task.
+
+        This is false for a task that was already met when it began, such as one that only asks to read the screen.
+        """
         return self.completed_at.get(self.index, -1) > self._task_start_id
 
     @property
@@ -245,7 +287,10 @@ class LessonRun:
 
     @property
     def explanation(self) -> str:
-        """The feedback on the learner's prediction, followed by the explanation of the current step."""
+        """The feedback on the learner's prediction, followed by the explanation of the current step.
+
+        Placeholders aren't filled in, so pass the text to `render_text`. It is "" if there is nothing to explain.
+        """
         if self.step is None:
             return ""
         return format_step_explanation(self.step, self.predictions.get(self.index), self.named_events)
@@ -262,7 +307,7 @@ class LessonRun:
     # Learner input
 
     def update(self) -> list[Step]:
-        """Check the events up to the cursor, and return the steps completed since the last call.
+        """Check the events up to the cursor, and return the steps whose tasks were completed since the last call.
 
         While the lesson is paused, this moves the cursor back if it is past the event that completed the task. While a
         prediction is pending, this undoes any cursor movement.
@@ -282,10 +327,13 @@ class LessonRun:
         return done
 
     def seek_for_intervention(self) -> None:
-        """Move the cursor to where an intervention should be applied.
+        """Move the cursor to where the learner's next intervention, such as a fault or a write, should be applied.
 
         Normally this is the furthest point that the learner has seen, because a learner who stepped back only wanted to
         look. If the task has failed, the learner can intervene in the past, but not before the start of the task.
+
+        This does nothing unless a task is open: not during a question, an explanation, or free play, and not after the
+        last step.
         """
         if self.in_free_play or self.phase is not Phase.TASK or self.finished:
             return
@@ -296,10 +344,15 @@ class LessonRun:
             self.session.seek(*self._furthest)
 
     def answer(self, number: int) -> None:
-        """Answer the current question with a choice index, or with a duration in nanoseconds.
+        """Answer the open question, and continue with the next phase if the answer is accepted.
 
-        For an ordering question, call this once per choice. Repeating a choice removes it from the order. A wrong
-        answer to an observation question sets `retry_feedback`, and the question stays open.
+        Any prediction (the question before the task) is accepted. If the answer to the question after the task is
+        wrong, `retry_feedback` is set, and the question stays open.
+
+        Args:
+            number: If `question.span` is set, the duration in nanoseconds that the learner typed. Otherwise, the index
+                of a choice, starting at 0. For an ordering question, call this once per choice, earliest first.
+                Repeating a choice removes it from the order.
 
         Raises:
             ValueError: No question is open, or the answer is out of range.
@@ -343,7 +396,7 @@ class LessonRun:
         self._enter_next_phase()
 
     def reveal_hint(self) -> bool:
-        """Reveal the next hint. Return False if all hints are already shown."""
+        """Add the step's next hint to `hints` and return True, or return False if all hints are already shown."""
         if self.hints_shown == len(self._all_hints):
             return False
         self.hints_shown += 1
@@ -361,7 +414,11 @@ class LessonRun:
 
     @property
     def pending_interventions(self) -> list[Intervention]:
-        """The interventions of the step's solution that the learner has yet to perform."""
+        """The interventions of the step's solution that the learner has yet to perform.
+
+        An intervention counts as performed if the learner has applied one of the same type to the same node since the
+        task began. While `near_miss_text` reports a mistake, none counts as performed.
+        """
         done, solution = self._find_performed_actions(), self.step.solution if self.step is not None else ()
         return [each for each in solution if isinstance(each, Intervention) and each.__struct_config__.tag not in done]
 
@@ -397,7 +454,10 @@ class LessonRun:
             self.attach(other)
 
     def attach(self, session: Session) -> None:
-        """Continue the lesson in another session. Events up to its cursor don't count toward the task."""
+        """Continue the current step in another session. Events up to its cursor don't count toward the task.
+
+        This resets `completed_at`, so the step's task is open again. A simulation is set up to pause for the lesson.
+        """
         self.session = session
         if isinstance(session, Simulation):
             session.should_pause = self._should_pause
@@ -416,7 +476,7 @@ class LessonRun:
         self.in_free_play = True
 
     def end_free_play(self) -> None:
-        """Resume the lesson where it was suspended. The learner's experiments remain as a branch."""
+        """Resume the lesson where `start_free_play` suspended it. The learner's experiments remain as a branch."""
         bookmark, self._bookmark, session = self._bookmark, None, self.session
         if bookmark is not None and isinstance(session, Simulation):
             bookmark.restore(session)
@@ -424,9 +484,10 @@ class LessonRun:
         self.update()
 
     def export_scenario(self) -> tuple[Scenario | None, int]:
-        """Return a scenario that reproduces the run without any free play, and the ID of the event at the cursor.
+        """Return a scenario that reproduces the run, and the ID of the event at the cursor.
 
-        The scenario is None if the session is a recording.
+        While the lesson is suspended for free play, both describe the place where it was suspended. The scenario is
+        None if the session is a recording.
         """
         if not isinstance(self.session, Simulation):
             return None, self.session.cursor.position

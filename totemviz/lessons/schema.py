@@ -54,9 +54,12 @@ class LessonError(UserError):
 class TaskCheck(EventPattern, frozen=True):
     """One requirement of a task: matching events, a cluster state, or a period without an event.
 
+    The fields `event`, `node`, and `where` select events, as in `EventPattern`. A check needs `event`, `goal`, or both
+    `no_event` and `during`.
+
     Attributes:
         task: The text of the subtask that this check completes, if any.
-        goal: A condition that the cluster state must satisfy.
+        goal: A breakpoint condition that the cluster state must satisfy, such as `node(2).state == GATHER`, or "".
         after: The name of a check that must be completed before events count for this check.
         count: The number of matching events that are required.
         no_event: A pattern that no event may match for the time `during`.
@@ -80,7 +83,7 @@ class NearMiss(EventPattern, frozen=True, kw_only=True):
         say: The feedback for the learner.
         example: Actions that make this mistake, which are used to validate the lesson.
         before: The name of a check. Once that check is met, the event is no longer a mistake.
-        goal: A condition that must hold for the event to count as a mistake.
+        goal: A breakpoint condition that must hold for the event to count as a mistake, or "".
         spoils: Whether the mistake makes the task impossible on the current branch.
     """
 
@@ -92,12 +95,13 @@ class NearMiss(EventPattern, frozen=True, kw_only=True):
 
 
 class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """One step of a lesson: a prediction, a task, an observation question, and an explanation.
+    """One step of a lesson: a prediction, a task, a question about what happened, and an explanation.
 
     Attributes:
         title: The heading of the step.
         text: The introduction, which is shown until the task is complete.
-        show: The names of the layers and pages to show. If empty, those of the previous step are used.
+        show: The names of the UI parts to show, such as "ring" and "nodes". If empty, those of the previous step are
+            used.
         host_model: The model in which to restart the simulation, or None to keep the current simulation.
         recording: The name of the example recording on which this step and the following steps run.
         compare: Whether the Timeline view also shows the other host model, or a simulation of the recording.
@@ -110,7 +114,7 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_default
         near: The likely mistakes, with feedback.
         hints: The hints, in the order in which they are revealed.
         solution: The actions that complete the task.
-        saw: The observation question that follows the task.
+        saw: The question about what happened, which follows the task.
         why: The explanation that ends the step.
     """
 
@@ -150,7 +154,7 @@ class _VariantsFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Lesson(_LessonFile, frozen=True, kw_only=True):
-    """A validated lesson with its cluster configuration.
+    """A validated lesson with its cluster configuration. Get one from `find_lesson` or `load_lesson`.
 
     Attributes:
         summary: The question that the lesson answers.
@@ -160,8 +164,10 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
         start: The virtual time at which the lesson begins.
         path: The lesson file. For a challenge, this is only its name.
         conf: The corosync configuration of the scenario.
-        variants: All variants of the lesson, or () if it has none.
+        variants: The alternative outages that the lesson can present, or () if it has none.
         variant: The selected variant, or None if the lesson has no variants.
+        steps: The steps, in order.
+        scenario: The cluster to simulate, with any scripted faults.
     """
 
     path: Path
@@ -170,7 +176,7 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
     variant: LessonVariant | None = None
 
     def for_attempt(self, attempt: int) -> Lesson:
-        """Return the lesson with the variant and the order of choices for one attempt. The result is deterministic.
+        """Return a copy of the lesson for one attempt, with its own variant (outage) and order of quiz choices.
 
         `attempt` is the number of times that the learner has already finished the lesson.
         """
@@ -178,7 +184,10 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
         return lesson.with_shuffled_choices(attempt)
 
     def with_shuffled_choices(self, seed: int) -> Lesson:
-        """Return a copy with shuffled choices. Correct answers are spread evenly over the letters."""
+        """Return a copy in which the choices of every question are shuffled. The same seed gives the same order.
+
+        The position of the correct choice varies from one question to the next.
+        """
         rng = Random(f"{self.name}/{seed}")
         correct_index = rng.randrange(6)
 
@@ -194,7 +203,7 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
         return msgspec.structs.replace(self, steps=steps)
 
     def for_variant(self, variant: LessonVariant, order: Sequence[int] = (1, 2, 3)) -> Lesson:
-        """Return the lesson that plays one variant.
+        """Return a copy of the lesson whose scenario and quiz choices are those of one variant (one possible outage).
 
         Args:
             variant: One of `variants`.
@@ -231,18 +240,24 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
         return self.path.stem
 
     def get_shown_names(self, index: int) -> tuple[str, ...]:
-        """Return the names of the layers and pages that are visible in the step at `index`, which starts at 0.
+        """Return the names of the UI parts, such as "ring" and "nodes", that are visible in the step at `index`.
 
-        A step without a `show` list inherits that of the previous step.
+        The index starts at 0. A step without a `show` list inherits that of the previous step.
         """
         return next((step.show for step in self.steps[index::-1] if step.show), DEFAULT_SHOWN_NAMES)
 
     def get_host_model(self, index: int) -> HostModel:
-        """Return the host model for the step at `index`, inherited from earlier steps or from the scenario."""
+        """Return the host model (how disk stalls affect corosync) for the step at `index`, which starts at 0.
+
+        A step that doesn't set a model inherits that of an earlier step, or that of the scenario.
+        """
         return next((step.host_model for step in self.steps[index::-1] if step.host_model), self.scenario.host_model)
 
     def get_recording_name(self, index: int) -> str:
-        """Return the name of the recording on which the step at `index` runs, or "" if it runs on a simulation."""
+        """Return the name of the example recording on which a step runs, or "" if the step runs on a simulation.
+
+        `index` starts at 0. A step that doesn't name a recording inherits that of an earlier step.
+        """
         return next((step.recording for step in self.steps[index::-1] if step.recording), "")
 
 

@@ -10,10 +10,12 @@ from totemviz.trace.events import Event
 
 
 def format_step_explanation(step: Step, prediction: QuizAnswer | None, named_events: Mapping[str, Event]) -> str:
-    """Return the explanation of a step with its placeholders unfilled, or "" if there is nothing to explain.
+    """Return the text that ends a step: feedback on the learner's answers, followed by the step's `why` text.
+
+    Placeholders aren't filled in. The result is "" if there is nothing to explain.
 
     Args:
-        step: The step that the learner has completed. Its observation question, if any, was answered correctly.
+        step: The step that the learner has completed, including the question after its task, if there is one.
         prediction: The learner's answer to `step.predict`, or None if there was no prediction.
         named_events: The event that met each named check, by check name.
     """

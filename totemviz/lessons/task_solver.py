@@ -26,7 +26,11 @@ POLL_INTERVAL_NS = 50 * MS
 def solve_task_job(run: LessonRun) -> Job[None]:
     """Return a job that performs the current task's solution and waits for the task to complete.
 
-    The job raises `ValueError` if an action of the solution isn't possible.
+    The job does nothing if the lesson is finished or isn't in the task phase. It gives up without an error after
+    waiting for `TASK_TIMEOUT_NS` of virtual time. It raises `ValueError` if an action of the solution isn't possible.
+
+    Yields:
+        The progress, from 0 to 1. The work happens only while the job is iterated.
     """
     step, index = run.step, run.index
     if step is None or run.phase is not Phase.TASK:
@@ -45,6 +49,9 @@ def wait_for_task_job(
         index: The index of the step, starting at 0. The job ends immediately unless that step's task is open.
         timeout_ns: The virtual time after which the job ends even if the task isn't complete.
         should_stop: A function that ends the job early by returning True. It is polled every `POLL_INTERVAL_NS`.
+
+    Yields:
+        The progress, from 0 to 1. The work happens only while the job is iterated.
     """
     waited_ns = 0
     while run.index == index and run.phase is Phase.TASK and waited_ns < timeout_ns and not should_stop():
@@ -57,7 +64,11 @@ def wait_for_task_job(
 def perform_actions_job(run: LessonRun, actions: Sequence[LessonAction]) -> Job[None]:
     """Return a job that performs the actions in order, and stops early if the current task is completed.
 
-    The job raises `ValueError` if an action isn't possible in the current state of the cluster.
+    The job does nothing unless `run` is in the task phase. It raises `ValueError` if an action isn't possible in the
+    current state of the cluster.
+
+    Yields:
+        0.0 after each action. The work happens only while the job is iterated.
     """
     index = run.index
     for action in actions:
@@ -75,15 +86,25 @@ def perform_actions_job(run: LessonRun, actions: Sequence[LessonAction]) -> Job[
 
 
 def complete_phase(run: LessonRun, *, correct: bool = True) -> None:
-    """Complete the current phase: answer the question, solve the task, or dismiss the explanation.
+    """Complete a lesson's current phase: answer the question, solve the task, or dismiss the explanation.
 
-    If `correct` is false, predictions are answered incorrectly.
+    If the step needs another session, this only switches to that session. If `correct` is false, a prediction (the
+    question before the task) is answered incorrectly. It raises `ValueError` if an action of the solution isn't
+    possible.
     """
     run_job(complete_phase_job(run, correct=correct))
 
 
 def complete_phase_job(run: LessonRun, *, correct: bool = True) -> Job[None]:
-    """Return a job that completes the current phase, like `complete_phase`, and reports progress."""
+    """Return a job that answers a lesson's open question, solves its task, or dismisses its explanation.
+
+    If the step needs another session, the job only switches to that session. If `correct` is false, a prediction (the
+    question before the task) is answered incorrectly. The job raises `ValueError` if an action of the solution isn't
+    possible.
+
+    Yields:
+        The progress, from 0 to 1. The work happens only while the job is iterated.
+    """
     if run.needs_new_session:
         run.switch_session()
     elif run.question is not None:

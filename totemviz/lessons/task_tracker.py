@@ -63,8 +63,10 @@ class _CheckState:
 class TaskTracker:
     """Tracker that decides when the task of one lesson step is complete.
 
+    Call `update` whenever the cursor moves forward. Create a new tracker if the session switches to another branch.
+
     Args:
-        step: The step whose checks, goal, and near misses are tracked.
+        step: The step whose requirements and anticipated mistakes are tracked.
         session: The session in which the learner works.
         start_event_id: The ID of the last event that doesn't count toward the task, or -1 if all events count.
 
@@ -72,7 +74,7 @@ class TaskTracker:
         done: Whether the task is complete.
         completed_at: The ID of the event that completed the task. Until then, this is `start_event_id`.
         named_events: The event that met each named check, by check name. Empty until the task is complete.
-        near_miss: The learner's current near miss and the event that revealed it, or None.
+        near_miss: The anticipated mistake that the learner has made and the event that revealed it, or None.
     """
 
     def __init__(self, step: Step, session: Session, start_event_id: int) -> None:
@@ -123,7 +125,10 @@ class TaskTracker:
         return self.done
 
     def list_check_results(self, session: Session) -> tuple[bool, ...]:
-        """Return whether each entry of the step's `check` list is met at the cursor of `session`."""
+        """Return whether each entry of the step's `check` list is met at the cursor of `session`.
+
+        A check that requires a period without an event (`no_event`) is always reported as not met.
+        """
         state, now_ns = session.cursor.state, session.cursor_time_ns
         return tuple(
             check.goal.is_true(state, None, now_ns) if check.goal is not None else check.completed_by is not None
@@ -132,7 +137,10 @@ class TaskTracker:
 
     @property
     def subtask_events(self) -> list[Event]:
-        """The events that completed checks with their own `task` text."""
+        """The event that completed each finished subtask, which is a check that has its own `task` text.
+
+        Checks with a `goal` are omitted, because they depend on the cluster state and not on one event.
+        """
         return [
             tracked.completed_by for tracked in self._checks if tracked.completed_by is not None and tracked.check.task
         ]

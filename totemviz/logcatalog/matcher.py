@@ -115,8 +115,8 @@ def _get_template_index(process: str) -> _TemplateIndex:
 def identify_process(log: Log) -> str:
     """Return the name of the program that wrote a log line.
 
-    Corosync's subsystems are uppercase, and pmxcfs's domains are lowercase. For all other programs, the subsystem is
-    the program name.
+    A subsystem that is the name of a known program, such as `pve-ha-lrm`, is returned as is. Any other subsystem means
+    `corosync` if it is uppercase, such as `TOTEM`, and otherwise `pmxcfs`.
     """
     if log.subsystem in TEMPLATES_BY_PROGRAM:
         return log.subsystem

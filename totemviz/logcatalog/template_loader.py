@@ -41,6 +41,8 @@ CATALOG_FILES = (
 class LogTemplate(str):
     """The template of a log message, as a string in which `{}` matches any text.
 
+    Create one with `LogTemplate(template, source, text, harmless=False)`.
+
     Attributes:
         source: The upstream code that prints the message, as `file.c: function`.
         text: An explanation of the message for cluster admins.

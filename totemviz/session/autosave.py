@@ -107,7 +107,7 @@ class Autosaver:
 
     @property
     def has_changes(self) -> bool:
-        """Whether the branches, interventions, or breakpoints have changed since the session was opened."""
+        """Whether the branches, interventions, or breakpoints have changed since this autosaver was created."""
         return _make_fingerprint(self.session) != self._initial_fingerprint
 
     @property

@@ -23,7 +23,8 @@ MAX_BRANCH_NAME_LENGTH = 48
 class Branch:
     """One run of a simulation, with its own timeline and cursor.
 
-    The constructor creates a run that hasn't started. To continue from an event of another branch, use `fork_job`.
+    `Branch(name, conf, scenario, parent=None)` creates a run that hasn't started. To continue from an event of another
+    branch, use `fork_job`.
 
     Attributes:
         forked_at: The ID of the last event shared with the parent, or -1 if none is shared.
@@ -117,7 +118,11 @@ class BranchTree:
             yield from self.walk(branch, depth + 1)
 
     def make_unique_name(self, requested: str) -> str:
-        """Return an unused branch name, truncating the requested name and appending a number if needed."""
+        """Return a branch name that isn't in use, by appending a number to `requested` if needed.
+
+        Whitespace is collapsed, and a name is truncated to `MAX_BRANCH_NAME_LENGTH` characters. An empty name becomes
+        "branch".
+        """
         requested = " ".join(requested.split()) or "branch"
         requested = (
             requested if len(requested) <= MAX_BRANCH_NAME_LENGTH else f"{requested[: MAX_BRANCH_NAME_LENGTH - 1]}…"

@@ -81,7 +81,8 @@ def find_root_cause(session: Simulation) -> Domino | None:
     This also brings `session.history` up to date.
 
     Returns:
-        The intervention's entry in the chain of causes, or None if there is no incident or no intervention caused it.
+        The intervention as a `Domino` (a node in the graph of causes and effects), or None if there is no incident or
+        no intervention caused it.
     """
     history = session.history
     history.update(session.now_ns)

@@ -60,12 +60,15 @@ def get_latency_bucket(latency_ns: int) -> int:
 class FsyncLoop:
     """A simulated disk benchmark that calls fsync again as soon as the previous call returns.
 
-    The constructor takes the disk's profile, and whether a backup keeps the disk busy. `run_until` advances the
-    benchmark, which ends after `LOOP_DURATION_NS` of virtual time.
+    `run_until` advances the benchmark, which ends after `LOOP_DURATION_NS` of virtual time.
+
+    Args:
+        profile: The disk to test.
+        backup: Whether a backup keeps the disk busy.
 
     Attributes:
         elapsed_ns: The time at which the last fsync returned.
-        histogram: The number of fsyncs in each latency bucket.
+        histogram: The number of fsyncs in each latency bucket (see `get_latency_bucket`).
         buckets_by_interval: For each `LOOP_INTERVAL_NS`, the latency buckets of the fsyncs that started in it, as a bit
             mask.
         count: The number of completed fsyncs.
@@ -239,12 +242,13 @@ def run_trial_job(trial: DiskTrial) -> Job[TrialResult]:
 class DiskComparison:
     """The state of the disk comparison: an fsync benchmark and cluster simulations (trials) for each disk profile.
 
-    Nothing is computed in advance. Call `advance_loops` and `advance_trials` repeatedly until they return False.
+    The constructor takes no arguments, and computes nothing in advance. Call `advance_loops` and `advance_trials`
+    repeatedly until they return False.
 
     Attributes:
         profiles: The disks, from the fastest to the slowest.
         selected: The disk whose trials run first.
-        backup: Whether the current experiments run during a backup. The results for the other load are kept.
+        backup: Whether the experiments run during a backup. You can change it at any time without losing results.
         results: The results of the finished trials.
         progress: The progress (0 to 1) of the trials that have started.
         token_timeout_ns: The token timeout of the cluster in the trials.
@@ -274,17 +278,25 @@ class DiskComparison:
         return self._loops[key]
 
     def get_trial(self, profile: DiskProfile, host_model: HostModel) -> DiskTrial:
-        """Return the key in `results` and `progress` for a disk, a host model, and the current value of `backup`."""
+        """Return the cluster simulation (trial) for a disk and a host model, with the current value of `backup`.
+
+        This doesn't run the trial. Use the result as a key in `results` and `progress`.
+        """
         return DiskTrial(profile.name, host_model, self.backup)
 
     def get_verdict_trial(self, profile: DiskProfile) -> DiskTrial:
-        """Return the trial that shows whether a disk is good enough: real behavior during a backup."""
+        """Return the cluster simulation (trial) that decides whether a disk is good enough.
+
+        That trial uses the `MEASURED` host model and runs during a backup, whatever the value of `backup`. Use the
+        result as a key in `results` and `progress`.
+        """
         return DiskTrial(profile.name, HostModel.MEASURED, backup=True)
 
     def advance_loops(self, duration_ns: int) -> bool:
         """Advance each disk's fsync benchmark by `duration_ns` of virtual time.
 
-        Return False if all benchmarks for the current value of `backup` had already finished.
+        Return True if any benchmark ran, or False if all benchmarks for the current value of `backup` had already
+        finished.
         """
         loops = [loop for loop in map(self.get_loop, self.profiles) if not loop.is_finished]
         for loop in loops:
@@ -295,8 +307,9 @@ class DiskComparison:
     def advance_trials(self) -> bool:
         """Continue the first unfinished trial for a few milliseconds of CPU time, and update `progress` or `results`.
 
-        The trials of the selected disk run first, followed by those of the other disks from the slowest to the fastest.
-        Return False if all trials for the current value of `backup` had already finished.
+        A trial simulates a cluster with one disk and one host model. The trials of the selected disk run first,
+        followed by those of the other disks from the slowest to the fastest. Return True if a trial ran, or False if
+        all trials for the current value of `backup` had already finished.
         """
         trials = [self.get_verdict_trial(self.selected)] + [
             self.get_trial(profile, host_model)

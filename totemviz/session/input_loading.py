@@ -72,6 +72,7 @@ class _StrictTarInfo(tarfile.TarInfo):
 class InputOpener(ExitStack):
     """Context manager that opens and classifies inputs, and deletes extracted files on exit.
 
+    Use it as `with InputOpener() as opener: inputs = opener.open_inputs(names)`, and read the inputs inside the block.
     Each name is opened only once, even if it is given several times.
     """
 

@@ -133,7 +133,8 @@ class LiveSession(Session):
     def grow(self, max_packets: int = 200) -> bool:
         """Turn up to `max_packets` queued packets into timeline events, and return whether more packets are waiting.
 
-        When the input ends, `is_live` becomes false.
+        When the input ends, `is_live` becomes false. After that, or before `wait_for_start`, this does nothing and
+        returns False.
         """
         if not self.is_live:
             return False

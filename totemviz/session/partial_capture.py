@@ -96,7 +96,11 @@ class PartialCaptureSession(Session):
 
 
 def get_read_fraction(sources: Sequence[InputSource]) -> float:
-    """Return the fraction of the sources' total size that has been read, from 0.0 to 1.0."""
+    """Return the fraction of the sources' total size that has been read, from 0.0 to 1.0.
+
+    This counts the bytes that each source has reported with `report_progress`. At least one source must be a nonempty
+    file, because a pipe has no size.
+    """
     return sum(source.reported_bytes for source in sources) / sum(source.size for source in sources)
 
 

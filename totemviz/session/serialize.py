@@ -215,7 +215,7 @@ def _create_branch_job(
 
 
 def extract_current_branch(scenario: Scenario) -> Scenario:
-    """Return a scenario that reproduces only the current branch of a saved session.
+    """Return a scenario that reproduces only the current branch of the session that is saved in `scenario`.
 
     A scenario without a saved session is returned unchanged.
     """

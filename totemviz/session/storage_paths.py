@@ -15,7 +15,10 @@ PROGRESS_SUBDIR = "lessons"
 
 
 def get_state_dir() -> Path:
-    """Return the directory for lesson progress and autosaves. `TOTEMVIZ_STATE_DIR` overrides it."""
+    """Return the directory for lesson progress and autosaves, which might not exist yet.
+
+    The environment variable `TOTEMVIZ_STATE_DIR` overrides the platform's default.
+    """
     if directory := os.environ.get("TOTEMVIZ_STATE_DIR"):
         return Path(directory)
     import platformdirs  # noqa: PLC0415 - not needed in headless runs
@@ -39,7 +42,10 @@ def list_autosave_paths() -> list[Path]:
 
 
 def get_settings_path() -> Path:
-    """Return the path of the settings file. `TOTEMVIZ_CONFIG` overrides it."""
+    """Return the path of the settings file, which might not exist.
+
+    The environment variable `TOTEMVIZ_CONFIG` overrides the platform's default.
+    """
     if file := os.environ.get("TOTEMVIZ_CONFIG"):
         return Path(file)
     import platformdirs  # noqa: PLC0415
@@ -49,6 +55,8 @@ def get_settings_path() -> Path:
 
 def write_private_file(path: Path, text: str) -> None:
     """Atomically write a file that only the user can read, creating its directory if needed.
+
+    If the file already exists, it keeps its permissions.
 
     Raises:
         OSError: The directory or file can't be written.

@@ -77,12 +77,12 @@ class CompactTokenRun(msgspec.Struct, gc=False):
 
     @property
     def time_ns(self) -> int:
-        """The arrival time of the first token."""
+        """The arrival time of the first token, counted from the start of the timeline."""
         return self.times_ns[0]
 
     @property
     def event_count(self) -> int:
-        """The number of events: one per datagram, one more per arrival, and four more per token visit."""
+        """The number of events that `expand` yields, which is computed without expanding the run."""
         # Each multicast increments seq.
         first, last = (wire.decode_token(self.datagrams[index]).seq for index in (0, -1))
         visits = (len(self.datagrams) - (last - first)) // 2

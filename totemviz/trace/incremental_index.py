@@ -14,7 +14,8 @@ MAX_EVENTS_PER_SYNC = 50_000
 class IncrementalIndex:
     """The base class of indexes that process each event of a growing timeline once. Call `sync` to update one.
 
-    Subclasses implement `_reset` and `_add_event`.
+    A subclass implements `_reset()`, which clears its data, and `_add_event(event)`, which adds one event. It can also
+    override the class attributes below.
 
     Attributes:
         kinds: The types of the event bodies to process, or None for all.

@@ -49,7 +49,10 @@ def encode_event(event: Event) -> bytes:
 
 
 class Timeline(Sequence[Event]):
-    """An append-only sequence of events, with IDs counting from 0 and nondecreasing times."""
+    """An append-only sequence of events, with IDs counting from 0 and nondecreasing times.
+
+    `Timeline()` is empty. Add events with `append`, and read the event with an ID as `timeline[event_id]`.
+    """
 
     def __init__(self) -> None:
         self._events: list[Event] = []
@@ -90,7 +93,10 @@ class Timeline(Sequence[Event]):
         return event.id < len(self._events) and self._events[event.id] is event
 
     def fork(self, length: int) -> Timeline:
-        """Return a new timeline that shares the first `length` events of this one."""
+        """Return a new timeline that shares the first `length` events of this one.
+
+        Appending to either timeline doesn't change the other. `CompressedTimeline` doesn't support this.
+        """
         copy = Timeline()
         copy._events = self._events[:length]
         return copy
@@ -109,18 +115,18 @@ class Timeline(Sequence[Event]):
         return chain
 
     def encode_jsonl(self) -> Iterator[bytes]:
-        """Return an iterator over the JSON lines of the events."""
+        """Return an iterator that yields each event as one line of JSON, including the newline."""
         return map(encode_event, self)
 
     def digest(self) -> str:
-        """Return the SHA-256 hash of the JSONL bytes, in hexadecimal."""
+        """Return the SHA-256 hash of the timeline's JSONL file in hexadecimal. Identical runs have the same hash."""
         digest = hashlib.sha256()
         for line in self.encode_jsonl():
             digest.update(line)
         return digest.hexdigest()
 
     def save(self, path: Path, *, private: bool = False) -> None:
-        """Write the timeline as a JSONL file. If `private` is true, only the owner can read the file.
+        """Write the timeline as a JSONL file. If `private` is true, a new file is readable only by its owner.
 
         Raises:
             OSError: The file can't be written.
@@ -177,8 +183,9 @@ def _select_codec() -> tuple[Callable[[bytes], bytes], Callable[[bytes], bytes]]
 class CompressedTimeline(Timeline):
     """A timeline for millions of events, stored in compressed blocks that are decoded on demand.
 
-    Uneventful token visits are stored as a `CompactTokenRun` and expanded only when they are read. Large timelines
-    spill to a temporary file, so memory use stays bounded during a long live capture.
+    Create it without arguments, and use it like a `Timeline`, except for `fork`. Uneventful token visits are stored as
+    a `CompactTokenRun` and expanded only when they are read. Large timelines spill to a temporary file, so memory use
+    stays bounded during a long live capture.
     """
 
     def __init__(self) -> None:
@@ -194,7 +201,11 @@ class CompressedTimeline(Timeline):
         self._expanded_count = self._count = 0
 
     def append(self, time_ns: int, node: int, cause: int, body: Body, inferred: bool = False) -> int:
-        """Append an event and return its ID. The arguments are the fields of `Event`, as for `Timeline.append`."""
+        """Append an event and return its ID, which is its index.
+
+        `time_ns` counts from the start of the run, `node` is a node ID or `WORLD`, and `cause` is the ID of an earlier
+        event or `NO_CAUSE`. `inferred` is true if a recording implies the event but doesn't show it.
+        """
         event_id = self._count
         self._store(Event(event_id, time_ns, node, cause, body, inferred), 1)
         return event_id
@@ -279,7 +290,7 @@ class CompressedTimeline(Timeline):
                 number += 1
 
     def has_event(self, event: Event) -> bool:
-        """Return whether the event's ID is in range, which is enough because events never change."""
+        """Return whether the timeline has an event with the ID of `event`. The contents aren't compared."""
         return event.id < len(self)
 
     def position_at(self, time_ns: int) -> int:
@@ -299,7 +310,10 @@ def _expand_token_runs(items: Iterable[Event | CompactTokenRun]) -> Iterator[Eve
 
 
 class NullTimeline(Timeline):
-    """A timeline that assigns IDs but discards the events, for benchmarks and for replaying a run."""
+    """A timeline that assigns IDs but discards the events, for benchmarks and for replaying a run.
+
+    Pass it to a `World` in place of a `Timeline`. Its length stays 0.
+    """
 
     def __init__(self) -> None:
         super().__init__()
@@ -313,7 +327,10 @@ class NullTimeline(Timeline):
 
 
 def detect_recording_source(timeline: Timeline) -> str:
-    """Return "log" if a recorded timeline was built from logs alone, or "capture" if it includes a packet capture."""
+    """Return "log" if a recorded timeline was built from logs alone, or "capture" if it includes a packet capture.
+
+    The timeline must not be empty.
+    """
     if getattr(timeline[0].body, "transport", ""):
         return "capture"
     # The events that a log implies can precede its first line.
